@@ -136,7 +136,7 @@ fn each_clause_is_of_some_version() {
 fn each_clause_that_a_test_names_is_in_the_pages() {
     let pages = pages();
     let mut files = Vec::new();
-    for directory in ["src", "tests", "examples"] {
+    for directory in ["src", "tests", "examples", "broker"] {
         sources(&root().join(directory), &mut files);
     }
     let mut named = 0;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 type Page = BTreeMap<String, Vec<String>>;
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 fn text(path: &str) -> String {
@@ -59,7 +59,7 @@ fn tests(source: &str) -> BTreeMap<&str, String> {
 /// `stories/seeds/kubemq::a` is a test of the broker, `client/connecting::a` one of the crate.
 fn file(test: &str) -> String {
     match test {
-        story if story.starts_with("stories/") => format!("examples/broker/tests/{story}.rs"),
+        story if story.starts_with("stories/") => format!("broker/tests/{story}.rs"),
         unit if unit.starts_with("src/") => format!("{unit}.rs"),
         other => format!("tests/{other}.rs"),
     }
@@ -89,7 +89,7 @@ fn each_sentence_is_shown_by_tests_that_are_there() {
 fn each_sentence_that_a_test_cites_names_that_test() {
     let page = page();
     for path in ["kubemq", "rabbitmq", "krossbow"] {
-        let source = text(&format!("examples/broker/tests/stories/seeds/{path}.rs"));
+        let source = text(&format!("broker/tests/stories/seeds/{path}.rs"));
         for (name, cited) in tests(&source) {
             let words = cited.split(|it: char| it != '-' && !it.is_ascii_alphanumeric());
             let ids: Vec<_> = words.filter(|word| is_id(word)).collect();

@@ -4,7 +4,7 @@
 mod allocator;
 mod log;
 mod options;
-#[path = "../../client/visible.rs"]
+#[path = "../../examples/client/visible.rs"]
 #[expect(dead_code, reason = "it prints no JSON")]
 mod visible;
 
