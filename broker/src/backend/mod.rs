@@ -1,5 +1,6 @@
 //! What carries out what sessions ask for: the seam between the broker and its queues.
 
+#[cfg(feature = "amqp")]
 mod amqp;
 mod memory;
 mod spelling;
@@ -12,6 +13,7 @@ use stomp_proto::destination::{Action, ConsumerTag};
 use stomp_proto::frame::Headers;
 use stomp_proto::server::{Delivery, ErrorResponse};
 
+#[cfg(feature = "amqp")]
 pub use amqp::{Amqp, AmqpChannel, AmqpLimits, HostHeader};
 pub use memory::{Memory, MemoryLimits};
 

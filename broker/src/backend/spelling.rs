@@ -36,6 +36,10 @@ fn is_carried(spelling: &str) -> bool {
 ///
 /// Any AMQP client can write the header, and a dead letter keeps it on another way: a spelling that leads
 /// elsewhere says nothing.
+#[cfg_attr(
+    not(any(test, feature = "amqp")),
+    expect(dead_code, reason = "only AMQP has the header")
+)]
 pub(super) fn leads_to(spelling: &str, exchange: &str, key: &str) -> bool {
     let Ok(destination) = Destination::parse(spelling) else { return false };
     match &destination {
