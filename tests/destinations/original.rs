@@ -17,7 +17,6 @@ fn frame(headers: &[(&str, &str)]) -> Frame {
     headers.iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
 }
 
-/// R-01 of `docs/seeds.md`
 #[test]
 fn only_headers_of_the_protocol_are_read() {
     let headers = [

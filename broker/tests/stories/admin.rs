@@ -54,8 +54,6 @@ async fn until(broker: &Running, is_so: impl Fn(&Value) -> bool) -> Value {
     .await
 }
 
-/// "The negotiated version is echoed back on the CONNECTED frame's version header and surfaces as version
-/// in the management API connection record", says the documentation of `KubeMQ`.
 #[tokio::test]
 async fn the_version_that_was_negotiated_is_in_the_record_of_a_connection() {
     let broker = start().await;

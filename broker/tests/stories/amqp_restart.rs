@@ -31,7 +31,6 @@ async fn restart_rabbitmq() {
     timeout(RESTART_TIMEOUT, connection).await.unwrap();
 }
 
-/// The design document of 2010, "Queue Destinations": queues last until they are deleted by the user.
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
 async fn under_the_original_scheme_a_queue_outlives_rabbitmq_with_what_it_holds() {

@@ -62,8 +62,6 @@ async fn an_offer_may_be_of_several_lines() {
     assert!(answer.contains("\r\nsec-websocket-protocol: v12.stomp\r\n"), "{answer}");
 }
 
-/// "Some servers might decide that they require the header in order to speak the STOMP protocol (which is
-/// a valid requirement to set)", says the documentation of Krossbow.
 #[tokio::test]
 async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
     let config = Config { subprotocol: Subprotocol::Required, ..Config::default() };

@@ -1,4 +1,4 @@
-//! KubeMQ, "Protocol versions": each sentence that says what the connector does.
+//! `--dialect kubemq`: versions, escapes, subscriptions and acknowledgements.
 
 use stomp_proto::Version;
 use stomp_proto::destination::Scheme;
@@ -24,7 +24,6 @@ fn negotiated(answer: &str) -> Option<&str> {
     answer.starts_with("CONNECTED\n").then(|| header(answer, "version"))?
 }
 
-/// seed K-01, K-02, K-05, K-06, K-08
 #[tokio::test]
 async fn the_highest_common_version_is_chosen_and_echoed() {
     let broker = start().await;
@@ -46,7 +45,7 @@ async fn the_highest_common_version_is_chosen_and_echoed() {
     }
 }
 
-/// seed K-09: of each connection that is open, at the same time.
+/// Four connections are open at once, and the admin port shows the version of each.
 #[tokio::test]
 async fn the_record_of_a_connection_has_the_negotiated_version() {
     let broker = start().await;
@@ -78,7 +77,6 @@ async fn the_record_of_a_connection_has_the_negotiated_version() {
     }
 }
 
-/// seed K-03, K-07
 #[tokio::test]
 async fn no_common_version_is_an_error_that_lists_them_and_the_end() {
     let broker = start().await;
@@ -96,12 +94,11 @@ async fn relayed(broker: &Running, from: Version, to: Version, lines: &str) -> V
     sender.ask(&format!("SEND\ndestination:/topic/a\n{lines}receipt:r\n\nx\0")).await;
     let message = receiver.hear().await;
     assert!(message.starts_with("MESSAGE\n"), "{message}");
-    // The connection stays alive.
+    // The session goes on.
     receiver.ask("SEND\ndestination:/topic/other\nreceipt:r\n\n\0").await;
     message.lines().map(ToOwned::to_owned).collect()
 }
 
-/// seed K-04, K-10, K-21, K-23, K-24
 #[tokio::test]
 async fn each_version_has_its_escapes_in_names_and_values() {
     let broker = start().await;
@@ -118,7 +115,6 @@ async fn each_version_has_its_escapes_in_names_and_values() {
     assert!(lines.iter().any(|line| line == r"k:a\\n"), "{lines:?}");
 }
 
-/// seed K-24, K-25
 #[tokio::test]
 async fn an_escape_that_the_version_does_not_have_is_fatal() {
     let broker = start().await;
@@ -137,7 +133,7 @@ async fn an_escape_that_the_version_does_not_have_is_fatal() {
     }
 }
 
-/// seed K-11, K-27. A LF is not lost on 1.1, which has an escape for it, though the sentence says so.
+/// 1.1 has an escape for LF and none for CR. 1.0 has neither.
 #[tokio::test]
 async fn a_header_that_a_version_cannot_carry_is_dropped_and_the_connection_stays() {
     let broker = start().await;
@@ -157,7 +153,6 @@ async fn a_header_that_a_version_cannot_carry_is_dropped_and_the_connection_stay
     }
 }
 
-/// seed K-12, K-26
 #[tokio::test]
 async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
     let broker = start().await;
@@ -182,7 +177,6 @@ async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
     }
 }
 
-/// seed K-22
 #[tokio::test]
 async fn the_handshake_is_never_escaped() {
     let broker = start().await;
@@ -201,7 +195,6 @@ async fn the_handshake_is_never_escaped() {
     }
 }
 
-/// seed K-13, K-28
 #[tokio::test]
 async fn from_1_1_on_a_subscribe_needs_an_id() {
     let broker = start().await;
@@ -220,7 +213,7 @@ async fn from_1_1_on_a_subscribe_needs_an_id() {
     wire.ask("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
 }
 
-/// seed K-04, K-14, K-15, K-29
+/// `subscription` comes from 1.1 on. `ack` comes on 1.2, and is a UUID.
 #[tokio::test]
 async fn a_message_carries_what_its_version_has() {
     let broker = start().await;
@@ -254,7 +247,6 @@ fn names(version: Version, message: &str) -> String {
     }
 }
 
-/// seed K-16, K-17, K-18, K-29
 #[tokio::test]
 async fn each_version_acknowledges_in_its_form_and_in_every_mode() {
     let broker = start().await;
@@ -281,7 +273,7 @@ async fn each_version_acknowledges_in_its_form_and_in_every_mode() {
     assert!(none.is_empty(), "{none:?}");
 }
 
-/// seed K-29
+/// An ACK whose `id` is the `message-id` ends the session.
 #[tokio::test]
 async fn on_1_2_no_other_id_acknowledges() {
     let broker = start().await;
@@ -295,7 +287,6 @@ async fn on_1_2_no_other_id_acknowledges() {
     wire.ends().await;
 }
 
-/// seed K-30
 #[tokio::test]
 async fn on_1_0_an_ack_names_its_message_on_the_connection() {
     let broker = start().await;
@@ -318,7 +309,6 @@ async fn on_1_0_an_ack_names_its_message_on_the_connection() {
     assert!(wire.hear().await.starts_with("ERROR\n"), "nothing is pending any more");
 }
 
-/// seed K-19, K-31
 #[tokio::test]
 async fn on_1_0_alone_an_unsubscribe_names_a_destination() {
     let broker = start().await;
@@ -342,7 +332,6 @@ async fn on_1_0_alone_an_unsubscribe_names_a_destination() {
     }
 }
 
-/// seed K-20
 #[tokio::test]
 async fn lines_may_end_with_crlf_in_every_version() {
     let broker = start().await;
@@ -357,7 +346,6 @@ async fn lines_may_end_with_crlf_in_every_version() {
     }
 }
 
-/// seed K-32
 #[tokio::test]
 async fn other_prefixes_of_kubemq_are_unknown_destinations() {
     let broker = start().await;

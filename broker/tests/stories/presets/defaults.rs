@@ -1,5 +1,4 @@
-//! Krossbow, "Add websocket subprotocol negotiation for STOMP": each sentence that says what a server does,
-//! or what a client may rely on.
+//! The default dialect: WebSocket subprotocols, and what differs between the versions.
 
 use stomp_broker::{Config, Subprotocol};
 use stomp_proto::Version;
@@ -12,7 +11,6 @@ use crate::websocket::{handshake, head};
 
 const ALL: [Version; 3] = Version::ALL;
 
-/// seed X-01, X-02, X-04, X-05
 #[tokio::test]
 async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
     let broker = start().await;
@@ -23,7 +21,7 @@ async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
         (&["v10.stomp, v11.stomp, v12.stomp"], Some("v12.stomp"), "1.2"),
         (&["v12.stomp, v11.stomp, v10.stomp"], Some("v12.stomp"), "1.2"),
         (&["v10.stomp, v11.stomp"], Some("v11.stomp"), "1.1"),
-        // The header is not mandated.
+        // A client may offer none.
         (&[], None, "1.2"),
     ] {
         let mut socket = Socket::open(broker.ws, offered).await;
@@ -34,7 +32,7 @@ async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
     }
 }
 
-/// seed X-03: a requirement that is off unless it is asked for.
+/// The broker insists on a subprotocol only when it is told to.
 #[tokio::test]
 async fn a_server_may_require_the_header_or_not() {
     const OFFER: &str = "Sec-WebSocket-Protocol: v12.stomp\r\n";
@@ -50,7 +48,7 @@ async fn a_server_may_require_the_header_or_not() {
     }
 }
 
-/// seed X-04. The client of the other test would not take such an answer.
+/// RFC 6455, 4.1: a client fails the connection if the answer names what it did not offer.
 #[tokio::test]
 async fn what_is_offered_and_not_known_is_not_answered() {
     let broker = start().await;
@@ -72,7 +70,6 @@ async fn what_is_offered_and_not_known_is_not_answered() {
     }
 }
 
-/// seed X-06
 #[tokio::test]
 async fn what_came_with_1_1_is_there_from_1_1_on() {
     let broker = start().await;
@@ -99,7 +96,7 @@ async fn what_came_with_1_1_is_there_from_1_1_on() {
     }
 }
 
-/// seed X-07. In the other versions one CR is taken with the LF, too.
+/// The broker accepts CR LF in the other versions too.
 #[tokio::test]
 async fn on_1_2_lines_may_end_with_crlf_and_ack_has_a_header_of_its_own() {
     let broker = start().await;
@@ -114,7 +111,6 @@ async fn on_1_2_lines_may_end_with_crlf_and_ack_has_a_header_of_its_own() {
     assert!(wire.hear().await.starts_with("ERROR\n"), "the form of 1.1");
 }
 
-/// seed X-08
 #[tokio::test]
 async fn a_body_has_its_length_and_type() {
     let broker = start().await;
@@ -130,7 +126,6 @@ async fn a_body_has_its_length_and_type() {
     }
 }
 
-/// seed X-08, X-11
 #[tokio::test]
 async fn stomp_opens_a_session_of_every_version() {
     let broker = start().await;
@@ -142,7 +137,7 @@ async fn stomp_opens_a_session_of_every_version() {
     }
 }
 
-/// seed X-08: connection lingering
+/// STOMP 1.2, "Connection Lingering".
 #[tokio::test]
 async fn a_session_that_ends_says_all_before_its_stream_ends() {
     let broker = start().await;
@@ -158,7 +153,6 @@ async fn a_session_that_ends_says_all_before_its_stream_ends() {
     }
 }
 
-/// seed X-08: scope and uniqueness of ids
 #[tokio::test]
 async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() {
     let broker = start().await;
@@ -176,7 +170,7 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
     }
 }
 
-/// seed X-08: the meaning of RECEIPT with regard to previous frames
+/// STOMP 1.2, "RECEIPT".
 #[tokio::test]
 async fn a_receipt_says_that_all_before_it_took_effect() {
     let broker = start().await;
@@ -197,7 +191,7 @@ async fn a_receipt_says_that_all_before_it_took_effect() {
     }
 }
 
-/// seed X-09, X-10
+/// 1.0 defines neither. The default dialect serves both.
 #[tokio::test]
 async fn there_is_no_harm_in_trying_heart_beats_and_nack_on_1_0() {
     let broker = start().await;
@@ -214,7 +208,6 @@ async fn there_is_no_harm_in_trying_heart_beats_and_nack_on_1_0() {
     assert_eq!(header(&wire.hear().await, "receipt-id"), Some("r"));
 }
 
-/// seed X-12
 #[tokio::test]
 async fn every_line_that_is_written_ends_with_lf_alone() {
     let broker = start().await;
@@ -228,7 +221,6 @@ async fn every_line_that_is_written_ends_with_lf_alone() {
     }
 }
 
-/// seed X-14
 #[tokio::test]
 async fn on_1_0_host_is_not_missed() {
     let broker = start().await;

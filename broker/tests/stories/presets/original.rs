@@ -1,4 +1,4 @@
-//! RabbitMQ, DESIGN.md of bug23122 of 2010: each sentence that says what the adapter does.
+//! `--scheme original`: where a message goes, and how long a queue lives.
 
 use stomp_proto::Version;
 use stomp_proto::client::{SendRequest, SubscribeRequest, UnsubscribeRequest};
@@ -10,7 +10,6 @@ async fn start() -> Running {
     start_under(Scheme::Original).await
 }
 
-/// seed R-01
 #[tokio::test]
 async fn no_custom_header_has_a_say_and_each_is_passed_on() {
     let broker = start().await;
@@ -43,7 +42,6 @@ async fn no_custom_header_has_a_say_and_each_is_passed_on() {
     other.subscribe(SubscribeRequest::new("/queue/a")).await;
 }
 
-/// seed
 #[tokio::test]
 async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
     let broker = start().await;
@@ -67,7 +65,6 @@ async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
     }
 }
 
-/// seed R-03
 #[tokio::test]
 async fn a_subscription_to_an_exchange_is_bound_only_by_a_pattern() {
     let broker = start().await;
@@ -80,7 +77,7 @@ async fn a_subscription_to_an_exchange_is_bound_only_by_a_pattern() {
     without.quiet().await;
 }
 
-/// seed R-03: the queue is anonymous, so that each subscription has its own
+/// The broker names the queue, so no two subscriptions share one.
 #[tokio::test]
 async fn each_subscription_to_an_exchange_has_a_queue_that_goes_with_it() {
     let broker = start().await;
@@ -100,7 +97,6 @@ async fn each_subscription_to_an_exchange_has_a_queue_that_goes_with_it() {
     sender.quiet().await;
 }
 
-/// seed R-05
 #[tokio::test]
 async fn a_queue_is_delivered_round_robin() {
     let broker = start().await;
@@ -115,7 +111,6 @@ async fn a_queue_is_delivered_round_robin() {
     assert_eq!(two.bodies(2).await, ["1", "3"]);
 }
 
-/// seed
 #[tokio::test]
 async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
     let broker = start().await;
@@ -147,7 +142,7 @@ async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
     assert_eq!(both, ["5", "5"]);
 }
 
-/// seed. That it outlives a RabbitMQ is a story of that.
+/// `amqp_restart` shows that it also outlives a RabbitMQ.
 #[tokio::test]
 async fn a_queue_needs_no_subscriber_and_lasts() {
     let broker = start().await;
@@ -166,7 +161,6 @@ async fn a_queue_needs_no_subscriber_and_lasts() {
     assert_eq!(sender.bodies(1).await, ["2"]);
 }
 
-/// seed
 #[tokio::test]
 async fn a_topic_gives_a_copy_to_each_active_subscriber() {
     let broker = start().await;
@@ -187,7 +181,7 @@ async fn a_topic_gives_a_copy_to_each_active_subscriber() {
     }
 }
 
-/// seed R-02
+/// The scheme has `/queue`, `/topic` and `/exchange`, without percent-encoding.
 #[tokio::test]
 async fn what_the_document_does_not_name_is_refused() {
     let broker = start().await;
