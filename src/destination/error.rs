@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt;
 
-use super::kind::Kind;
-use super::tag::ConsumerTag;
+use super::action::ConsumerTag;
+use super::grammar::Kind;
 use crate::Command;
 use crate::frame::SharedStr;
 

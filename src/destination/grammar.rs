@@ -1,11 +1,12 @@
-//! The grammar of the `destination` header.
+//! The `destination` header as RabbitMQ reads and writes it. It reads fewer escapes than it writes.
 
 use alloc::borrow::Cow;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 
 use super::error::DestinationError;
-use super::kind::Kind;
-use super::percent_encoding::{EncodedSlashes, PercentEncoding};
 
 /// The exchange that routes to every queue by its name.
 pub(super) const DEFAULT_EXCHANGE: &str = "";
@@ -65,7 +66,7 @@ impl<'a> Destination<'a> {
         Self::read(text, PercentEncoding::Slash)
     }
 
-    /// Reads the `destination` of a MESSAGE, as [`message_destination`](super::message_destination) writes
+    /// Reads the `destination` of a MESSAGE, as [`message_destination`] writes
     /// it: every `%XX` stands for a byte.
     ///
     /// It can differ from the destinations of the SUBSCRIBE and of the SEND: the `subscription` of a
@@ -152,6 +153,202 @@ impl fmt::Display for Destination<'_> {
     }
 }
 
+/// What kind of thing a [`Destination`] names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Kind {
+    /// [`Destination::Exchange`].
+    Exchange,
+    /// [`Destination::Queue`].
+    Queue,
+    /// [`Destination::Topic`].
+    Topic,
+    /// [`Destination::AmqQueue`].
+    AmqQueue,
+    /// [`Destination::ReplyQueue`].
+    ReplyQueue,
+    /// [`Destination::TempQueue`].
+    TempQueue,
+}
+
+impl Kind {
+    const ALL: [Self; 6] = [
+        Self::TempQueue,
+        Self::Exchange,
+        Self::Topic,
+        Self::Queue,
+        Self::AmqQueue,
+        Self::ReplyQueue,
+    ];
+
+    /// What stands before the slash before the name.
+    pub(super) const fn prefix(self) -> &'static str {
+        match self {
+            Self::Exchange => "/exchange",
+            Self::Queue => "/queue",
+            Self::Topic => "/topic",
+            Self::AmqQueue => "/amq/queue",
+            Self::ReplyQueue => "/reply-queue",
+            Self::TempQueue => "/temp-queue",
+        }
+    }
+
+    /// Splits a destination behind its prefix: the kind, and the text from the next slash on.
+    pub(super) fn split_prefix(text: &str) -> Option<(Self, &str)> {
+        Self::ALL.into_iter().find_map(|kind| {
+            let path = text.strip_prefix(kind.prefix())?;
+            // RabbitMQ 4.3.5 counts the slash to the prefix of reply queues, so that `/reply-queue`
+            // alone is an unknown destination.
+            let is_bare = path.is_empty() && kind != Self::ReplyQueue;
+            (path.starts_with('/') || is_bare).then_some((kind, path))
+        })
+    }
+
+    /// The name that RabbitMQ's errors use.
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Exchange => "exchange",
+            Self::Queue => "queue",
+            Self::Topic => "topic",
+            Self::AmqQueue => "amqqueue",
+            Self::ReplyQueue => "reply_queue",
+            Self::TempQueue => "temp_queue",
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// The `destination` of a MESSAGE that came through `exchange` with that routing key.
+///
+/// [`Destination::from_message`] reads it;
+/// [`Destination::parse`] does not, since the slash, the percent sign and every
+/// byte below 32 or above 127 become `%XX`. Only `amq.topic` becomes a topic, and a queue is
+/// `/queue/<name>` whatever the SEND called it.
+///
+/// ```
+/// use stomp_proto::destination::{Destination, message_destination};
+/// assert_eq!(message_destination("", "100%"), "/queue/100%25");
+/// assert_eq!(message_destination("amq.topic", "a.b"), "/topic/a.b");
+/// assert_eq!(message_destination("logs", ""), "/exchange/logs");
+/// let destination = Destination::from_message("/queue/100%25");
+/// assert_eq!(destination, Ok(Destination::Queue("100%".into())));
+/// ```
+#[must_use]
+pub fn message_destination(exchange: &str, key: &str) -> String {
+    match (exchange, key) {
+        (DEFAULT_EXCHANGE, key) => format!("{}/{}", Kind::Queue.prefix(), EncodedBytes(key)),
+        (TOPIC_EXCHANGE, key) => format!("{}/{}", Kind::Topic.prefix(), EncodedBytes(key)),
+        (exchange, "") => format!("{}/{}", Kind::Exchange.prefix(), EncodedBytes(exchange)),
+        (exchange, key) => {
+            format!("{}/{}/{}", Kind::Exchange.prefix(), EncodedBytes(exchange), EncodedBytes(key))
+        }
+    }
+}
+
+/// The `reply-to` of a MESSAGE whose AMQP property of that name is `reply_to`: the destination that an
+/// answer is sent to. A text that does not begin like a destination is the name of a reply queue.
+///
+/// ```
+/// use stomp_proto::destination::message_reply_to;
+/// assert_eq!(message_reply_to("stomp-gen-1"), "/reply-queue/stomp-gen-1");
+/// assert_eq!(message_reply_to("/queue/answers"), "/queue/answers");
+/// ```
+#[must_use]
+pub fn message_reply_to(reply_to: &str) -> Cow<'_, str> {
+    // RabbitMQ 4.3.5 requires a slash behind this prefix only.
+    const REPLY_QUEUE: &str = "/reply-queue/";
+    let prefixes = [Kind::Exchange, Kind::Topic, Kind::Queue, Kind::AmqQueue].map(Kind::prefix);
+    if reply_to.starts_with(REPLY_QUEUE)
+        || prefixes.iter().any(|prefix| reply_to.starts_with(prefix))
+    {
+        return Cow::Borrowed(reply_to);
+    }
+    Cow::Owned(format!("{REPLY_QUEUE}{reply_to}"))
+}
+
+/// The escape for a slash in a name.
+pub(super) const SLASH: &str = "%2F";
+
+/// Which percent signs begin an escape.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PercentEncoding {
+    /// `%2F` is a slash; any other percent sign is itself. RabbitMQ 4.3.5 reads SEND and SUBSCRIBE so.
+    Slash,
+    /// `%XX` is a byte. RabbitMQ 4.3.5 writes MESSAGE so.
+    Bytes,
+}
+
+impl PercentEncoding {
+    /// The name without its escapes; `None` if an escape is malformed or the name is not UTF-8.
+    pub(super) fn decode(self, name: &str) -> Option<Cow<'_, str>> {
+        match self {
+            Self::Slash if name.contains(SLASH) => Some(Cow::Owned(name.replace(SLASH, "/"))),
+            Self::Bytes if name.contains('%') => decode_bytes(name).map(Cow::Owned),
+            Self::Slash | Self::Bytes => Some(Cow::Borrowed(name)),
+        }
+    }
+}
+
+/// Writes a name for SEND or SUBSCRIBE.
+pub(super) struct EncodedSlashes<'a>(pub(super) &'a str);
+
+impl fmt::Display for EncodedSlashes<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, part) in self.0.split('/').enumerate() {
+            if index > 0 {
+                f.write_str(SLASH)?;
+            }
+            f.write_str(part)?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes a name for MESSAGE.
+pub(super) struct EncodedBytes<'a>(pub(super) &'a str);
+
+impl fmt::Display for EncodedBytes<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use fmt::Write;
+
+        for byte in self.0.bytes() {
+            match byte {
+                // RabbitMQ 4.3.5 does not escape 127.
+                b'/' | b'%' | ..32 | 128.. => write!(f, "%{byte:02X}")?,
+                byte => f.write_char(char::from(byte))?,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn decode_bytes(name: &str) -> Option<String> {
+    let mut bytes = Vec::with_capacity(name.len());
+    let mut remaining = name.as_bytes();
+    loop {
+        remaining = match remaining {
+            [] => return String::from_utf8(bytes).ok(),
+            [b'%', high, low, behind @ ..] => {
+                bytes.push((hex_digit(*high)? << 4) | hex_digit(*low)?);
+                behind
+            }
+            [b'%', ..] => return None,
+            [byte, behind @ ..] => {
+                bytes.push(*byte);
+                behind
+            }
+        };
+    }
+}
+
+fn hex_digit(byte: u8) -> Option<u8> {
+    char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::format;
@@ -160,7 +357,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::destination::percent_encoding::SLASH;
 
     /// Names without `%2F`, which no SEND or SUBSCRIBE can write.
     fn name() -> impl Strategy<Value = String> {
@@ -215,6 +411,48 @@ mod tests {
         for (encoded, name) in [("%c3%A9", "\u{e9}"), ("%2f%2F", "//"), ("%2525", "%25")] {
             let text = format!("/queue/{encoded}");
             assert_eq!(Destination::from_message(&text), Ok(Destination::Queue(name.into())));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn from_message_undoes_message_destination(
+            exchange in prop_oneof![Just(""), Just("amq.topic"), Just("a/%2F%"), Just("\u{e9}")],
+            key in "[a/%2F.#* \u{0}\u{7f}\u{e9}\u{20ac}]{0,8}",
+        ) {
+            let text = message_destination(exchange, &key);
+            prop_assert!(text.bytes().all(|byte| (32..=127).contains(&byte)));
+            let expected = match (exchange, key.is_empty()) {
+                ("" | "amq.topic", true) => None,
+                ("", false) => Some(Destination::Queue(key.into())),
+                ("amq.topic", false) => Some(Destination::Topic(key.into())),
+                (name, is_empty) => Some(Destination::Exchange {
+                    name: name.into(),
+                    key: (!is_empty).then_some(key.into()),
+                }),
+            };
+            prop_assert_eq!(Destination::from_message(&text).ok(), expected);
+        }
+    }
+
+    #[test]
+    fn other_reply_to_becomes_a_reply_queue() {
+        for unchanged in ["/exchange/a", "/queue/a", "/topic/a", "/amq/queue/a", "/reply-queue/a"] {
+            assert_eq!(message_reply_to(unchanged), unchanged);
+        }
+        for name in ["amq.gen-1", "/temp-queue/a", "/reply-queue", "queue/a", ""] {
+            assert_eq!(message_reply_to(name), format!("/reply-queue/{name}"));
+        }
+    }
+
+    #[test]
+    fn a_name_without_escapes_is_not_copied() {
+        for (encoding, name) in [(PercentEncoding::Slash, "a%2f%"), (PercentEncoding::Bytes, "a.b")]
+        {
+            assert!(
+                matches!(encoding.decode(name), Some(Cow::Borrowed(it)) if it == name),
+                "{name}"
+            );
         }
     }
 }

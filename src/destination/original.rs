@@ -6,12 +6,9 @@ use alloc::vec::Vec;
 
 use super::action::{Action, Arguments, QueueFlags};
 use super::error::PlanError;
-use super::grammar::{Destination, TOPIC_EXCHANGE};
-use super::kind::Kind;
-use super::percent_encoding::SLASH;
-use super::properties::Properties;
-use super::state::{PlannerState, Subscription, Unnamed, destination};
-use super::value::ack_mode;
+use super::grammar::{Destination, Kind, SLASH, TOPIC_EXCHANGE};
+use super::planner::{PlannerState, Subscription, Unnamed, destination};
+use super::properties::{Properties, ack_mode};
 use crate::Command;
 use crate::frame::{Headers, SharedStr};
 

@@ -1,16 +1,17 @@
-//! The headers of a SEND as the properties and headers of an AMQP message.
+//! Headers as AMQP values: the properties of a message, booleans and numbers.
 
 use alloc::borrow::Cow;
 use core::fmt;
+use core::str::FromStr;
 
 use super::error::PlanError;
 use super::name::{
     AMQP_MESSAGE_ID, APP_ID, CONTENT_ENCODING, CORRELATION_ID, EXPIRATION, PERSISTENT, PRIORITY,
     PROPERTIES, REPLY_TO, TIMESTAMP, TYPE, USER_ID,
 };
-use super::value::{boolean, number};
-use crate::frame::name::{CONTENT_LENGTH, CONTENT_TYPE, DESTINATION};
-use crate::frame::{Header, Headers};
+use crate::frame::name::{ACK, CONTENT_LENGTH, CONTENT_TYPE, DESTINATION};
+use crate::frame::value::BLANKS;
+use crate::frame::{AckMode, Header, Headers};
 
 /// The headers of a SEND as AMQP properties and as entries of the AMQP header table.
 ///
@@ -185,6 +186,37 @@ impl fmt::Debug for Properties<'_> {
             .field("reply_to", &self.reply_to)
             .finish_non_exhaustive()
     }
+}
+
+/// A boolean, lower-case or with a capital as Python writes it.
+pub(super) fn boolean(headers: Headers<'_>, name: &'static str) -> Result<Option<bool>, PlanError> {
+    headers.get(name).map(|value| parse_boolean(&value, name)).transpose()
+}
+
+pub(super) fn parse_boolean(value: &str, name: &'static str) -> Result<bool, PlanError> {
+    match value {
+        "true" | "True" => Ok(true),
+        "false" | "False" => Ok(false),
+        _ => Err(PlanError::InvalidValue { name }),
+    }
+}
+
+/// A number. Blanks around it are ignored. It can have a sign, as in RabbitMQ.
+pub(super) fn number<T: FromStr>(
+    headers: Headers<'_>,
+    name: &'static str,
+) -> Result<Option<T>, PlanError> {
+    headers.get(name).map(|value| parse_number(&value, name)).transpose()
+}
+
+pub(super) fn parse_number<T: FromStr>(value: &str, name: &'static str) -> Result<T, PlanError> {
+    value.trim_matches(BLANKS).parse().map_err(|_| PlanError::InvalidValue { name })
+}
+
+/// The `ack` of a SUBSCRIBE.
+pub(super) fn ack_mode(headers: Headers<'_>) -> Result<AckMode, PlanError> {
+    let Some(value) = headers.get(ACK) else { return Ok(AckMode::default()) };
+    AckMode::parse(&value).ok_or(PlanError::InvalidValue { name: ACK })
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::name::{
     AUTO_DELETE, DURABLE, EXCLUSIVE, PERSISTENT, X_PRIORITY, X_QUEUE_TYPE, X_STREAM_FILTER,
     X_STREAM_MATCH_UNFILTERED, X_STREAM_OFFSET,
 };
-use super::value::{boolean, number, parse_boolean, parse_number};
+use super::properties::{boolean, number, parse_boolean, parse_number};
 use crate::frame::value::BLANKS;
 use crate::frame::{Headers, SharedStr};
 
@@ -184,6 +184,7 @@ fn stream_offset(value: &str) -> Result<Option<Argument>, PlanError> {
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::destination::QueueDefaults;
     use crate::{Command, Frame};
