@@ -1,10 +1,13 @@
-//! The headers of a frame: one view for owned and borrowed frames.
+//! The headers of a frame: where each lies in the head, and how it is read.
 
 use alloc::borrow::Cow;
+use alloc::string::String;
 use core::fmt;
 
-use super::header::{Header, HeaderEncoding};
-use super::span::Span;
+use smallvec::SmallVec;
+
+use super::name;
+use super::text::{EscapeRules, trim_leading_blanks};
 
 /// The headers of a frame, in the order in which the peer wrote them.
 ///
@@ -147,5 +150,209 @@ impl fmt::Debug for Headers<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = self.iter().map(|header| (header.name(), header.redacted_value()));
         f.debug_map().entries(shown).finish()
+    }
+}
+
+/// One header of a frame.
+///
+/// Invariant: `name` and `value` are parts of `line`, and all are UTF-8.
+#[derive(Clone, Copy)]
+pub struct Header<'a> {
+    line: &'a [u8],
+    name: &'a [u8],
+    value: &'a [u8],
+    encoding: HeaderEncoding,
+}
+
+impl<'a> Header<'a> {
+    #[inline]
+    pub(super) fn new(
+        line: &'a [u8],
+        name: &'a [u8],
+        value: &'a [u8],
+        encoding: HeaderEncoding,
+    ) -> Self {
+        Self { line, name, value, encoding }
+    }
+
+    /// The name, unescaped.
+    #[must_use]
+    pub fn name(self) -> Cow<'a, str> {
+        text(self.name_bytes())
+    }
+
+    /// The value, unescaped; on 1.0 without leading blanks.
+    #[must_use]
+    pub fn value(self) -> Cow<'a, str> {
+        text(self.value_bytes())
+    }
+
+    /// The line without its line end, if its name and value are written literally.
+    #[inline]
+    pub(crate) fn literal_line(self) -> Option<&'a [u8]> {
+        matches!(self.encoding, HeaderEncoding::Literal).then_some(self.line)
+    }
+
+    /// The line without its line end, if it is escaped under `rules`.
+    #[inline]
+    pub(crate) fn escaped_line(self, rules: EscapeRules) -> Option<&'a [u8]> {
+        (self.encoding == HeaderEncoding::Escaped(rules)).then_some(self.line)
+    }
+
+    /// The bytes of [`Header::name`].
+    #[inline]
+    pub(crate) fn name_bytes(self) -> Cow<'a, [u8]> {
+        self.encoding.escape_rules().unescape(self.name)
+    }
+
+    /// The bytes of [`Header::value`].
+    #[inline]
+    pub(crate) fn value_bytes(self) -> Cow<'a, [u8]> {
+        self.encoding.escape_rules().unescape(self.raw_value())
+    }
+
+    /// The value as the peer wrote it, still escaped; on 1.0 without leading blanks.
+    ///
+    /// Echo a value (a receipt id, for example) in this form: some peers write a colon unescaped and do
+    /// not understand an escaped one.
+    #[inline]
+    #[must_use]
+    pub fn raw_value(self) -> &'a [u8] {
+        match self.encoding {
+            HeaderEncoding::Padded => trim_leading_blanks(self.value),
+            HeaderEncoding::Literal | HeaderEncoding::Escaped(_) => self.value,
+        }
+    }
+
+    /// The name as the peer wrote it, still escaped.
+    #[inline]
+    pub(crate) fn raw_name(self) -> &'a [u8] {
+        self.name
+    }
+
+    #[inline]
+    pub(super) fn is_named(self, name: &str) -> bool {
+        match self.encoding {
+            HeaderEncoding::Escaped(rules) if self.name.contains(&b'\\') => {
+                *rules.unescape(self.name) == *name.as_bytes()
+            }
+            _ => self.name == name.as_bytes(),
+        }
+    }
+
+    /// The value for `Debug`: `…` if it is a credential.
+    pub(super) fn redacted_value(self) -> Cow<'a, str> {
+        if name::is_secret(&self.name()) { Cow::Borrowed("…") } else { self.value() }
+    }
+}
+
+/// Two headers are equal if their unescaped names and values are.
+impl PartialEq for Header<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.name() == other.name() && self.value() == other.value()
+    }
+}
+
+impl Eq for Header<'_> {}
+
+impl fmt::Debug for Header<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {:?}", self.name(), self.redacted_value())
+    }
+}
+
+/// How the names and values of one head are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HeaderEncoding {
+    /// Every byte stands for itself.
+    Literal,
+    /// Literal, but leading blanks do not belong to a value: 1.0 pads values in its examples.
+    Padded,
+    /// With escapes.
+    Escaped(EscapeRules),
+}
+
+impl HeaderEncoding {
+    fn escape_rules(self) -> EscapeRules {
+        match self {
+            Self::Literal | Self::Padded => EscapeRules::None,
+            Self::Escaped(rules) => rules,
+        }
+    }
+}
+
+/// The text of bytes that are known to be UTF-8: the decoder has checked them, or they come from a `str`.
+fn text(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {
+    match bytes {
+        Cow::Borrowed(bytes) => Cow::Borrowed(core::str::from_utf8(bytes).unwrap_or_default()),
+        Cow::Owned(bytes) => Cow::Owned(String::from_utf8(bytes).unwrap_or_default()),
+    }
+}
+
+/// The hard cap for the length of a head, whatever the limits say: 16 MiB. It keeps every position in a
+/// head below [`Span::MALFORMED`].
+pub(crate) const MAX_HEAD_LEN: usize = 16 << 20;
+
+/// The header lines of one frame; up to 12 need no allocation of their own.
+pub(super) type Spans = SmallVec<[Span; 12]>;
+
+/// Where one header line lies in its head: `start..colon` is the name, `colon + 1..end` the value.
+///
+/// Invariant: `start <= colon < end`, or `colon` is [`Span::MALFORMED`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Span {
+    pub(super) start: u32,
+    /// [`Span::MALFORMED`] for a malformed line that the decoder kept.
+    colon: u32,
+    pub(super) end: u32,
+}
+
+impl Span {
+    /// Larger than every position in a head.
+    const MALFORMED: u32 = u32::MAX;
+
+    #[inline]
+    pub(crate) fn header(start: u32, colon: u32, end: u32) -> Self {
+        const { assert!(MAX_HEAD_LEN < Self::MALFORMED as usize) };
+        Self { start, colon, end }
+    }
+
+    pub(crate) fn malformed(start: u32, end: u32) -> Self {
+        Self { start, colon: Self::MALFORMED, end }
+    }
+
+    pub(super) fn is_malformed(self) -> bool {
+        self.colon == Self::MALFORMED
+    }
+
+    #[inline]
+    pub(super) fn is_named(self, name: &str, head: &[u8]) -> bool {
+        let (start, colon) = (self.start as usize, self.colon as usize);
+        // Most names already differ in length. A malformed line seems to have a name that ends beyond
+        // the head.
+        colon.wrapping_sub(start) == name.len()
+            && head.get(start..start.wrapping_add(name.len())) == Some(name.as_bytes())
+    }
+
+    /// The name as the peer wrote it; `None` for a malformed line.
+    #[inline]
+    pub(super) fn name(self, head: &[u8]) -> Option<&[u8]> {
+        // `MALFORMED` is beyond the end of every head.
+        head.get(self.start as usize..self.colon as usize)
+    }
+
+    #[inline]
+    pub(super) fn header_in(self, head: &[u8], encoding: HeaderEncoding) -> Option<Header<'_>> {
+        if self.is_malformed() {
+            return None;
+        }
+        let line = head.get(self.start as usize..self.end as usize)?;
+        let (name, value) = line.split_at_checked(self.colon.checked_sub(self.start)? as usize)?;
+        let (_, value) = value.split_first()?;
+        Some(Header::new(line, name, value, encoding))
+    }
+
+    pub(super) fn line(self, head: &[u8]) -> &[u8] {
+        head.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
 }

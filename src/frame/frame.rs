@@ -1,15 +1,12 @@
-//! A frame that owns its bytes.
+//! A frame: owned, borrowed, or being built.
 
 use alloc::borrow::Cow;
 use core::fmt;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 
-use super::borrowed::FrameRef;
 use super::command::Command;
-use super::header::{Header, HeaderEncoding};
-use super::headers::Headers;
-use super::span::{Span, Spans};
+use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
 
 /// A frame that owns its bytes.
 ///
@@ -133,6 +130,182 @@ impl FrameRef<'_> {
         let head = bytes.split_to(head.len());
         Frame::new(self.command(), encoding, spans, head, bytes)
     }
+}
+
+/// A frame that borrows the bytes of a buffer or of a [`Frame`].
+///
+/// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.
+#[derive(Clone, Copy)]
+pub struct FrameRef<'a> {
+    command: Command,
+    headers: Headers<'a>,
+    body: &'a [u8],
+}
+
+impl<'a> FrameRef<'a> {
+    #[inline]
+    pub(crate) fn new(command: Command, headers: Headers<'a>, body: &'a [u8]) -> Self {
+        Self { command, headers, body }
+    }
+
+    /// The command.
+    #[must_use]
+    pub fn command(self) -> Command {
+        self.command
+    }
+
+    /// The headers.
+    #[must_use]
+    pub fn headers(self) -> Headers<'a> {
+        self.headers
+    }
+
+    /// The value of the first header named `name`.
+    #[must_use]
+    pub fn header(self, name: &str) -> Option<Cow<'a, str>> {
+        self.headers.get(name)
+    }
+
+    /// The body; empty if there is none.
+    #[must_use]
+    pub fn body(self) -> &'a [u8] {
+        self.body
+    }
+
+    /// The malformed header lines, raw and without line end. There are some only under
+    /// [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep).
+    pub fn malformed_headers(self) -> impl Iterator<Item = &'a [u8]> {
+        self.headers.malformed()
+    }
+
+    /// The length of head and body in bytes.
+    pub(crate) fn bytes(self) -> usize {
+        self.headers.bytes().saturating_add(self.body.len())
+    }
+}
+
+/// Two frames are equal if their commands, their unescaped headers in order, and their bodies are.
+impl PartialEq for FrameRef<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.command == other.command
+            && self.body == other.body
+            && self.headers.iter().eq(other.headers.iter())
+    }
+}
+
+impl Eq for FrameRef<'_> {}
+
+impl fmt::Debug for FrameRef<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct(self.command.as_str())
+            .field("headers", &self.headers)
+            .field("body", &DebugBody(self.body))
+            .finish()
+    }
+}
+
+/// Shows the first bytes of a body, and its length if there are more.
+struct DebugBody<'a>(&'a [u8]);
+
+impl fmt::Debug for DebugBody<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SHOWN: usize = 64;
+        match self.0.get(..SHOWN) {
+            Some(start) if self.0.len() > SHOWN => {
+                write!(f, "b\"{}\"… ({} bytes)", start.escape_ascii(), self.0.len())
+            }
+            _ => write!(f, "b\"{}\"", self.0.escape_ascii()),
+        }
+    }
+}
+
+impl Frame {
+    /// Starts a new frame.
+    pub fn builder(command: Command) -> FrameBuilder {
+        FrameBuilder::with_capacity(command, 0)
+    }
+}
+
+/// Builds a frame; see [`Frame::builder`].
+///
+/// The builder accepts everything. [`encode`](crate::codec::encode) then refuses what the version cannot
+/// carry.
+///
+/// Invariant: `spans` are positions in `head`.
+#[derive(Clone)]
+#[must_use]
+pub struct FrameBuilder {
+    command: Command,
+    spans: Spans,
+    head: BytesMut,
+    body: Bytes,
+}
+
+impl FrameBuilder {
+    /// `bytes`: how many bytes of headers are expected.
+    pub(crate) fn with_capacity(command: Command, bytes: usize) -> Self {
+        let head = BytesMut::with_capacity(bytes);
+        Self { command, spans: Spans::new(), head, body: Bytes::new() }
+    }
+
+    /// Adds a header after the others. If a header is repeated, the first entry counts.
+    pub fn header(mut self, name: &str, value: &str) -> Self {
+        self.push(name.as_bytes(), value.as_bytes());
+        self
+    }
+
+    /// Adds a header. Name and value must be UTF-8.
+    pub(crate) fn push(&mut self, name: &[u8], value: &[u8]) {
+        let start = self.head.len();
+        self.head.put_slice(name);
+        let colon = self.head.len();
+        self.head.put_u8(b':');
+        self.head.put_slice(value);
+        let end = self.head.len();
+        // `Headers::literal_lines` and `into_lines` need it.
+        self.head.put_u8(b'\n');
+        self.spans.push(Span::header(clamp(start), clamp(colon), clamp(end)));
+    }
+
+    /// Sets the body. `content-length` is added when the frame is encoded.
+    pub fn body(mut self, body: impl Into<Bytes>) -> Self {
+        self.body = body.into();
+        self
+    }
+
+    /// The headers so far.
+    pub(crate) fn headers(&self) -> Headers<'_> {
+        Headers::new(&self.head, &self.spans, HeaderEncoding::Literal)
+    }
+
+    /// The header lines with their line ends.
+    pub(crate) fn into_lines(self) -> BytesMut {
+        self.head
+    }
+
+    /// The frame.
+    #[must_use]
+    pub fn build(self) -> Frame {
+        Frame::new(
+            self.command,
+            HeaderEncoding::Literal,
+            &self.spans,
+            self.head.freeze(),
+            self.body,
+        )
+    }
+}
+
+impl fmt::Debug for FrameBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        FrameRef::new(self.command, self.headers(), &self.body).fmt(f)
+    }
+}
+
+/// A head so long that this changes a position is not written: it exceeds
+/// [`MAX_HEAD_LEN`](super::MAX_HEAD_LEN).
+fn clamp(position: usize) -> u32 {
+    u32::try_from(position).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
