@@ -6,9 +6,8 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::config::DecoderConfig;
 use super::error::DecodeError;
-use super::layout::{Body, DecodingFailed, Layout, ScanResult};
 use super::limits::Limits;
-use super::scanner::Scanner;
+use super::scanner::{Body, DecodingFailed, Layout, ScanResult, Scanner};
 use crate::frame::{Command, Frame, Headers};
 use crate::version::Version;
 

@@ -12,16 +12,12 @@
 //! Encoding guarantees: if the version cannot carry a frame, the error names the header and nothing is written.
 //! `content-length` is always correct.
 
-mod command_line;
 mod config;
 mod decoder;
 mod encoder;
 mod error;
 mod head;
-mod layout;
 mod limits;
-mod position;
-mod rules;
 mod scanner;
 mod special_bytes;
 
@@ -29,8 +25,7 @@ pub use config::{DecoderConfig, MalformedHeader};
 pub use decoder::{Decoder, Item};
 pub use encoder::{ContentLength, encode};
 pub(crate) use encoder::{HeadWriter, put_decimal, write_head};
-pub use error::{DecodeError, DecodeErrorKind, EncodeError};
-pub(crate) use layout::{DecodingFailed, Layout};
+pub use error::{DecodeError, DecodeErrorKind, EncodeError, Position};
 pub use limits::Limits;
-pub use position::Position;
+pub(crate) use scanner::{DecodingFailed, Layout};
 pub use scanner::{Scanner, Step};

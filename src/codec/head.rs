@@ -2,24 +2,18 @@
 //!
 //! Reading continues where it stopped, so a head in small pieces costs no more than a whole one.
 
-mod content_length;
-mod full_check;
-mod line;
-
 use alloc::vec::Vec;
 
-pub(super) use content_length::BodyLength;
-use line::{Line, NO_COLON, is_valid_name_len};
-
-use super::command_line::{CommandLine, parse_command_line};
-use super::config::MalformedHeader;
-use super::error::DecodeErrorKind::{HeadTooLong, NulInHead, TooManyHeaders, UnknownCommand};
+use super::config::{MalformedHeader, Rules};
+use super::error::DecodeErrorKind::{
+    self, ConflictingContentLength, EmptyName, HeadTooLong, InvalidContentLength, InvalidEscape,
+    MissingColon, NotUtf8, NulInHead, StrayCarriageReturn, TooManyHeaders, UnknownCommand,
+};
 use super::error::FrameError;
-use super::rules::Rules;
 use super::special_bytes::{BLOCK, Marks};
 use crate::Command;
 use crate::frame::escape::{Codes, EscapeRules};
-use crate::frame::{HeaderEncoding, Span, name};
+use crate::frame::{HeaderEncoding, MAX_HEAD_LEN, Span, name, value};
 use crate::version::Version;
 
 /// The part of a head that was read so far. Positions are relative to the first byte of the frame.
@@ -231,7 +225,7 @@ impl Head {
         let bytes = window.get(line.start..end).unwrap_or_default();
         let colon = memchr::memchr(b':', bytes);
         let line = Line { colon: colon.map_or(NO_COLON, |at| line.start + at), ..line };
-        let error = full_check::find_error(bytes, colon, rules.version, self.escapes);
+        let error = find_error(bytes, colon, rules.version, self.escapes);
         let Some((kind, at)) = error else {
             self.end_line(line, line.name_len(), end, window, rules)?;
             return Ok(LineEnd::Header);
@@ -288,5 +282,238 @@ enum LineEnd {
 impl LineEnd {
     fn is_blank(&self) -> bool {
         *self == Self::Blank
+    }
+}
+
+/// The result of reading the start of a frame.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum CommandLine {
+    /// A complete command line. `line_len` includes the line end.
+    Complete { command: Command, line_len: usize },
+    /// The start of a command line; more bytes are needed.
+    Partial,
+    /// No command line has the byte at `at` there.
+    Unknown { at: usize },
+}
+
+#[inline]
+pub(super) fn parse_command_line(window: &[u8]) -> CommandLine {
+    use Command as C;
+    let line = match window.first() {
+        Some(b'M') => match_command(window, b"MESSAGE", C::Message),
+        Some(b'S') => match_command(window, b"SEND", C::Send)
+            .or_else(|| match_command(window, b"SUBSCRIBE", C::Subscribe))
+            .or_else(|| match_command(window, b"STOMP", C::Stomp)),
+        Some(b'A') => match_command(window, b"ACK", C::Ack)
+            .or_else(|| match_command(window, b"ABORT", C::Abort)),
+        Some(b'R') => match_command(window, b"RECEIPT", C::Receipt),
+        Some(b'N') => match_command(window, b"NACK", C::Nack),
+        Some(b'B') => match_command(window, b"BEGIN", C::Begin),
+        Some(b'C') => match_command(window, b"COMMIT", C::Commit)
+            .or_else(|| match_command(window, b"CONNECT", C::Connect))
+            .or_else(|| match_command(window, b"CONNECTED", C::Connected)),
+        Some(b'D') => match_command(window, b"DISCONNECT", C::Disconnect),
+        Some(b'U') => match_command(window, b"UNSUBSCRIBE", C::Unsubscribe),
+        Some(b'E') => match_command(window, b"ERROR", C::Error),
+        _ => None,
+    };
+    line.unwrap_or_else(|| partial_or_unknown(window))
+}
+
+/// `N` is a constant, so that the compiler compares without a call.
+#[inline]
+fn match_command<const N: usize>(
+    window: &[u8],
+    name: &[u8; N],
+    command: Command,
+) -> Option<CommandLine> {
+    match window.strip_prefix(name)? {
+        [b'\n', ..] => Some(CommandLine::Complete { command, line_len: N + 1 }),
+        [b'\r', b'\n', ..] => Some(CommandLine::Complete { command, line_len: N + 2 }),
+        _ => None,
+    }
+}
+
+#[cold]
+fn partial_or_unknown(window: &[u8]) -> CommandLine {
+    let may_become = |command: &Command| command.as_str().as_bytes().first() == window.first();
+    let common = |command: Command| {
+        let line = command.as_str().bytes().chain(*b"\r\n");
+        window.iter().zip(line).take_while(|(byte, wanted)| *byte == wanted).count()
+    };
+    let at = Command::ALL.into_iter().filter(may_become).map(common).max().unwrap_or(0);
+    if at == window.len() { CommandLine::Partial } else { CommandLine::Unknown { at } }
+}
+
+/// The header line that is being read.
+///
+/// Invariant: `colon` is a position behind `start`, or equal to it, or one of [`NO_COLON`] and [`FULL_CHECK`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Line {
+    pub(super) start: usize,
+    pub(super) colon: usize,
+}
+
+/// No colon was read yet. It is larger than every position, so `min` in [`Line::add_colon`] keeps the first
+/// colon.
+pub(super) const NO_COLON: usize = usize::MAX;
+/// The line needs the full check. It is smaller than every position in a header line, so `min` in
+/// [`Line::add_colon`] keeps it.
+const FULL_CHECK: usize = 0;
+
+impl Line {
+    #[inline]
+    pub(super) fn starting_at(start: usize) -> Self {
+        Self { start, colon: NO_COLON }
+    }
+
+    #[inline]
+    pub(super) fn add_colon(&mut self, position: usize) {
+        self.colon = self.colon.min(position);
+    }
+
+    /// For a line with a CR, a byte that is not ASCII, or a backslash that may start no defined escape.
+    #[inline]
+    pub(super) fn require_full_check(&mut self) {
+        self.colon = FULL_CHECK;
+    }
+
+    /// The length of the name. Larger than [`MAX_HEAD_LEN`] if there is no colon or the line needs the full
+    /// check.
+    #[inline]
+    pub(super) fn name_len(self) -> usize {
+        const { assert!(MAX_HEAD_LEN < NO_COLON / 2) };
+        self.colon.wrapping_sub(self.start)
+    }
+}
+
+/// Whether a line with this [`Line::name_len`] is a valid header line without the full check.
+#[inline]
+pub(super) fn is_valid_name_len(name_len: usize) -> bool {
+    name_len.wrapping_sub(1) < MAX_HEAD_LEN
+}
+
+/// What is wrong with a header line, and at which byte of the line. `colon` is its first colon.
+pub(super) fn find_error(
+    line: &[u8],
+    colon: Option<usize>,
+    version: Option<Version>,
+    escapes: EscapeRules,
+) -> Option<(DecodeErrorKind, usize)> {
+    let Some(colon) = colon else { return Some((MissingColon, line.len())) };
+    let (name, value) = line.split_at_checked(colon)?;
+    if name.is_empty() {
+        return Some((EmptyName, 0));
+    }
+    // STOMP 1.2, "Augmented BNF"; on 1.0 and 1.1 CR is data.
+    if version == Some(Version::V1_2) {
+        if let Some(at) = memchr::memchr(b'\r', line) {
+            return Some((StrayCarriageReturn, at));
+        }
+    }
+    if let Err(error) = core::str::from_utf8(line) {
+        return Some((NotUtf8, error.valid_up_to()));
+    }
+    // Name and value separately: a backslash at the end of the name does not escape the colon.
+    let in_value = || Some(colon + escapes.first_undefined(value)?);
+    let at = escapes.first_undefined(name).or_else(in_value)?;
+    Some((InvalidEscape, at))
+}
+
+/// The value of a `content-length` header.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BodyLength {
+    pub(super) bytes: u64,
+    /// Where the value starts in the frame.
+    pub(super) at: usize,
+}
+
+impl BodyLength {
+    /// Reads the value of one `content-length` header into `first`, or compares it with `first`.
+    #[inline]
+    pub(super) fn read(
+        first: &mut Option<Self>,
+        value: &[u8],
+        at: usize,
+        rules: &Rules,
+    ) -> Result<(), FrameError> {
+        match (&first, value::decimal(value)) {
+            (None, Some(bytes)) => {
+                *first = Some(Self { bytes, at });
+                Ok(())
+            }
+            _ => Self::read_unusual(first, value, at, rules),
+        }
+    }
+
+    /// Reads a value that is not the first one, or that is not just digits.
+    #[cold]
+    fn read_unusual(
+        first: &mut Option<Self>,
+        value: &[u8],
+        at: usize,
+        rules: &Rules,
+    ) -> Result<(), FrameError> {
+        if first.is_some() && rules.malformed_header == MalformedHeader::Keep {
+            return Ok(());
+        }
+        // 1.0 pads values. A frame before the version is known may turn out to be 1.0.
+        let value = match rules.version {
+            Some(Version::V1_0) | None => value::trim_blanks(value),
+            Some(_) => value,
+        };
+        let invalid = FrameError::new(InvalidContentLength, at);
+        let bytes = value::decimal(value).ok_or(invalid)?;
+        let first = *first.get_or_insert(Self { bytes, at });
+        // Two peers could choose different lengths and then read different frames.
+        let conflicting = FrameError::new(ConflictingContentLength, at);
+        if first.bytes == bytes { Ok(()) } else { Err(conflicting) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+
+    #[test]
+    fn every_command_is_parsed_with_lf_and_cr_lf() {
+        for command in Command::ALL {
+            for eol in ["\n", "\r\n"] {
+                let line = format!("{command}{eol}");
+                let line_len = line.len();
+                let parsed = parse_command_line(format!("{line}x:y").as_bytes());
+                assert_eq!(parsed, CommandLine::Complete { command, line_len });
+                for cut in 0..line_len {
+                    assert_eq!(parse_command_line(&line.as_bytes()[..cut]), CommandLine::Partial);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_unknown_command_is_reported_at_its_first_byte() {
+        for (start, at) in [
+            ("GET / HTTP/1.1\r\n", 0),
+            ("\u{16}\u{3}\u{1}", 0),
+            ("\u{feff}CONNECT\n", 0),
+            ("send\n", 0),
+            ("SENDX", 4),
+            ("SEND \n", 4),
+            ("SE\rND", 2),
+            ("SUBSCRIPTION", 7),
+            ("CONNECTE\n", 8),
+            ("CONNECT\r\r\n", 8),
+            ("STOMP\0", 5),
+            ("A\n", 1),
+            ("SENDSENDSEND", 4),
+        ] {
+            assert_eq!(
+                parse_command_line(start.as_bytes()),
+                CommandLine::Unknown { at },
+                "{start:?}"
+            );
+        }
     }
 }
