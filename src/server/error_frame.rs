@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 
-use super::request::raw_text;
+use super::requests::raw_text;
 use super::responder::ErrorResponse;
 use crate::codec::DecodeErrorKind;
 use crate::frame::escape::EscapeRules;

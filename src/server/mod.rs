@@ -3,32 +3,27 @@
 //! | question | file |
 //! |---|---|
 //! | what a session is, how it is driven, how it ends | `endpoint` |
-//! | which frames are accepted when | `state`, `dispatch` |
-//! | what a handler reads from a frame | `request` |
+//! | which frames are accepted when | `state`, `requests` |
 //! | CONNECT, CONNECTED, and what else a client begins with | `handshake` |
-//! | SEND, BEGIN, COMMIT, ABORT | `send`, `transactions` |
-//! | SUBSCRIBE, UNSUBSCRIBE | `subscribe`, `subscriptions` |
-//! | ACK, NACK | `ack`, `deliveries` |
+//! | SEND, BEGIN, COMMIT, ABORT | `requests`, `transactions` |
+//! | SUBSCRIBE, UNSUBSCRIBE | `requests`, `subscriptions` |
+//! | ACK, NACK | `requests`, `deliveries` |
 //! | MESSAGE | `outgoing`, `delivery` |
 //! | RECEIPT | `outgoing`, `responder` |
 //! | ERROR | `outgoing`, `error_frame` |
 
-mod ack;
 mod config;
 mod deliveries;
 mod delivery;
 mod dialect;
-mod dispatch;
 mod endpoint;
 mod error_frame;
 mod event;
 mod handshake;
 mod outgoing;
-mod request;
+mod requests;
 mod responder;
-mod send;
 mod state;
-mod subscribe;
 mod subscriptions;
 mod transactions;
 
