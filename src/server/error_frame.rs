@@ -7,8 +7,8 @@ use core::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 
+use super::event::ErrorResponse;
 use super::requests::raw_text;
-use super::responder::ErrorResponse;
 use crate::codec::DecodeErrorKind;
 use crate::frame::escape::EscapeRules;
 use crate::frame::value::{self, BLANKS};

@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use super::dialect::HeartBeatOn1_0;
 use super::endpoint::Server;
 use super::event::{ConnectFrame, Event};
-use super::responder::{ConnectResponder, ConnectResponse};
+use super::event::{ConnectResponder, ConnectResponse};
 use super::state::{Handshake, Phase};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{HeaderEncoding, SharedStr, name};

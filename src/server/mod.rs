@@ -9,7 +9,7 @@
 //! | SUBSCRIBE, UNSUBSCRIBE | `requests`, `subscriptions` |
 //! | ACK, NACK | `requests`, `deliveries` |
 //! | MESSAGE | `outgoing`, `delivery` |
-//! | RECEIPT | `outgoing`, `responder` |
+//! | RECEIPT | `outgoing`, `event` |
 //! | ERROR | `outgoing`, `error_frame` |
 
 mod config;
@@ -22,7 +22,6 @@ mod event;
 mod handshake;
 mod outgoing;
 mod requests;
-mod responder;
 mod state;
 mod subscriptions;
 mod transactions;
@@ -38,8 +37,8 @@ pub use event::{
     AckFrame, ConnectFrame, DisconnectFrame, Event, SendFrame, SubscribeFrame,
     TransactionOperation, UnsubscribeFrame,
 };
+pub use event::{ConnectResponder, ConnectResponse, ErrorResponse, Responder};
 pub use outgoing::Delivered;
-pub use responder::{ConnectResponder, ConnectResponse, ErrorResponse, Responder};
 pub use subscriptions::SubscriptionId;
 
 pub use crate::session::Tolerance;

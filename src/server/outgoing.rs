@@ -7,7 +7,7 @@ use super::delivery::Delivery;
 use super::dialect::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::endpoint::Server;
 use super::error_frame::{self, ErrorFrame};
-use super::responder::{Answers, ErrorResponse, Responder};
+use super::event::{Answers, ErrorResponse, Responder};
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter, put_decimal};

@@ -13,7 +13,7 @@ use super::event::{
     AckFrame, DisconnectFrame, Event, SendFrame, Settlement, SubscribeFrame, TransactionOperation,
     UnsubscribeFrame,
 };
-use super::responder::{Answers, Responder};
+use super::event::{Answers, Responder};
 use super::state::Phase;
 use super::subscriptions::{EndedName, SubscriptionId, WireId};
 use super::transactions::HeldFrame;
