@@ -1,22 +1,43 @@
 //! The subscriptions of a session, live and ended: by handle, by the client's id, and on 1.0 by destination.
 
-mod ended_names;
-mod id;
-
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
+use core::fmt;
 
 use slab::Slab;
 
-use self::ended_names::EndedNames;
 use super::dialect::MissingIdOn1_0;
 use crate::frame::{AckMode, SharedStr};
 use crate::session::Owner;
 use crate::{UsageError, Version};
 
-pub(super) use self::ended_names::EndedName;
-pub use self::id::SubscriptionId;
+/// Names a subscription of one session, live or ended. An id that the client uses again names another
+/// subscription.
+///
+/// Ids of different sessions are never equal while both sessions exist, and an id is unknown to every
+/// session but its own.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubscriptionId {
+    /// Counts the subscriptions of the session. It is never used again.
+    pub(super) number: u64,
+    /// The place of the subscription. It is used again.
+    pub(super) index: u32,
+    pub(super) owner: Owner,
+}
+
+#[cfg(test)]
+impl SubscriptionId {
+    pub(super) const fn of_nobody(number: u64, index: u32) -> Self {
+        Self { number, index, owner: Owner::NOBODY }
+    }
+}
+
+impl fmt::Debug for SubscriptionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SubscriptionId({})", self.number)
+    }
+}
 
 /// Invariant: `by_id` and `by_destination` contain the indexes of subscriptions that have not ended, and
 /// no others.
@@ -274,6 +295,59 @@ impl Name {
     }
 }
 
+/// The name of a subscription that has ended. An id and a destination with the same text are two names.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum EndedName<'a> {
+    Id(&'a str),
+    /// On 1.0, where a subscription may end by its destination.
+    Destination(&'a str),
+}
+
+/// The last [`EndedNames::MAX`] names, each as a hash of 64 bits: at most 512 bytes in a session, however
+/// long the names are.
+///
+/// If an unknown name has the hash of a known one, an UNSUBSCRIBE of it gets a RECEIPT instead of an
+/// ERROR. Nothing else happens.
+#[derive(Debug)]
+pub(super) struct EndedNames(Vec<u64>);
+
+impl EndedNames {
+    pub(super) const MAX: usize = 64;
+
+    pub(super) fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(super) fn remember(&mut self, name: EndedName<'_>) {
+        let hash = name.hash();
+        if self.0.contains(&hash) {
+            return;
+        }
+        if self.0.len() >= Self::MAX {
+            self.0.remove(0);
+        }
+        self.0.push(hash);
+    }
+
+    pub(super) fn contains(&self, name: EndedName<'_>) -> bool {
+        self.0.contains(&name.hash())
+    }
+}
+
+impl EndedName<'_> {
+    /// FNV-1a over the kind and the name.
+    fn hash(self) -> u64 {
+        const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
+        const PRIME: u64 = 0x0100_0000_01b3;
+        let (kind, name) = match self {
+            Self::Id(name) => (0, name),
+            Self::Destination(name) => (1, name),
+        };
+        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(PRIME);
+        name.bytes().fold(step(OFFSET, kind), step)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -419,5 +493,20 @@ mod tests {
         assert_eq!((rank(&other), rank(&nameless)), (None, None));
         let live = subscribe(&mut all, Some("a"), "/q");
         assert!(all.rank(live, "a") > all.rank(handles[2], "a"));
+    }
+
+    #[test]
+    fn the_oldest_name_is_forgotten() {
+        let mut ended = EndedNames::new();
+        ended.remember(EndedName::Id("a"));
+        assert!(ended.contains(EndedName::Id("a")));
+        assert!(!ended.contains(EndedName::Destination("a")), "an id is no destination");
+        for number in 1..EndedNames::MAX {
+            ended.remember(EndedName::Id(&format!("{number}")));
+        }
+        ended.remember(EndedName::Id("1"));
+        assert!(ended.contains(EndedName::Id("a")), "one that is known takes no room");
+        ended.remember(EndedName::Id("one more"));
+        assert!(!ended.contains(EndedName::Id("a")) && ended.contains(EndedName::Id("1")));
     }
 }
