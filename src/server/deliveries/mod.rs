@@ -3,29 +3,22 @@
 //! A slab, so that an id leads to its delivery at once, and a linked list for each subscription, so that
 //! a cumulative ACK costs what it settles and no more.
 
-mod chosen_ids;
-mod entry;
-mod list;
-mod made_id;
-mod settled;
+mod ids;
 #[cfg(test)]
 mod tests;
-mod unacked;
 
 use alloc::format;
 use alloc::vec::Vec;
+use core::fmt;
 
-use self::chosen_ids::ChosenIdIndex;
-use self::entry::{Entries, Entry, Hold};
-use self::list::List;
-use self::settled::SettledId;
+use slab::Slab;
+
+use self::ids::{ChosenIdIndex, SettledId};
 use super::dialect::AckScope;
 use super::subscriptions::SubscriptionId;
 use crate::frame::SharedStr;
 
-pub(super) use self::entry::{ChosenIds, Index};
-pub(super) use self::made_id::{ACK_PREFIX, CONSUMED_PREFIX, MadeId};
-pub use self::unacked::{DeliveryTag, UnackedDelivery};
+pub(super) use self::ids::{ACK_PREFIX, CONSUMED_PREFIX, MadeId};
 
 /// Invariant: every entry has its list, at the index of its subscription. The index of a subscription
 /// is not given to another one while the list has entries.
@@ -156,7 +149,7 @@ impl<T> Deliveries<T> {
         if let Some(found) = self.chosen.by_ack_id(id).and_then(|index| self.at(index)) {
             return self.lookup(found);
         }
-        let made = id.strip_prefix(ACK_PREFIX).and_then(made_id::parse);
+        let made = id.strip_prefix(ACK_PREFIX).and_then(ids::parse);
         match made.and_then(|made| self.with_made_id(made)) {
             Some(found) if found.1.ids.ack_id.is_none() => self.lookup(found),
             None if made.is_some_and(|(tag, _)| self.is_drawn(tag)) => Lookup::Settled,
@@ -166,7 +159,7 @@ impl<T> Deliveries<T> {
 
     /// Whether `id` was the `ack` of a delivery in the mode `auto`.
     pub(super) fn was_consumed(&self, id: &str) -> bool {
-        let is_made = made_id::parse_consumed(id).is_some_and(|tag| self.is_drawn(tag));
+        let is_made = ids::parse_consumed(id).is_some_and(|tag| self.is_drawn(tag));
         is_made || self.chosen.was_settled(&SettledId::Consumed(SharedStr::new(id)))
     }
 
@@ -184,7 +177,7 @@ impl<T> Deliveries<T> {
         });
         match ranked.max_by(|one, other| one.0.cmp(&other.0)) {
             Some((_, found)) => self.lookup(found),
-            None if made_id::parse(message_id).is_some_and(|made| self.was_made(made)) => {
+            None if ids::parse(message_id).is_some_and(|made| self.was_made(made)) => {
                 Lookup::Settled
             }
             None => self.if_settled(&SettledId::Message(SharedStr::new(message_id))),
@@ -205,7 +198,7 @@ impl<T> Deliveries<T> {
     /// Whether an unacknowledged delivery has that `ack` id, or one that is settled had it if the
     /// session made it.
     pub(super) fn has_ack_id(&self, ack_id: &str) -> bool {
-        let made = ack_id.strip_prefix(ACK_PREFIX).and_then(made_id::parse);
+        let made = ack_id.strip_prefix(ACK_PREFIX).and_then(ids::parse);
         self.chosen.by_ack_id(ack_id).is_some() || made.is_some_and(|(tag, _)| self.is_drawn(tag))
     }
 
@@ -350,7 +343,7 @@ impl<T> Deliveries<T> {
     }
 
     fn with_message_id(&self, message_id: &str) -> impl Iterator<Item = (Index, &Entry<T>)> {
-        let made = made_id::parse(message_id).and_then(|made| self.with_made_id(made));
+        let made = ids::parse(message_id).and_then(|made| self.with_made_id(made));
         let made = made.filter(|(_, entry)| entry.ids.message_id.is_none());
         let chosen = self.chosen.by_message_id(message_id);
         chosen.filter_map(|index| self.at(index)).chain(made)
@@ -372,5 +365,198 @@ impl<T> Deliveries<T> {
 
     fn is_drawn(&self, tag: u64) -> bool {
         (1..self.next_tag).contains(&tag)
+    }
+}
+
+/// The number of a delivery, in the order in which a session made them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct DeliveryTag(pub(super) u64);
+
+impl DeliveryTag {
+    pub(in crate::server) fn number(self) -> u64 {
+        self.0
+    }
+}
+
+impl fmt::Display for DeliveryTag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A delivery that needs an acknowledgement: unacknowledged, or just settled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnackedDelivery<T> {
+    /// Its number.
+    pub tag: DeliveryTag,
+    /// The subscription that it was for.
+    pub subscription: SubscriptionId,
+    /// What the broker gave to [`Server::deliver`](crate::Server::deliver).
+    pub value: T,
+}
+
+/// The place of a delivery in the slab.
+pub(in crate::server) type Index = u32;
+
+/// Invariant: while it is open, it is linked in the list of its subscription; while it is held, it is not,
+/// and `previous` and `next` say nothing.
+#[derive(Debug)]
+pub(super) struct Entry<T> {
+    pub(super) tag: u64,
+    /// The index of its list, and of its subscription.
+    pub(super) list: u32,
+    pub(super) hold: Hold,
+    pub(super) previous: Option<Index>,
+    pub(super) next: Option<Index>,
+    pub(super) ids: ChosenIds,
+    pub(super) value: T,
+}
+
+impl<T> Entry<T> {
+    /// An open delivery that is not linked yet.
+    pub(super) fn new(tag: u64, list: u32, ids: ChosenIds, value: T) -> Self {
+        Self { tag, list, hold: Hold::Open, previous: None, next: None, ids, value }
+    }
+}
+
+/// Whether a transaction settles a delivery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hold {
+    /// None does: an ACK or NACK can settle it.
+    Open,
+    /// One does, and waits for COMMIT.
+    Held,
+}
+
+/// The ids that the application chose for one delivery. `None`: the session makes the id.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::server) struct ChosenIds {
+    pub(in crate::server) message_id: Option<SharedStr>,
+    pub(in crate::server) ack_id: Option<SharedStr>,
+}
+
+/// All unacknowledged deliveries of a session. An index is used again after its delivery was settled.
+#[derive(Debug)]
+pub(super) struct Entries<T>(Slab<Entry<T>>);
+
+impl<T> Entries<T> {
+    pub(super) fn new() -> Self {
+        Self(Slab::new())
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The index that the next [`Entries::insert`] uses.
+    pub(super) fn next_index(&self) -> Index {
+        // More would not fit into any memory.
+        Index::try_from(self.0.vacant_key()).unwrap_or(Index::MAX)
+    }
+
+    pub(super) fn insert(&mut self, entry: Entry<T>) {
+        self.0.insert(entry);
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: Index) -> Option<&Entry<T>> {
+        self.0.get(index as usize)
+    }
+
+    #[inline]
+    pub(super) fn get_mut(&mut self, index: Index) -> Option<&mut Entry<T>> {
+        self.0.get_mut(index as usize)
+    }
+
+    #[inline]
+    pub(super) fn remove(&mut self, index: Index) -> Option<Entry<T>> {
+        self.0.try_remove(index as usize)
+    }
+
+    pub(super) fn into_values(self) -> impl Iterator<Item = Entry<T>> {
+        self.0.into_iter().map(|(_, entry)| entry)
+    }
+}
+
+/// The unacknowledged deliveries of one subscription.
+///
+/// Those that are held are not linked: an ACK that covers all before it would visit them again and again.
+/// If an ACK settles all before it, the list is sorted by tag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct List {
+    pub(super) subscription: SubscriptionId,
+    /// What an ACK of one of them settles.
+    pub(super) scope: AckScope,
+    pub(super) first: Option<Index>,
+    pub(super) last: Option<Index>,
+    /// How many are open or held.
+    pub(super) len: usize,
+}
+
+impl List {
+    pub(super) const fn new(subscription: SubscriptionId, scope: AckScope) -> Self {
+        Self { subscription, scope, first: None, last: None, len: 0 }
+    }
+
+    /// Links an entry between two neighbours; `None` is an end of the list.
+    pub(super) fn link<T>(
+        &mut self,
+        previous: Option<Index>,
+        index: Index,
+        next: Option<Index>,
+        entries: &mut Entries<T>,
+    ) {
+        self.join(previous, Some(index), entries);
+        self.join(Some(index), next, entries);
+    }
+
+    /// Makes two entries neighbours; `None` is an end of the list.
+    pub(super) fn join<T>(
+        &mut self,
+        previous: Option<Index>,
+        next: Option<Index>,
+        entries: &mut Entries<T>,
+    ) {
+        match previous.and_then(|previous| entries.get_mut(previous)) {
+            Some(previous) => previous.next = next,
+            None => self.first = next,
+        }
+        match next.and_then(|next| entries.get_mut(next)) {
+            Some(next) => next.previous = previous,
+            None => self.last = previous,
+        }
+    }
+
+    /// The entry after `index`; with `None` the first one.
+    pub(super) fn after<T>(&self, index: Option<Index>, entries: &Entries<T>) -> Option<Index> {
+        match index {
+            Some(index) => entries.get(index)?.next,
+            None => self.first,
+        }
+    }
+
+    /// Where an entry is linked again: the entry that it comes behind. The search begins at `start`, and
+    /// `None` is the front.
+    ///
+    /// If an ACK settles all before it, the entry gets its old place, which is near the front: only
+    /// others that are linked again are before it. Otherwise its place says nothing, and it goes to the
+    /// end.
+    pub(super) fn place<T>(
+        &self,
+        tag: u64,
+        start: Option<Index>,
+        entries: &Entries<T>,
+    ) -> Option<Index> {
+        if self.scope == AckScope::Individual {
+            return self.last;
+        }
+        let mut place = start;
+        while let Some(next) = self.after(place, entries) {
+            if entries.get(next).is_none_or(|next| next.tag > tag) {
+                break;
+            }
+            place = Some(next);
+        }
+        place
     }
 }

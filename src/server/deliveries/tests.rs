@@ -5,7 +5,7 @@ use core::cmp::Reverse;
 
 use proptest::prelude::*;
 
-use super::settled::REMEMBERED;
+use super::ids::REMEMBERED;
 use super::*;
 
 const ONE: SubscriptionId = SubscriptionId::of_nobody(1, 0);
