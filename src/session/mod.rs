@@ -1,35 +1,26 @@
 //! The driver's view of either end of a session.
 
-mod close_reason;
 pub(crate) mod connection;
+mod error;
 mod foreign;
 mod heart_beat;
-mod identity;
-mod limit_exceeded;
 mod outbox;
-mod protocol_error;
-mod request_error;
-mod stats;
 mod timers;
-mod tolerance;
-mod usage_error;
+
+use alloc::boxed::Box;
+use core::{fmt, ptr};
 
 use bytes::BytesMut;
 
-pub use close_reason::CloseReason;
+pub use error::{
+    CloseReason, LimitExceeded, LimitKind, ProtocolError, Refused, RequestError, UsageError,
+};
 pub use foreign::ForeignProtocol;
 pub(crate) use foreign::Sender;
 pub use heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
-pub(crate) use identity::{Identity, Owner};
-pub use limit_exceeded::{LimitExceeded, LimitKind};
 pub use outbox::{Outbox, OutgoingFrame};
-pub use protocol_error::ProtocolError;
-pub use request_error::{Refused, RequestError};
-pub use stats::Stats;
 pub use timers::Instant;
 pub(crate) use timers::{Timer, later};
-pub use tolerance::Tolerance;
-pub use usage_error::UsageError;
 
 /// What a driver does with a session, be it a [`Client`](crate::Client) or a
 /// [`Server`](crate::Server).
@@ -205,4 +196,104 @@ pub enum Io<I> {
     /// Drop the socket. The last event was handed out, the output was written or lost, and the peer
     /// has ended its stream or had its time. Said from then on, and nothing else.
     Finished,
+}
+
+/// What a session has counted since it began: the result of [`Session::stats`](crate::Session::stats).
+///
+/// A client that [reconnects](crate::Client::reconnect) begins a new session, and counts from 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stats {
+    /// Frames that were read, without heart-beats.
+    pub frames_received: u64,
+    /// Frames that were queued, written or not, without heart-beats.
+    pub frames_queued: u64,
+    /// Bytes that were received.
+    pub bytes_received: u64,
+    /// Bytes that were taken from the outbox.
+    pub bytes_written: u64,
+    /// Line ends between frames: heart-beats, and the line end that some brokers send after each frame.
+    /// Modulo 2^32.
+    pub line_ends_received: u64,
+    /// Heart-beats that were queued, modulo 2^32.
+    pub heart_beats_queued: u64,
+    /// ERROR frames: a client has received one, or a server has queued one. Either ends the session.
+    pub errors: u64,
+    /// The most bytes that were in the inbox when a frame was looked for.
+    pub max_inbox_len: usize,
+    /// The most bytes that were in the outbox.
+    pub max_outbox_len: usize,
+    /// Server: the most deliveries that were unacknowledged.
+    pub max_unacknowledged: usize,
+}
+
+/// Whether a deviation from the text is accepted or an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tolerance {
+    /// It is accepted.
+    Accept,
+    /// It is an error.
+    Refuse,
+}
+
+impl Tolerance {
+    pub(crate) fn accepts(self) -> bool {
+        self == Self::Accept
+    }
+}
+
+/// Makes a session one of a kind while it is there: a byte on the heap, whose address is the session's
+/// for as long as it keeps the byte.
+///
+/// Two sessions that are there at the same time never share one. When a session is dropped, the
+/// allocator may give the address to a later one.
+pub(crate) struct Identity(Box<u8>);
+
+/// The session that a token is of: the address of its [`Identity`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Owner(usize);
+
+impl Identity {
+    pub(crate) fn new() -> Self {
+        Self(Box::new(0))
+    }
+
+    pub(crate) fn owner(&self) -> Owner {
+        Owner(ptr::from_ref(&*self.0).addr())
+    }
+}
+
+#[cfg(test)]
+impl Owner {
+    pub(crate) const NOBODY: Self = Self(0);
+}
+
+impl fmt::Debug for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Not the address: it differs from run to run.
+        f.write_str("_")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn the_address_is_not_shown() {
+        assert_eq!(alloc::format!("{:?}", Identity::new().owner()), "_");
+    }
+
+    #[test]
+    fn identities_that_are_there_together_differ_and_stay_when_moved() {
+        let identities: Vec<_> = (0..100).map(|_| Identity::new()).collect();
+        let mut owners: Vec<_> = identities.iter().map(Identity::owner).collect();
+        let moved: Vec<_> = identities.into_iter().collect();
+        assert!(moved.iter().map(Identity::owner).eq(owners.iter().copied()));
+        owners.sort();
+        owners.dedup();
+        assert_eq!(owners.len(), 100);
+    }
 }
