@@ -3,17 +3,16 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::endpoint::Client;
-use super::event::{Connected, Event};
-use super::leniency::{Deviation, Deviations};
-use super::message::{Message, MessageMeta};
+use super::client::Client;
+use super::config::{Deviation, Deviations};
+use super::event::{Connected, Event, Message, MessageMeta};
 use super::receipts::{OutboxRange, ReceiptId};
-use super::subscription::SubscriptionHandle;
+use super::subscriptions::SubscriptionHandle;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::escape::EscapeRules;
-use crate::frame::{HeaderEncoding, SharedStr, name};
+use crate::frame::{Command, Frame, HeaderEncoding, Headers, SharedStr, name};
 use crate::session::{CloseReason, ForeignProtocol, HeartBeat, Instant, ProtocolError, Sender};
-use crate::{Command, Frame, Headers, Version};
+use crate::version::Version;
 
 impl<I: Instant> Client<I> {
     /// The next event, if there is one. Not inlined, so that a poll without input stays cheap.

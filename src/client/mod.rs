@@ -46,38 +46,28 @@
 //! # }
 //! ```
 
-mod ack;
+#[expect(clippy::module_inception, reason = "the file is named after its type")]
+mod client;
 mod config;
-mod connect;
-mod endpoint;
 mod event;
-mod extra_headers;
+mod handshake;
 mod incoming;
-mod leniency;
-mod message;
-mod numbers;
 mod outgoing;
-mod raw_frame;
-mod receipt_deadlines;
 mod receipts;
 mod request;
-mod session_id;
 mod state;
-mod subscription;
 mod subscription_index;
 mod subscriptions;
-mod transaction;
 
-pub use ack::{AckRequest, AckToken};
-pub use config::{ClientConfig, ConnectCommand, VersionMismatch};
-pub use endpoint::Client;
-pub use event::{Connected, Event};
-pub use leniency::{Deviation, Leniency};
-pub use message::Message;
+pub use client::Client;
+pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMismatch};
+pub use event::{Connected, Event, Message};
 pub use receipts::{ReceiptId, Sent, Unconfirmed};
-pub use request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
-pub use subscription::SubscriptionHandle;
-pub use transaction::{EndTransaction, Transaction};
+pub use request::{
+    AckRequest, AckToken, EndTransaction, SendRequest, SubscribeRequest, Transaction,
+    UnsubscribeRequest,
+};
+pub use subscriptions::SubscriptionHandle;
 
 pub use crate::frame::AckMode;
 pub use crate::session::Tolerance;

@@ -2,23 +2,25 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::ack::AckRequest;
-use super::endpoint::Client;
-use super::receipts::{OutboxRange, ReceiptId};
-use super::request::{SendRequest, SubscribeRequest, UnsubscribeRequest, check_headers};
+use super::client::Client;
+use super::receipts::{OutboxRange, ReceiptId, own_number};
+use super::request::{
+    AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
+    check_headers,
+};
 use super::state::Disconnect;
-use super::subscription::SubscriptionHandle;
-use super::transaction::{EndTransaction, Transaction};
+use super::subscriptions::SubscriptionHandle;
+use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
+use crate::frame::{Command, Frame, name};
+use crate::session::{Instant, Refused, RequestError, UsageError};
+use crate::version::Version;
+
 #[cfg(doc)]
-use super::{ack::AckToken, event::Event};
-use crate::codec::{EncodeError, HeadWriter};
+use super::{event::Event, request::AckToken};
 #[cfg(doc)]
 use crate::frame::AckMode;
-use crate::frame::name;
 #[cfg(doc)]
 use crate::session::CloseReason;
-use crate::session::{Instant, Refused, RequestError, UsageError};
-use crate::{Command, Version};
 
 impl<I: Instant> Client<I> {
     /// Queues SEND.
@@ -319,6 +321,86 @@ impl<I: Instant> Client<I> {
         if let Some(timeout) = self.receipt_timeout {
             let deadlines = self.receipt_deadlines.get_or_insert_with(Default::default);
             deadlines.add(receipt, timeout, &self.receipts);
+        }
+        Ok(())
+    }
+}
+
+impl<I: Instant> Client<I> {
+    /// Queues a frame that the application has built, in the version of the session. Every client
+    /// command is allowed except CONNECT, STOMP and DISCONNECT.
+    ///
+    /// The session does not track what the frame does: a SUBSCRIBE makes no subscription of it, a BEGIN
+    /// no transaction. The RECEIPT becomes [`Event::Receipt`](super::Event::Receipt) if the `receipt` of
+    /// the frame is the text of a [`ReceiptId`](super::ReceiptId) of this session, otherwise
+    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt).
+    ///
+    /// The session names receipts, subscriptions and transactions by decimal numbers from 1 on. Name
+    /// those of the frame differently.
+    ///
+    /// # Errors
+    ///
+    /// * [`UsageError::WrongCommand`]: the command is not allowed.
+    /// * [`UsageError::ReservedNumber`]: `transaction`, or `id` of SUBSCRIBE and UNSUBSCRIBE, is a
+    ///   decimal number from 1 on, or `receipt` is such a number and no receipt of this session.
+    /// * [`UsageError::DuplicateSubscription`]: a live subscription has the `id` of a SUBSCRIBE.
+    /// * Otherwise those of [`Client::send`]; COMMIT and ABORT are not refused when the outbox is full.
+    pub fn send_frame(&mut self, frame: &Frame) -> Result<(), RequestError> {
+        let version = self.ready()?;
+        let command = frame.command();
+        match command {
+            Command::Send
+            | Command::Subscribe
+            | Command::Unsubscribe
+            | Command::Ack
+            | Command::Nack
+            | Command::Begin => self.connection.check_room()?,
+            Command::Commit | Command::Abort => {}
+            Command::Connect
+            | Command::Stomp
+            | Command::Disconnect
+            | Command::Connected
+            | Command::Message
+            | Command::Receipt
+            | Command::Error => return Err(UsageError::WrongCommand(command).into()),
+        }
+        self.check_numbers(frame)?;
+        let receipt = frame.headers().find(name::RECEIPT);
+        let receipt = receipt.and_then(|receipt| self.receipts.issued(&receipt.value_bytes()));
+        let write =
+            |out: &mut _| write_head(frame.as_frame_ref(), version, ContentLength::Automatic, out);
+        self.queue_with_receipt(command, receipt, &[frame.body()], write)
+    }
+
+    /// Refuses a frame with a number by which the session names something else, or may do so later:
+    /// the broker could not tell the two apart.
+    ///
+    /// Every header of a name is checked, because it is not known which one the broker reads.
+    fn check_numbers(&self, frame: &Frame) -> Result<(), UsageError> {
+        let all = |name| frame.headers().iter().filter(move |it| it.name() == name);
+        for receipt in all(name::RECEIPT) {
+            let bytes = receipt.value_bytes();
+            if own_number(&bytes).is_some() && self.receipts.issued(&bytes).is_none() {
+                return Err(UsageError::ReservedNumber(name::RECEIPT));
+            }
+        }
+        for transaction in all(name::TRANSACTION) {
+            if own_number(&transaction.value_bytes()).is_some() {
+                return Err(UsageError::ReservedNumber(name::TRANSACTION));
+            }
+        }
+        if !matches!(frame.command(), Command::Subscribe | Command::Unsubscribe) {
+            // The broker chose the `id` of ACK and NACK.
+            return Ok(());
+        }
+        for id in all(name::ID) {
+            let bytes = id.value_bytes();
+            if own_number(&bytes).is_some() {
+                return Err(UsageError::ReservedNumber(name::ID));
+            }
+            if frame.command() == Command::Subscribe && self.subscriptions.is_live(&bytes) {
+                return Err(UsageError::DuplicateSubscription);
+            }
         }
         Ok(())
     }

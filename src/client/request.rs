@@ -1,4 +1,4 @@
-//! The requests SEND, SUBSCRIBE and UNSUBSCRIBE, and the headers that each request owns.
+//! What the application can ask for, and how each request is written.
 //!
 //! A request borrows what it contains, so that the caller still has it when it is refused.
 
@@ -6,15 +6,14 @@ use alloc::borrow::Cow;
 use core::fmt;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
-use super::extra_headers::ExtraHeaders;
 use super::receipts::ReceiptId;
-use super::subscription::SubscriptionHandle;
-use super::transaction::Transaction;
+use super::state::SessionId;
+use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
-use crate::frame::{AckMode, SharedStr, name};
+use crate::frame::{AckMode, Command, Frame, SharedStr, name};
 use crate::session::UsageError;
-use crate::{Command, Frame};
 
 /// A SEND, for [`Client::send`](super::Client::send).
 ///
@@ -297,8 +296,227 @@ pub(super) fn check_headers<'a>(
     }
 }
 
+/// What acknowledges one message: the result of [`Message::token`](super::Message::token).
+///
+/// It is valid in the session in which the message came, and in no other. It shares its bytes with
+/// the read buffer: call [`AckToken::to_compact`] to keep one for long.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct AckToken {
+    pub(super) session: SessionId,
+    headers: AckHeaders,
+}
+
+/// The headers by which ACK and NACK name the message, with the values as the broker wrote them,
+/// byte for byte.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum AckHeaders {
+    /// STOMP 1.0, "ACK".
+    V1_0 { message_id: Bytes },
+    /// STOMP 1.1, "ACK".
+    V1_1 { subscription: Bytes, message_id: Bytes },
+    /// STOMP 1.2, "ACK".
+    V1_2 { ack: Bytes },
+}
+
+impl AckToken {
+    pub(super) fn new(session: SessionId, headers: AckHeaders) -> Self {
+        Self { session, headers }
+    }
+
+    /// The same token in bytes of its own, which does not keep the read buffer.
+    #[must_use]
+    pub fn to_compact(&self) -> Self {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        let headers = match &self.headers {
+            AckHeaders::V1_0 { message_id } => AckHeaders::V1_0 { message_id: copy(message_id) },
+            AckHeaders::V1_1 { subscription, message_id } => {
+                AckHeaders::V1_1 { subscription: copy(subscription), message_id: copy(message_id) }
+            }
+            AckHeaders::V1_2 { ack } => AckHeaders::V1_2 { ack: copy(ack) },
+        };
+        Self { session: self.session, headers }
+    }
+
+    fn write(&self, head: &mut HeadWriter<'_>) {
+        match &self.headers {
+            AckHeaders::V1_0 { message_id } => head.raw_header(name::MESSAGE_ID, message_id),
+            AckHeaders::V1_1 { subscription, message_id } => {
+                head.raw_header(name::SUBSCRIPTION, subscription);
+                head.raw_header(name::MESSAGE_ID, message_id);
+            }
+            AckHeaders::V1_2 { ack } => head.raw_header(name::ID, ack),
+        }
+    }
+}
+
+/// An ACK or NACK, for [`Client::ack`](super::Client::ack) and [`Client::nack`](super::Client::nack).
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct AckRequest<'a> {
+    pub(super) token: &'a AckToken,
+    pub(super) transaction: Option<&'a Transaction>,
+    pub(super) headers: ExtraHeaders<'a>,
+    pub(super) receipt: Option<ReceiptId>,
+}
+
+impl<'a> AckRequest<'a> {
+    /// The acknowledgement of a message.
+    pub fn new(token: &'a AckToken) -> Self {
+        Self { token, transaction: None, headers: ExtraHeaders::default(), receipt: None }
+    }
+
+    /// Makes it part of a transaction.
+    ///
+    /// Not every broker follows this: Artemis acknowledges at once, even if the transaction is aborted
+    /// later.
+    pub fn transaction(mut self, transaction: &'a Transaction) -> Self {
+        self.transaction = Some(transaction);
+        self
+    }
+
+    /// Adds a header after the others, such as `requeue` in a NACK for `RabbitMQ`; not one that the
+    /// request [owns](super::SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
+    }
+
+    /// Asks for a receipt.
+    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
+        self.receipt = Some(receipt);
+        self
+    }
+
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        self.token.write(head);
+        if let Some(transaction) = self.transaction {
+            transaction.write(head);
+        }
+        self.headers.write_with_receipt(head, self.receipt)
+    }
+}
+
+impl<'a> From<&'a AckToken> for AckRequest<'a> {
+    fn from(token: &'a AckToken) -> Self {
+        Self::new(token)
+    }
+}
+
+/// An open transaction: the result of [`Client::begin`](super::Client::begin).
+///
+/// It cannot be cloned, and COMMIT or ABORT takes it by value. If it is dropped, the transaction stays
+/// open until the session ends; then the broker aborts it (STOMP 1.2, "BEGIN").
+#[derive(PartialEq, Eq, Hash)]
+#[must_use = "a transaction that is never committed has no effect"]
+pub struct Transaction {
+    pub(super) session: SessionId,
+    number: u64,
+}
+
+impl Transaction {
+    pub(super) fn new(session: SessionId, number: u64) -> Self {
+        Self { session, number }
+    }
+
+    /// Writes the `transaction` header.
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) {
+        head.decimal(name::TRANSACTION, self.number);
+    }
+}
+
+impl fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Transaction({})", self.number)
+    }
+}
+
+/// A COMMIT or ABORT, for [`Client::commit`](super::Client::commit) and
+/// [`Client::abort`](super::Client::abort).
+#[derive(Debug)]
+#[must_use]
+pub struct EndTransaction<'a> {
+    pub(super) transaction: Transaction,
+    pub(super) headers: ExtraHeaders<'a>,
+    pub(super) receipt: Option<ReceiptId>,
+}
+
+impl<'a> EndTransaction<'a> {
+    /// The end of a transaction.
+    pub fn new(transaction: Transaction) -> Self {
+        Self { transaction, headers: ExtraHeaders::default(), receipt: None }
+    }
+
+    /// Adds a header after the others; not one that the request
+    /// [owns](super::SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
+    }
+
+    /// Asks for a receipt. The receipt of a COMMIT confirms that the transaction took effect.
+    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
+        self.receipt = Some(receipt);
+        self
+    }
+
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        self.transaction.write(head);
+        self.headers.write_with_receipt(head, self.receipt)
+    }
+}
+
+impl From<Transaction> for EndTransaction<'_> {
+    fn from(transaction: Transaction) -> Self {
+        Self::new(transaction)
+    }
+}
+
+/// Headers of the application, in its order.
+#[derive(Clone, Default)]
+pub(super) struct ExtraHeaders<'a>(SmallVec<[(&'a str, &'a str); 4]>);
+
+impl<'a> ExtraHeaders<'a> {
+    pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
+        self.0.push((name, value));
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.0.iter().copied()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {
+        self.iter().map(|(name, _)| name)
+    }
+
+    /// Writes the headers and, behind them, `receipt`.
+    pub(super) fn write_with_receipt(
+        &self,
+        head: &mut HeadWriter<'_>,
+        receipt: Option<ReceiptId>,
+    ) -> Result<(), EncodeError> {
+        for (name, value) in self.iter() {
+            head.header(name.as_bytes(), value.as_bytes())?;
+        }
+        if let Some(receipt) = receipt {
+            receipt.write(head);
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for ExtraHeaders<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let redacted = self.iter().map(|(name, value)| {
+            let is_secret = name::is_secret(name);
+            (name, if is_secret { "…" } else { value })
+        });
+        f.debug_map().entries(redacted).finish()
+    }
+}
+
 #[cfg(test)]
 mod tests {
+
     use alloc::format;
 
     use super::*;

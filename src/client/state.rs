@@ -3,8 +3,8 @@
 use core::fmt;
 
 use super::receipts::{OutboxRange, ReceiptId};
-use crate::Version;
-use crate::session::RequestError;
+use crate::session::{Owner, RequestError, UsageError};
+use crate::version::Version;
 
 /// How far a session has come.
 ///
@@ -88,5 +88,28 @@ impl State {
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.current.fmt(f)
+    }
+}
+
+/// One session of one client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct SessionId {
+    client: Owner,
+    /// How often the client has reconnected.
+    reconnects: u64,
+}
+
+impl SessionId {
+    pub(super) fn first(client: Owner) -> Self {
+        Self { client, reconnects: 0 }
+    }
+
+    pub(super) fn next(self) -> Self {
+        Self { reconnects: self.reconnects.wrapping_add(1), ..self }
+    }
+
+    /// Refuses a token of another session.
+    pub(super) fn check(self, token: Self) -> Result<(), UsageError> {
+        if self == token { Ok(()) } else { Err(UsageError::Stale) }
     }
 }

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
-use super::subscription::{EndedSubscription, Subscription};
+use super::subscriptions::{EndedSubscription, Subscription};
 
 /// All subscriptions of one id, or of one destination, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

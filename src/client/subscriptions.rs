@@ -1,15 +1,88 @@
-//! The subscriptions of a session, live and ended. No call searches all of them if there are many.
+//! The subscriptions of a client, live and ended, and to which of them a MESSAGE belongs.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::fmt;
 use core::num::NonZeroU64;
 
 use super::request::SubscribeRequest;
-use super::subscription::{EndedSubscription, Subscription, SubscriptionHandle};
 use super::subscription_index::{Group, SubscriptionIndex};
+use crate::codec::{EncodeError, HeadWriter};
+use crate::frame::{AckMode, name};
 use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
+
+/// A subscription of a client: the result of [`Client::subscribe`](super::Client::subscribe).
+///
+/// It is not the `id` header. It stays valid until the subscription ends, also in the sessions that
+/// follow when the client [reconnects](super::Client::reconnect).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubscriptionHandle {
+    pub(super) number: NonZeroU64,
+    pub(super) owner: Owner,
+}
+
+impl fmt::Debug for SubscriptionHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SubscriptionHandle({})", self.number)
+    }
+}
+
+/// A live subscription, with what its SUBSCRIBE said.
+#[derive(Clone, Debug)]
+pub(super) struct Subscription {
+    pub(super) handle: SubscriptionHandle,
+    /// The `id` header.
+    pub(super) id: Box<str>,
+    pub(super) destination: Box<str>,
+    pub(super) ack_mode: AckMode,
+    pub(super) headers: Box<[(Box<str>, Box<str>)]>,
+}
+
+impl Subscription {
+    pub(super) fn number(&self) -> u64 {
+        self.handle.number.get()
+    }
+
+    /// Whether the client acknowledges its messages.
+    pub(super) fn is_by_client(&self) -> bool {
+        self.ack_mode.is_by_client()
+    }
+
+    /// Writes the headers of SUBSCRIBE, without `receipt`.
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        head.header(name::ID.as_bytes(), self.id.as_bytes())?;
+        head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?;
+        match self.ack_mode {
+            // The default in all versions.
+            AckMode::Auto => {}
+            AckMode::Client => head.header(name::ACK.as_bytes(), b"client")?,
+            AckMode::ClientIndividual => head.header(name::ACK.as_bytes(), b"client-individual")?,
+        }
+        for (name, value) in &self.headers {
+            head.header(name.as_bytes(), value.as_bytes())?;
+        }
+        Ok(())
+    }
+}
+
+/// A subscription that has ended. Messages that arrive late still belong to it.
+#[derive(Debug)]
+pub(super) struct EndedSubscription {
+    pub(super) id: Box<str>,
+    pub(super) destination: Box<str>,
+    /// Whether the client acknowledges its messages.
+    pub(super) is_by_client: bool,
+}
+
+impl From<Subscription> for EndedSubscription {
+    fn from(subscription: Subscription) -> Self {
+        let is_by_client = subscription.is_by_client();
+        let Subscription { id, destination, .. } = subscription;
+        Self { id, destination, is_by_client }
+    }
+}
 
 /// The subscription to which a message belongs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -325,12 +398,12 @@ impl Subscriptions {
 
 #[cfg(test)]
 mod tests {
+
     use alloc::format;
 
     use proptest::prelude::*;
 
     use super::*;
-    use crate::frame::AckMode;
     use crate::session::Identity;
 
     fn subscriptions() -> Subscriptions {

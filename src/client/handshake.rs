@@ -9,9 +9,9 @@ use super::config::{ClientConfig, ConnectCommand, VersionMismatch};
 use super::request::check_headers;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::escape::EscapeRules;
-use crate::frame::{SharedStr, name};
+use crate::frame::{Command, Frame, SharedStr, name};
 use crate::session::{HeartBeat, ProtocolError, UsageError};
-use crate::{Command, Frame, Version, VersionSet};
+use crate::version::{Version, VersionSet};
 
 /// What CONNECT offers.
 ///
@@ -118,6 +118,7 @@ fn escaped(value: &[u8]) -> Cow<'_, [u8]> {
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
 
     fn connect(config: &ClientConfig) -> Result<BytesMut, UsageError> {

@@ -7,22 +7,19 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 
-use super::config::ClientConfig;
-use super::connect::Offer;
+use super::config::{ClientConfig, Leniency};
 use super::event::Event;
-use super::leniency::Leniency;
-use super::receipt_deadlines::ReceiptDeadlines;
-use super::receipts::{ReceiptId, Receipts, Unconfirmed};
-use super::session_id::SessionId;
-use super::state::State;
+use super::handshake::Offer;
+use super::receipts::{ReceiptDeadlines, ReceiptId, Receipts, Unconfirmed};
+use super::state::{SessionId, State};
 use super::subscriptions::Subscriptions;
-use crate::Version;
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
     HeartBeatIntervals, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox, RequestError,
     Session, Stats, UsageError, inherent_session_methods,
 };
+use crate::version::Version;
 
 /// The client's end of one session at a time.
 ///
