@@ -75,7 +75,7 @@ mod tests {
             tracing::warn!(session = "1", %queue, "slow \u{2066}consumer");
         });
         let said = said.0.lock().unwrap();
-        let line = str::from_utf8(&said).unwrap();
+        let line = core::str::from_utf8(&said).unwrap();
         let shown = r#"slow \u{2066}consumer session="1" queue=a\u{202e}b\nc\u{2028}d\u{1b}[2J"#;
         assert!(line.ends_with(&format!("{shown}\n")) && line.lines().count() == 1, "{line:?}");
     }

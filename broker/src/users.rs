@@ -7,7 +7,21 @@ use core::fmt;
 use constant_time_eq::constant_time_eq_32;
 use sha2::{Digest, Sha256};
 
-use crate::backend::Login;
+/// Who a client says that it is, by one reading of its CONNECT.
+#[derive(PartialEq, Eq)]
+pub struct Login {
+    /// `login` of its CONNECT.
+    pub name: String,
+    /// `passcode`; empty if there was none.
+    pub passcode: String,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Neither is for a log.
+        f.debug_struct("Login").finish_non_exhaustive()
+    }
+}
 
 /// The users that are let in.
 ///

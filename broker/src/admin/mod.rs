@@ -1,6 +1,5 @@
 //! What there is, told over HTTP in JSON: connections and queues. Nothing can be changed.
 
-mod records;
 mod routes;
 
 use alloc::sync::Arc;
@@ -16,9 +15,9 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
+use self::routes::{Hosts, Sources};
 use crate::backend::Backend;
-
-pub(crate) use records::{Entry, Known, Record, Records, user};
+use crate::records::Records;
 
 /// Connections at a time. Those that come when there are so many wait.
 const MAX_CONNECTIONS: usize = 16;
@@ -34,23 +33,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Admin {
     pub(crate) socket: TcpListener,
     pub(crate) address: SocketAddr,
-}
-
-/// What the answers are made of.
-struct Sources<B> {
-    records: Records,
-    backend: B,
-    hosts: Hosts,
-}
-
-/// Which names a client may have found this by.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Hosts {
-    /// On loopback, `localhost` and addresses. A web page elsewhere could point a name of its own here, and
-    /// have the browser read this for it (DNS rebinding).
-    Loopback,
-    /// Elsewhere, any.
-    Any,
 }
 
 impl Admin {

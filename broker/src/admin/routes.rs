@@ -10,11 +10,28 @@ use hyper::header::{
 use hyper::{Method, Request, Response, StatusCode};
 use serde::Serialize;
 
-use super::{Hosts, Sources};
 use crate::backend::Backend;
+use crate::records::Records;
 
 /// Connections or queues in an answer.
 const PAGE_LEN: usize = 1000;
+
+/// What the answers are made of.
+pub(super) struct Sources<B> {
+    pub(super) records: Records,
+    pub(super) backend: B,
+    pub(super) hosts: Hosts,
+}
+
+/// Which names a client may have found this by.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hosts {
+    /// On loopback, `localhost` and addresses. A web page elsewhere could point a name of its own here, and
+    /// have the browser read this for it (DNS rebinding).
+    Loopback,
+    /// Elsewhere, any.
+    Any,
+}
 
 #[derive(Serialize)]
 struct Index {
@@ -104,7 +121,6 @@ fn json(status: StatusCode, value: &impl Serialize) -> Response<Full<Bytes>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::Records;
     use crate::backend::{Memory, MemoryLimits};
 
     fn status(hosts: Hosts, method: &str, uri: &str, host: &str) -> u16 {

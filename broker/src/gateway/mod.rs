@@ -20,14 +20,11 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use self::refusals::failure;
-use crate::admin::{Known, Record};
 use crate::backend::{Channel, Notice, Outcome, Wanted};
-use crate::broker::{Config, Selectors};
+use crate::config::{Config, Selectors};
 use crate::names;
-use crate::transport::Closing;
-
-/// `message` of the ERROR that ends a session with the broker.
-pub(crate) const SHUTTING_DOWN: &str = "broker is shutting down";
+use crate::records::{Known, Record};
+use crate::transport::{Closing, SHUTTING_DOWN};
 
 type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
 
@@ -245,10 +242,8 @@ impl<C: Channel> Gateway<C> {
         if let Some(responder) = self.owed.pop_front() {
             server.confirm(responder);
         }
-        if self.owed.is_empty()
-            && let Some((responder, failure)) = self.last.take()
-        {
-            self.end(server, responder, &failure);
+        if self.owed.is_empty() {
+            self.give_up(server);
         }
     }
 

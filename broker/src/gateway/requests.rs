@@ -12,11 +12,12 @@ use stomp_proto::server::{
 };
 use tracing::{info, warn};
 
-use super::{Gateway, Server, failure, heart_beat};
-use crate::admin::user;
+use super::refusals::failure;
+use super::{Gateway, Server, heart_beat};
 use crate::backend::{Channel, Job, Login, Outcome, Outgoing, Submitted};
-use crate::broker::Selectors;
+use crate::config::Selectors;
 use crate::names;
+use crate::records::user;
 use crate::transport::Closing;
 
 const SOFTWARE: &str = concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERSION"));

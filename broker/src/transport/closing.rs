@@ -9,6 +9,9 @@ use tokio_tungstenite::tungstenite::error::{
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+/// `message` of the ERROR that ends a session with the broker.
+pub(crate) const SHUTTING_DOWN: &str = "broker is shutting down";
+
 /// What a Close frame says: a code, and a reason for people. TCP has no place for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Closing {
@@ -65,7 +68,7 @@ fn code_of_fault(error: &ProtocolError) -> CloseCode {
 /// What the broker has told the client, by the `message` of its ERROR.
 fn code_of_failure(message: &str) -> CloseCode {
     match message {
-        crate::gateway::SHUTTING_DOWN => CloseCode::Away,
+        SHUTTING_DOWN => CloseCode::Away,
         // There is no room now, and may be later.
         "queue is full" | "resource_error" | "too many sessions" => CloseCode::Again,
         // It is neither the client's fault nor its choice.

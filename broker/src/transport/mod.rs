@@ -1,74 +1,14 @@
-//! What carries a session's bytes: the loop of a connection knows no more than this.
+//! What carries a session's bytes: TCP or WebSocket.
 
 mod closing;
+mod interface;
 mod tcp;
 mod websocket;
 
-use std::io;
-
-use stomp_proto::Session;
-
-pub(crate) use closing::{Closing, Fault};
+pub(crate) use closing::{Closing, SHUTTING_DOWN};
+pub(crate) use interface::{Broken, Reading, Transport};
 pub(crate) use tcp::Tcp;
 pub(crate) use websocket::{WebSocket, accept};
-
-/// How much is read at a time.
-const READ_LEN: usize = 16 << 10;
-
-/// Our end of the stream.
-#[derive(PartialEq, Eq)]
-enum End {
-    Open,
-    Wanted,
-    Done,
-}
-
-/// Whether a session is to be read into now.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reading {
-    Wanted,
-    /// The peer has to wait.
-    Held,
-}
-
-impl Reading {
-    /// As [`Io::Wait`](stomp_proto::Io::Wait) says.
-    pub(crate) fn when(read: bool) -> Self {
-        if read { Self::Wanted } else { Self::Held }
-    }
-}
-
-pub(crate) trait Transport: Send {
-    /// Reads into a session, if that is wanted, and writes from it, if there is something, as soon as
-    /// one or the other can be done. A call that is given up has done nothing.
-    ///
-    /// That the peer has ended its stream is no error: the session is told.
-    fn progress<S>(
-        &mut self,
-        session: &mut S,
-        reading: Reading,
-    ) -> impl Future<Output = Result<(), Broken>> + Send
-    where
-        S: Session + Send;
-
-    /// Nothing more will be written: the next `progress` ends our stream, and says why.
-    fn close_write(&mut self, closing: &Closing);
-}
-
-/// Why a connection brings no more frames.
-#[derive(Debug)]
-pub(crate) enum Broken {
-    /// It is dead.
-    Lost,
-    /// What carries the frames is at fault. Frames can still be written. Said once.
-    Fault(Fault),
-}
-
-impl From<io::Error> for Broken {
-    fn from(_: io::Error) -> Self {
-        Self::Lost
-    }
-}
 
 #[cfg(test)]
 mod tests {
@@ -83,8 +23,8 @@ mod tests {
     use tokio_tungstenite::client_async;
 
     use super::*;
-    use crate::admin::{Record, Records};
-    use crate::{Protocol, Subprotocol};
+    use crate::config::{Protocol, Subprotocol};
+    use crate::records::{Record, Records};
 
     fn record() -> Arc<Record> {
         let peer = ([127, 0, 0, 1], 1).into();

@@ -10,8 +10,9 @@ use stomp_proto::Session;
 use tokio::io::{AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
-use super::{Broken, Closing, End, READ_LEN, Reading, Transport};
-use crate::admin::Record;
+use super::closing::Closing;
+use super::interface::{Broken, End, READ_LEN, Reading, Transport};
+use crate::records::Record;
 
 pub(crate) struct Tcp {
     stream: TcpStream,

@@ -21,9 +21,10 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 use tokio_tungstenite::{WebSocketStream, accept_hdr_async_with_config};
 
-use super::{Broken, Closing, End, Fault, READ_LEN, Reading, Transport};
-use crate::Subprotocol;
-use crate::admin::Record;
+use super::closing::{Closing, Fault};
+use super::interface::{Broken, End, READ_LEN, Reading, Transport};
+use crate::config::Subprotocol;
+use crate::records::Record;
 
 /// Bytes of pongs, headers that we add and what is written at a time, besides the longest message.
 const PONGS_LEN: usize = 1 << 20;
@@ -133,9 +134,8 @@ impl WebSocket {
                 (self.is_unflushed, has_written) = (true, true);
             }
         }
-        if self.is_unflushed
-            && let Poll::Ready(flushed) = self.socket.poll_flush_unpin(context)
-        {
+        let flush = self.is_unflushed.then(|| self.socket.poll_flush_unpin(context));
+        if let Some(Poll::Ready(flushed)) = flush {
             // Not tried again if it failed: a connection that is dead stays so.
             self.is_unflushed = false;
             flushed.map_err(lost)?;

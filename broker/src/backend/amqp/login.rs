@@ -13,7 +13,7 @@ use lapin::uri::AMQPUri;
 use lapin::{Connection, ConnectionProperties, Error};
 use tokio::time::timeout;
 
-use crate::backend::Login;
+use crate::users::Login;
 
 /// How long the broker has to answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

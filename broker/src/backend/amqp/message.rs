@@ -16,15 +16,25 @@ use stomp_proto::destination::{
 use stomp_proto::frame::name::CONTENT_TYPE;
 use stomp_proto::server::{Delivery, DeliveryBuilder, ErrorResponse};
 
-use super::Token;
-use super::step::short;
-use crate::backend::Notice;
+use crate::backend::interface::Notice;
 use crate::backend::spelling::{X_STOMP_DESTINATION, is_reserved, leads_to};
 
 /// The AMQP property `delivery-mode` of a message that is kept on disk.
 const PERSISTENT_MODE: u8 = 2;
 
 type With = fn(BasicProperties, ShortString) -> BasicProperties;
+
+/// A delivery of a RabbitMQ: its delivery tag.
+#[derive(Clone, Copy, Debug)]
+pub struct Token(pub(super) u64);
+
+/// A name or property as AMQP writes it.
+pub(super) fn short(text: &str) -> Result<ShortString, ErrorResponse> {
+    ShortString::try_new(text).map_err(|_| {
+        let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
+        ErrorResponse::new("Processing error").explanation(explanation)
+    })
+}
 
 /// The properties and header table of what a client sends; the spelling of its destination, where
 /// RabbitMQ would not spell it so.

@@ -12,8 +12,9 @@ use stomp_proto::destination::{
 use stomp_proto::frame::{AckMode, Header};
 use stomp_proto::server::ErrorResponse;
 
-use super::{Token, message};
-use crate::backend::{Job, Outcome, Outgoing, spelling};
+use super::message::{self, Token, short};
+use crate::backend::interface::{Job, Outcome, Outgoing};
+use crate::backend::spelling;
 
 /// What tells the consumers of a session apart: the id of a subscription may be used again.
 pub(super) type ConsumerNumber = u64;
@@ -141,14 +142,6 @@ fn step(
         }
         Action::Cancel { tag } => Some(Step::Cancel { tag }),
         Action::Delete { queue } => Some(Step::Delete { queue: short(&queue)? }),
-    })
-}
-
-/// A name or property as AMQP writes it.
-pub(super) fn short(text: &str) -> Result<ShortString, ErrorResponse> {
-    ShortString::try_new(text).map_err(|_| {
-        let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
-        ErrorResponse::new("Processing error").explanation(explanation)
     })
 }
 

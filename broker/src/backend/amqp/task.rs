@@ -22,11 +22,13 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::time::timeout;
 use tracing::debug;
 
+use super::config::Amqp;
 use super::failure::{failure, is_access_refused, refused};
 use super::login::connect;
+use super::message::Token;
 use super::step::{ConsumerNumber, Publish, Start, Step};
-use super::{Amqp, Token};
-use crate::backend::{Login, Outcome};
+use crate::backend::interface::Outcome;
+use crate::users::Login;
 
 /// Unsettled deliveries of a consumer that does not say `prefetch-count`.
 const PREFETCH_COUNT: u16 = 1000;
@@ -370,7 +372,7 @@ async fn reason(fault: Fault, mut events: impl Stream<Item = Event> + Unpin) -> 
 mod tests {
     use tokio::sync::mpsc::unbounded_channel;
 
-    use super::super::AmqpLimits;
+    use super::super::admission::AmqpLimits;
     use super::*;
 
     #[tokio::test]

@@ -11,7 +11,8 @@ use stomp_proto::destination::{DeliveryMode, Properties, message_reply_to};
 use stomp_proto::frame::name::DESTINATION;
 use stomp_proto::server::Delivery;
 
-use crate::backend::{Outgoing, spelling};
+use crate::backend::interface::Outgoing;
+use crate::backend::spelling;
 
 /// What a message takes besides its bytes, about, with its place in a queue.
 const OVERHEAD: usize = 512;

@@ -6,6 +6,7 @@ mod message;
 mod pattern;
 mod queue;
 mod refusal;
+mod room;
 mod step;
 
 use alloc::sync::Arc;
@@ -19,45 +20,15 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use self::core::{Core, Mail, Performed};
-use super::{Backend, Channel, Job, Login, Notice, Outcome, Queues, Submitted, Wanted};
-use crate::users::Users;
+use crate::backend::interface::{
+    Backend, Channel, Job, Notice, Outcome, Queues, Submitted, Wanted,
+};
+use crate::users::{Login, Users};
 use message::Held;
-use queue::{Position, QueueId, SessionId};
+use queue::{SessionId, Token};
 use step::{Step, steps};
 
-/// Bounds on what the queues hold.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemoryLimits {
-    /// Bytes in one queue, with all that is delivered and not settled. Who sends to a full queue has
-    /// to wait; one of a single session drops the oldest messages that nobody has instead. Default:
-    /// 64 MiB.
-    pub max_queue_len: usize,
-    /// Bytes of all messages, which they never exceed. When half of it is taken, a queue is full that
-    /// would have more than its share, which is a quarter of it by [`MemoryLimits::max_queues`]; so that
-    /// whoever fills the memory does not keep out those who do not. Default: 1 GiB.
-    pub max_len: usize,
-    /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
-    pub max_wait: Duration,
-    /// Queues, and as many again that are of a single session each. Default: 16,384.
-    pub max_queues: usize,
-    /// Bindings. Default: 65,536.
-    pub max_bindings: usize,
-    /// Unsettled deliveries of a consumer that does not say `prefetch-count`. Default: 1,000.
-    pub prefetch_count: u16,
-}
-
-impl Default for MemoryLimits {
-    fn default() -> Self {
-        Self {
-            max_queue_len: 64 << 20,
-            max_len: 1 << 30,
-            max_wait: Duration::from_secs(30),
-            max_queues: 16_384,
-            max_bindings: 65_536,
-            prefetch_count: 1000,
-        }
-    }
-}
+pub use room::MemoryLimits;
 
 /// Queues in memory.
 #[derive(Clone, Debug)]
@@ -128,13 +99,6 @@ pub struct MemoryChannel {
 struct Waiting {
     steps: Vec<Step>,
     deadline: Instant,
-}
-
-/// A delivery of a queue in memory.
-#[derive(Clone, Copy, Debug)]
-pub struct Token {
-    queue: QueueId,
-    position: Position,
 }
 
 impl Channel for MemoryChannel {

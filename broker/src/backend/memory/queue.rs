@@ -7,7 +7,7 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 
 use super::message::{Kept, Message, Time};
-use crate::backend::{Outcome, QueueRecord};
+use crate::backend::interface::{Outcome, QueueRecord};
 
 /// Names a queue; not used again when it is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +19,13 @@ pub(super) struct SessionId(pub(super) u64);
 
 /// The place of a message in its queue.
 pub(super) type Position = u64;
+
+/// A delivery of a queue in memory.
+#[derive(Clone, Copy, Debug)]
+pub struct Token {
+    pub(super) queue: QueueId,
+    pub(super) position: Position,
+}
 
 #[derive(Debug)]
 pub(super) struct Queue {

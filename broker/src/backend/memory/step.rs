@@ -6,9 +6,9 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{Action, ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
-use super::Token;
 use super::message::{Held, Message};
-use crate::backend::{Job, Outcome};
+use super::queue::Token;
+use crate::backend::interface::{Job, Outcome};
 
 #[derive(Debug)]
 pub(super) enum Step {

@@ -1,7 +1,6 @@
 //! All queues, exchanges and consumers, under one lock: sessions, and what they ask for.
 
 mod prospect;
-mod room;
 mod topology;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -13,13 +12,12 @@ use stomp_proto::server::ErrorResponse;
 use tokio::sync::Notify;
 use tracing::warn;
 
-use self::room::{Lack, Room};
 use super::exchange::Exchanges;
 use super::message::Held;
-use super::queue::{Assignment, Queue, QueueId, SessionId};
+use super::queue::{Assignment, Queue, QueueId, SessionId, Token};
+use super::room::{Lack, MemoryLimits, Room};
 use super::step::Step;
-use super::{MemoryLimits, Token};
-use crate::backend::{Outcome, Queues};
+use crate::backend::interface::{Outcome, Queues};
 
 /// Messages that are the turn of a session, and not fetched.
 const MAX_MAIL: usize = 256;
@@ -254,9 +252,8 @@ impl Core {
 
     /// Gives back unseen what was not fetched.
     fn give_back(&mut self, mail: &Mail) {
-        if let Mail::Message(queue, it) = mail
-            && let Some(queue) = self.queues.get_mut(queue)
-        {
+        let Mail::Message(queue, it) = mail else { return };
+        if let Some(queue) = self.queues.get_mut(queue) {
             queue.settle(it.position, Outcome::Unsent);
         }
     }

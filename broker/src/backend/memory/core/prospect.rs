@@ -7,10 +7,10 @@ use stomp_proto::destination::QueueFlags;
 use stomp_proto::server::ErrorResponse;
 
 use super::Core;
-use super::room::{Need, Room};
 use crate::backend::memory::message::Message;
-use crate::backend::memory::queue::SessionId;
+use crate::backend::memory::queue::{Queue, SessionId};
 use crate::backend::memory::refusal;
+use crate::backend::memory::room::{Lack, Need, Room};
 use crate::backend::memory::step::Step;
 
 /// Bytes of a name or key, as in AMQP.
@@ -178,4 +178,184 @@ fn check_same(name: &str, current: Made, wanted: Made) -> Result<(), ErrorRespon
     };
     same("durable", |flags| flags.durable)?;
     same("auto_delete", |flags| flags.auto_delete)
+}
+
+impl Core {
+    /// Whether there is room for all that is needed. What there never can be room for is refused.
+    fn room_for(&self, need: &Need<'_>) -> Result<Room, ErrorResponse> {
+        let Self { limits, held, .. } = self;
+        for name in need.queues.keys() {
+            let Some(id) = self.names.get(*name) else { continue };
+            if self.queues.get(id).is_some_and(|it| it.bytes() >= limits.max_queue_len) {
+                return Ok(Room::Lacking(Lack::Queue(*id)));
+            }
+        }
+        if held.bytes() + need.bytes <= limits.free() {
+            return Ok(Room::Enough { for_owned: limits.max_queue_len });
+        }
+        let mut lack = None;
+        for (name, of_queue) in &need.queues {
+            if need.bytes > limits.free() && *of_queue > limits.share() {
+                return Err(refusal::too_much());
+            }
+            let has = self.queue_of_name(name).map_or(0, Queue::bytes);
+            if has + of_queue > limits.share() {
+                let (all, queue) = (need.bytes, self.names.get(*name).copied());
+                lack.get_or_insert(Lack::Bytes { all, queue, of_queue: *of_queue });
+            }
+        }
+        let for_owned = limits.max_queue_len.min(limits.share());
+        Ok(lack.map_or(Room::Enough { for_owned }, Room::Lacking))
+    }
+
+    /// Tells those who wait, if there may be room for them now.
+    pub(super) fn look_for_room(&mut self) {
+        let Self { waiting, sessions, queues, limits, held, .. } = self;
+        waiting.retain(|session, lack| {
+            if !lack.has_gone(queues, limits, held.bytes()) {
+                return true;
+            }
+            if let Some(session) = sessions.get(session) {
+                session.has_mail.notify_one();
+            }
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use bytes::Bytes;
+    use stomp_proto::destination::{Planner, PlannerConfig};
+    use stomp_proto::{Command, Frame};
+    use tokio::sync::Notify;
+
+    use super::*;
+    use crate::backend::interface::{Job, Outcome, Outgoing};
+    use crate::backend::memory::core::{Mail, Performed};
+    use crate::backend::memory::message::{ENTRY, Held};
+    use crate::backend::memory::queue::SessionId;
+    use crate::backend::memory::queue::Token;
+    use crate::backend::memory::room::MemoryLimits;
+    use crate::backend::memory::step::{Step, steps};
+    use crate::names;
+
+    const MAX_LEN: usize = 64_000;
+    const QUEUES: usize = 4;
+
+    fn core() -> (Core, Held) {
+        let held = Held::default();
+        let limits = MemoryLimits { max_len: MAX_LEN, max_queues: QUEUES, ..Default::default() };
+        (Core::new(limits, held.clone()), held)
+    }
+
+    fn send(destination: &str, len: usize, held: &Held) -> Vec<Step> {
+        let frame = Frame::builder(Command::Send).header("destination", destination).build();
+        let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
+        let body = Bytes::from(vec![b'x'; len]);
+        let message = Some(Outgoing { headers: frame.headers(), body: &body });
+        steps(vec![Job::Carry { plan: plan.unwrap(), message }], held)
+    }
+
+    fn subscribe(core: &mut Core, destination: &str, held: &Held) -> SessionId {
+        let session = core.open(Arc::new(Notify::new()));
+        let frame = Frame::builder(Command::Subscribe).header("destination", destination);
+        let frame = frame.header("id", "0").header("ack", "client").build();
+        let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
+        let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }], held);
+        assert!(matches!(core.perform(session, steps), Performed::Done));
+        session
+    }
+
+    fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
+        match core.fetch(session)? {
+            Mail::Message(queue, it) => Some(Token { queue, position: it.position }),
+            Mail::Cancelled(_) => None,
+        }
+    }
+
+    /// Commits to queues that nobody reads, and to topics whose subscribers settle now and then.
+    #[test]
+    fn no_more_is_ever_held_than_may_be() {
+        let (mut core, held) = core();
+        let sender = core.open(Arc::new(Notify::new()));
+        let topics = ["/topic/a", "/topic/a", "/topic/b"];
+        let subscribers = topics.map(|topic| subscribe(&mut core, topic, &held));
+        // Of Knuth, the same in every run.
+        let mut state: u64 = 1;
+        let mut draw = |most: usize| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            usize::try_from(state >> 40).unwrap() % most
+        };
+        let (mut done, mut waiting, mut most) = (0, 0, 0);
+        let mut open = Vec::new();
+        for _ in 0..20_000 {
+            match draw(8) {
+                0 => {
+                    let session = subscribers[draw(3)];
+                    open.extend(core::iter::from_fn(|| fetch(&mut core, session)));
+                }
+                1 if !open.is_empty() => {
+                    let token = open.swap_remove(draw(open.len()));
+                    core.settle(Outcome::Consumed, &[token]);
+                }
+                2 => {
+                    let session = subscribe(&mut core, &format!("/queue/{}", draw(QUEUES)), &held);
+                    let tokens = Vec::from_iter(fetch(&mut core, session));
+                    core.settle(Outcome::Consumed, &tokens);
+                    core.close(session, &[]);
+                }
+                _ => {
+                    let largest = [100, 3000, 30_000][draw(3)];
+                    let commit: Vec<_> = (0..=draw(4))
+                        .flat_map(|_| {
+                            let all = ["/queue/0", "/queue/1", "/queue/2", "/queue/3"];
+                            let destination = [&all[..], &topics].concat()[draw(7)];
+                            send(destination, draw(largest), &held)
+                        })
+                        .collect();
+                    match core.perform(sender, commit) {
+                        Performed::Done => done += 1,
+                        Performed::Full(steps) => {
+                            waiting += 1;
+                            core.abandon(sender, steps);
+                        }
+                        Performed::Failed(_) => {}
+                    }
+                }
+            }
+            most = most.max(held.bytes());
+            assert!(held.bytes() <= MAX_LEN, "{}", held.bytes());
+        }
+        assert!(done > 1000 && waiting > 1000 && most > MAX_LEN / 2, "{done} {waiting} {most}");
+        for session in subscribers {
+            core.close(session, &[]);
+        }
+        for queue in 0..QUEUES {
+            let session = subscribe(&mut core, &format!("/queue/{queue}"), &held);
+            while let Some(token) = fetch(&mut core, session) {
+                core.settle(Outcome::Consumed, &[token]);
+            }
+        }
+        assert_eq!(held.bytes(), 0);
+    }
+
+    #[test]
+    fn a_message_counts_once_and_its_places_each() {
+        let (mut core, held) = core();
+        let sender = core.open(Arc::new(Notify::new()));
+        let first = subscribe(&mut core, "/topic/a", &held);
+        let send = || send("/topic/a", 1000, &held);
+        core.perform(sender, send());
+        let one = held.bytes();
+        let second = subscribe(&mut core, "/topic/a", &held);
+        core.perform(sender, send());
+        assert_eq!(held.bytes(), 2 * one + ENTRY);
+        core.close(first, &[]);
+        assert_eq!(held.bytes(), one);
+        core.close(second, &[]);
+        assert_eq!(held.bytes(), 0);
+    }
 }

@@ -5,7 +5,7 @@ use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
 use super::{Core, Mail};
-use crate::backend::Outcome;
+use crate::backend::interface::Outcome;
 use crate::backend::memory::queue::{Consumer, Queue, QueueId, SessionId};
 
 impl Core {

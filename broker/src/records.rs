@@ -10,7 +10,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use stomp_proto::{HeartBeatIntervals, Version};
 
-use crate::{Protocol, names};
+use crate::config::Protocol;
+use crate::names;
 
 /// The longest name of a user that is kept, in bytes.
 const MAX_USER_LEN: usize = 255;
@@ -59,7 +60,7 @@ pub(crate) struct Known {
 
 /// Some of the connections, and how many there are.
 #[derive(Debug, Serialize)]
-pub(super) struct Connections {
+pub(crate) struct Connections {
     total: usize,
     connections: Vec<Connection>,
 }
@@ -108,7 +109,7 @@ impl Records {
     }
 
     /// So many connections, from the one with that number on, counted from 0.
-    pub(super) fn connections(&self, from: usize, count: usize) -> Connections {
+    pub(crate) fn connections(&self, from: usize, count: usize) -> Connections {
         let all = lock(&self.0);
         let total = all.records.len();
         let some: Vec<_> = all.records.values().skip(from).take(count).cloned().collect();
