@@ -1,6 +1,7 @@
 //! One step of what a broker does for a frame.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
@@ -154,12 +155,14 @@ impl ConsumerTag {
         self.0.strip_prefix(Self::ID)
     }
 
-    /// The header that identifies its SUBSCRIBE.
-    pub(super) fn origin(&self) -> Origin<'_> {
+    /// The header that identifies its SUBSCRIBE, as RabbitMQ's errors write it.
+    pub(super) fn origin(&self) -> String {
         let text = self.as_str();
         match self.subscription_id() {
-            Some(id) => Origin::Id(id),
-            None => Origin::Destination(text.strip_prefix(Self::DESTINATION).unwrap_or(text)),
+            Some(id) => format!("id='{id}'"),
+            None => {
+                format!("destination='{}'", text.strip_prefix(Self::DESTINATION).unwrap_or(text))
+            }
         }
     }
 }
@@ -173,20 +176,5 @@ impl Borrow<str> for ConsumerTag {
 impl fmt::Display for ConsumerTag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())
-    }
-}
-
-/// The header that identifies a SUBSCRIBE. `Display` writes it as RabbitMQ's errors do.
-pub(super) enum Origin<'a> {
-    Id(&'a str),
-    Destination(&'a str),
-}
-
-impl fmt::Display for Origin<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Id(id) => write!(f, "id='{id}'"),
-            Self::Destination(destination) => write!(f, "destination='{destination}'"),
-        }
     }
 }

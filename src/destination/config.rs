@@ -6,8 +6,6 @@ use super::grammar::TOPIC_EXCHANGE;
 
 /// The configuration of a [`Planner`](super::Planner).
 ///
-/// Build it with the rest from the default, as below: new fields can appear with a minor version.
-///
 /// ```
 /// use stomp_proto::destination::{PlannerConfig, QueueDefaults};
 /// let queue_defaults = QueueDefaults::RABBITMQ_3_11;
@@ -114,11 +112,5 @@ impl QueueDefaults {
 impl Default for QueueDefaults {
     fn default() -> Self {
         Self::RABBITMQ_4_3
-    }
-}
-
-impl Exclusivity {
-    pub(super) fn is_exclusive(self) -> bool {
-        self == Self::Exclusive
     }
 }

@@ -8,15 +8,14 @@ use super::action::{Action, Arguments, ConsumerTag, QueueFlags, TEMP_QUEUE_ID};
 use super::error::{DestinationError, PlanError, PlannerLimit};
 use super::grammar::{Destination, Kind};
 use super::name::{PREFETCH_COUNT, REPLY_TO, X_QUEUE_NAME};
-use super::planner::{PlannerState, Subscription, Unnamed, check_room, destination};
+use super::planner::{Planner, Subscription, Unnamed, check_room, destination};
 use super::properties::{Properties, ack_mode, number};
 use super::queue::{Declaration, Purpose, consumer_arguments, is_durable};
-use crate::Command;
 use crate::frame::name::{ID, MESSAGE_ID};
-use crate::frame::{AckMode, Headers, SharedStr};
+use crate::frame::{AckMode, Command, Headers, SharedStr};
 
 pub(super) fn subscribe(
-    state: &mut PlannerState,
+    planner: &mut Planner,
     given_id: Option<&str>,
     headers: Headers<'_>,
     name: impl FnOnce(Unnamed<'_>) -> String,
@@ -35,22 +34,28 @@ pub(super) fn subscribe(
     let mode = ack_mode(headers)?;
     let destination = parsed?;
     let kind = destination.kind();
-    let (exchange, key) = destination.route(&state.config.topic_exchange);
+    let (exchange, key) = destination.route(&planner.config.topic_exchange);
     let purpose = match kind {
         Kind::Queue => Some(Purpose::Named),
-        Kind::Exchange => Some(Purpose::Exchange(state.config.queue_defaults.exchange)),
-        Kind::Topic => Some(Purpose::Topic(state.config.queue_defaults.topic)),
+        Kind::Exchange => Some(Purpose::Exchange(planner.config.queue_defaults.exchange)),
+        Kind::Topic => Some(Purpose::Topic(planner.config.queue_defaults.topic)),
         Kind::AmqQueue | Kind::ReplyQueue => None,
-        Kind::TempQueue => return Err(is_temp_queue(Command::Subscribe, &text)),
+        Kind::TempQueue => {
+            return Err(PlanError::TempQueue {
+                command: Command::Subscribe,
+                destination: SharedStr::new(&text),
+            });
+        }
     };
     let declaration = purpose
-        .map(|purpose| Declaration::read(headers, purpose, state.config.queue_type))
+        .map(|purpose| Declaration::read(headers, purpose, planner.config.queue_type))
         .transpose()?;
-    let tag = state.free_tag(given_id, headers, &text)?;
+    let tag = planner.free_tag(given_id, headers, &text)?;
     let arguments = consumer_arguments(headers)?;
     let lifetime = declaration.as_ref().map(Declaration::lifetime);
     let named = lifetime.filter(|_| kind == Kind::Queue);
-    let is_known = named.map(|asked| state.has_to_declare(key, asked)).transpose()? == Some(false);
+    let is_known =
+        named.map(|asked| planner.has_to_declare(key, asked)).transpose()? == Some(false);
 
     // Nothing is refused from here on.
     let is_bound = matches!(kind, Kind::Exchange | Kind::Topic);
@@ -59,7 +64,11 @@ pub(super) fn subscribe(
             Some(id) if is_durable => Unnamed::Durable { exchange, key, id },
             _ => Unnamed::Subscription,
         };
-        queue_name(headers, unnamed, name)
+        match headers.get(X_QUEUE_NAME) {
+            Some(given) if !given.is_empty() => SharedStr::new(&given),
+            // AMQP lets the broker choose a name if it is empty, and the planner would not know it.
+            Some(_) | None => SharedStr::new(&name(unnamed)),
+        }
     } else {
         SharedStr::new(key)
     };
@@ -77,15 +86,15 @@ pub(super) fn subscribe(
         plan.push(Action::Bind { queue: queue.clone(), exchange, key });
     }
     if let Some(lifetime) = named.filter(|_| !is_known) {
-        state.declared.insert(queue.clone(), lifetime);
+        planner.declared.insert(queue.clone(), lifetime);
     }
     let destination = SharedStr::new(&text);
-    state.subscriptions.insert(tag, Subscription { destination, kind, mode, queue });
+    planner.subscriptions.insert(tag, Subscription { destination, kind, mode, queue });
     Ok(plan)
 }
 
 pub(super) fn send<'a>(
-    state: &mut PlannerState,
+    planner: &mut Planner,
     headers: Headers<'a>,
     name: impl FnOnce(Unnamed<'_>) -> String,
 ) -> Result<Vec<Action<'a>>, PlanError> {
@@ -94,23 +103,29 @@ pub(super) fn send<'a>(
     }
     let text = destination(headers, Command::Send)?;
     let destination = Destination::parse(&text)?;
-    let (exchange, key) = destination.route(&state.config.topic_exchange);
+    let (exchange, key) = destination.route(&planner.config.topic_exchange);
     let declaration = match destination.kind() {
         Kind::Queue => {
-            let declaration = Declaration::read(headers, Purpose::Named, state.config.queue_type)?;
-            state.has_to_declare(key, declaration.lifetime())?.then_some(declaration)
+            let declaration =
+                Declaration::read(headers, Purpose::Named, planner.config.queue_type)?;
+            planner.has_to_declare(key, declaration.lifetime())?.then_some(declaration)
         }
         Kind::Exchange | Kind::Topic | Kind::AmqQueue | Kind::ReplyQueue => None,
-        Kind::TempQueue => return Err(is_temp_queue(Command::Send, &text)),
+        Kind::TempQueue => {
+            return Err(PlanError::TempQueue {
+                command: Command::Send,
+                destination: SharedStr::new(&text),
+            });
+        }
     };
-    let temp_queue = temp_queue(state, headers)?;
+    let temp_queue = temp_queue(planner, headers)?;
     let mut properties = Properties::current(headers)?;
 
     // Nothing is refused from here on.
     let (exchange, key) = (SharedStr::new(exchange), SharedStr::new(key));
     let mut plan = Vec::new();
     if let Some(declaration) = declaration {
-        state.declared.insert(key.clone(), declaration.lifetime());
+        planner.declared.insert(key.clone(), declaration.lifetime());
         plan.push(declaration.declare(key.clone()));
     }
     match temp_queue {
@@ -120,7 +135,7 @@ pub(super) fn send<'a>(
             let queue = SharedStr::new(&name(Unnamed::TempQueue(&temp)));
             plan.extend(reply_consumer(&temp, &queue));
             properties.set_reply_to(&queue);
-            state.temp_queues.insert(temp, queue);
+            planner.temp_queues.insert(temp, queue);
         }
     }
     plan.push(Action::Publish { exchange, key, properties });
@@ -128,31 +143,18 @@ pub(super) fn send<'a>(
 }
 
 /// The temporary queue that `reply-to` names, if it names one.
-fn temp_queue(state: &PlannerState, headers: Headers<'_>) -> Result<Option<TempQueue>, PlanError> {
+fn temp_queue(planner: &Planner, headers: Headers<'_>) -> Result<Option<TempQueue>, PlanError> {
     let Some(reply_to) = headers.get(REPLY_TO) else { return Ok(None) };
     let Ok(destination) = Destination::parse(&reply_to) else {
         return Err(PlanError::InvalidValue { name: REPLY_TO });
     };
     let Destination::TempQueue(temp) = destination else { return Ok(None) };
-    if let Some(queue) = state.temp_queues.get(&*temp) {
+    if let Some(queue) = planner.temp_queues.get(&*temp) {
         return Ok(Some(TempQueue::Known(queue.clone())));
     }
-    let max = state.config.max_temp_queues;
-    check_room(state.temp_queues.len(), max, PlannerLimit::TempQueues)?;
+    let max = planner.config.max_temp_queues;
+    check_room(planner.temp_queues.len(), max, PlannerLimit::TempQueues)?;
     Ok(Some(TempQueue::New(SharedStr::new(&temp))))
-}
-
-/// The name of a queue that the destination does not name: `x-queue-name`, or the embedder's.
-fn queue_name(
-    headers: Headers<'_>,
-    unnamed: Unnamed<'_>,
-    name: impl FnOnce(Unnamed<'_>) -> String,
-) -> SharedStr {
-    match headers.get(X_QUEUE_NAME) {
-        Some(given) if !given.is_empty() => SharedStr::new(&given),
-        // AMQP lets the broker choose a name if it is empty, and the planner would not know that name.
-        Some(_) | None => SharedStr::new(&name(unnamed)),
-    }
 }
 
 /// A temporary name in `reply-to`.
@@ -177,8 +179,4 @@ fn reply_consumer(temp: &str, queue: &SharedStr) -> [Action<'static>; 2] {
             arguments: Arguments::new(),
         },
     ]
-}
-
-fn is_temp_queue(command: Command, destination: &str) -> PlanError {
-    PlanError::TempQueue { command, destination: SharedStr::new(destination) }
 }

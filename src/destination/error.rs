@@ -6,8 +6,7 @@ use core::fmt;
 
 use super::action::ConsumerTag;
 use super::grammar::Kind;
-use crate::Command;
-use crate::frame::SharedStr;
+use crate::frame::{Command, SharedStr};
 
 /// Why a text is not a destination.
 ///

@@ -9,7 +9,7 @@ use core::fmt;
 use super::error::DestinationError;
 
 /// The exchange that routes to every queue by its name.
-pub(super) const DEFAULT_EXCHANGE: &str = "";
+const DEFAULT_EXCHANGE: &str = "";
 /// The exchange that `/topic` stands for.
 pub(super) const TOPIC_EXCHANGE: &str = "amq.topic";
 
@@ -141,14 +141,14 @@ impl fmt::Display for Destination<'_> {
         let prefix = self.kind().prefix();
         match self {
             Self::Exchange { name, key: Some(key) } => {
-                write!(f, "{prefix}/{}/{}", EncodedSlashes(name), EncodedSlashes(key))
+                write!(f, "{prefix}/{}/{}", name.replace('/', SLASH), key.replace('/', SLASH))
             }
             Self::Exchange { name, key: None }
             | Self::Queue(name)
             | Self::Topic(name)
             | Self::AmqQueue(name)
             | Self::ReplyQueue(name)
-            | Self::TempQueue(name) => write!(f, "{prefix}/{}", EncodedSlashes(name)),
+            | Self::TempQueue(name) => write!(f, "{prefix}/{}", name.replace('/', SLASH)),
         }
     }
 }
@@ -181,7 +181,7 @@ impl Kind {
     ];
 
     /// What stands before the slash before the name.
-    pub(super) const fn prefix(self) -> &'static str {
+    const fn prefix(self) -> &'static str {
         match self {
             Self::Exchange => "/exchange",
             Self::Queue => "/queue",
@@ -193,7 +193,7 @@ impl Kind {
     }
 
     /// Splits a destination behind its prefix: the kind, and the text from the next slash on.
-    pub(super) fn split_prefix(text: &str) -> Option<(Self, &str)> {
+    fn split_prefix(text: &str) -> Option<(Self, &str)> {
         Self::ALL.into_iter().find_map(|kind| {
             let path = text.strip_prefix(kind.prefix())?;
             // RabbitMQ 4.3.5 counts the slash to the prefix of reply queues, so that `/reply-queue`
@@ -202,23 +202,19 @@ impl Kind {
             (path.starts_with('/') || is_bare).then_some((kind, path))
         })
     }
+}
 
-    /// The name that RabbitMQ's errors use.
-    const fn as_str(self) -> &'static str {
-        match self {
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The names in RabbitMQ's errors.
+        f.pad(match self {
             Self::Exchange => "exchange",
             Self::Queue => "queue",
             Self::Topic => "topic",
             Self::AmqQueue => "amqqueue",
             Self::ReplyQueue => "reply_queue",
             Self::TempQueue => "temp_queue",
-        }
-    }
-}
-
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.as_str())
+        })
     }
 }
 
@@ -275,7 +271,7 @@ pub(super) const SLASH: &str = "%2F";
 
 /// Which percent signs begin an escape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PercentEncoding {
+enum PercentEncoding {
     /// `%2F` is a slash; any other percent sign is itself. RabbitMQ 4.3.5 reads SEND and SUBSCRIBE so.
     Slash,
     /// `%XX` is a byte. RabbitMQ 4.3.5 writes MESSAGE so.
@@ -284,7 +280,7 @@ pub(super) enum PercentEncoding {
 
 impl PercentEncoding {
     /// The name without its escapes; `None` if an escape is malformed or the name is not UTF-8.
-    pub(super) fn decode(self, name: &str) -> Option<Cow<'_, str>> {
+    fn decode(self, name: &str) -> Option<Cow<'_, str>> {
         match self {
             Self::Slash if name.contains(SLASH) => Some(Cow::Owned(name.replace(SLASH, "/"))),
             Self::Bytes if name.contains('%') => decode_bytes(name).map(Cow::Owned),
@@ -293,23 +289,8 @@ impl PercentEncoding {
     }
 }
 
-/// Writes a name for SEND or SUBSCRIBE.
-pub(super) struct EncodedSlashes<'a>(pub(super) &'a str);
-
-impl fmt::Display for EncodedSlashes<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, part) in self.0.split('/').enumerate() {
-            if index > 0 {
-                f.write_str(SLASH)?;
-            }
-            f.write_str(part)?;
-        }
-        Ok(())
-    }
-}
-
 /// Writes a name for MESSAGE.
-pub(super) struct EncodedBytes<'a>(pub(super) &'a str);
+struct EncodedBytes<'a>(&'a str);
 
 impl fmt::Display for EncodedBytes<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

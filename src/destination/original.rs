@@ -7,16 +7,15 @@ use alloc::vec::Vec;
 use super::action::{Action, Arguments, QueueFlags};
 use super::error::PlanError;
 use super::grammar::{Destination, Kind, SLASH, TOPIC_EXCHANGE};
-use super::planner::{PlannerState, Subscription, Unnamed, destination};
+use super::planner::{Planner, Subscription, Unnamed, destination};
 use super::properties::{Properties, ack_mode};
-use crate::Command;
-use crate::frame::{Headers, SharedStr};
+use crate::frame::{Command, Headers, SharedStr};
 
 /// The exchange that `/queue` is bound to.
 const DIRECT_EXCHANGE: &str = "amq.direct";
 
 pub(super) fn subscribe(
-    state: &mut PlannerState,
+    planner: &mut Planner,
     given_id: Option<&str>,
     headers: Headers<'_>,
     name: impl FnOnce(Unnamed<'_>) -> String,
@@ -24,7 +23,7 @@ pub(super) fn subscribe(
     let text = destination(headers, Command::Subscribe)?;
     let destination = parse(&text)?;
     let mode = ack_mode(headers)?;
-    let tag = state.free_tag(given_id, headers, &text)?;
+    let tag = planner.free_tag(given_id, headers, &text)?;
 
     // Nothing is refused from here on.
     let (exchange, key) = route(&destination);
@@ -44,7 +43,7 @@ pub(super) fn subscribe(
         arguments: Arguments::new(),
     });
     let destination = SharedStr::new(&text);
-    state.subscriptions.insert(tag, Subscription { destination, kind, mode, queue });
+    planner.subscriptions.insert(tag, Subscription { destination, kind, mode, queue });
     Ok(plan)
 }
 

@@ -12,9 +12,8 @@ use super::error::{PlanError, PlannerLimit};
 use super::grammar::Kind;
 use super::queue::Lifetime;
 use super::{current, original, queue};
-use crate::Command;
 use crate::frame::name::{DESTINATION, ID};
-use crate::frame::{AckMode, Headers, SharedStr};
+use crate::frame::{AckMode, Command, Headers, SharedStr};
 
 /// Makes plans for the frames of one session, and remembers what the next plans depend on.
 ///
@@ -41,14 +40,24 @@ use crate::frame::{AckMode, Headers, SharedStr};
 /// ```
 #[derive(Clone, Debug)]
 pub struct Planner {
-    state: PlannerState,
+    pub(super) config: PlannerConfig,
+    /// The queues that were declared because a destination named them.
+    pub(super) declared: BTreeMap<SharedStr, Lifetime>,
+    pub(super) subscriptions: BTreeMap<ConsumerTag, Subscription>,
+    /// The queue of each temporary name.
+    pub(super) temp_queues: BTreeMap<SharedStr, SharedStr>,
 }
 
 impl Planner {
     /// A planner for a new session.
     #[must_use]
     pub fn new(config: PlannerConfig) -> Self {
-        Self { state: PlannerState::new(config) }
+        Self {
+            config,
+            declared: BTreeMap::new(),
+            subscriptions: BTreeMap::new(),
+            temp_queues: BTreeMap::new(),
+        }
     }
 
     /// The steps of a SUBSCRIBE. Send its RECEIPT after the last step.
@@ -83,9 +92,9 @@ impl Planner {
         headers: Headers<'_>,
         name: impl FnOnce(Unnamed<'_>) -> String,
     ) -> Result<Vec<Action<'static>>, PlanError> {
-        match self.state.config.scheme {
-            Scheme::Original => original::subscribe(&mut self.state, id, headers, name),
-            Scheme::Current => current::subscribe(&mut self.state, id, headers, name),
+        match self.config.scheme {
+            Scheme::Original => original::subscribe(self, id, headers, name),
+            Scheme::Current => current::subscribe(self, id, headers, name),
         }
     }
 
@@ -104,9 +113,9 @@ impl Planner {
         headers: Headers<'a>,
         name: impl FnOnce(Unnamed<'_>) -> String,
     ) -> Result<Vec<Action<'a>>, PlanError> {
-        match self.state.config.scheme {
+        match self.config.scheme {
             Scheme::Original => original::send(headers),
-            Scheme::Current => current::send(&mut self.state, headers, name),
+            Scheme::Current => current::send(self, headers, name),
         }
     }
 
@@ -120,7 +129,7 @@ impl Planner {
     ///
     /// [`PlanError`]: the frame is refused, and the planner is unchanged.
     pub fn unsubscribe(&mut self, headers: Headers<'_>) -> Result<Vec<Action<'static>>, PlanError> {
-        let is_durable = match self.state.config.scheme {
+        let is_durable = match self.config.scheme {
             Scheme::Original => false,
             Scheme::Current => queue::is_durable(headers),
         };
@@ -133,13 +142,13 @@ impl Planner {
             (None, Some(destination)) => ConsumerTag::of_destination(&destination),
             (None, None) => return Err(PlanError::MissingIdAndDestination),
         };
-        let Some(subscription) = self.state.end(tag.as_str()) else {
+        let Some(subscription) = self.forget(tag.as_str()) else {
             return Err(PlanError::UnknownSubscription(tag));
         };
         let mut plan = vec![Action::Cancel { tag }];
         if is_durable && subscription.kind == Kind::Topic {
             // A destination may have named it too: then the next SEND has to declare it again.
-            self.state.declared.remove(&subscription.queue);
+            self.declared.remove(&subscription.queue);
             plan.push(Action::Delete { queue: subscription.queue });
         }
         Ok(plan)
@@ -148,96 +157,13 @@ impl Planner {
     /// The live subscription with that consumer tag. A temporary queue is not a subscription.
     #[must_use]
     pub fn subscription(&self, tag: &str) -> Option<&Subscription> {
-        self.state.subscriptions.get(tag)
+        self.subscriptions.get(tag)
     }
 
     /// To be called when the broker ended a consumer, for example because its queue was deleted. Forgets
     /// the consumer and the queue, and returns the ERROR that RabbitMQ sends; `None` if there was no such
     /// consumer.
     pub fn cancelled(&mut self, tag: &str) -> Option<PlanError> {
-        self.state.cancel(tag).map(PlanError::Cancelled)
-    }
-
-    /// Forgets a subscription that ended without an UNSUBSCRIBE, for example because its plan failed and
-    /// the session continues.
-    pub fn forget(&mut self, tag: &str) -> Option<Subscription> {
-        self.state.end(tag)
-    }
-}
-
-/// What a SUBSCRIBE asked for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Subscription {
-    /// Its `destination`.
-    pub destination: SharedStr,
-    /// The kind of its destination.
-    pub kind: Kind,
-    /// Its `ack`.
-    pub mode: AckMode,
-    /// The queue that it consumes from.
-    pub queue: SharedStr,
-}
-
-/// The purpose of a queue that has no name yet. The embedder makes the name, because this crate has no
-/// random numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unnamed<'a> {
-    /// A subscription. No other queue of the broker may have the name.
-    Subscription,
-    /// A durable subscription. The name must depend on these three values only, so that the next
-    /// session finds the queue.
-    ///
-    /// A hash will do: RabbitMQ 4.3.5 takes `stomp-subscription-` and an MD5 over key and id. Two users
-    /// with the same three values share the queue, unless the name depends on the user as well.
-    Durable {
-        /// The exchange that the queue will be bound to.
-        exchange: &'a str,
-        /// The routing key of the binding.
-        key: &'a str,
-        /// The `id` of the SUBSCRIBE.
-        id: &'a str,
-    },
-    /// Replies, by the temporary name that the client chose. No other queue of the broker may have the
-    /// name, and nobody may be able to guess it: whoever knows it can send to the queue.
-    TempQueue(&'a str),
-}
-
-/// Invariant: `declared`, `subscriptions` and `temp_queues` are no longer than `config` allows.
-#[derive(Clone, Debug)]
-pub(super) struct PlannerState {
-    pub(super) config: PlannerConfig,
-    /// The queues that were declared because a destination named them.
-    pub(super) declared: BTreeMap<SharedStr, Lifetime>,
-    pub(super) subscriptions: BTreeMap<ConsumerTag, Subscription>,
-    /// The queue of each temporary name.
-    pub(super) temp_queues: BTreeMap<SharedStr, SharedStr>,
-}
-
-impl PlannerState {
-    pub(super) fn new(config: PlannerConfig) -> Self {
-        Self {
-            config,
-            declared: BTreeMap::new(),
-            subscriptions: BTreeMap::new(),
-            temp_queues: BTreeMap::new(),
-        }
-    }
-
-    /// Ends a subscription. The broker deletes an auto-delete queue when its last consumer ends, so after
-    /// the last subscription of this session the next frame that names the queue declares it again.
-    pub(super) fn end(&mut self, tag: &str) -> Option<Subscription> {
-        let subscription = self.subscriptions.remove(tag)?;
-        let queue = &*subscription.queue;
-        let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
-        if is_auto_delete && !self.has_consumer(queue) {
-            self.declared.remove(queue);
-        }
-        Some(subscription)
-    }
-
-    /// Ends the subscription or the temporary queue with that tag, and forgets its queue.
-    pub(super) fn cancel(&mut self, tag: &str) -> Option<ConsumerTag> {
         let entry = self.subscriptions.remove_entry(tag);
         let (tag, queue) = if let Some((tag, subscription)) = entry {
             (tag, subscription.queue)
@@ -247,7 +173,20 @@ impl PlannerState {
             (ConsumerTag::of_id(id), queue)
         };
         self.declared.remove(&queue);
-        Some(tag)
+        Some(PlanError::Cancelled(tag))
+    }
+
+    /// Forgets a subscription that ended without an UNSUBSCRIBE, for example because its plan failed and
+    /// the session continues.
+    pub fn forget(&mut self, tag: &str) -> Option<Subscription> {
+        let subscription = self.subscriptions.remove(tag)?;
+        let queue = &*subscription.queue;
+        // The broker deletes such a queue with its last consumer: the next frame declares it again.
+        let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
+        if is_auto_delete && !self.has_consumer(queue) {
+            self.declared.remove(queue);
+        }
+        Some(subscription)
     }
 
     /// Whether a frame that asks for the lifetime `asked` has to declare the queue that its
@@ -293,6 +232,44 @@ impl PlannerState {
     }
 }
 
+/// What a SUBSCRIBE asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Subscription {
+    /// Its `destination`.
+    pub destination: SharedStr,
+    /// The kind of its destination.
+    pub kind: Kind,
+    /// Its `ack`.
+    pub mode: AckMode,
+    /// The queue that it consumes from.
+    pub queue: SharedStr,
+}
+
+/// The purpose of a queue that has no name yet. The embedder makes the name, because this crate has no
+/// random numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unnamed<'a> {
+    /// A subscription. No other queue of the broker may have the name.
+    Subscription,
+    /// A durable subscription. The name must depend on these three values only, so that the next
+    /// session finds the queue.
+    ///
+    /// A hash will do: RabbitMQ 4.3.5 takes `stomp-subscription-` and an MD5 over key and id. Two users
+    /// with the same three values share the queue, unless the name depends on the user as well.
+    Durable {
+        /// The exchange that the queue will be bound to.
+        exchange: &'a str,
+        /// The routing key of the binding.
+        key: &'a str,
+        /// The `id` of the SUBSCRIBE.
+        id: &'a str,
+    },
+    /// Replies, by the temporary name that the client chose. No other queue of the broker may have the
+    /// name, and nobody may be able to guess it: whoever knows it can send to the queue.
+    TempQueue(&'a str),
+}
+
 pub(super) fn destination(
     headers: Headers<'_>,
     command: Command,
@@ -312,7 +289,7 @@ mod tests {
     use proptest::sample::select;
 
     use super::*;
-    use crate::Frame;
+    use crate::frame::Frame;
 
     const HEADERS: [(&str, &str); 36] = [
         ("id", "0"),
@@ -415,7 +392,7 @@ mod tests {
         let declare = position(plan, |action| matches!(action, Action::Declare { .. }));
         prop_assert!(declare < consume);
         let bind = position(plan, |action| matches!(action, Action::Bind { .. }));
-        match (planner.state.config.scheme, bind) {
+        match (planner.config.scheme, bind) {
             (Scheme::Original, Some(bind)) => prop_assert!(Some(bind) < consume),
             (Scheme::Original, None) => prop_assert_eq!(subscription.kind, Kind::Exchange),
             (Scheme::Current, bind) => {
@@ -556,9 +533,9 @@ mod tests {
                 if refused {
                     prop_assert_eq!(format!("{before:?}"), format!("{planner:?}"));
                 }
-                prop_assert!(planner.state.declared.len() <= 2);
-                prop_assert!(planner.state.subscriptions.len() <= 3);
-                prop_assert!(planner.state.temp_queues.len() <= 1);
+                prop_assert!(planner.declared.len() <= 2);
+                prop_assert!(planner.subscriptions.len() <= 3);
+                prop_assert!(planner.temp_queues.len() <= 1);
             }
         }
     }

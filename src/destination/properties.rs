@@ -10,8 +10,8 @@ use super::name::{
     PROPERTIES, REPLY_TO, TIMESTAMP, TYPE, USER_ID,
 };
 use crate::frame::name::{ACK, CONTENT_LENGTH, CONTENT_TYPE, DESTINATION};
-use crate::frame::value::BLANKS;
 use crate::frame::{AckMode, Header, Headers};
+use crate::version::BLANKS;
 
 /// The headers of a SEND as AMQP properties and as entries of the AMQP header table.
 ///
@@ -225,7 +225,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::{Command, Frame};
+    use crate::frame::{Command, Frame};
 
     fn send() -> Frame {
         let start = Frame::builder(Command::Send)

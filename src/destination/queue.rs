@@ -10,8 +10,8 @@ use super::name::{
     X_STREAM_MATCH_UNFILTERED, X_STREAM_OFFSET,
 };
 use super::properties::{boolean, number, parse_boolean, parse_number};
-use crate::frame::value::BLANKS;
 use crate::frame::{Headers, SharedStr};
+use crate::version::BLANKS;
 
 /// What a queue is declared for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,8 +64,10 @@ impl Declaration {
         // releases differ in what is exclusive (`QueueDefaults`).
         let (auto_delete, exclusive) = match purpose {
             Purpose::Named => (!durable, !durable),
-            Purpose::Exchange(exclusivity) => (true, exclusivity.is_exclusive()),
-            Purpose::Topic(exclusivity) => (true, !durable && exclusivity.is_exclusive()),
+            Purpose::Exchange(exclusivity) => (true, exclusivity == Exclusivity::Exclusive),
+            Purpose::Topic(exclusivity) => {
+                (true, !durable && exclusivity == Exclusivity::Exclusive)
+            }
         };
         let flags = QueueFlags {
             durable: Some(durable),
@@ -187,7 +189,7 @@ mod tests {
 
     use super::*;
     use crate::destination::QueueDefaults;
-    use crate::{Command, Frame};
+    use crate::frame::{Command, Frame};
 
     const EXCHANGE: Purpose = Purpose::Exchange(QueueDefaults::RABBITMQ_4_3.exchange);
     const TOPIC: Purpose = Purpose::Topic(QueueDefaults::RABBITMQ_4_3.topic);
