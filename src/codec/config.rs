@@ -1,14 +1,11 @@
 //! The configuration of a decoder, and the rules that follow from it and from the version.
 
 use super::limits::Limits;
-use crate::Command;
-use crate::frame::MAX_HEAD_LEN;
+use crate::frame::{Command, MAX_HEAD_LEN};
 use crate::version::Version;
 
 /// The configuration of a [`Decoder`](super::Decoder) or [`Scanner`](super::Scanner). The default is for a
 /// server.
-///
-/// Build it with the rest from the default, as below: new fields can appear with a minor version.
 ///
 /// ```
 /// use stomp_proto::codec::{DecoderConfig, Limits};

@@ -4,9 +4,8 @@ use bytes::{BufMut, BytesMut};
 
 use super::error::EncodeError;
 use super::special_bytes::{count_special_bytes, needs_no_escape};
-use crate::Command;
-use crate::frame::escape::EscapeRules;
-use crate::frame::{FrameRef, Header, Headers, MAX_HEAD_LEN, SharedStr, name, value};
+use crate::frame::text::EscapeRules;
+use crate::frame::{Command, FrameRef, Header, Headers, MAX_HEAD_LEN, SharedStr, name, text};
 use crate::version::Version;
 
 /// Whether `content-length` is written if the frame has none.
@@ -128,7 +127,7 @@ fn check_content_length(header: Header<'_>, body: &[u8]) -> Result<bool, EncodeE
     if !is_content_length(header.raw_name()) {
         return Ok(false);
     }
-    match value::decimal(&header.value_bytes()) {
+    match text::decimal(&header.value_bytes()) {
         Some(len) if len == body.len() as u64 => Ok(true),
         _ => Err(EncodeError::ContentLengthMismatch { body_len: body.len() }),
     }
@@ -331,7 +330,7 @@ fn is_fully_escaped(header: Header<'_>) -> bool {
 
 #[inline]
 fn starts_with_blank(value: &[u8]) -> bool {
-    value.first().is_some_and(|byte| value::is_blank(*byte))
+    value.first().is_some_and(|byte| text::is_blank(*byte))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -346,6 +345,6 @@ struct Unencodable;
 /// Writes a number in decimal.
 pub(crate) fn put_decimal(number: u64, out: &mut BytesMut) {
     let mut digits = [0; 20];
-    let unused = value::write_decimal(number, &mut digits);
+    let unused = text::write_decimal(number, &mut digits);
     out.put_slice(digits.get(unused..).unwrap_or_default());
 }

@@ -2,8 +2,7 @@
 
 use core::fmt;
 
-use crate::Command;
-use crate::frame::{SharedStr, name};
+use crate::frame::{Command, SharedStr, name};
 use crate::version::Version;
 
 /// The peer broke the protocol or a limit. Nothing more can be decoded: every later call returns the same
@@ -74,7 +73,9 @@ pub enum DecodeErrorKind {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, offset, position } = *self;
-        let byte = position.byte();
+        let (Position::CommandLine { byte }
+        | Position::HeaderLine { byte, .. }
+        | Position::Body { byte }) = position;
         match (kind, position) {
             (DecodeErrorKind::UnknownCommand, _) => {
                 write!(f, "unknown command at byte {byte} of its line")
@@ -295,17 +296,6 @@ impl fmt::Display for Position {
             }
             Self::HeaderLine { line, name: None, .. } => write!(f, "header line {line}"),
             Self::Body { .. } => f.write_str("body"),
-        }
-    }
-}
-
-impl Position {
-    /// The number of the byte in its part of the frame.
-    pub(super) fn byte(self) -> usize {
-        match self {
-            Self::CommandLine { byte } | Self::HeaderLine { byte, .. } | Self::Body { byte } => {
-                byte
-            }
         }
     }
 }

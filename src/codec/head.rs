@@ -11,9 +11,8 @@ use super::error::DecodeErrorKind::{
 };
 use super::error::FrameError;
 use super::special_bytes::{BLOCK, Marks};
-use crate::Command;
-use crate::frame::escape::{Codes, EscapeRules};
-use crate::frame::{HeaderEncoding, MAX_HEAD_LEN, Span, name, value};
+use crate::frame::text::{Codes, EscapeRules};
+use crate::frame::{Command, HeaderEncoding, MAX_HEAD_LEN, Span, name, text};
 use crate::version::Version;
 
 /// The part of a head that was read so far. Positions are relative to the first byte of the frame.
@@ -141,15 +140,14 @@ impl Head {
                 let position = at + mark;
                 let byte = window.get(position).copied().unwrap_or(b' ');
                 match byte {
-                    b':' => line.add_colon(position),
+                    b':' => line.colon = line.colon.min(position),
                     b'\n' if position == line.start => return Ok(Some(position + 1)),
                     b'\n' => {
                         let name_len = line.name_len();
-                        if is_valid_name_len(name_len) {
+                        if (1..=MAX_HEAD_LEN).contains(&name_len) {
                             self.end_line(line, name_len, position, window, rules)?;
-                        } else if self
-                            .end_line_with_full_check(line, position, window, rules)?
-                            .is_blank()
+                        } else if self.end_line_with_full_check(line, position, window, rules)?
+                            == LineEnd::Blank
                         {
                             return Ok(Some(position + 1));
                         }
@@ -178,7 +176,7 @@ impl Head {
             return;
         }
         match window.get(position + 1) {
-            Some(code) if self.codes.contain(*code) => self.last_escape_end = position + 2,
+            Some(code) if self.codes.contains(*code) => self.last_escape_end = position + 2,
             _ if self.escapes == EscapeRules::None => {}
             _ => {
                 self.has_undefined_escape = true;
@@ -279,15 +277,9 @@ enum LineEnd {
     Blank,
 }
 
-impl LineEnd {
-    fn is_blank(&self) -> bool {
-        *self == Self::Blank
-    }
-}
-
 /// The result of reading the start of a frame.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum CommandLine {
+enum CommandLine {
     /// A complete command line. `line_len` includes the line end.
     Complete { command: Command, line_len: usize },
     /// The start of a command line; more bytes are needed.
@@ -297,7 +289,7 @@ pub(super) enum CommandLine {
 }
 
 #[inline]
-pub(super) fn parse_command_line(window: &[u8]) -> CommandLine {
+fn parse_command_line(window: &[u8]) -> CommandLine {
     use Command as C;
     let line = match window.first() {
         Some(b'M') => match_command(window, b"MESSAGE", C::Message),
@@ -349,52 +341,39 @@ fn partial_or_unknown(window: &[u8]) -> CommandLine {
 ///
 /// Invariant: `colon` is a position behind `start`, or equal to it, or one of [`NO_COLON`] and [`FULL_CHECK`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Line {
-    pub(super) start: usize,
-    pub(super) colon: usize,
+struct Line {
+    start: usize,
+    colon: usize,
 }
 
-/// No colon was read yet. It is larger than every position, so `min` in [`Line::add_colon`] keeps the first
-/// colon.
-pub(super) const NO_COLON: usize = usize::MAX;
-/// The line needs the full check. It is smaller than every position in a header line, so `min` in
-/// [`Line::add_colon`] keeps it.
+/// No colon was read yet. It is larger than every position, so `min` keeps the first colon.
+const NO_COLON: usize = usize::MAX;
+/// The line needs the full check. It is smaller than every position in a header line, so `min` keeps it.
 const FULL_CHECK: usize = 0;
 
 impl Line {
     #[inline]
-    pub(super) fn starting_at(start: usize) -> Self {
+    fn starting_at(start: usize) -> Self {
         Self { start, colon: NO_COLON }
-    }
-
-    #[inline]
-    pub(super) fn add_colon(&mut self, position: usize) {
-        self.colon = self.colon.min(position);
     }
 
     /// For a line with a CR, a byte that is not ASCII, or a backslash that may start no defined escape.
     #[inline]
-    pub(super) fn require_full_check(&mut self) {
+    fn require_full_check(&mut self) {
         self.colon = FULL_CHECK;
     }
 
     /// The length of the name. Larger than [`MAX_HEAD_LEN`] if there is no colon or the line needs the full
     /// check.
     #[inline]
-    pub(super) fn name_len(self) -> usize {
+    fn name_len(self) -> usize {
         const { assert!(MAX_HEAD_LEN < NO_COLON / 2) };
         self.colon.wrapping_sub(self.start)
     }
 }
 
-/// Whether a line with this [`Line::name_len`] is a valid header line without the full check.
-#[inline]
-pub(super) fn is_valid_name_len(name_len: usize) -> bool {
-    name_len.wrapping_sub(1) < MAX_HEAD_LEN
-}
-
 /// What is wrong with a header line, and at which byte of the line. `colon` is its first colon.
-pub(super) fn find_error(
+fn find_error(
     line: &[u8],
     colon: Option<usize>,
     version: Option<Version>,
@@ -431,13 +410,13 @@ pub(super) struct BodyLength {
 impl BodyLength {
     /// Reads the value of one `content-length` header into `first`, or compares it with `first`.
     #[inline]
-    pub(super) fn read(
+    fn read(
         first: &mut Option<Self>,
         value: &[u8],
         at: usize,
         rules: &Rules,
     ) -> Result<(), FrameError> {
-        match (&first, value::decimal(value)) {
+        match (&first, text::decimal(value)) {
             (None, Some(bytes)) => {
                 *first = Some(Self { bytes, at });
                 Ok(())
@@ -459,11 +438,11 @@ impl BodyLength {
         }
         // 1.0 pads values. A frame before the version is known may turn out to be 1.0.
         let value = match rules.version {
-            Some(Version::V1_0) | None => value::trim_blanks(value),
+            Some(Version::V1_0) | None => text::trim_blanks(value),
             Some(_) => value,
         };
         let invalid = FrameError::new(InvalidContentLength, at);
-        let bytes = value::decimal(value).ok_or(invalid)?;
+        let bytes = text::decimal(value).ok_or(invalid)?;
         let first = *first.get_or_insert(Self { bytes, at });
         // Two peers could choose different lengths and then read different frames.
         let conflicting = FrameError::new(ConflictingContentLength, at);

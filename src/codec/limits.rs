@@ -8,8 +8,8 @@ use core::time::Duration;
 /// another limit, a [`ProtocolError`](crate::ProtocolError). If the caller exceeds a limit, that is a
 /// [`RequestError`](crate::RequestError). Each error names the limit.
 ///
-/// There is no default. Start with [`Limits::SERVER`] or [`Limits::CLIENT`], as below: new fields can appear
-/// with a minor version. The limits for a server are smaller, because everybody can connect to it. A
+/// There is no default. Start with [`Limits::SERVER`] or [`Limits::CLIENT`], as below.
+/// The limits for a server are smaller, because everybody can connect to it. A
 /// client has to accept what its broker relays from other clients: if a message exceeds a limit of the client,
 /// the session ends before the message can be acknowledged, and the broker delivers it to the next consumer,
 /// where the same happens.

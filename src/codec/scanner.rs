@@ -11,8 +11,7 @@ use super::error::{DecodeError, FrameError, Position};
 use super::head::Head;
 use super::limits::Limits;
 use super::special_bytes::has_nul;
-use crate::Command;
-use crate::frame::{FrameRef, HeaderEncoding, Headers, Span};
+use crate::frame::{Command, FrameRef, HeaderEncoding, Headers, Span};
 use crate::version::Version;
 
 /// Finds frames in a buffer of the caller, without copying the bytes.
@@ -43,9 +42,8 @@ use crate::version::Version;
 /// # Ok(())
 /// # }
 /// ```
-///
-/// Invariant: `head` describes the frame at the start of the buffer unless `phase` is
-/// `Phase::BetweenFrames`. `failure` is `None` until `phase` is `Phase::DecodingFailed`.
+// Invariant: `head` describes the frame at the start of the buffer unless `phase` is
+// `Phase::BetweenFrames`. `failure` is `None` until `phase` is `Phase::DecodingFailed`.
 #[derive(Debug)]
 pub struct Scanner {
     rules: Rules,

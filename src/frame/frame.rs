@@ -14,8 +14,7 @@ use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
 /// buffer in memory. To keep a frame for long, call [`Frame::to_compact`].
 ///
 /// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.
-///
-/// Invariant: `spans` are positions in `head`.
+// Invariant: `spans` are positions in `head`.
 #[derive(Clone)]
 pub struct Frame {
     command: Command,
@@ -26,6 +25,11 @@ pub struct Frame {
 }
 
 impl Frame {
+    /// Starts a new frame.
+    pub fn builder(command: Command) -> FrameBuilder {
+        FrameBuilder::with_capacity(command, 0)
+    }
+
     #[inline]
     pub(crate) fn new(
         command: Command,
@@ -121,17 +125,6 @@ impl fmt::Debug for Frame {
     }
 }
 
-impl FrameRef<'_> {
-    /// A copy of the frame that owns its bytes.
-    #[must_use]
-    pub fn to_frame(self) -> Frame {
-        let (head, spans, encoding) = self.headers().into_parts();
-        let mut bytes = Bytes::from([head, self.body()].concat());
-        let head = bytes.split_to(head.len());
-        Frame::new(self.command(), encoding, spans, head, bytes)
-    }
-}
-
 /// A frame that borrows the bytes of a buffer or of a [`Frame`].
 ///
 /// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.
@@ -178,6 +171,15 @@ impl<'a> FrameRef<'a> {
         self.headers.malformed()
     }
 
+    /// A copy of the frame that owns its bytes.
+    #[must_use]
+    pub fn to_frame(self) -> Frame {
+        let Headers { head, spans, encoding } = self.headers;
+        let mut bytes = Bytes::from([head, self.body()].concat());
+        let head = bytes.split_to(head.len());
+        Frame::new(self.command(), encoding, spans, head, bytes)
+    }
+
     /// The length of head and body in bytes.
     pub(crate) fn bytes(self) -> usize {
         self.headers.bytes().saturating_add(self.body.len())
@@ -219,19 +221,11 @@ impl fmt::Debug for DebugBody<'_> {
     }
 }
 
-impl Frame {
-    /// Starts a new frame.
-    pub fn builder(command: Command) -> FrameBuilder {
-        FrameBuilder::with_capacity(command, 0)
-    }
-}
-
 /// Builds a frame; see [`Frame::builder`].
 ///
 /// The builder accepts everything. [`encode`](crate::codec::encode) then refuses what the version cannot
 /// carry.
-///
-/// Invariant: `spans` are positions in `head`.
+// Invariant: `spans` are positions in `head`.
 #[derive(Clone)]
 #[must_use]
 pub struct FrameBuilder {

@@ -25,13 +25,12 @@ use super::text::{EscapeRules, trim_leading_blanks};
 /// assert_eq!(frame.headers().get("foo").as_deref(), Some("World"));
 /// assert_eq!(frame.headers().get_all("foo").collect::<Vec<_>>(), ["World", "Hello"]);
 /// ```
-///
-/// Invariant: `spans` are positions in `head`, in ascending order.
+// Invariant: `spans` are positions in `head`, in ascending order.
 #[derive(Clone, Copy)]
 pub struct Headers<'a> {
-    head: &'a [u8],
-    spans: &'a [Span],
-    encoding: HeaderEncoding,
+    pub(super) head: &'a [u8],
+    pub(super) spans: &'a [Span],
+    pub(super) encoding: HeaderEncoding,
 }
 
 impl<'a> Headers<'a> {
@@ -47,10 +46,6 @@ impl<'a> Headers<'a> {
     /// Whether the head contains `byte`.
     pub(crate) fn holds(self, byte: u8) -> bool {
         memchr::memchr(byte, self.head).is_some()
-    }
-
-    pub(super) fn into_parts(self) -> (&'a [u8], &'a [Span], HeaderEncoding) {
-        (self.head, self.spans, self.encoding)
     }
 
     /// The value of the first header named `name`.
@@ -142,7 +137,8 @@ impl<'a> Headers<'a> {
 
     /// The malformed header lines that the decoder kept, raw and without line end.
     pub(super) fn malformed(self) -> impl Iterator<Item = &'a [u8]> {
-        self.spans.iter().filter(|span| span.is_malformed()).map(move |span| span.line(self.head))
+        let spans = self.spans.iter().filter(|span| span.is_malformed());
+        spans.filter_map(move |span| self.head.get(span.start as usize..span.end as usize))
     }
 }
 
@@ -154,8 +150,7 @@ impl fmt::Debug for Headers<'_> {
 }
 
 /// One header of a frame.
-///
-/// Invariant: `name` and `value` are parts of `line`, and all are UTF-8.
+// Invariant: `name` and `value` are parts of `line`, and all are UTF-8.
 #[derive(Clone, Copy)]
 pub struct Header<'a> {
     line: &'a [u8],
@@ -165,16 +160,6 @@ pub struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    #[inline]
-    pub(super) fn new(
-        line: &'a [u8],
-        name: &'a [u8],
-        value: &'a [u8],
-        encoding: HeaderEncoding,
-    ) -> Self {
-        Self { line, name, value, encoding }
-    }
-
     /// The name, unescaped.
     #[must_use]
     pub fn name(self) -> Cow<'a, str> {
@@ -231,7 +216,7 @@ impl<'a> Header<'a> {
     }
 
     #[inline]
-    pub(super) fn is_named(self, name: &str) -> bool {
+    fn is_named(self, name: &str) -> bool {
         match self.encoding {
             HeaderEncoding::Escaped(rules) if self.name.contains(&b'\\') => {
                 *rules.unescape(self.name) == *name.as_bytes()
@@ -241,7 +226,7 @@ impl<'a> Header<'a> {
     }
 
     /// The value for `Debug`: `…` if it is a credential.
-    pub(super) fn redacted_value(self) -> Cow<'a, str> {
+    fn redacted_value(self) -> Cow<'a, str> {
         if name::is_secret(&self.name()) { Cow::Borrowed("…") } else { self.value() }
     }
 }
@@ -301,10 +286,10 @@ pub(super) type Spans = SmallVec<[Span; 12]>;
 /// Invariant: `start <= colon < end`, or `colon` is [`Span::MALFORMED`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
-    pub(super) start: u32,
+    start: u32,
     /// [`Span::MALFORMED`] for a malformed line that the decoder kept.
     colon: u32,
-    pub(super) end: u32,
+    end: u32,
 }
 
 impl Span {
@@ -321,12 +306,12 @@ impl Span {
         Self { start, colon: Self::MALFORMED, end }
     }
 
-    pub(super) fn is_malformed(self) -> bool {
+    fn is_malformed(self) -> bool {
         self.colon == Self::MALFORMED
     }
 
     #[inline]
-    pub(super) fn is_named(self, name: &str, head: &[u8]) -> bool {
+    fn is_named(self, name: &str, head: &[u8]) -> bool {
         let (start, colon) = (self.start as usize, self.colon as usize);
         // Most names already differ in length. A malformed line seems to have a name that ends beyond
         // the head.
@@ -336,23 +321,19 @@ impl Span {
 
     /// The name as the peer wrote it; `None` for a malformed line.
     #[inline]
-    pub(super) fn name(self, head: &[u8]) -> Option<&[u8]> {
+    fn name(self, head: &[u8]) -> Option<&[u8]> {
         // `MALFORMED` is beyond the end of every head.
         head.get(self.start as usize..self.colon as usize)
     }
 
     #[inline]
-    pub(super) fn header_in(self, head: &[u8], encoding: HeaderEncoding) -> Option<Header<'_>> {
+    fn header_in(self, head: &[u8], encoding: HeaderEncoding) -> Option<Header<'_>> {
         if self.is_malformed() {
             return None;
         }
         let line = head.get(self.start as usize..self.end as usize)?;
         let (name, value) = line.split_at_checked(self.colon.checked_sub(self.start)? as usize)?;
         let (_, value) = value.split_first()?;
-        Some(Header::new(line, name, value, encoding))
-    }
-
-    pub(super) fn line(self, head: &[u8]) -> &[u8] {
-        head.get(self.start as usize..self.end as usize).unwrap_or_default()
+        Some(Header { line, name, value, encoding })
     }
 }

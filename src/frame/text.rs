@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use memchr::memchr;
 
 use super::command::Command;
-pub(crate) use crate::version::BLANKS;
 use crate::version::Version;
+
+pub(crate) use crate::version::BLANKS;
 
 /// The escapes that are defined in the head of one frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +100,9 @@ impl EscapeRules {
     fn unescape_to_vec(self, text: &[u8]) -> Vec<u8> {
         let mut plain = Vec::with_capacity(text.len());
         let mut rest = text;
-        while let Some((before, after)) = split_at_backslash(rest) {
+        while let Some((before, [_, after @ ..])) =
+            memchr(b'\\', rest).and_then(|at| rest.split_at_checked(at))
+        {
             plain.extend_from_slice(before);
             let code = after.first().copied();
             if let Some(byte) = code.and_then(|code| self.decode(code)) {
@@ -136,16 +139,10 @@ impl Codes {
     }
 
     #[inline]
-    pub(crate) fn contain(self, code: u8) -> bool {
+    pub(crate) fn contains(self, code: u8) -> bool {
         let bit = u32::from(code.wrapping_sub(Self::LOWEST));
         self.0.checked_shr(bit).is_some_and(|codes| codes & 1 == 1)
     }
-}
-
-fn split_at_backslash(text: &[u8]) -> Option<(&[u8], &[u8])> {
-    let backslash = memchr(b'\\', text)?;
-    let (before, after) = text.split_at_checked(backslash)?;
-    Some((before, after.get(1..)?))
 }
 
 /// Parses a decimal header value: one digit or more and nothing else.
@@ -241,7 +238,11 @@ mod tests {
     fn the_codes_are_those_that_can_be_decoded() {
         for escapes in [EscapeRules::None, EscapeRules::V1_1, EscapeRules::V1_2] {
             for code in 0..=255 {
-                assert_eq!(escapes.codes().contain(code), escapes.decode(code).is_some(), "{code}");
+                assert_eq!(
+                    escapes.codes().contains(code),
+                    escapes.decode(code).is_some(),
+                    "{code}"
+                );
             }
         }
     }
