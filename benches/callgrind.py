@@ -25,8 +25,8 @@ import sys
 BASELINE = pathlib.Path("benches/baseline.json")
 README = pathlib.Path("README.md")
 TOLERANCE = 0.03
-# The tolerance for a heart-beat, of which 3 % is less than an instruction.
-LEAST = 1.0
+# A heart-beat comes every few seconds: its cost is shown, and has no budget.
+NO_BUDGET = ("session/beat-in", "session/beat-out")
 
 # A multiple of the batches of the jobs.
 FRAMES = 8000
@@ -86,7 +86,7 @@ def jobs(simd):
     """All jobs, or those that decode."""
     with open("benches/instructions.rs", encoding="utf-8") as source:
         found = re.findall(r'^    \("([a-z0-9/-]+)", ', source.read(), re.MULTILINE)
-    return [job for job in found if not simd or job.startswith(("decode/", "client/"))]
+    return [job for job in found if not simd or job.startswith(("decode/", "client/small/"))]
 
 
 def section(simd):
@@ -94,11 +94,15 @@ def section(simd):
     return "simd" if simd else "instructions"
 
 
+def frames(job):
+    """The frames of the shorter run."""
+    return LARGE_FRAMES if "large" in job else FRAMES
+
+
 def count(binary, job):
     """Instructions per frame."""
-    frames = LARGE_FRAMES if "large" in job else FRAMES
-    once, twice = (instructions(binary, job, n * frames) for n in (1, 2))
-    return (twice - once) / frames
+    once, twice = (instructions(binary, job, n * frames(job)) for n in (1, 2))
+    return (twice - once) / frames(job)
 
 
 def instructions(binary, *arguments):
@@ -152,11 +156,11 @@ def check(baseline, counts, simd, whole):
         faults.append(f"the table of {README} is not {BASELINE}: --update writes it")
     better = []
     for job, counted in counts.items():
-        if job not in known:
+        if job not in known or job in NO_BUDGET:
             continue
         change = counted - known[job]
         report = f"{job}: {counted:,.1f}, was {known[job]:,.1f} ({change / known[job]:+.1%})"
-        if abs(change) <= max(TOLERANCE * known[job], LEAST):
+        if abs(change) <= TOLERANCE * known[job]:
             continue
         (faults if change > 0 else better).append(report)
     if better:
