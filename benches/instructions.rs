@@ -17,8 +17,9 @@ mod sessions;
 use core::hint::black_box;
 use core::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use sessions::{connected, deliver, drain, relay, subscribed, subscriber};
+use stomp_proto::client::SendRequest;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, Item, Scanner, Step, encode};
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::{Delivery, Event};
@@ -29,7 +30,7 @@ const BATCH: usize = 64;
 
 type Job = fn(usize);
 
-const JOBS: [(&str, Job); 23] = [
+const JOBS: &[(&str, Job)] = &[
     ("decode/small/borrowed", |count| borrowed(corpus::SMALL, count)),
     ("decode/small/owned", |count| owned(corpus::SMALL, 4 * corpus::SMALL.len(), count)),
     ("decode/small/owned/16-byte-reads", |count| owned(corpus::SMALL, 16, count)),
@@ -43,6 +44,10 @@ const JOBS: [(&str, Job); 23] = [
     ("decode/large-counted/owned/16-byte-reads", |count| dripped(&corpus::large_counted(), count)),
     ("decode/large-to-nul/owned/16-byte-reads", |count| dripped(&corpus::large_to_nul(), count)),
     ("encode/send", encoding),
+    ("encode/send/frame-built-anew", building),
+    ("encode/send/from-parts", writing),
+    ("client/send", sending),
+    ("server/deliver-built-anew", delivering),
     ("server/relay", relaying),
     ("server/fan-out-1000", fan_out),
     ("server/settle-one-of-1000", |count| settle_one(1000, count)),
@@ -59,7 +64,7 @@ fn main() {
     let mut arguments = std::env::args().skip(1).filter(|argument| !argument.starts_with("--"));
     let name = arguments.next();
     let count = arguments.next().map_or(1, |count| count.parse().expect("a count"));
-    for (job, run) in JOBS {
+    for &(job, run) in JOBS {
         if name.as_deref().is_none_or(|name| name == job) {
             run(count);
         }
@@ -256,5 +261,57 @@ fn encoding(count: usize) {
         let frame = black_box(&frame).as_frame_ref();
         encode(frame, Version::V1_2, ContentLength::Automatic, &mut out).expect("a sound frame");
         black_box(&out);
+    }
+}
+
+fn writing(count: usize) {
+    let mut out = BytesMut::with_capacity(1024);
+    for _ in 0..count {
+        out.clear();
+        corpus::write_send(&mut out).expect("a sound frame");
+        black_box(&out);
+    }
+}
+
+fn building(count: usize) {
+    let mut out = BytesMut::with_capacity(1024);
+    for _ in 0..count {
+        out.clear();
+        encode(corpus::send().as_frame_ref(), Version::V1_2, ContentLength::Automatic, &mut out)
+            .expect("a sound frame");
+        black_box(&out);
+    }
+}
+
+/// A request is built and queued, and its 194 bytes are taken from the outbox.
+fn sending(count: usize) {
+    let mut client = subscriber();
+    let body = Bytes::copy_from_slice(corpus::BODY);
+    let mut headers = corpus::HEADERS;
+    // The session owns `receipt`. This name is as long.
+    headers[3].0 = "x-order";
+    for _ in 0..count {
+        let [(_, destination), others @ ..] = black_box(&headers);
+        let mut request = SendRequest::new(destination).body(body.clone());
+        for (name, value) in others {
+            request = request.header(name, value);
+        }
+        client.send(&request).expect("a sound request");
+        drain(&mut client);
+    }
+}
+
+/// A message is built and delivered, and its bytes are taken from the outbox.
+fn delivering(count: usize) {
+    let (mut server, subscription) = subscribed(AckMode::Auto);
+    let body = Bytes::copy_from_slice(corpus::BODY);
+    for _ in 0..count {
+        let [(_, destination), others @ ..] = black_box(&corpus::HEADERS);
+        let mut builder = Delivery::builder(destination).body(body.clone());
+        for (name, value) in others {
+            builder = builder.header(name, value);
+        }
+        server.deliver(subscription, &builder.build(), 0).expect("room for a delivery");
+        drain(&mut server);
     }
 }

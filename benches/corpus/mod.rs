@@ -1,6 +1,9 @@
 //! The bytes and frames that every bench runs on.
 
-use stomp_proto::{Command, Frame};
+use core::hint::black_box;
+
+use stomp_proto::codec::{Buffer, ContentLength, EncodeError, FrameWriter};
+use stomp_proto::{Command, Frame, Version};
 
 /// A MESSAGE as RabbitMQ writes it: 322 bytes, 8 headers, a body of 64 bytes.
 pub(crate) const SMALL: &[u8] = b"MESSAGE\n\
@@ -52,13 +55,28 @@ fn large(last_header: &str) -> Vec<u8> {
     [head.as_bytes(), &b"x".repeat(LARGE_LEN), b"\0"].concat()
 }
 
-/// A SEND of 207 bytes when encoded.
+/// The headers of a SEND that has 194 bytes with [`BODY`].
+pub(crate) const HEADERS: [(&str, &str); 4] = [
+    ("destination", "/queue/orders.eu-west-1.created"),
+    ("content-type", "application/json"),
+    ("persistent", "true"),
+    ("receipt", "r-4711"),
+];
+
+pub(crate) const BODY: &[u8] =
+    br#"{"order":4711,"customer":"c-0815","total":29.9,"currency":"EUR"}"#;
+
+/// That SEND as a frame.
 pub(crate) fn send() -> Frame {
-    Frame::builder(Command::Send)
-        .header("destination", "/queue/orders.eu-west-1.created")
-        .header("content-type", "application/json")
-        .header("persistent", "true")
-        .header("receipt", "r-4711")
-        .body(&br#"{"order":4711,"customer":"c-0815","total":29.9,"currency":"EUR"}"#[..])
-        .build()
+    let start = Frame::builder(Command::Send).body(BODY);
+    black_box(&HEADERS).iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
+}
+
+/// Writes that SEND from its parts, which the compiler does not know.
+pub(crate) fn write_send(out: &mut impl Buffer) -> Result<(), EncodeError> {
+    let mut frame = FrameWriter::new(out, Command::Send, Version::V1_2, black_box(BODY))?;
+    for (name, value) in black_box(&HEADERS) {
+        frame.header(name, value)?;
+    }
+    frame.finish(ContentLength::Automatic)
 }

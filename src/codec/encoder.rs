@@ -1,7 +1,10 @@
 //! Encoding frames under the rules of one version.
 
-use bytes::{BufMut, BytesMut};
+use core::fmt;
 
+use bytes::BytesMut;
+
+use super::buffer::Buffer;
 use super::error::EncodeError;
 use super::special_bytes::{count_special_bytes, needs_no_escape};
 use crate::frame::text::EscapeRules;
@@ -60,98 +63,222 @@ pub fn encode(
     content_length: ContentLength,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
-    let start = out.len();
-    let result = write(frame, version, content_length, out);
-    if result.is_err() {
-        out.truncate(start);
-    }
-    result
-}
-
-fn write(
-    frame: FrameRef<'_>,
-    version: Version,
-    content_length: ContentLength,
-    out: &mut BytesMut,
-) -> Result<(), EncodeError> {
     out.reserve(frame.bytes() + ADDED_LEN);
     write_head(frame, version, content_length, out)?;
-    out.put_slice(frame.body());
-    out.put_u8(0);
+    out.extend_from_slice(frame.body());
+    out.extend_from_slice(b"\0");
     Ok(())
 }
 
-/// Appends everything that comes before the body. If it fails, a part of that may have been written.
+/// Appends everything that comes before the body.
+#[inline]
 pub(crate) fn write_head(
     frame: FrameRef<'_>,
     version: Version,
     content_length: ContentLength,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
-    let (command, body) = (frame.command(), frame.body());
-    if !body.is_empty() && !command.may_have_body() {
-        return Err(EncodeError::UnexpectedBody { command });
-    }
-    if frame.headers().bytes() > MAX_HEAD_LEN {
-        return Err(EncodeError::HeadTooLong { limit: MAX_HEAD_LEN });
-    }
-    let mut head = HeadWriter::new(out, command, version);
+    let mut writer = FrameWriter::new(out, frame.command(), version, frame.body())?;
     let headers = frame.headers();
-    let mut has_content_length = false;
-    if head.put_verbatim(headers) {
+    writer.head_len_with(headers.bytes())?;
+    if writer.head.put_verbatim(headers) {
         // Comparing only the names costs less than reading the headers.
-        for (position, _) in headers.raw_names().filter(|(_, name)| is_content_length(name)) {
-            has_content_length |=
-                headers.at(position).map_or(Ok(false), |it| check_content_length(it, body))?;
+        for (position, _) in headers.raw_names().filter(|(_, name)| *name == CONTENT_LENGTH) {
+            writer.check_content_length(headers.at(position).map_or(b"", Header::raw_value))?;
         }
     } else {
-        has_content_length = head.put_each(headers, body)?;
+        writer.put_each(headers)?;
     }
-    if !has_content_length {
-        head.content_length(body, content_length)?;
-    }
-    head.finish();
-    Ok(())
+    writer.finish_head(content_length)
 }
 
-#[inline]
-fn is_content_length(raw_name: &[u8]) -> bool {
-    // An escaped spelling does not exist: no byte of this name has an escape.
-    *raw_name == *name::CONTENT_LENGTH.as_bytes()
+/// No byte of this name has an escape, so it has no other spelling.
+const CONTENT_LENGTH: &[u8] = name::CONTENT_LENGTH.as_bytes();
+
+/// Writes a frame from its parts straight into a [`Buffer`], without a [`Frame`](crate::Frame) in between.
+///
+/// It writes the same bytes as [`encode`], and refuses the same frames. It allocates nothing itself. If it
+/// is dropped before it has finished, for example by `?`, it removes all that it has appended.
+///
+/// ```
+/// use stomp_proto::codec::{ContentLength, FrameWriter};
+/// use stomp_proto::{Command, Version};
+/// # fn main() -> Result<(), stomp_proto::codec::EncodeError> {
+/// let mut out = Vec::new();
+/// let mut frame = FrameWriter::new(&mut out, Command::Send, Version::V1_2, b"hi")?;
+/// frame.header("destination", "/queue/a")?;
+/// frame.header("key", "a:b")?;
+/// frame.finish(ContentLength::Automatic)?;
+/// assert_eq!(out, b"SEND\ndestination:/queue/a\nkey:a\\cb\ncontent-length:2\n\nhi\0");
+/// # Ok(())
+/// # }
+/// ```
+#[must_use]
+pub struct FrameWriter<'a, B: Buffer> {
+    head: HeadWriter<'a, B>,
+    body: &'a [u8],
+    /// Where the frame starts in the buffer.
+    start: usize,
+    /// The bytes of the caller's header lines, without escapes.
+    head_len: usize,
+    has_content_length: bool,
 }
 
-/// Whether a header is a `content-length`. An error if it is one and not that of the body.
-#[inline]
-fn check_content_length(header: Header<'_>, body: &[u8]) -> Result<bool, EncodeError> {
-    // Checked also on a command without a body: a peer may read a body of that length.
-    if !is_content_length(header.raw_name()) {
-        return Ok(false);
+impl<'a, B: Buffer> FrameWriter<'a, B> {
+    /// Starts a frame behind what `out` holds. `body` is empty if the frame has none.
+    ///
+    /// # Errors
+    ///
+    /// [`EncodeError::UnexpectedBody`]: the command must not have a body.
+    #[inline]
+    pub fn new(
+        out: &'a mut B,
+        command: Command,
+        version: Version,
+        body: &'a [u8],
+    ) -> Result<Self, EncodeError> {
+        if !body.is_empty() && !command.may_have_body() {
+            return Err(EncodeError::UnexpectedBody { command });
+        }
+        let start = out.position();
+        let head = HeadWriter::new(out, command, version);
+        Ok(Self { head, body, start, head_len: 0, has_content_length: false })
     }
-    match text::decimal(&header.value_bytes()) {
-        Some(len) if len == body.len() as u64 => Ok(true),
-        _ => Err(EncodeError::ContentLengthMismatch { body_len: body.len() }),
+
+    /// Writes a header after the others, with the escapes of the version.
+    ///
+    /// # Errors
+    ///
+    /// [`encode`] lists the headers that are refused. Nothing of such a header is written: drop the writer,
+    /// or go on without the header.
+    #[inline]
+    pub fn header(&mut self, name: &str, value: &str) -> Result<(), EncodeError> {
+        let (name, value) = (name.as_bytes(), value.as_bytes());
+        let head_len = self.head_len_with((name.len() + value.len()).saturating_add(2))?;
+        if name == CONTENT_LENGTH {
+            self.check_content_length(value)?;
+        }
+        self.head.header(name, value)?;
+        self.head_len = head_len;
+        Ok(())
+    }
+
+    /// Ends the head, and writes the body and the NUL.
+    ///
+    /// # Errors
+    ///
+    /// [`EncodeError::NulWithoutContentLength`] and [`EncodeError::BufferTooSmall`]. The whole frame is
+    /// removed from the buffer.
+    #[inline]
+    pub fn finish(mut self, content_length: ContentLength) -> Result<(), EncodeError> {
+        self.end_head(content_length)?;
+        self.head.out.append_bytes(self.body);
+        self.head.out.append_bytes(b"\0");
+        self.commit()
+    }
+
+    /// Ends the head and does not copy the body. Send the body and one NUL behind the head yourself, for
+    /// example in a vectored write.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`FrameWriter::finish`].
+    #[inline]
+    pub fn finish_head(mut self, content_length: ContentLength) -> Result<(), EncodeError> {
+        self.end_head(content_length)?;
+        self.commit()
+    }
+
+    /// Writes the headers of a frame one by one.
+    #[inline(never)]
+    fn put_each(&mut self, headers: Headers<'_>) -> Result<(), EncodeError> {
+        for header in headers.iter() {
+            if header.raw_name() == CONTENT_LENGTH {
+                self.check_content_length(header.raw_value())?;
+            }
+            self.head.entry(header)?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn head_len_with(&self, more: usize) -> Result<usize, EncodeError> {
+        if more > MAX_HEAD_LEN - self.head_len {
+            return Err(EncodeError::HeadTooLong { limit: MAX_HEAD_LEN });
+        }
+        Ok(self.head_len + more)
+    }
+
+    /// Checked also on a command without a body: a peer may read a body of that length.
+    fn check_content_length(&mut self, value: &[u8]) -> Result<(), EncodeError> {
+        let body_len = self.body.len();
+        if text::decimal(value) != Some(body_len as u64) {
+            return Err(EncodeError::ContentLengthMismatch { body_len });
+        }
+        self.has_content_length = true;
+        Ok(())
+    }
+
+    #[inline]
+    fn end_head(&mut self, content_length: ContentLength) -> Result<(), EncodeError> {
+        if !self.has_content_length {
+            self.head.content_length(self.body, content_length)?;
+        }
+        self.head.finish();
+        Ok(())
+    }
+
+    /// Leaves the frame in the buffer, if it fits.
+    #[inline]
+    fn commit(self) -> Result<(), EncodeError> {
+        let (end, max_len) = (self.head.out.position(), self.head.out.max_len());
+        if end > max_len {
+            let [needed, available] = [end, max_len].map(|it| it.saturating_sub(self.start));
+            return Err(EncodeError::BufferTooSmall { needed, available });
+        }
+        // The writer owns no memory; `drop` would only remove the frame.
+        core::mem::forget(self);
+        Ok(())
+    }
+}
+
+impl<B: Buffer> Drop for FrameWriter<'_, B> {
+    fn drop(&mut self) {
+        self.head.out.rewind_to(self.start);
+    }
+}
+
+impl<B: Buffer> fmt::Debug for FrameWriter<'_, B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Without the buffer, because CONNECT can contain a passcode.
+        f.debug_struct("FrameWriter").field("command", &self.head.command).finish_non_exhaustive()
     }
 }
 
 /// Writes one head: command line, header lines, blank line.
 ///
+/// Every head goes through it. Sessions need no [`FrameWriter`] around it: they own `content-length`, and the
+/// outbox removes a refused frame.
+///
 /// Invariant: `escapes` are the escapes of `version` and `command`.
-pub(crate) struct HeadWriter<'a> {
-    out: &'a mut BytesMut,
+pub(crate) struct HeadWriter<'a, B = BytesMut> {
+    out: &'a mut B,
     command: Command,
     version: Version,
     escapes: EscapeRules,
 }
 
-impl<'a> HeadWriter<'a> {
-    pub(crate) fn new(out: &'a mut BytesMut, command: Command, version: Version) -> Self {
-        out.put_slice(command.as_str().as_bytes());
-        out.put_u8(b'\n');
+impl<'a, B: Buffer> HeadWriter<'a, B> {
+    #[inline]
+    pub(crate) fn new(out: &'a mut B, command: Command, version: Version) -> Self {
+        out.append_bytes(command.as_str().as_bytes());
+        out.append_bytes(b"\n");
         Self::resume(out, command, version)
     }
 
     /// Continues a head whose first lines are written elsewhere.
-    pub(crate) fn resume(out: &'a mut BytesMut, command: Command, version: Version) -> Self {
+    #[inline]
+    pub(crate) fn resume(out: &'a mut B, command: Command, version: Version) -> Self {
         let escapes = EscapeRules::of(Some(version), command);
         Self { out, command, version, escapes }
     }
@@ -168,20 +295,9 @@ impl<'a> HeadWriter<'a> {
             && headers.raw_names().all(|(_, name)| !name.is_empty())
             && !(may_pad && headers.iter().any(|header| starts_with_blank(header.raw_value())));
         if are_encoded {
-            self.out.put_slice(lines);
+            self.out.append_bytes(lines);
         }
         are_encoded
-    }
-
-    /// Writes the headers one by one, and returns whether there was a `content-length`.
-    #[inline(never)]
-    fn put_each(&mut self, headers: Headers<'_>, body: &[u8]) -> Result<bool, EncodeError> {
-        let mut has_content_length = false;
-        for header in headers.iter() {
-            has_content_length |= check_content_length(header, body)?;
-            self.entry(header)?;
-        }
-        Ok(has_content_length)
     }
 
     /// Writes a header of another frame. If that fails, nothing is written.
@@ -189,7 +305,7 @@ impl<'a> HeadWriter<'a> {
     pub(crate) fn entry(&mut self, header: Header<'_>) -> Result<(), EncodeError> {
         let line = match (header.literal_line(), header.escaped_line(self.escapes)) {
             (Some(line), _)
-                if header_needs_no_escape(header)
+                if is_plain(header.raw_name(), header.raw_value())
                     && !self.would_lose_blanks(header.raw_value()) =>
             {
                 line
@@ -197,15 +313,9 @@ impl<'a> HeadWriter<'a> {
             (None, Some(line)) if is_fully_escaped(header) => line,
             _ => return self.header(&header.name_bytes(), &header.value_bytes()),
         };
-        self.out.put_slice(line);
-        self.out.put_u8(b'\n');
+        self.out.append_bytes(line);
+        self.out.append_bytes(b"\n");
         Ok(())
-    }
-
-    /// Whether a header is written in the same way in every version.
-    #[inline]
-    pub(crate) fn is_same_in_every_version(header: Header<'_>) -> bool {
-        header_needs_no_escape(header) && !starts_with_blank(header.raw_value())
     }
 
     /// Whether the reader would remove the start of a value as padding.
@@ -217,51 +327,68 @@ impl<'a> HeadWriter<'a> {
     /// Writes a header line. If that fails, nothing is written.
     #[inline]
     pub(crate) fn header(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
-        let start = self.out.len();
+        if !is_plain(name, value) || self.would_lose_blanks(value) {
+            return self.escaped_header(name, value);
+        }
+        self.out.append_bytes(name);
+        self.out.append_bytes(b":");
+        self.out.append_bytes(value);
+        self.out.append_bytes(b"\n");
+        Ok(())
+    }
+
+    #[cold]
+    fn escaped_header(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
         if name.is_empty() {
             return Err(EncodeError::EmptyName);
         }
-        if self.put(name, Part::Name).is_err() {
-            self.out.truncate(start);
+        // Without an escape a colon would end the name.
+        if self.escapes == EscapeRules::None && name.contains(&b':') {
             return Err(self.unrepresentable(name));
         }
-        self.out.put_u8(b':');
-        if let Err(error) = self.value(name, value) {
-            self.out.truncate(start);
-            return Err(error);
+        let start = self.out.position();
+        let written = self.put_escaped(name, name).and_then(|()| {
+            self.out.append_bytes(b":");
+            self.value(name, value)
+        });
+        match written {
+            Ok(()) => self.out.append_bytes(b"\n"),
+            Err(_) => self.out.rewind_to(start),
         }
-        self.out.put_u8(b'\n');
-        Ok(())
+        written
     }
 
     /// Writes only the value of a header.
-    #[inline]
     pub(crate) fn value(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
-        if self.would_lose_blanks(value) || self.put(value, Part::Value).is_err() {
+        if self.would_lose_blanks(value) {
             return Err(self.unrepresentable(name));
         }
-        Ok(())
+        self.put_escaped(name, value)
     }
 
     /// Writes a header line with a value that is encoded already.
+    #[inline]
     pub(crate) fn raw_header(&mut self, name: &str, raw: &[u8]) {
-        self.line(name, |out| out.put_slice(raw));
+        self.line(name, |out| out.append_bytes(raw));
     }
 
     /// Writes a header line. `put` writes the value, which must need no escape.
-    pub(crate) fn line(&mut self, name: &str, put: impl FnOnce(&mut BytesMut)) {
-        self.out.put_slice(name.as_bytes());
-        self.out.put_u8(b':');
+    #[inline]
+    pub(crate) fn line(&mut self, name: &str, put: impl FnOnce(&mut B)) {
+        self.out.append_bytes(name.as_bytes());
+        self.out.append_bytes(b":");
         put(self.out);
-        self.out.put_u8(b'\n');
+        self.out.append_bytes(b"\n");
     }
 
     /// Writes a header line with a number as its value.
+    #[inline]
     pub(crate) fn decimal(&mut self, name: &str, number: u64) {
         self.line(name, |out| put_decimal(number, out));
     }
 
     /// Writes the `content-length` of a body, unless the body is empty or the caller omits it.
+    #[inline]
     pub(crate) fn content_length(
         &mut self,
         body: &[u8],
@@ -279,28 +406,22 @@ impl<'a> HeadWriter<'a> {
     }
 
     /// Writes the blank line that ends the head.
-    pub(crate) fn finish(self) {
-        self.out.put_u8(b'\n');
+    #[inline]
+    pub(crate) fn finish(&mut self) {
+        self.out.append_bytes(b"\n");
     }
 
-    #[inline]
-    fn put(&mut self, text: &[u8], part: Part) -> Result<(), Unencodable> {
+    /// Writes a part of the header `name` with escapes.
+    fn put_escaped(&mut self, name: &[u8], text: &[u8]) -> Result<(), EncodeError> {
         if needs_no_escape(text) {
-            self.out.put_slice(text);
+            self.out.append_bytes(text);
             return Ok(());
         }
-        self.put_escaped(text, part)
-    }
-
-    /// Writes text byte by byte, with escapes.
-    #[cold]
-    fn put_escaped(&mut self, text: &[u8], part: Part) -> Result<(), Unencodable> {
         for &byte in text {
             match (self.escapes.encode(byte), byte) {
-                (Some(code), _) => self.out.put_slice(&[b'\\', code]),
-                (None, 0 | b'\n' | b'\r') => return Err(Unencodable),
-                (None, b':') if part == Part::Name => return Err(Unencodable),
-                (None, _) => self.out.put_u8(byte),
+                (Some(code), _) => self.out.append_bytes(&[b'\\', code]),
+                (None, 0 | b'\n' | b'\r') => return Err(self.unrepresentable(name)),
+                (None, _) => self.out.append_bytes(&[byte]),
             }
         }
         Ok(())
@@ -314,10 +435,18 @@ impl<'a> HeadWriter<'a> {
     }
 }
 
+impl HeadWriter<'_> {
+    /// Whether a header is written in the same way in every version.
+    #[inline]
+    pub(crate) fn is_same_in_every_version(header: Header<'_>) -> bool {
+        is_plain(header.raw_name(), header.raw_value()) && !starts_with_blank(header.raw_value())
+    }
+}
+
+/// Whether a header has a name, and needs no escape in any version.
 #[inline]
-fn header_needs_no_escape(header: Header<'_>) -> bool {
-    let name = header.raw_name();
-    !name.is_empty() && needs_no_escape(name) && needs_no_escape(header.raw_value())
+fn is_plain(name: &[u8], value: &[u8]) -> bool {
+    !name.is_empty() && needs_no_escape(name) && needs_no_escape(value)
 }
 
 /// Whether a received, escaped header has no unescaped colon or CR. The decoder accepts them in a value; the
@@ -333,18 +462,9 @@ fn starts_with_blank(value: &[u8]) -> bool {
     value.first().is_some_and(|byte| text::is_blank(*byte))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
-    Name,
-    Value,
-}
-
-/// The version has no way to write a byte.
-struct Unencodable;
-
 /// Writes a number in decimal.
-pub(crate) fn put_decimal(number: u64, out: &mut BytesMut) {
+pub(crate) fn put_decimal(number: u64, out: &mut impl Buffer) {
     let mut digits = [0; 20];
     let unused = text::write_decimal(number, &mut digits);
-    out.put_slice(digits.get(unused..).unwrap_or_default());
+    out.append_bytes(digits.get(unused..).unwrap_or_default());
 }

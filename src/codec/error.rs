@@ -166,7 +166,7 @@ impl FrameError {
     }
 }
 
-/// The version cannot carry a frame. Nothing was written.
+/// A frame cannot be encoded. Nothing was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EncodeError {
@@ -198,6 +198,13 @@ pub enum EncodeError {
         /// The maximum in bytes.
         limit: usize,
     },
+    /// The frame does not fit into a [`Buffer`](super::Buffer) of a fixed size.
+    BufferTooSmall {
+        /// The bytes of the frame.
+        needed: usize,
+        /// The bytes that are free.
+        available: usize,
+    },
 }
 
 impl fmt::Display for EncodeError {
@@ -212,6 +219,9 @@ impl fmt::Display for EncodeError {
             }
             Self::NulWithoutContentLength => {
                 f.write_str("body holds a NUL and needs a content-length")
+            }
+            Self::BufferTooSmall { needed, available } => {
+                write!(f, "frame of {needed} bytes does not fit into {available} free bytes")
             }
             Self::UnexpectedBody { command } => write!(f, "body on {command}"),
             Self::HeadTooLong { limit } => write!(f, "head exceeds {limit} bytes"),

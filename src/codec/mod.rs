@@ -12,6 +12,7 @@
 //! Encoding guarantees: if the version cannot carry a frame, the error names the header and nothing is written.
 //! `content-length` is always correct.
 
+mod buffer;
 mod config;
 mod decoder;
 mod encoder;
@@ -21,9 +22,10 @@ mod limits;
 mod scanner;
 mod special_bytes;
 
+pub use buffer::{Buffer, SliceBuffer};
 pub use config::{DecoderConfig, MalformedHeader};
 pub use decoder::{Decoder, Item};
-pub use encoder::{ContentLength, encode};
+pub use encoder::{ContentLength, FrameWriter, encode};
 pub(crate) use encoder::{HeadWriter, put_decimal, write_head};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Position};
 pub use limits::Limits;

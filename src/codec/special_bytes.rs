@@ -82,10 +82,7 @@ fn padded(bytes: &[u8]) -> [u8; BLOCK] {
 #[inline]
 pub(super) fn needs_no_escape(text: &[u8]) -> bool {
     // Bytes that are not ASCII are marked, but need no escape.
-    let is_free = |word: u64| marks(word) & !word == 0;
-    let Some(last) = text.last_chunk() else { return is_free(short_word(text)) };
-    let mut words = text.chunks_exact(WORD);
-    words.all(|word| is_free(word_of(word))) && is_free(u64::from_le_bytes(*last))
+    !any_word(text, |word| marks(word) & !word != 0)
 }
 
 /// Whether `text` contains a NUL. For short text this is faster than calling `memchr`.
@@ -94,10 +91,21 @@ pub(super) fn has_nul(text: &[u8]) -> bool {
     const ONE: u64 = splat(1);
     const TOP: u64 = splat(0x80);
     // The top bit of a lane is set if it was 0, or if it was 1 and a lane below was 0.
-    let has_nul = |word: u64| word.wrapping_sub(ONE) & !word & TOP != 0;
-    let Some(last) = text.last_chunk() else { return has_nul(short_word(text)) };
-    let mut words = text.chunks_exact(WORD);
-    words.any(|word| has_nul(word_of(word))) || has_nul(u64::from_le_bytes(*last))
+    any_word(text, |word| word.wrapping_sub(ONE) & !word & TOP != 0)
+}
+
+/// Whether `is_hit` holds for one of the words that cover `text`. The last two may overlap.
+#[inline]
+fn any_word(text: &[u8], is_hit: impl Fn(u64) -> bool) -> bool {
+    let Some(last) = text.last_chunk() else { return is_hit(short_word(text)) };
+    let mut rest = text;
+    while let Some((word, behind @ [_, ..])) = rest.split_first_chunk() {
+        if is_hit(u64::from_le_bytes(*word)) {
+            return true;
+        }
+        rest = behind;
+    }
+    is_hit(u64::from_le_bytes(*last))
 }
 
 /// At most 255 words are counted at once, because each lane is a counter of eight bits.

@@ -87,6 +87,13 @@ fn a_scanner_does_not_allocate_once_it_has_seen_as_many_headers() {
 }
 
 #[test]
+fn a_frame_from_parts_is_written_without_an_allocation() {
+    let mut out = Vec::with_capacity(194);
+    assert_eq!(counted(|| corpus::write_send(&mut out).unwrap()), Count::NONE);
+    assert_eq!(out.len(), 194);
+}
+
+#[test]
 fn encoding_does_not_allocate_once_the_buffer_has_its_size() {
     for (name, frame, count) in corpora() {
         let mut decoder = decoder();

@@ -1,6 +1,7 @@
 //! Properties of the codec, on generated frames and bytes.
 
 mod streams;
+mod writer;
 
 use core::iter::once;
 
