@@ -27,7 +27,7 @@ fn streams_decode_in_their_recorded_chunks() -> io::Result<()> {
 #[test]
 fn streams_decode_whole() -> io::Result<()> {
     assert_decodes(|reads| {
-        let stream = |from| Read { at_ms: 0, from, bytes: bytes_of(from, &reads) };
+        let stream = |from| Read { line: 0, at_ms: 0, from, bytes: bytes_of(from, &reads) };
         vec![stream(Role::Client), stream(Role::Server)]
     })
 }
@@ -37,7 +37,12 @@ fn streams_decode_byte_by_byte() -> io::Result<()> {
     assert_decodes(|reads| {
         let split = |read: &Read| {
             let Read { at_ms, from, .. } = *read;
-            read.bytes.clone().into_iter().map(move |byte| Read { at_ms, from, bytes: vec![byte] })
+            read.bytes.clone().into_iter().map(move |byte| Read {
+                line: 0,
+                at_ms,
+                from,
+                bytes: vec![byte],
+            })
         };
         reads.iter().flat_map(split).collect()
     })
@@ -148,7 +153,7 @@ fn describe(file: &str, connection: &str, from: Role, entries: &[Entry]) -> io::
         match &entry.happening {
             Happening::Frame(frame) => commands.push(frame.command().as_str()),
             Happening::Eols { count, .. } => eols += count,
-            Happening::Error(fault) => {
+            Happening::Error { error: fault, .. } => {
                 // The table has one name for a length that is none and for two that differ.
                 let kind = match fault.kind {
                     DecodeErrorKind::ConflictingContentLength => {

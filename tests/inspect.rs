@@ -13,6 +13,12 @@ use std::{env, fs};
 
 use inspect::Verdict::{self, Broken, Sound};
 
+const NO_TITLE: &str = "expected `connection NAME tcp` or `connection NAME ws`";
+const NO_READ: &str =
+    "expected milliseconds, c2s or s2c, and the bytes, with one blank between them";
+const NO_ESCAPE: &str =
+    "a backslash needs n, r, t, a backslash, a quote, or x and two digits behind it";
+
 /// A session on 1.1: a client in a hurry, beats, a malformed header that the broker relays, a body
 /// in two reads, and a client that ends with an escape of no version.
 const SESSION: &str = r"# STOMP transcript: session
@@ -70,7 +76,7 @@ connection 1 (tcp)
               content-length: 4
               [4 bytes] b\0\xff\\
   2215 ms → 2 EOLs
-  2300 ms → error: header line 1 (message-id) has an undefined escape at byte 13 (stream offset 169)
+  2300 ms → error: header line 1 (message-id) has an undefined escape at byte 13 (stream offset 169), in line 14 of the input
 ";
     assert_eq!(inspect(&["-"], SESSION), ended(Broken, shown.trim_start_matches('\n')));
 }
@@ -83,7 +89,7 @@ connection probe/10 (tcp)
      5 ms → SEND
               k: v
      9 ms ← CONNECTED
-    12 ms → error: stream ended inside a frame, before byte 1 of its header line 1 (stream offset 27)
+    12 ms → error: stream ended inside a frame, before byte 1 of its header line 1 (stream offset 27), in line 5 of the input
 
 connection probe/12 (ws)
      5 ms → STOMP
@@ -335,7 +341,7 @@ fn people_get_no_character_that_misleads() {
     .unwrap();
     assert_eq!(
         shown,
-        "connection \\u{202e}1 (\\u{2066}tcp)\n     1 ms → error: header line 1 is not UTF-8 at byte 3 (stream offset 7)\n"
+        "connection \\u{202e}1 (\\u{2066}tcp)\n     1 ms → error: header line 1 is not UTF-8 at byte 3 (stream offset 7), in line 3 of the input\n"
     );
 }
 
@@ -351,7 +357,7 @@ fn machines_get_misleading_characters_in_escapes_of_json() {
 #[test]
 fn files_of_another_kind_get_a_hint() {
     let extract = "packets, not a stream; take the stream out of it with \
-                   tshark -r FILE -q -z follow,tcp,raw,0, see --help";
+                   tshark -r FILE -q -z follow,tcp,raw,0 | inspect -";
     let pcapng = b"\n\r\r\n\x1c\0\0\0\x4d\x3c\x2b\x1a\x01\0\0\0\xff\xff\xff\xff\xff\xff";
     let swapped = b"\n\r\r\n\0\0\0\x1c\x1a\x2b\x3c\x4d\0\x01\0\0\xff\xff\xff\xff\xff\xff";
     for (start, said) in [
@@ -420,7 +426,7 @@ fn a_line_of_any_length_is_one_read() {
     let file = format!("# STOMP transcript {comment}\nconnection 1 tcp\n# {comment}\n");
     assert_json(&["-"], file, Sound, &[r#"{"connection":"1"}"#]);
     let file = format!("# STOMP transcript\nconnection {comment} tcp\n");
-    let said = "line 2 of the transcript is malformed".to_owned();
+    let said = format!("line 2 of the transcript is malformed: {NO_TITLE}");
     assert_eq!(inspect(&["-"], file), Err(said));
 }
 
@@ -443,7 +449,7 @@ fn what_precedes_a_malformed_line_is_printed() {
     let file = "# STOMP transcript\nconnection 1 tcp\n1 c2s SEND\\n\\n\\x00\\n\nnonsense\n";
     let mut out = Vec::new();
     let trouble = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
-    assert_eq!(trouble.to_string(), "line 4 of the transcript is malformed");
+    assert_eq!(trouble.to_string(), format!("line 4 of the transcript is malformed: {NO_READ}"));
     let shown = "connection 1 (tcp)\n     1 ms → SEND\n     1 ms → 1 EOL\n";
     assert_eq!(String::from_utf8(out).unwrap(), shown);
 }
@@ -569,18 +575,19 @@ fn wrong_usage_is_said_in_one_line() {
 
 #[test]
 fn malformed_transcripts_are_refused_with_the_line() {
-    for line in [
-        "1 c2s",
-        "connection 1",
-        "connection 1 tcp\nc2s x",
-        "connection 1 tcp\n-1 c2s x",
-        "connection 1 tcp\n1 c2c x",
-        "connection 1 tcp\n1 c2s \\",
-        "connection 1 tcp\n1 c2s \\q",
-        "connection 1 tcp\n1 c2s \\x0",
-        "connection 1 tcp\n1 c2s \\x0g",
+    for (line, why) in [
+        ("1 c2s", NO_TITLE),
+        ("connection 1", NO_TITLE),
+        ("connection 1 tcp\nc2s x", NO_READ),
+        ("connection 1 tcp\n-1 c2s x", NO_READ),
+        ("connection 1 tcp\n1 c2c x", NO_READ),
+        ("connection 1 tcp\n1 c2s \\", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\q", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\x0", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\x0g", NO_ESCAPE),
     ] {
-        let said = format!("line {} of the transcript is malformed", 1 + line.lines().count());
+        let said =
+            format!("line {} of the transcript is malformed: {why}", 1 + line.lines().count());
         assert_eq!(inspect(&["-"], format!("# STOMP transcript\n{line}")), Err(said));
     }
 }
@@ -606,6 +613,92 @@ fn a_reader_that_has_seen_enough_is_no_trouble() {
             assert_eq!(ended.is_err(), trouble, "{kind} {args:?}");
         }
     }
+}
+
+/// A text as editors save it.
+fn as_saved(text: &str) -> [String; 5] {
+    let (marked, padded) = (format!("\u{feff}{text}"), format!("\n \n{text}  \n\n"));
+    [text.into(), text.replace('\n', "\r\n"), text.trim_end().into(), marked, padded]
+}
+
+#[test]
+fn a_transcript_is_read_however_it_was_saved() {
+    let expected = inspect(&["--json", "-"], SESSION).unwrap();
+    let without_comments = SESSION.splitn(3, '\n').last().unwrap().to_owned();
+    for text in
+        as_saved(SESSION).into_iter().chain([without_comments, SESSION.replace('\n', "\n    ")])
+    {
+        assert_eq!(inspect(&["--json", "-"], &text).unwrap(), expected, "{text}");
+    }
+    let said = format!("line 1 of the transcript is malformed: {NO_TITLE}");
+    assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(said));
+}
+
+#[test]
+fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
+    let connect = "→ CONNECT\n    accept-version: 1.2\n    host: h\n";
+    let connected = "← CONNECTED\n    version: 1.2\n";
+    let send = format!("→ SEND\n    destination: /q\n    [70 bytes] {}…\n", "a".repeat(64));
+    for (dump, answer) in [
+        (include_str!("data/dumps/xxd.txt"), ""),
+        (include_str!("data/dumps/xxd-p.txt"), ""),
+        (include_str!("data/dumps/hexdump-C.txt"), ""),
+        (include_str!("data/dumps/tshark-raw.txt"), connected),
+        (include_str!("data/dumps/tshark-hex.txt"), connected),
+    ] {
+        for text in as_saved(dump) {
+            let shown = format!("{connect}{answer}{send}");
+            assert_eq!(inspect(&["-"], &text), ended(Sound, &shown), "{text}");
+        }
+    }
+    // The tab puts the two digits of one byte into two pieces of the line.
+    let long = inspect(&["--json", "-"], format!("\t53454E440A0A{}00", "61".repeat(20_000)));
+    assert_eq!(long, inspect(&["--json", "-"], format!("SEND\n\n{}\0", "a".repeat(20_000))));
+}
+
+#[test]
+fn a_capture_that_starts_with_the_server_has_the_right_senders() {
+    let text = "========\n524543454950540a6b3a5c630a0a00\n\t41434b0a0a00\n";
+    let shown = "← RECEIPT\n    k: :\n→ ACK\n";
+    assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Sound, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Sound, "← 1 EOL\n"));
+}
+
+#[test]
+fn damaged_hexadecimal_text_is_refused_with_the_line() {
+    for (text, said) in [
+        ("53454e44\n0a0\n", "2: the number of digits is odd"),
+        ("53454e44\n0g\n", "2: `g` is no hexadecimal digit"),
+        ("53454e44\n\t0a\n", "2: a second direction needs the heading of tshark"),
+        ("00000000: 53  S\n00000002: 4e  N\n", "2: offset 00000002 stands where 00000001 is next"),
+        ("00000000  53\n*\n", "2: no offset follows the line `*`"),
+        ("0000000 4553 444e\n", "1: this is no line of xxd or hexdump -C"),
+        ("========\nFollow: tcp,ascii\n", "2: bytes are lost in this form; use follow,tcp,raw"),
+        ("========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow one at a time"),
+    ] {
+        assert_eq!(inspect(&["-"], text), Err(format!("standard input: line {said}")));
+    }
+}
+
+#[test]
+fn another_protocol_is_named_as_a_session_names_it() {
+    let tls = "TLS, not STOMP in the clear";
+    for (bytes, name) in [
+        (&b"GET /a/path/that/is/long HTTP/1.1\r\n\r\n"[..], "HTTP, not STOMP"),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", "HTTP, not STOMP"),
+        (b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03", tls),
+        (b"1603010200010001fc0303\n", tls),
+    ] {
+        assert_eq!(
+            inspect(&["-"], bytes),
+            ended(Broken, &format!("→ error: peer speaks {name}\n"))
+        );
+    }
+    let (_, shown) = inspect(&["-"], "connection 1 tcp\n1 s2c \\x15\\x03\\x03\\x00\\x02").unwrap();
+    assert!(
+        shown.ends_with(&format!("← error: peer speaks {tls}, in line 2 of the input\n")),
+        "{shown}"
+    );
 }
 
 /// Runs the example: how it ended, or what trouble it had.

@@ -55,7 +55,7 @@ fn describe(kind: &str, advice: Advice) -> String {
     match advice {
         Advice::Extract => format!(
             "{kind}: packets, not a stream; take the stream out of it with \
-             tshark -r FILE -q -z follow,tcp,raw,0, see --help"
+             tshark -r FILE -q -z follow,tcp,raw,0 | inspect -"
         ),
         Advice::Decompress(command) => {
             format!("{kind}: try {command} FILE | inspect -")

@@ -23,7 +23,7 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
     match &entry.happening {
         Happening::Frame(frame) => write_frame(frame, out)?,
         Happening::Eols { count, .. } => write!(out, r#","eols":{count}"#)?,
-        Happening::Error(error) => {
+        Happening::Error { error, .. } => {
             write!(out, r#","error":"{}","offset":{}"#, kind_name(error.kind), error.offset)?;
         }
     }

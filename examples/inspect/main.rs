@@ -5,6 +5,7 @@
 //! ```
 
 mod foreign;
+mod hex;
 pub(crate) mod json;
 mod options;
 mod plain;
@@ -23,13 +24,20 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use options::{Options, Request};
+use stomp_proto::Role;
 use stream::{Entry, Happening, Stream, VersionSource};
 use timeline::{Runs, Timeline};
 use transcript::{Line, Reader, Title};
 use visible::visible;
 
-/// Bytes of one read, and of what is looked at to tell what the input is.
+/// Bytes that tell what the input is.
+const START_LEN: usize = 18;
+
+/// Bytes of one read.
 const READ_LEN: usize = 16 << 10;
+
+/// What some editors write in front of a text.
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 fn main() -> ExitCode {
     match run(env::args_os().skip(1), &mut io::stdin().lock(), &mut io::stdout().lock()) {
@@ -78,8 +86,8 @@ pub(crate) fn run(
         Err(Trouble::Output(error)) => return Err(error.into()),
         Err(Trouble::Input(error)) => return Err(format!("{file}: {error}").into()),
         Err(Trouble::Foreign(hint)) => return Err(format!("{file} is {hint}").into()),
-        Err(Trouble::Malformed(number)) => {
-            return Err(format!("line {number} of the transcript is malformed").into());
+        Err(Trouble::Malformed(number, why)) => {
+            return Err(format!("line {number} of the transcript is malformed: {why}").into());
         }
         Err(Trouble::Usage(trouble)) => return Err(trouble.into()),
     }
@@ -92,8 +100,8 @@ enum Trouble {
     Output(io::Error),
     /// The input is of another kind: which, and what to do with it.
     Foreign(String),
-    /// The line of the transcript, counted from 1.
-    Malformed(usize),
+    /// The line of the transcript, counted from 1, and what is wrong with it.
+    Malformed(usize, &'static str),
     Usage(&'static str),
 }
 
@@ -107,7 +115,7 @@ impl From<transcript::Trouble> for Trouble {
     fn from(trouble: transcript::Trouble) -> Self {
         match trouble {
             transcript::Trouble::Input(error) => Self::Input(error),
-            transcript::Trouble::Malformed(number) => Self::Malformed(number),
+            transcript::Trouble::Malformed(number, why) => Self::Malformed(number, why),
         }
     }
 }
@@ -126,16 +134,27 @@ fn inspect(
     output: &mut Output<'_>,
 ) -> Result<(), Trouble> {
     let start = read_start(input).map_err(Trouble::Input)?;
-    if let Some(hint) = foreign::hint(&start) {
-        return Err(Trouble::Foreign(hint));
+    let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&start);
+    if text.trim_ascii_start().starts_with(hex::RULE) {
+        return inspect_followed(text.chain(input), options, output);
     }
-    if start.starts_with(transcript::START) {
+    if hex::is_hex(text) {
+        return inspect(
+            &mut hex::OneDirection::new(BufReader::new(text.chain(input))),
+            options,
+            output,
+        );
+    }
+    if transcript::is_transcript(text) {
         if options.from.is_some() || options.version.is_some() {
             return Err(Trouble::Usage(
                 "--from and --version are not for transcripts, which tell both",
             ));
         }
-        return inspect_transcript(start.as_slice().chain(input), output);
+        return inspect_transcript(text.chain(input), output);
+    }
+    if let Some(hint) = foreign::hint(&start) {
+        return Err(Trouble::Foreign(hint));
     }
     let from = options.from.unwrap_or_else(|| stream::likely_sender(&start));
     let version = options.version.unwrap_or(VersionSource::Announced);
@@ -146,11 +165,11 @@ fn inspect(
 fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     // Line ends may stand in front of a frame.
-    while start.trim_ascii_start().len() < transcript::START.len() && start.len() < READ_LEN {
-        let mut byte = [0];
-        match input.read(&mut byte) {
+    while start.trim_ascii_start().len() < START_LEN && start.len() < READ_LEN {
+        let mut chunk = [0; 1024];
+        match input.read(&mut chunk) {
             Ok(0) => break,
-            Ok(_) => start.extend(byte),
+            Ok(count) => start.extend(chunk.iter().take(count)),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
@@ -194,6 +213,39 @@ fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), T
             }
         }
     }
+}
+
+/// Prints both directions of a connection that tshark has followed.
+fn inspect_followed(
+    input: impl Read,
+    options: &Options,
+    output: &mut Output<'_>,
+) -> Result<(), Trouble> {
+    let mut reader = hex::Reader::new(BufReader::new(input));
+    let mut timeline = Timeline::without_times(options.version);
+    let mut is_client_indented = options.from.map(|first| first == Role::Server);
+    let mut print = |entry| output.entry(&entry);
+    loop {
+        let hex::Piece { is_indented, bytes } = match reader.next_piece() {
+            Ok(Some(piece)) => piece,
+            Ok(None) => break,
+            Err(error) => {
+                timeline.pause(&mut print)?;
+                return Err(Trouble::Input(error));
+            }
+        };
+        // A capture can start in the middle of a session, with either end. Heart-beats do not tell which.
+        if is_client_indented.is_none() && !bytes.trim_ascii().is_empty() {
+            is_client_indented =
+                Some(is_indented == (stream::likely_sender(&bytes) == Role::Client));
+        }
+        let is_client = is_indented == is_client_indented.unwrap_or(false);
+        let from = if is_client { Role::Client } else { Role::Server };
+        timeline
+            .receive(transcript::Read { at_ms: 0, from, bytes, line: reader.line }, &mut print)?;
+    }
+    timeline.finish(&mut print)?;
+    Ok(output.out.flush()?)
 }
 
 fn inspect_stream(
@@ -245,7 +297,7 @@ impl Output<'_> {
     }
 
     fn entry(&mut self, entry: &Entry) -> io::Result<()> {
-        self.is_broken |= matches!(entry.happening, Happening::Error(_));
+        self.is_broken |= matches!(entry.happening, Happening::Error { .. });
         if self.json {
             json::write_entry(entry, &mut self.out)
         } else {

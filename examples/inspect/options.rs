@@ -15,9 +15,9 @@ Prints recorded STOMP traffic.
 Usage: inspect [--json] [--version 1.0|1.1|1.2|pre] [--from client|server] FILE
        inspect [--json] TRANSCRIPT
 
-FILE holds the raw bytes of one direction, TRANSCRIPT both directions in time order; - is standard
+FILE holds the bytes of one direction: raw, or as xxd, xxd -p or hexdump -C print them. - is standard
 input, which may be a pipe: what is read is printed at once, and no more is held than one frame takes.
-A transcript is known by its first line:
+TRANSCRIPT holds both directions in time order:
 
     # STOMP transcript
     connection NAME tcp|ws
@@ -28,10 +28,10 @@ A transcript is known by its first line:
 A line is a read: milliseconds, c2s (client to server) or s2c, and the bytes as Rust's escape_ascii
 writes them; without bytes it is the end of that direction. There may be several connections.
 
-A pcap file holds packets. This takes what the client sent, or with /^\t/ what the server sent, out
-of the first connection in it:
+A pcap file holds packets. This prints both directions of its first connection; --from then says who
+tshark's Node 0 is:
 
-    tshark -r FILE -q -z follow,tcp,raw,0 | sed -n '/^[0-9a-f]*$/p' | xxd -r -p | inspect -
+    tshark -r FILE -q -z follow,tcp,raw,0 | inspect -
 
 Options:
     --json     Print JSON, an object a line, for machines: lossless, so credentials too are shown.

@@ -29,7 +29,11 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
     write!(out, "{time}{} ", arrow(entry.from))?;
     match &entry.happening {
         Happening::Frame(frame) => write_frame(frame, time.len() + 4, out),
-        Happening::Error(error) => writeln!(out, "error: {}", visible(&error.to_string())),
+        Happening::Error { error, foreign, line } => {
+            let what = foreign.as_ref().map_or_else(|| error.to_string(), ToString::to_string);
+            let place = line.map(|line| format!(", in line {line} of the input"));
+            writeln!(out, "error: {}{}", visible(&what), place.unwrap_or_default())
+        }
         Happening::Eols { count, until_ms } => {
             write!(out, "{}", counted(*count, "EOL"))?;
             match until_ms {

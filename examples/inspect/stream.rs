@@ -1,8 +1,16 @@
 //! One direction of a connection: bytes in, what happened out.
 
+use core::time::Duration;
+
 use stomp_proto::codec::{DecodeError, Decoder, DecoderConfig, Item, Limits, MalformedHeader};
 use stomp_proto::frame::{Role, name};
-use stomp_proto::{Command, EmptyAcceptVersion, Frame, Version, VersionSet};
+use stomp_proto::{
+    Client, ClientConfig, CloseReason, Command, EmptyAcceptVersion, ForeignProtocol, Frame,
+    ProtocolError, Server, ServerConfig, Version, VersionSet, client, server,
+};
+
+/// Bytes at the start of a stream that are kept to tell which other protocol it is.
+const KEPT_LEN: usize = 1024;
 
 /// Something that one end did.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +30,13 @@ pub(crate) enum Happening {
         until_ms: Option<u64>,
     },
     /// It broke the protocol; what else it sent is not looked at.
-    Error(DecodeError),
+    Error {
+        error: DecodeError,
+        /// What it speaks instead of STOMP.
+        foreign: Option<ForeignProtocol>,
+        /// The line of the input, if that is text with both directions.
+        line: Option<usize>,
+    },
 }
 
 /// What tells the version that a stream is written in.
@@ -40,7 +54,7 @@ impl Entry {
     pub(crate) fn frame(&self) -> Option<&Frame> {
         match &self.happening {
             Happening::Frame(frame) => Some(frame),
-            Happening::Eols { .. } | Happening::Error(_) => None,
+            Happening::Eols { .. } | Happening::Error { .. } => None,
         }
     }
 }
@@ -53,6 +67,9 @@ pub(crate) struct Stream {
     version_source: VersionSource,
     version: Option<Version>,
     has_failed: bool,
+    start: Vec<u8>,
+    /// The line of the input that the last bytes are from.
+    pub(crate) line: Option<usize>,
 }
 
 impl Stream {
@@ -69,6 +86,8 @@ impl Stream {
             version_source,
             version: None,
             has_failed: false,
+            start: Vec::new(),
+            line: None,
         };
         if let VersionSource::Given(version) = version_source {
             stream.set_version(version);
@@ -83,6 +102,7 @@ impl Stream {
 
     /// Takes bytes in and adds what they complete to `entries`.
     pub(crate) fn receive(&mut self, bytes: &[u8], at_ms: Option<u64>, entries: &mut Vec<Entry>) {
+        self.start.extend(bytes.iter().take(KEPT_LEN - self.start.len()));
         self.decoder.push(bytes);
         while !self.has_failed {
             match self.decoder.next_item() {
@@ -129,7 +149,8 @@ impl Stream {
     }
 
     fn fail(&mut self, error: DecodeError, at_ms: Option<u64>, entries: &mut Vec<Entry>) {
-        self.add(Happening::Error(error), at_ms, entries);
+        let foreign = foreign_protocol(self.from, &self.start);
+        self.add(Happening::Error { error, foreign, line: self.line }, at_ms, entries);
         self.has_failed = true;
     }
 
@@ -156,6 +177,29 @@ impl Stream {
             self.decoder.set_version(version);
         }
     }
+}
+
+/// The other protocol that a session names when it receives these bytes first.
+fn foreign_protocol(from: Role, start: &[u8]) -> Option<ForeignProtocol> {
+    let now = Duration::ZERO;
+    let reason = match from {
+        Role::Client => {
+            let mut server = Server::<_, ()>::new(ServerConfig::new(), now);
+            server.receive(start);
+            server.handle_eof();
+            let server::Event::Closed { reason, .. } = server.poll_event(now)? else { return None };
+            reason
+        }
+        Role::Server => {
+            let mut client = Client::new(ClientConfig::new("inspect"), now).ok()?;
+            client.receive(start);
+            client.handle_eof();
+            let client::Event::Closed(reason) = client.poll_event(now)? else { return None };
+            reason
+        }
+    };
+    let CloseReason::Protocol(ProtocolError::Foreign(foreign)) = reason else { return None };
+    Some(foreign)
 }
 
 /// Who sends a stream, by how it starts.

@@ -21,6 +21,7 @@ pub(crate) struct Timeline {
     server: Stream,
     ahead: Option<Ahead>,
     runs: Runs,
+    has_times: bool,
     end_ms: Option<u64>,
 }
 
@@ -31,13 +32,22 @@ impl Timeline {
             server: Stream::new(Role::Server, VersionSource::Agreed(None)),
             ahead: Some(Ahead::new()),
             runs: Runs::default(),
+            has_times: true,
             end_ms: None,
         }
     }
 
+    /// For reads whose times are unknown. Without a `version`, CONNECTED tells it.
+    pub(crate) fn without_times(version: Option<VersionSource>) -> Self {
+        let timeline = Self { has_times: false, ..Self::new() };
+        let Some(version) = version else { return timeline };
+        let [client, server] = [Role::Client, Role::Server].map(|from| Stream::new(from, version));
+        Self { client, server, ahead: None, ..timeline }
+    }
+
     /// Takes what arrived next.
     pub(crate) fn receive(&mut self, read: Read, sink: &mut Sink<'_>) -> io::Result<()> {
-        self.end_ms = Some(read.at_ms);
+        self.end_ms = self.has_times.then_some(read.at_ms);
         let Some(ahead) = &mut self.ahead else { return self.decode(&read, sink) };
         match ahead.look_at(read) {
             Outlook::Open => Ok(()),
@@ -75,10 +85,12 @@ impl Timeline {
             Role::Server => &mut self.server,
         };
         let mut entries = Vec::new();
+        let at_ms = self.has_times.then_some(read.at_ms);
+        stream.line = Some(read.line);
         if read.bytes.is_empty() {
-            stream.finish(Some(read.at_ms), &mut entries);
+            stream.finish(at_ms, &mut entries);
         } else {
-            stream.receive(&read.bytes, Some(read.at_ms), &mut entries);
+            stream.receive(&read.bytes, at_ms, &mut entries);
         }
         self.runs.pass(entries, sink)
     }

@@ -5,11 +5,21 @@ use std::io::{self, BufRead, Read as _};
 
 use stomp_proto::frame::Role;
 
-/// How a transcript begins. Raw STOMP never does: no command starts with `#`.
-pub(crate) const START: &[u8] = b"# STOMP transcript";
+/// What can be wrong with a line.
+const NO_TITLE: &str = "expected `connection NAME tcp` or `connection NAME ws`";
+const NO_READ: &str =
+    "expected milliseconds, c2s or s2c, and the bytes, with one blank between them";
+const NO_ESCAPE: &str =
+    "a backslash needs n, r, t, a backslash, a quote, or x and two digits behind it";
 
 /// Bytes of a line that are held at once. What a longer line holds comes in several reads.
 const PIECE_LEN: u64 = 16 << 10;
+
+/// Whether input that starts so is a transcript, also one whose first lines are missing.
+pub(crate) fn is_transcript(start: &[u8]) -> bool {
+    let start = start.trim_ascii_start();
+    start.starts_with(b"#") || start.starts_with(b"connection ") || parse_head(start).is_some()
+}
 
 /// Reads a transcript piece by piece.
 #[derive(Debug)]
@@ -51,14 +61,16 @@ pub(crate) struct Read {
     pub(crate) from: Role,
     /// Empty: the end of that direction.
     pub(crate) bytes: Vec<u8>,
+    /// Where it stands, counted from 1.
+    pub(crate) line: usize,
 }
 
 /// Why a transcript cannot be read on.
 #[derive(Debug)]
 pub(crate) enum Trouble {
     Input(io::Error),
-    /// A line says nothing; its number, counted from 1.
-    Malformed(usize),
+    /// The number of a line, counted from 1, and what is wrong with it.
+    Malformed(usize, &'static str),
 }
 
 impl<R: BufRead> Reader<R> {
@@ -84,6 +96,7 @@ impl<R: BufRead> Reader<R> {
                 return Ok(None);
             }
             self.number += 1;
+            self.line.drain(..self.line.len() - self.line.trim_ascii_start().len());
             if self.line.is_empty() || self.line.starts_with(b"#") {
                 continue;
             }
@@ -94,17 +107,18 @@ impl<R: BufRead> Reader<R> {
     fn parse(&mut self) -> Result<Line, Trouble> {
         if let Some(title) = self.line.strip_prefix(b"connection ") {
             let title = parse_title(title).filter(|_| self.is_whole);
-            let title = title.ok_or(Trouble::Malformed(self.number))?;
+            let title = title.ok_or(Trouble::Malformed(self.number, NO_TITLE))?;
             self.has_title = true;
             return Ok(Line::Connection(title));
         }
+        let why = if self.has_title { NO_READ } else { NO_TITLE };
         let head = parse_head(&self.line).filter(|_| self.has_title);
-        let (at_ms, from, bytes) = head.ok_or(Trouble::Malformed(self.number))?;
+        let (at_ms, from, bytes) = head.ok_or(Trouble::Malformed(self.number, why))?;
         let used = self.line.len() - bytes.len();
         self.line.drain(..used);
         let bytes = self.bytes()?;
         self.going_on = Some((at_ms, from)).filter(|_| !self.is_whole);
-        Ok(Line::Read(Read { at_ms, from, bytes }))
+        Ok(Line::Read(Read { at_ms, from, bytes, line: self.number }))
     }
 
     /// The next piece of a line that is too long for one.
@@ -116,17 +130,19 @@ impl<R: BufRead> Reader<R> {
             self.going_on = None;
         }
         // Nothing more is no end of the direction.
-        Ok(Some(Read { at_ms, from, bytes }).filter(|read| !read.bytes.is_empty()))
+        Ok(Some(Read { at_ms, from, bytes, line: self.number })
+            .filter(|read| !read.bytes.is_empty()))
     }
 
     /// Takes what the piece holds, all but the start of an escape or line end at its end.
     fn bytes(&mut self) -> Result<Vec<u8>, Trouble> {
         let mut bytes = Vec::with_capacity(self.line.len());
-        let rest = unescape(&self.line, &mut bytes).ok_or(Trouble::Malformed(self.number))?;
+        let rest =
+            unescape(&self.line, &mut bytes).ok_or(Trouble::Malformed(self.number, NO_ESCAPE))?;
         let mut rest = rest.to_vec();
         if self.is_whole {
             if !rest.is_empty() {
-                return Err(Trouble::Malformed(self.number));
+                return Err(Trouble::Malformed(self.number, NO_ESCAPE));
             }
         } else if rest.is_empty() && self.line.ends_with(b"\r") {
             // Perhaps that of the line end.
@@ -162,7 +178,7 @@ impl<R: BufRead> Reader<R> {
 }
 
 fn parse_title(title: &[u8]) -> Option<Title> {
-    let (name, transport) = core::str::from_utf8(title).ok()?.split_once(' ')?;
+    let (name, transport) = core::str::from_utf8(title).ok()?.trim().split_once(' ')?;
     Some(Title { name: name.to_owned(), transport: transport.to_owned() })
 }
 
@@ -199,7 +215,7 @@ fn unescape<'a>(mut escaped: &'a [u8], bytes: &mut Vec<u8>) -> Option<&'a [u8]> 
     Some(escaped)
 }
 
-fn hex_digit(digit: u8) -> Option<u8> {
+pub(crate) fn hex_digit(digit: u8) -> Option<u8> {
     char::from(digit).to_digit(16)?.try_into().ok()
 }
 

@@ -31,6 +31,8 @@ pub(crate) fn connections(file: &[u8]) -> io::Result<Vec<Connection>> {
 fn io_error(trouble: Trouble) -> io::Error {
     match trouble {
         Trouble::Input(error) => error,
-        Trouble::Malformed(number) => io::Error::other(format!("line {number} is malformed")),
+        Trouble::Malformed(number, why) => {
+            io::Error::other(format!("line {number} is malformed: {why}"))
+        }
     }
 }

@@ -128,7 +128,7 @@ impl Decoding {
         self.stream.receive(&read.bytes, None, &mut self.entries);
         let entries = self.entries.iter().skip(known);
         let frames = entries.filter_map(Entry::frame).cloned().collect();
-        let transcript::Read { at_ms, from, bytes } = read;
+        let transcript::Read { at_ms, from, bytes, .. } = read;
         Read { at: Duration::from_millis(at_ms), from, bytes, frames }
     }
 }
