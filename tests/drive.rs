@@ -35,6 +35,7 @@ const LARGE: usize = 12 << 20;
 fn drive_returns_however_the_peer_leaves() {
     let before = held();
     both_ends_end_cleanly();
+    the_error_is_told_although_the_write_fails();
     thread::scope(|scope| {
         for how in LEAVES {
             scope.spawn(move || client_is_left(Point::Connected, how, &vec![b'x'; LARGE]));
@@ -67,6 +68,18 @@ fn both_ends_end_cleanly() {
         assert_eq!(run_client(near, b"hi"), "disconnected");
         assert_eq!(broker.join().unwrap(), "disconnected");
     });
+}
+
+/// The broker refuses a frame that is too long, and closes while the client still writes it.
+fn the_error_is_told_although_the_write_fails() {
+    let (near, mut far) = sockets();
+    let client = thread::spawn(|| run_client(near, &vec![b'x'; LARGE]));
+    far.set_nodelay(true).unwrap();
+    play(&mut far, Point::Connected).unwrap();
+    far.read_exact(&mut [0; 100]).unwrap();
+    far.write_all(b"ERROR\nmessage:too large\n\n\0").unwrap();
+    drop(far);
+    assert_eq!(client.join().unwrap(), "broker reported \"too large\"");
 }
 
 /// The client under test, whose broker leaves at `point`.

@@ -54,7 +54,8 @@ impl<S: Session<Instant = Instant>> Driver<S> {
                 Io::Finished => return None,
             };
             if let Err(error) = done {
-                self.lose(error);
+                self.session.handle_lost();
+                self.error.get_or_insert(error);
             }
         }
     }
@@ -88,7 +89,12 @@ impl<S: Session<Instant = Instant>> Driver<S> {
         self.socket.set_nonblocking(true)?;
         let written = self.session.outbox().write_to(&mut self.socket);
         self.socket.set_nonblocking(false)?;
-        written.or_else(unless_passing)
+        Ok(written.or_else(unless_passing).unwrap_or_else(|error| {
+            // The last words of the peer can still be read, an ERROR perhaps.
+            self.session.handle_write_failed();
+            self.error = Some(error);
+            0
+        }))
     }
 
     /// Reads once; the number of bytes.
@@ -99,16 +105,6 @@ impl<S: Session<Instant = Instant>> Driver<S> {
             _ => self.session.handle_eof(),
         }
         Ok(count)
-    }
-
-    /// Gives the socket up.
-    fn lose(&mut self, error: io::Error) {
-        // If it was writing that failed, the peer's last words may still be there: an ERROR, say.
-        if self.socket.set_read_timeout(Some(MOMENT)).is_ok() {
-            while let Ok(1..) = self.read() {}
-        }
-        self.session.handle_lost();
-        self.error = Some(error);
     }
 }
 

@@ -3,7 +3,6 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
-use core::time::Duration;
 
 use bytes::BytesMut;
 
@@ -13,6 +12,8 @@ use super::handshake::Offer;
 use super::receipts::{ReceiptDeadlines, ReceiptId, Receipts, Unconfirmed};
 use super::state::{SessionId, State};
 use super::subscriptions::Subscriptions;
+use crate::codec::DecoderConfig;
+use crate::frame::Role;
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
@@ -40,7 +41,6 @@ pub struct Client<I> {
     _identity: Identity,
     pub(super) session: SessionId,
     pub(super) receipts: Receipts,
-    pub(super) receipt_timeout: Option<Duration>,
     /// In a box, because most sessions have none.
     pub(super) receipt_deadlines: Option<Box<ReceiptDeadlines<I>>>,
     pub(super) subscriptions: Subscriptions,
@@ -74,8 +74,7 @@ impl<I: Instant> Client<I> {
             _identity: identity,
             session: SessionId::first(owner),
             receipts: Receipts::new(owner),
-            receipt_timeout: config.receipt_timeout,
-            receipt_deadlines: None,
+            receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::boxed),
             subscriptions: Subscriptions::new(owner),
             last_transaction: 0,
         })
@@ -106,16 +105,14 @@ impl<I: Instant> Client<I> {
         now: I,
     ) -> Result<Vec<Unconfirmed>, RequestError> {
         let max = config.limits.max_subscriptions;
-        if self.subscriptions.len() > max {
-            return Err(LimitExceeded { kind: LimitKind::Subscriptions, max }.into());
-        }
+        LimitExceeded::check(LimitKind::Subscriptions, self.subscriptions.len(), max)?;
         let (connection, offer) = Self::open(&config, now)?;
         let unconfirmed = self.unconfirmed().collect();
         (self.connection, self.offer, self.leniency) = (connection, offer, config.leniency);
         self.state.reconnected();
         self.session = self.session.next();
         self.receipts.reconnect();
-        (self.receipt_timeout, self.receipt_deadlines) = (config.receipt_timeout, None);
+        self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::boxed);
         self.subscriptions.reconnect();
         Ok(unconfirmed)
     }
@@ -123,8 +120,11 @@ impl<I: Instant> Client<I> {
     /// A connection with CONNECT in its outbox, and what CONNECT offers.
     fn open(config: &ClientConfig, now: I) -> Result<(Connection<I>, Offer), UsageError> {
         let offer = Offer::of(config)?;
-        let (limits, timing) = (config.limits.clone(), config.heart_beat_timing);
-        let mut connection = Connection::new(limits, config.malformed_header, timing, now);
+        let decoder = DecoderConfig {
+            limits: config.limits.clone(),
+            malformed_header: config.malformed_header,
+        };
+        let mut connection = Connection::new(Role::Server, decoder, config.heart_beat_timing, now);
         connection.queue(|out| offer.write_connect(config, out), &[])?;
         Ok((connection, offer))
     }
@@ -143,7 +143,7 @@ impl<I: Instant> Client<I> {
     ///
     /// A request that an ERROR has named is not among them.
     pub fn unconfirmed(&self) -> impl Iterator<Item = Unconfirmed> {
-        self.receipts.unconfirmed(self.connection.output().written())
+        self.receipts.unconfirmed(self.connection.outbox.written())
     }
 
     /// Whether the outbox has room for a request. If a request was refused because it has none, try
@@ -194,27 +194,27 @@ impl<I: Instant> Session for Client<I> {
     }
 
     fn outbox(&mut self) -> &mut Outbox {
-        self.connection.outbox()
+        &mut self.connection.outbox
     }
 
     fn poll_event(&mut self, now: I) -> Option<Event> {
-        let is_quiet = self.connection.is_quiet(now) && self.receipt_deadlines.is_none();
-        if is_quiet { None } else { self.next_event(now) }
+        self.next_event(now)
     }
 
-    #[inline]
     fn poll_io(&mut self, now: I) -> Io<I> {
-        match &mut self.receipt_deadlines {
-            None => self.connection.poll_io(now),
-            Some(deadlines) => {
-                let io = self.connection.poll_io(now);
-                deadlines.poll_io(io, now, &self.receipts)
-            }
+        self.connection.advance(now);
+        if let Some(deadlines) = &mut self.receipt_deadlines {
+            deadlines.judge(&mut self.connection);
         }
+        self.connection.next_io()
     }
 
     fn handle_eof(&mut self) {
         self.connection.handle_eof();
+    }
+
+    fn handle_write_failed(&mut self) {
+        self.connection.handle_write_failed();
     }
 
     fn handle_lost(&mut self) {

@@ -11,21 +11,19 @@ use super::subscriptions::SubscriptionHandle;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::escape::EscapeRules;
 use crate::frame::{Command, Frame, HeaderEncoding, Headers, SharedStr, name};
-use crate::session::{CloseReason, ForeignProtocol, HeartBeat, Instant, ProtocolError, Sender};
+use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError};
 use crate::version::Version;
 
 impl<I: Instant> Client<I> {
-    /// The next event, if there is one. Not inlined, so that a poll without input stays cheap.
-    #[inline(never)]
+    /// The next event, if there is one.
     pub(super) fn next_event(&mut self, now: I) -> Option<Event> {
-        self.connection.advance_clock(now);
-        self.connection.polled();
+        self.connection.begin_poll(now);
         if self.connection.is_closed() {
             return self.connection.take_close_reason().map(Event::Closed);
         }
         let end = match self.connection.find_frame() {
             Ok(Some(layout)) if layout.command == Command::Message => {
-                match self.check_message(self.connection.found_headers(layout)) {
+                match self.check_message(self.connection.inbox.decoder.found_headers(layout)) {
                     // The event is built here, because it is large and each return would copy it.
                     Ok(meta) => {
                         let frame = self.connection.take_frame(layout);
@@ -40,39 +38,35 @@ impl<I: Instant> Client<I> {
                     Event::Closed(reason) => reason,
                     event => {
                         // After CONNECTED this starts the heart-beats now and not at the next call.
-                        self.connection.advance_clock(now);
+                        self.connection.advance(now);
                         return Some(event);
                     }
                 }
             }
-            Ok(None) => {
-                if let Some(overdue) = self.next_overdue(now) {
-                    return Some(Event::ReceiptOverdue(overdue));
-                }
-                if self.connection.release_idle_memory() {
-                    self.receipts.shrink();
-                    self.subscriptions.shrink();
-                }
-                return None;
-            }
+            Ok(None) => return self.next_overdue().map(Event::ReceiptOverdue),
             Err(reason) => self.end_of_stream(reason),
         };
         self.connection.close(end);
         self.receipt_deadlines = None;
         // `unconfirmed` says that these frames were not written, so they must not be written later.
-        self.connection.discard_unwritten();
-        self.connection.advance_clock(now);
+        self.connection.outbox.discard_unwritten();
         self.connection.take_close_reason().map(Event::Closed)
     }
 
-    /// The next receipt that has not come in time.
-    fn next_overdue(&mut self, now: I) -> Option<ReceiptId> {
-        let deadlines = self.receipt_deadlines.as_mut()?;
-        let overdue = deadlines.next_overdue(now, &self.receipts);
-        if deadlines.is_empty() {
-            self.receipt_deadlines = None;
+    /// Ends a poll that has found no frame. The result is the next receipt that has not come in time.
+    #[inline]
+    fn next_overdue(&mut self) -> Option<ReceiptId> {
+        let is_idle = self.connection.release_idle_memory();
+        if is_idle {
+            self.receipts.shrink();
+            self.subscriptions.shrink();
         }
-        overdue
+        let deadlines = self.receipt_deadlines.as_mut()?;
+        if is_idle {
+            deadlines.shrink();
+        }
+        deadlines.watch(&mut self.connection.clock);
+        deadlines.next_overdue()
     }
 
     #[inline]
@@ -149,11 +143,6 @@ impl<I: Instant> Client<I> {
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
         match reason {
-            CloseReason::Protocol(ProtocolError::Decode(error)) if self.state.is_connecting() => {
-                let foreign =
-                    ForeignProtocol::behind(&error, self.connection.unread(), Sender::Server);
-                CloseReason::Protocol(foreign.map_or(error.into(), ProtocolError::Foreign))
-            }
             // STOMP 1.2, "Connection Lingering": the broker may close so fast that its last RECEIPT
             // is lost.
             CloseReason::Eof if self.has_written_disconnect() => CloseReason::Disconnected,
@@ -166,7 +155,12 @@ impl<I: Instant> Client<I> {
             ProtocolError::MissingHeader { command: Command::Receipt, name: name::RECEIPT_ID };
         let receipt_id = frame.headers().find(name::RECEIPT_ID).ok_or(missing)?;
         let bytes = receipt_id.value_bytes();
-        if let Some(receipt) = self.receipts.confirm(&bytes, self.connection.output().written()) {
+        if let Some((receipt, request)) =
+            self.receipts.confirm(&bytes, self.connection.outbox.written())
+        {
+            if let Some(deadlines) = &mut self.receipt_deadlines {
+                deadlines.remove(request.frame);
+            }
             return Ok(Event::Receipt(receipt));
         }
         match self.state.disconnect() {
@@ -187,7 +181,7 @@ impl<I: Instant> Client<I> {
 
     /// Whether a frame was taken from the outbox to its end. The broker cannot answer it before.
     fn has_written(&self, frame: OutboxRange) -> bool {
-        frame.end <= self.connection.output().written()
+        frame.end <= self.connection.outbox.written()
     }
 
     /// An ERROR ends the session in every version: some brokers do not close the connection after it,
@@ -205,8 +199,11 @@ impl<I: Instant> Client<I> {
             });
         }
         let receipt_id = frame.headers().find(name::RECEIPT_ID);
-        let written = self.connection.output().written();
+        let written = self.connection.outbox.written();
         let receipt = receipt_id.and_then(|it| self.receipts.confirm(&it.value_bytes(), written));
-        Event::Closed(CloseReason::Error { frame: Box::new(frame), receipt })
+        Event::Closed(CloseReason::Error {
+            frame: Box::new(frame),
+            receipt: receipt.map(|it| it.0),
+        })
     }
 }

@@ -215,15 +215,14 @@ impl<I: Instant> Client<I> {
     pub fn disconnect(&mut self, now: I) -> Result<(), RequestError> {
         let version = self.ready()?;
         let receipt = self.receipts.issue();
-        let start = self.connection.output().end();
+        let start = self.connection.outbox.end();
         self.queue(version, Command::Disconnect, None, &[], |head| {
             receipt.write(head);
             Ok(())
         })?;
-        let frame = OutboxRange { start, end: self.connection.output().end() };
+        let frame = OutboxRange { start, end: self.connection.outbox.end() };
         self.state.disconnect_queued(version, Disconnect { receipt, frame });
-        self.connection.stop_heart_beats();
-        self.connection.start_disconnect_timers(now);
+        self.connection.disconnecting(now);
         Ok(())
     }
 
@@ -274,7 +273,7 @@ impl<I: Instant> Client<I> {
     /// The version in which a request is written; an error if no request is accepted now.
     #[inline]
     pub(super) fn ready(&self) -> Result<Version, RequestError> {
-        if self.connection.is_closed() || self.connection.is_lost() {
+        if self.connection.is_closed() || !self.connection.can_write() {
             return Err(RequestError::Ended);
         }
         self.state.ready()
@@ -314,13 +313,12 @@ impl<I: Instant> Client<I> {
     ) -> Result<(), RequestError> {
         let Some(receipt) = receipt else { return Ok(self.connection.queue(write, body)?) };
         self.receipts.check(receipt, self.connection.limits().max_pending_receipts)?;
-        let start = self.connection.output().end();
+        let start = self.connection.outbox.end();
         self.connection.queue(write, body)?;
-        let frame = OutboxRange { start, end: self.connection.output().end() };
+        let frame = OutboxRange { start, end: self.connection.outbox.end() };
         self.receipts.add_pending(receipt, command, frame);
-        if let Some(timeout) = self.receipt_timeout {
-            let deadlines = self.receipt_deadlines.get_or_insert_with(Default::default);
-            deadlines.add(receipt, timeout, &self.receipts);
+        if let Some(deadlines) = &mut self.receipt_deadlines {
+            deadlines.add(receipt, frame);
         }
         Ok(())
     }

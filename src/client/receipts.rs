@@ -1,14 +1,15 @@
 //! The receipts that requests ask for and the broker has not sent yet.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use core::fmt;
 use core::time::Duration;
 
 use crate::codec::HeadWriter;
 use crate::frame::{Command, name, value};
-use crate::session::{
-    Instant, Io, LimitExceeded, LimitKind, Owner, RequestError, UsageError, later,
-};
+use crate::session::connection::Connection;
+use crate::session::keep_alive::{KeepAlive, Timer};
+use crate::session::{Instant, LimitExceeded, LimitKind, Owner, RequestError, UsageError};
 
 /// A receipt: [`Client::next_receipt`](super::Client::next_receipt) makes it, and any one request of
 /// the same session can ask for it.
@@ -55,9 +56,9 @@ pub(super) struct OutboxRange {
 
 /// A request that waits for its receipt.
 #[derive(Clone, Copy, Debug)]
-struct Pending {
-    command: Command,
-    frame: OutboxRange,
+pub(super) struct Pending {
+    pub(super) command: Command,
+    pub(super) frame: OutboxRange,
 }
 
 /// The receipts of a session.
@@ -128,10 +129,7 @@ impl Receipts {
         if self.pending.contains_key(&receipt.number) {
             return Err(UsageError::DuplicateReceipt.into());
         }
-        if self.pending.len() >= max {
-            return Err(LimitExceeded { kind: LimitKind::PendingReceipts, max }.into());
-        }
-        Ok(())
+        Ok(LimitExceeded::check(LimitKind::PendingReceipts, self.pending.len() + 1, max)?)
     }
 
     /// Adds a receipt for which a frame that was queued asks.
@@ -148,25 +146,22 @@ impl Receipts {
 
     /// Removes the pending receipt that a `receipt-id` names, if its frame is among the `written`
     /// bytes: the broker cannot have processed a frame before it was written to its end.
-    pub(super) fn confirm(&mut self, receipt_id: &[u8], written: u64) -> Option<ReceiptId> {
+    pub(super) fn confirm(
+        &mut self,
+        receipt_id: &[u8],
+        written: u64,
+    ) -> Option<(ReceiptId, Pending)> {
         let number = own_number(receipt_id)?;
-        let frame = self.pending.get(&number)?.frame;
-        if frame.end > written {
-            return None;
-        }
+        let request = *self.pending.get(&number).filter(|it| it.frame.end <= written)?;
         self.pending.remove(&number);
-        self.answered(frame);
-        Some(self.id(number))
+        self.answered(request.frame);
+        Some((self.id(number), request))
     }
 
     /// The broker has answered a frame, so it has received all frames before it (STOMP 1.2, "RECEIPT":
     /// "a receipt is also a cumulative acknowledgment").
     pub(super) fn answered(&mut self, frame: OutboxRange) {
         self.received = self.received.max(frame.start);
-    }
-
-    pub(super) fn is_pending(&self, receipt: ReceiptId) -> bool {
-        receipt.owner == self.owner && self.pending.contains_key(&receipt.number)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -204,77 +199,69 @@ impl Receipts {
     }
 }
 
-/// When the receipts of a session are overdue.
+/// When the pending receipts are overdue, if the configuration has a `receipt_timeout`.
 ///
-/// A request is queued without a time, so its time starts when the driver polls next.
-///
-/// Invariant: the deadlines in `waiting` do not decrease, and entries without one come last.
-#[derive(Debug)]
+/// The keys are the starts of the requests in the outbox. They tell two requests apart that ask for the same
+/// receipt, one after the other.
 pub(super) struct ReceiptDeadlines<I> {
     timeout: Duration,
-    /// In the order of the requests. Receipts that have come are removed later.
-    waiting: VecDeque<(ReceiptId, Option<I>)>,
-    /// The receipts that are overdue, for the application to be told.
-    overdue: VecDeque<ReceiptId>,
-}
-
-impl<I> Default for ReceiptDeadlines<I> {
-    fn default() -> Self {
-        Self { timeout: Duration::ZERO, waiting: VecDeque::new(), overdue: VecDeque::new() }
-    }
+    /// A request is queued without a time, so the last ones have no deadline until the driver polls.
+    waiting: BTreeMap<u64, (ReceiptId, Option<I>)>,
+    /// Those of which the application has to be told.
+    overdue: BTreeMap<u64, ReceiptId>,
 }
 
 impl<I: Instant> ReceiptDeadlines<I> {
-    /// Whether no receipt has a deadline.
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.overdue.is_empty()
+    pub(super) fn boxed(timeout: Duration) -> Box<Self> {
+        Box::new(Self { timeout, waiting: BTreeMap::new(), overdue: BTreeMap::new() })
     }
 
-    /// Adds a receipt that a request asks for.
-    #[cold]
-    pub(super) fn add(&mut self, receipt: ReceiptId, timeout: Duration, receipts: &Receipts) {
-        self.timeout = timeout;
-        if self.waiting.len() > 2 * receipts.len() + 16 {
-            self.waiting.retain(|(receipt, _)| receipts.is_pending(*receipt));
+    pub(super) fn add(&mut self, receipt: ReceiptId, request: OutboxRange) {
+        self.waiting.insert(request.start, (receipt, None));
+    }
+
+    /// The receipt of that request has come.
+    pub(super) fn remove(&mut self, request: OutboxRange) {
+        self.waiting.remove(&request.start);
+        self.overdue.remove(&request.start);
+    }
+
+    pub(super) fn next_overdue(&mut self) -> Option<ReceiptId> {
+        self.overdue.pop_first().map(|(_, receipt)| receipt)
+    }
+
+    /// Starts the time of new requests, and lets the timer run for the oldest one.
+    pub(super) fn watch(&mut self, clock: &mut KeepAlive<I>) {
+        for (_, due) in self.waiting.values_mut().rev().take_while(|(_, due)| due.is_none()) {
+            *due = clock.after(self.timeout);
         }
-        self.waiting.push_back((receipt, None));
-    }
-
-    /// The next receipt that is overdue.
-    pub(super) fn next_overdue(&mut self, now: I, receipts: &Receipts) -> Option<ReceiptId> {
-        self.expire(now, receipts);
-        core::iter::from_fn(|| self.overdue.pop_front()).find(|it| receipts.is_pending(*it))
-    }
-
-    /// What the driver does next. It is told once that a receipt is overdue.
-    #[cold]
-    pub(super) fn poll_io(&mut self, io: Io<I>, now: I, receipts: &Receipts) -> Io<I> {
-        let Io::Wait { read, write, deadline } = io else { return io };
-        let known = self.overdue.len();
-        self.expire(now, receipts);
-        let own = if self.overdue.len() > known {
-            Some(now)
-        } else {
-            self.waiting.front().and_then(|(_, deadline)| *deadline)
-        };
-        let deadline = [deadline, own].into_iter().flatten().min();
-        Io::Wait { read, write, deadline }
-    }
-
-    /// Starts the time of new entries, and moves those whose time has passed.
-    fn expire(&mut self, now: I, receipts: &Receipts) {
-        for (_, deadline) in self.waiting.iter_mut().rev().take_while(|it| it.1.is_none()) {
-            *deadline = later(now, self.timeout);
+        match self.waiting.values().next() {
+            Some((_, Some(due))) => clock.postpone(Timer::Receipt, *due),
+            Some((_, None)) | None => clock.stop(Timer::Receipt),
         }
-        while let Some(&(receipt, deadline)) = self.waiting.front() {
-            let is_pending = receipts.is_pending(receipt);
-            if is_pending && deadline.is_none_or(|deadline| deadline > now) {
-                break;
-            }
-            self.waiting.pop_front();
-            if is_pending {
-                self.overdue.push_back(receipt);
-            }
+    }
+
+    /// Finds the receipts that are overdue.
+    pub(super) fn judge(&mut self, connection: &mut Connection<I>) {
+        let is_reading = connection.wants_read();
+        let clock = &mut connection.clock;
+        self.watch(clock);
+        if !clock.judge_input(Timer::Receipt, self.timeout, is_reading) {
+            return;
+        }
+        let has_passed = |(_, due): &(_, Option<I>)| due.is_some_and(|due| clock.has_passed(due));
+        while let Some(oldest) = self.waiting.first_entry().filter(|it| has_passed(it.get())) {
+            let (request, (receipt, _)) = oldest.remove_entry();
+            self.overdue.insert(request, receipt);
+        }
+        self.watch(clock);
+        connection.require_poll();
+    }
+
+    /// Frees the memory that empty maps keep.
+    pub(super) fn shrink(&mut self) {
+        if self.waiting.is_empty() && self.overdue.is_empty() {
+            (self.waiting, self.overdue) = Default::default();
         }
     }
 }
@@ -290,7 +277,6 @@ pub(super) fn own_number(text: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-
     use alloc::string::ToString;
     use alloc::vec::Vec;
 
@@ -309,10 +295,10 @@ mod tests {
         let receipt = receipts.issue();
         receipts.add_pending(receipt, Command::Send, FRAME);
         for wrong in ["", "01", "+1", "1 ", "2", "x", "18446744073709551617"] {
-            assert_eq!(receipts.confirm(wrong.as_bytes(), 10), None, "{wrong}");
+            assert_eq!(receipts.confirm(wrong.as_bytes(), 10).map(|it| it.0), None, "{wrong}");
         }
-        assert_eq!(receipts.confirm(b"1", 10), Some(receipt));
-        assert_eq!(receipts.confirm(b"1", 10), None);
+        assert_eq!(receipts.confirm(b"1", 10).map(|it| it.0), Some(receipt));
+        assert_eq!(receipts.confirm(b"1", 10).map(|it| it.0), None);
     }
 
     #[test]
@@ -350,9 +336,9 @@ mod tests {
         let receipt = receipts.issue();
         receipts.add_pending(receipt, Command::Send, OutboxRange { start: 10, end: 20 });
         for written in [0, 10, 11, 19] {
-            assert_eq!(receipts.confirm(b"1", written), None, "{written}");
+            assert_eq!(receipts.confirm(b"1", written).map(|it| it.0), None, "{written}");
         }
-        assert_eq!(receipts.confirm(b"1", 20), Some(receipt));
+        assert_eq!(receipts.confirm(b"1", 20).map(|it| it.0), Some(receipt));
     }
 
     #[test]
@@ -384,22 +370,6 @@ mod tests {
         assert_eq!(sent(&receipts, 40), [Received, Received]);
         receipts.reconnect();
         assert_eq!(receipts.unconfirmed(99).count(), 0);
-    }
-
-    /// Receipts that have come are removed, however long the first one waits.
-    #[test]
-    fn entries_are_bounded_by_the_pending_receipts() {
-        let mut receipts = Receipts::new(Identity::new().owner());
-        let mut deadlines = ReceiptDeadlines::<Duration>::default();
-        for number in 1..=1000_u32 {
-            let receipt = receipts.issue();
-            receipts.add_pending(receipt, Command::Send, OutboxRange { start: 0, end: 0 });
-            deadlines.add(receipt, Duration::from_secs(1), &receipts);
-            if number > 1 {
-                receipts.confirm(alloc::format!("{number}").as_bytes(), 0);
-            }
-            assert!(deadlines.waiting.len() <= 21, "{}", deadlines.waiting.len());
-        }
     }
 
     #[test]

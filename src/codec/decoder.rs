@@ -74,13 +74,10 @@ impl Decoder {
     /// Returns whether it did.
     #[inline]
     pub(crate) fn take_heart_beat(&mut self, bytes: &[u8]) -> bool {
-        bytes == b"\n" && self.is_at_rest() && self.scanner.skip_heart_beat()
-    }
-
-    /// Whether nothing is buffered and the stream is between two frames.
-    #[inline]
-    pub(crate) fn is_at_rest(&self) -> bool {
-        self.inbox.is_empty() && self.scanner.is_between_frames()
+        bytes == b"\n"
+            && self.inbox.is_empty()
+            && self.is_between_frames()
+            && self.scanner.skip_heart_beat()
     }
 
     /// Whether the inbox starts between two frames, as far as it was scanned.
@@ -110,12 +107,10 @@ impl Decoder {
         self.scanner.skipped_eols().into()
     }
 
-    /// Frees the memory that is not needed between two frames.
+    /// Frees the memory of an empty inbox.
     pub(crate) fn shrink(&mut self) {
-        if self.is_at_rest() {
-            self.inbox = BytesMut::new();
-            self.scanner.shrink();
-        }
+        self.inbox = BytesMut::new();
+        self.scanner.shrink();
     }
 
     pub(crate) fn limits(&self) -> &Limits {
@@ -145,14 +140,15 @@ impl Decoder {
                     return Ok(Some(Item::Eol));
                 }
                 Ok(ScanResult::Frame(layout)) => {
-                    return Ok(Some(Item::Frame(self.take_frame(layout))));
+                    let bytes = self.inbox.split_to(layout.consumed()).freeze();
+                    return Ok(Some(Item::Frame(self.found_frame(layout, bytes))));
                 }
                 Err(_) => return Err(self.error()),
             }
         }
     }
 
-    /// Skips line ends and finds the next frame. The caller has to [take](Self::take_frame) it next.
+    /// Skips line ends and finds the next frame. The caller has to take its bytes from the inbox next.
     #[inline]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
         loop {
@@ -192,11 +188,11 @@ impl Decoder {
         self.scanner.finish(&self.inbox)
     }
 
-    /// Takes the frame that was found. The inbox must not be changed in between.
+    /// The frame that was found, over its bytes.
     #[inline]
-    pub(crate) fn take_frame(&mut self, layout: Layout) -> Frame {
+    pub(crate) fn found_frame(&self, layout: Layout, bytes: Bytes) -> Frame {
         let Layout { command, encoding, head_len, len, body } = layout;
-        let mut head = self.inbox.split_to(layout.consumed()).freeze();
+        let mut head = bytes;
         let body = match body {
             Body::Deliver if len > 0 => head.slice(head_len..head_len + len),
             Body::Deliver | Body::Drop => Bytes::new(),

@@ -541,7 +541,7 @@ pub(super) enum Body {
 
 impl Layout {
     #[inline]
-    pub(super) fn consumed(self) -> usize {
+    pub(crate) fn consumed(self) -> usize {
         self.head_len + self.len + 1
     }
 }

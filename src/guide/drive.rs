@@ -34,7 +34,7 @@ fn drive<S: Session<Instant = Instant>>(
 /// How long a blocked read or write may delay the other while there is something to write.
 const MOMENT: Duration = Duration::from_millis(5);
 
-/// Writes what the socket takes. Reads if there is nothing to write, or if the socket takes nothing.
+/// Writes what the socket takes. Reads if nothing was written, or if a deadline is near.
 fn exchange(
     session: &mut impl Session,
     socket: &mut TcpStream,
@@ -43,9 +43,11 @@ fn exchange(
 ) -> io::Result<()> {
     if write {
         socket.set_write_timeout(Some(MOMENT))?;
-        match session.outbox().write_to(socket) {
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
-            written => return written.map(drop),
+        match session.outbox().write_to(socket).map_err(|error| error.kind()) {
+            Ok(_) if wait.is_none_or(|wait| wait > 20 * MOMENT) => return Ok(()),
+            Ok(_) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+            // The last words of the peer can still be read, an ERROR perhaps.
+            Err(_) => session.handle_write_failed(),
         }
     }
     let wait = if write { Some(MOMENT) } else { wait.map(|wait| wait.max(MOMENT)) };

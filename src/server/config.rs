@@ -1,8 +1,11 @@
 //! The configuration of a server.
 
+use core::time::Duration;
+
 use super::dialect::Dialect;
+use crate::HeartBeatTiming;
 use crate::codec::Limits;
-use crate::{HeartBeatTiming, Version, VersionSet};
+use crate::version::{Version, VersionSet};
 
 /// The configuration of a [`Server`](super::Server): a builder.
 ///
@@ -18,6 +21,7 @@ pub struct ServerConfig {
     pub(super) dialect: Dialect,
     pub(super) frame_end: FrameEnd,
     pub(super) limits: Limits,
+    pub(super) write_timeout_ms: u32,
     pub(super) heart_beat_timing: HeartBeatTiming,
 }
 
@@ -30,6 +34,7 @@ impl ServerConfig {
             dialect: Dialect::default(),
             frame_end: FrameEnd::default(),
             limits: Limits::SERVER,
+            write_timeout_ms: 60_000,
             heart_beat_timing: HeartBeatTiming::default(),
         }
     }
@@ -63,6 +68,18 @@ impl ServerConfig {
     /// The limits of memory and the timeouts. Default: [`Limits::SERVER`].
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// How long a client may take no byte while the server does not read it because the outbox is full.
+    /// Default: 60 s. It counts in whole milliseconds, and is at most 49 days.
+    ///
+    /// With more than [`Limits::max_outbox_len`] to write, a server handles no frames. When more than
+    /// [`Limits::max_inbox_len`] has come meanwhile, it stops reading and cannot see heart-beats. Then this time
+    /// runs, anew with each byte that the socket takes. When it is over, the output is discarded, the frames that
+    /// have come are delivered, and the session ends with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
+    pub fn write_timeout(mut self, timeout: Duration) -> Self {
+        self.write_timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         self
     }
 

@@ -1,6 +1,7 @@
 //! A server session: what it holds, how it is driven, and how it ends.
 
 use core::fmt;
+use core::time::Duration;
 
 use bytes::BytesMut;
 
@@ -10,19 +11,16 @@ use super::dialect::Dialect;
 use super::error_frame::{ErrorFrame, unread_receipt};
 use super::event::Event;
 use super::state::{Phase, State};
-use super::subscriptions::SubscriptionId;
-use super::subscriptions::Subscriptions;
+use super::subscriptions::{SubscriptionId, Subscriptions};
 use super::transactions::Transactions;
-use crate::codec::DecodeError;
 use crate::codec::DecodeErrorKind::Truncated;
-use crate::frame::SharedStr;
+use crate::codec::{DecodeError, DecoderConfig, MalformedHeader};
+use crate::frame::{Role, SharedStr};
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
-use crate::session::{Identity, inherent_session_methods};
-use crate::{
-    CloseReason, HeartBeatIntervals, Instant, Io, MalformedHeader, Outbox, ProtocolError, Session,
-    Stats, Version, VersionSet,
-};
+use crate::session::{CloseReason, Identity, inherent_session_methods};
+use crate::version::{Version, VersionSet};
+use crate::{HeartBeatIntervals, Instant, Io, Outbox, ProtocolError, Session, Stats};
 
 /// The server's end of a session.
 ///
@@ -56,6 +54,7 @@ pub struct Server<I, T> {
     /// The version of the WebSocket subprotocol.
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
+    write_timeout_ms: u32,
     /// Every responder and subscription of this session carries its address.
     pub(super) identity: Identity,
     pub(super) connection: Connection<I>,
@@ -72,14 +71,21 @@ impl<I: Instant, T> Server<I, T> {
     #[must_use]
     pub fn new(config: ServerConfig, now: I) -> Self {
         // A server that kept malformed header lines would relay them.
-        let malformed = MalformedHeader::Reject;
+        let malformed_header = MalformedHeader::Reject;
         let open_versions = config.open_versions();
         let ServerConfig {
-            subprotocol, dialect, limits, heart_beat_timing: timing, frame_end, ..
+            subprotocol,
+            dialect,
+            limits,
+            heart_beat_timing: timing,
+            frame_end,
+            write_timeout_ms,
+            ..
         } = config;
-        let mut connection = Connection::new(limits, malformed, timing, now);
+        let decoder = DecoderConfig { limits, malformed_header };
+        let mut connection = Connection::new(Role::Client, decoder, timing, now);
         if frame_end == FrameEnd::NulAndEol {
-            connection.outbox().end_frames_with_eol();
+            connection.outbox.end_frames_with_eol();
         }
         let identity = Identity::new();
         let subscriptions = Subscriptions::new(identity.owner());
@@ -87,6 +93,7 @@ impl<I: Instant, T> Server<I, T> {
             open_versions,
             subprotocol,
             dialect,
+            write_timeout_ms,
             identity,
             connection,
             state: State::new(),
@@ -150,7 +157,6 @@ impl<I: Instant, T> Server<I, T> {
     fn end(&mut self, reason: CloseReason) {
         match (reason, self.state.phase()) {
             (CloseReason::Protocol(error), _) => {
-                let error = self.foreign(&error).unwrap_or(error);
                 let receipt = match &error {
                     // The frame is not wrong, it was cut off. If ERROR named its receipt, the client
                     // would take the request for refused, and not send it again.
@@ -174,13 +180,13 @@ impl<I: Instant, T> Server<I, T> {
     /// The receipt that a frame asks for which could not be read, or not yet.
     fn unread_receipt(&mut self) -> Option<SharedStr> {
         let version = self.state.announced_version();
-        unread_receipt(self.connection.unread(), version)
+        unread_receipt(self.connection.inbox.decoder.buffer(), version)
     }
 
     /// The ERROR for a client that a timeout ends.
     fn timeout_error(&self, reason: &CloseReason) -> Option<ErrorFrame> {
         match reason {
-            CloseReason::TimedOut => {
+            CloseReason::TimedOut if self.state.phase() == Phase::AwaitConnect => {
                 Some(ErrorFrame::connect_timeout(self.connection.limits().connect_timeout))
             }
             CloseReason::PeerSilent => {
@@ -197,50 +203,6 @@ impl<I: Instant, T> Server<I, T> {
             self.deliveries.shrink();
             self.transactions.shrink();
             self.subscriptions.shrink();
-        }
-    }
-
-    /// The next event. A function of its own, so that a poll of an idle session costs little.
-    #[inline(never)]
-    fn next_event(&mut self, now: I) -> Option<Event<T>> {
-        self.connection.advance_clock(now);
-        self.connection.polled();
-        loop {
-            if self.connection.is_closed() {
-                // The close timers start at the last event, not at the next call.
-                self.connection.advance_clock(now);
-                return self.connection.take_close_reason().map(|reason| self.closed(reason));
-            }
-            if matches!(self.state.phase(), Phase::Answering(_) | Phase::Disconnecting(_)) {
-                // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
-                let reason = self.connection.input_end()?;
-                self.end(reason);
-                continue;
-            }
-            if self.connection.is_full() {
-                // Each frame can ask for a RECEIPT, so frames wait until output is written. A client reads
-                // on with a full outbox: otherwise both ends could wait for each other.
-                let reason = self.connection.take_timeout()?;
-                self.end(reason);
-                continue;
-            }
-            match self.connection.find_frame() {
-                Ok(Some(layout)) => {
-                    let event = self.handle(layout);
-                    if event.is_some() {
-                        return event;
-                    }
-                }
-                Ok(None) => {
-                    let Some(error) = self.early_error() else {
-                        self.release_idle_memory();
-                        return None;
-                    };
-                    let receipt = self.unread_receipt();
-                    self.reject(error, receipt.as_ref());
-                }
-                Err(reason) => self.end(reason),
-            }
         }
     }
 
@@ -273,17 +235,53 @@ impl<I: Instant, T> Session for Server<I, T> {
     }
 
     fn outbox(&mut self) -> &mut Outbox {
-        self.connection.outbox()
+        &mut self.connection.outbox
     }
 
     fn poll_event(&mut self, now: I) -> Option<Event<T>> {
-        if self.connection.is_quiet(now) { None } else { self.next_event(now) }
+        self.connection.begin_poll(now);
+        loop {
+            if self.connection.is_closed() {
+                return self.connection.take_close_reason().map(|reason| self.closed(reason));
+            }
+            if matches!(self.state.phase(), Phase::Answering(_) | Phase::Disconnecting(_)) {
+                // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
+                let reason = self.connection.input_end()?;
+                self.end(reason);
+                continue;
+            }
+            if self.connection.is_full() {
+                // Each frame can ask for a RECEIPT, so frames wait until output is written. A client reads
+                // on with a full outbox: otherwise both ends could wait for each other.
+                let reason = self.connection.timeout()?;
+                self.end(reason);
+                continue;
+            }
+            match self.connection.find_frame() {
+                Ok(Some(layout)) => {
+                    let event = self.handle(layout);
+                    if event.is_some() {
+                        return event;
+                    }
+                }
+                Ok(None) => {
+                    let Some(error) = self.early_error() else {
+                        self.release_idle_memory();
+                        return None;
+                    };
+                    let receipt = self.unread_receipt();
+                    self.reject(error, receipt.as_ref());
+                }
+                Err(reason) => self.end(reason),
+            }
+        }
     }
 
     #[inline]
     fn poll_io(&mut self, now: I) -> Io<I> {
-        let io = self.connection.poll_io(now);
-        match io {
+        self.connection.advance(now);
+        self.connection.watch_writes(Duration::from_millis(self.write_timeout_ms.into()));
+        match self.connection.next_io() {
             // What is behind CONNECT is not read before the application has answered it.
             Io::Wait { write, deadline, .. } if self.is_answering() => {
                 Io::Wait { read: false, write, deadline }
@@ -294,6 +292,10 @@ impl<I: Instant, T> Session for Server<I, T> {
 
     fn handle_eof(&mut self) {
         self.connection.handle_eof();
+    }
+
+    fn handle_write_failed(&mut self) {
+        self.connection.handle_write_failed();
     }
 
     fn handle_lost(&mut self) {

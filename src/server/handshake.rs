@@ -9,10 +9,9 @@ use super::event::{ConnectResponder, ConnectResponse};
 use super::state::{Handshake, Phase};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{HeaderEncoding, SharedStr, name};
-use crate::session::{Sender, Timer, Tolerance};
+use crate::session::{Timer, Tolerance};
 use crate::{
-    Command, ForeignProtocol, Frame, HeartBeat, Instant, ProtocolError, Refused, UsageError,
-    Version, VersionSet,
+    Command, Frame, HeartBeat, Instant, ProtocolError, Refused, UsageError, Version, VersionSet,
 };
 
 impl<I: Instant, T> Server<I, T> {
@@ -21,20 +20,9 @@ impl<I: Instant, T> Server<I, T> {
         if self.state.phase() != Phase::AwaitConnect {
             return None;
         }
-        match self.connection.incoming_command()? {
+        match self.connection.inbox.decoder.command()? {
             Command::Connect | Command::Stomp => None,
             command => Some(ProtocolError::NotConnected(command)),
-        }
-    }
-
-    /// The other protocol that is behind an error before CONNECT.
-    pub(super) fn foreign(&mut self, error: &ProtocolError) -> Option<ProtocolError> {
-        match error {
-            ProtocolError::Decode(error) if self.state.phase() == Phase::AwaitConnect => {
-                ForeignProtocol::behind(error, self.connection.unread(), Sender::Client)
-                    .map(ProtocolError::Foreign)
-            }
-            _ => None,
         }
     }
 
@@ -74,7 +62,7 @@ impl<I: Instant, T> Server<I, T> {
             _ => {}
         }
         let heart_beat = self.offered_heart_beat(version, &frame)?;
-        self.connection.stop_timer(Timer::Answer);
+        self.connection.clock.stop(Timer::Answer);
         self.state.connect_read(Handshake { version, heart_beat });
         let heart_beat = heart_beat.unwrap_or_default();
         let escapes = dialect.connect_escapes;

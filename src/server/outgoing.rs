@@ -227,7 +227,7 @@ impl<I: Instant, T> Server<I, T> {
     pub(super) fn deliverable(&self) -> Result<Version, RequestError> {
         match self.state.phase() {
             // After the transport is lost, a message must not count as consumed, not even with `auto`.
-            _ if self.connection.is_closed() || self.connection.is_lost() => {
+            _ if self.connection.is_closed() || !self.connection.can_write() => {
                 Err(RequestError::Ended)
             }
             Phase::Connected(version) => Ok(version),

@@ -80,7 +80,7 @@ impl<I: Instant, T> Server<I, T> {
         let held = self.transactions.end_all();
         self.restore(held);
         self.state.disconnect_read(request.version);
-        self.connection.ignore_silence();
+        self.connection.clock.ignore_silence();
         let responder = request.responder(Answers::Disconnect);
         Event::Disconnect { frame: DisconnectFrame { frame: request.frame }, responder }
     }

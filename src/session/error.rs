@@ -18,7 +18,7 @@ pub enum CloseReason {
     Eof,
     /// The transport died.
     Lost,
-    /// The peer did not answer in time.
+    /// The peer did not answer in time, or a client took nothing of a full outbox in time.
     TimedOut,
     /// The peer let its heart-beats fail.
     PeerSilent,
@@ -464,6 +464,14 @@ pub enum LimitKind {
     PendingReceipts,
     /// Bytes to be written.
     OutboxBytes,
+}
+
+impl LimitExceeded {
+    /// Refuses a `count` above `max`.
+    #[inline]
+    pub(crate) fn check(kind: LimitKind, count: usize, max: usize) -> Result<(), Self> {
+        if count > max { Err(Self { kind, max }) } else { Ok(()) }
+    }
 }
 
 impl core::error::Error for LimitExceeded {}

@@ -3,14 +3,13 @@
 use alloc::string::String;
 use core::fmt;
 
-use crate::codec::{DecodeError, DecodeErrorKind};
-use crate::frame::SharedStr;
+use crate::frame::{Role, SharedStr};
 
 /// Another protocol, told by its first bytes.
 ///
-/// A wrong port, a proxy or an encoding is behind it. The session ends with the first byte that starts
-/// no command, and does not wait for more. If no more than that has come, and several protocols begin
-/// like it, the most common one is named.
+/// A wrong port, a proxy or an encoding is behind it. The session reads until the bytes tell the protocol,
+/// so the answer is the same in reads of any size. If the stream or the time for the handshake ends before
+/// that, and several protocols begin alike, the most common one is named.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ForeignProtocol {
@@ -70,24 +69,7 @@ pub enum ForeignProtocol {
     Gzip,
 }
 
-/// Which end has sent what is looked at.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sender {
-    Client,
-    Server,
-}
-
 impl ForeignProtocol {
-    /// The other protocol that is behind a decoding error at the start of a stream. `start` is what
-    /// has come and was not consumed.
-    #[cold]
-    pub(crate) fn behind(error: &DecodeError, start: &[u8], sender: Sender) -> Option<Self> {
-        match error.kind {
-            DecodeErrorKind::UnknownCommand => recognise(start, error.offset, sender),
-            _ => None,
-        }
-    }
-
     /// Whether the other end can show an ERROR to somebody, and cannot take it for its own protocol.
     ///
     /// It is STOMP in a wrapping that is not expected, or text for a person. Everything else gets no
@@ -173,7 +155,7 @@ impl fmt::Display for ForeignProtocol {
 struct Opener {
     bytes: &'static [u8],
     /// Which end begins like this; `None`: both.
-    sender: Option<Sender>,
+    sender: Option<Role>,
     foreign: ForeignProtocol,
 }
 
@@ -182,14 +164,14 @@ const fn either(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
 }
 
 const fn client(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
-    Opener { bytes, sender: Some(Sender::Client), foreign }
+    Opener { bytes, sender: Some(Role::Client), foreign }
 }
 
 const fn server(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
-    Opener { bytes, sender: Some(Sender::Server), foreign }
+    Opener { bytes, sender: Some(Role::Server), foreign }
 }
 
-/// Of several that begin alike the first counts while no more has come.
+/// Of several that begin alike the first counts if no more comes.
 static OPENERS: [Opener; 52] = [
     client(b"GET ", ForeignProtocol::Http),
     client(b"POST ", ForeignProtocol::Http),
@@ -246,119 +228,120 @@ static OPENERS: [Opener; 52] = [
     server(b"POST ", ForeignProtocol::Http),
 ];
 
-/// Bytes of a status line that are kept.
-const STATUS_LINE_LEN: usize = 128;
+/// How many bytes of the first line are looked at.
+const LINE_LEN: usize = 128;
+
+/// What the first bytes of a stream say.
+pub(super) struct Recognised {
+    /// The protocol, or the best guess.
+    pub(super) protocol: Option<ForeignProtocol>,
+    /// Whether no further byte can change the answer.
+    pub(super) is_final: bool,
+}
+
+/// Whether a stream begins as a protocol does. Further bytes change neither `No` nor `Yes`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    No,
+    /// Too little has come even for a guess.
+    Unknown,
+    SoFar,
+    Yes,
+}
+
+impl Fit {
+    fn and(self, other: Self) -> Self {
+        self.min(other)
+    }
+
+    fn or(self, other: Self) -> Self {
+        self.max(other)
+    }
+}
 
 /// The protocol that a stream begins with. `start` lies behind `offset` bytes of it, which were line
 /// ends.
-pub(super) fn recognise(start: &[u8], offset: u64, sender: Sender) -> Option<ForeignProtocol> {
-    if start.is_empty() {
-        return None;
-    }
-    let is_whole = |opener: &Opener| start.starts_with(opener.bytes);
-    let is_cut_off = |opener: &Opener| opener.bytes.starts_with(start);
-    http_response(start, sender)
-        .or_else(|| by_opener(sender, is_whole))
-        .or_else(|| by_layout(start, offset, sender))
-        .or_else(|| by_opener(sender, is_cut_off))
-}
-
-fn by_opener(sender: Sender, is: impl Fn(&Opener) -> bool) -> Option<ForeignProtocol> {
-    let mut openers = OPENERS.iter().filter(|opener| opener.sender.is_none_or(|it| it == sender));
-    openers.find(|opener| is(opener)).map(|opener| opener.foreign.clone())
-}
-
-fn http_response(start: &[u8], sender: Sender) -> Option<ForeignProtocol> {
-    if sender == Sender::Client || !agree(start, b"HTTP/") {
-        return None;
-    }
-    let line = start.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
-    let line = line.get(..STATUS_LINE_LEN).unwrap_or(line);
-    Some(ForeignProtocol::HttpResponse {
-        status_line: SharedStr::new(&String::from_utf8_lossy(line)),
-    })
-}
-
-/// What is told by more than a fixed text.
-fn by_layout(start: &[u8], offset: u64, sender: Sender) -> Option<ForeignProtocol> {
-    let is_client = sender == Sender::Client;
-    match start {
-        // Its signature begins with two line ends, which were skipped.
-        [0, ..] if offset == 4 && agree(start, b"\0\r\nQUIT\n") => {
-            Some(ForeignProtocol::ProxyProtocol)
-        }
-        // IAC DONT and an option, or a byte order mark and a letter.
-        [0xff, 0xfe, 0..=0x3f, ..] | [0xff, 0xf0..=0xfd | 0xff, ..] => {
-            Some(ForeignProtocol::Telnet)
-        }
-        _ if is_utf_16(start) => Some(ForeignProtocol::Utf16),
-        [0, ..] => length_first(start, sender),
-        [0x10, rest @ ..] if is_client => is_mqtt_connect(rest).then_some(ForeignProtocol::Mqtt),
-        // CONNACK.
-        [0x20] | [0x20, 2..=9 | 11 | 12 | 14..=31] | [0x20, 2..=31, 0 | 1, ..] if !is_client => {
-            Some(ForeignProtocol::Mqtt)
-        }
-        // The final frame of a message, a close, a ping or a pong. Those of clients are masked.
-        [0x81 | 0x82 | 0x88 | 0x89 | 0x8a, rest @ ..] => {
-            let is_masked = rest.first().map(|len| *len >= 0x80);
-            is_masked.is_none_or(|it| it == is_client).then_some(ForeignProtocol::WebSocket)
-        }
-        // STOMP's own command, and a blank: no guess is made before there is more.
-        [b'C', ..] if is_client && start.starts_with(b"CONNECT {") => Some(ForeignProtocol::Nats),
-        [b'C', ..] if is_client && is_http_connect(start) => Some(ForeignProtocol::Http),
-        _ => None,
+pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
+    let openers = OPENERS.iter().filter(|opener| opener.sender.is_none_or(|it| it == sender));
+    let openers = openers.map(|opener| (text(start, opener.bytes), opener.foreign.clone()));
+    let layouts = layouts(start, offset).into_iter();
+    let layouts = layouts.filter(|(of, ..)| of.is_none_or(|it| it == sender));
+    let mut all = openers.chain(layouts.map(|(_, fit, foreign)| (fit, foreign)));
+    match all.find(|(fit, _)| *fit != Fit::No) {
+        Some((fit, foreign)) => Recognised {
+            protocol: (fit != Fit::Unknown).then_some(foreign),
+            is_final: fit == Fit::Yes,
+        },
+        None => Recognised { protocol: None, is_final: true },
     }
 }
 
-/// Whether this is a byte order mark, or a command with a NUL before or behind each letter.
-fn is_utf_16(start: &[u8]) -> bool {
-    match start {
-        [mark] => matches!(mark, 0xff | 0xfe),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => true,
-        [b'A'..=b'Z', 0, rest @ ..] => rest.first().is_none_or(u8::is_ascii_uppercase),
-        [0, b'A'..=b'Z', rest @ ..] => rest.first().is_none_or(|byte| *byte == 0),
-        _ => false,
-    }
-}
+/// How `start` fits the protocols that are told by more than a fixed text, and which end begins so.
+fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 16] {
+    use ForeignProtocol as P;
 
-/// Protocols whose frames begin with their length, in four bytes or, of HTTP/2, in three.
-fn length_first(start: &[u8], sender: Sender) -> Option<ForeignProtocol> {
-    match (start, sender) {
-        ([0, 0, settings, 4] | [0, 0, settings, 4, 0 | 1, ..], Sender::Server)
-            if settings % 6 == 0 =>
-        {
-            Some(ForeignProtocol::Http2)
-        }
-        // ApiVersions or Metadata, with which clients begin.
-        ([0, 0, _, _, 0, 18 | 3, ..] | [0, 0, _, _, 0], Sender::Client) => {
-            Some(ForeignProtocol::Kafka)
-        }
+    let (client, server) = (Some(Role::Client), Some(Role::Server));
+    let text_at = |at: usize, expected| text(start.get(at..).unwrap_or_default(), expected);
+    let byte = |at: usize, fits: fn(u8) -> bool| match start.get(at) {
+        None => Fit::SoFar,
+        Some(byte) if fits(*byte) => Fit::Yes,
+        Some(_) => Fit::No,
+    };
+    let at_least = |len| if start.len() < len { Fit::Unknown } else { Fit::Yes };
+    let letter = |at| byte(at, |it| it.is_ascii_uppercase());
+
+    let line = start.get(..LINE_LEN).unwrap_or(start);
+    let line = line.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
+    let is_whole_line = line.len() < start.len();
+    let response = text(start, b"HTTP/").and(if is_whole_line { Fit::Yes } else { Fit::SoFar });
+    let status_line = SharedStr::new(&String::from_utf8_lossy(line));
+    // The request for a tunnel begins with STOMP's own command.
+    let tunnel = match line.windows(6).any(|part| part == b" HTTP/") {
+        true => Fit::Yes,
+        false if is_whole_line => Fit::No,
+        false => Fit::Unknown,
+    };
+    // Its signature begins with two line ends, which were skipped.
+    let proxy = if offset == 4 { text(start, b"\0\r\nQUIT\n") } else { Fit::No };
+    // A length in four bytes or, of HTTP/2, in three.
+    let length = text(start, b"\0\0");
+    let settings = byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |it| it < 2));
+    // ApiVersions or Metadata, with which clients begin.
+    let kafka = text_at(4, b"\0\x12").or(text_at(4, b"\0\x03"));
+    // The same two bytes are IAC DONT of Telnet if an option follows.
+    let mark = text(start, b"\xff\xfe").and(byte(2, |it| it > 0x3f)).or(text(start, b"\xfe\xff"));
+    // MQTT 3.1.1, 2.2.3: a length of up to four bytes, all but the last with the high bit set.
+    let len = start.iter().skip(1).take(4).take_while(|byte| **byte >= 0x80).count();
+    let name = text_at(len + 2, b"\0\x04MQTT").or(text_at(len + 2, b"\0\x06MQIsdp"));
+    let mqtt_connect = text(start, b"\x10").and(if len < 4 { name } else { Fit::No });
+    let connack = text(start, b"\x20").and(byte(1, |len| matches!(len, 2..32)));
+    // The final frame of a message, a close, a ping or a pong. Those of clients are masked.
+    let web_socket = byte(0, |it| matches!(it, 0x81 | 0x82 | 0x88..=0x8a));
+    [
+        (server, response, P::HttpResponse { status_line }),
+        (None, proxy, P::ProxyProtocol),
+        (None, length.and(text_at(4, b"\x01ActiveMQ")), P::OpenWire),
+        (server, length.and(settings), P::Http2),
+        (client, length.and(kafka), P::Kafka),
         // PeerProperties.
-        ([0, 0, _, _, 0, 17, ..], Sender::Client) => Some(ForeignProtocol::RabbitMqStream),
-        ([0, 0, _, _, info @ ..], _) => {
-            agree(info, b"\x01ActiveMQ").then_some(ForeignProtocol::OpenWire)
-        }
-        ([0] | [0, 0] | [0, 0, _], _) => Some(ForeignProtocol::OpenWire),
-        _ => None,
+        (client, length.and(text_at(4, b"\0\x11")), P::RabbitMqStream),
+        (None, mark, P::Utf16),
+        (None, text(start, b"\0").and(letter(1)).and(text_at(2, b"\0")), P::Utf16),
+        (None, letter(0).and(text_at(1, b"\0")).and(letter(2)).and(at_least(2)), P::Utf16),
+        (None, text(start, b"\xff").and(byte(1, |command| command >= 0xf0)), P::Telnet),
+        (client, mqtt_connect, P::Mqtt),
+        (server, connack.and(byte(2, |flags| flags < 2)).and(at_least(3)), P::Mqtt),
+        (client, web_socket.and(byte(1, |len| len >= 0x80)), P::WebSocket),
+        (server, web_socket.and(byte(1, |len| len < 0x80)), P::WebSocket),
+        (client, text(start, b"CONNECT {").and(at_least(9)), P::Nats),
+        (client, text(start, b"CONNECT ").and(tunnel), P::Http),
+    ]
+}
+
+fn text(start: &[u8], expected: &[u8]) -> Fit {
+    match start {
+        _ if start.starts_with(expected) => Fit::Yes,
+        _ if expected.starts_with(start) => Fit::SoFar,
+        _ => Fit::No,
     }
-}
-
-/// Whether this is what follows the first byte of an MQTT CONNECT: its length, and the name of the
-/// protocol.
-fn is_mqtt_connect(rest: &[u8]) -> bool {
-    // MQTT 3.1.1, 2.2.3: up to four bytes, all but the last with the high bit set.
-    let len = rest.iter().take(4).take_while(|byte| **byte >= 0x80).count();
-    let name = rest.get(len.saturating_add(1)..).unwrap_or_default();
-    len < 4 && (agree(name, b"\0\x04MQTT") || agree(name, b"\0\x06MQIsdp"))
-}
-
-/// Whether this is the request for a tunnel, and no CONNECT of STOMP with a blank behind it.
-fn is_http_connect(start: &[u8]) -> bool {
-    let line = start.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    line.starts_with(b"CONNECT ") && line.windows(6).any(|part| part == b" HTTP/")
-}
-
-/// Whether one begins with the other.
-fn agree(start: &[u8], opener: &[u8]) -> bool {
-    start.starts_with(opener) || opener.starts_with(start)
 }

@@ -4,8 +4,9 @@ pub(crate) mod connection;
 mod error;
 mod foreign;
 mod heart_beat;
+mod inbox;
+pub(crate) mod keep_alive;
 mod outbox;
-mod timers;
 
 use alloc::boxed::Box;
 use core::{fmt, ptr};
@@ -16,11 +17,10 @@ pub use error::{
     CloseReason, LimitExceeded, LimitKind, ProtocolError, Refused, RequestError, UsageError,
 };
 pub use foreign::ForeignProtocol;
-pub(crate) use foreign::Sender;
 pub use heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
+pub use keep_alive::Instant;
+pub(crate) use keep_alive::Timer;
 pub use outbox::{Outbox, OutgoingFrame};
-pub use timers::Instant;
-pub(crate) use timers::{Timer, later};
 
 /// What a driver does with a session, be it a [`Client`](crate::Client) or a
 /// [`Server`](crate::Server).
@@ -80,8 +80,12 @@ pub trait Session: sealed::Sealed {
     /// what to do next.
     ///
     /// Early or late is fine. The answer holds until the next call of any other method: ask again
-    /// after each. Receive first what has come: a session that was called long after its deadline
-    /// gives the peer a little more time, once.
+    /// after each. Only this method finds that a time is over; [`Session::poll_event`] then has the event.
+    ///
+    /// A deadline of the peer takes effect after the driver has waited until it, and has come back within
+    /// 100 ms. A driver that was busy instead is told to read and write for 100 ms more, eight times at
+    /// most, because the answer may wait in the socket. When your timer and your socket are both ready,
+    /// read first.
     fn poll_io(&mut self, now: Self::Instant) -> Io<Self::Instant>;
 
     /// Copies bytes in that came from the peer.
@@ -100,8 +104,16 @@ pub trait Session: sealed::Sealed {
     /// The peer has ended its stream. What it sent before is still delivered.
     fn handle_eof(&mut self);
 
-    /// The transport is dead: what was to be written is discarded. What the peer sent before is still
-    /// delivered; if only writing failed, read first what is still to be had, an ERROR perhaps.
+    /// A write has failed: what was to be written is discarded, and requests are refused with
+    /// [`RequestError::Ended`].
+    ///
+    /// The peer is still read until its stream ends, for at most
+    /// [`close_timeout`](crate::Limits::close_timeout): a broker that refuses a frame sends its last receipts
+    /// and an ERROR before it closes. Without an ERROR the session ends with [`CloseReason::Lost`].
+    fn handle_write_failed(&mut self);
+
+    /// A read has failed, or the transport is dead in another way: nothing more is read or written. What
+    /// was received before is still delivered. After a failed write, call [`Session::handle_write_failed`].
     fn handle_lost(&mut self);
 
     /// What the session has counted so far.
@@ -146,6 +158,11 @@ macro_rules! inherent_session_methods {
             #[inline]
             pub fn handle_eof(&mut self) {
                 $crate::Session::handle_eof(self);
+            }
+
+            /// A write has failed: [`Session::handle_write_failed`](crate::Session::handle_write_failed).
+            pub fn handle_write_failed(&mut self) {
+                $crate::Session::handle_write_failed(self);
             }
 
             /// The transport is lost: [`Session::handle_lost`](crate::Session::handle_lost).
@@ -217,9 +234,9 @@ pub struct Stats {
     pub line_ends_received: u64,
     /// Heart-beats that were queued, modulo 2^32.
     pub heart_beats_queued: u64,
-    /// ERROR frames: a client has received one, or a server has queued one. Either ends the session.
+    /// ERROR frames that a client has received, or a server has queued.
     pub errors: u64,
-    /// The most bytes that were in the inbox when a frame was looked for.
+    /// The most bytes that were in the inbox at a poll.
     pub max_inbox_len: usize,
     /// The most bytes that were in the outbox.
     pub max_outbox_len: usize,

@@ -22,18 +22,15 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// # Ok(())
 /// # }
 /// ```
-///
-/// Invariant: the lengths in `frames` add up to `len`; or, if `is_lone_beat`, `len` is 1 and everything else is
-/// empty.
 pub struct Outbox {
     /// The bytes before `tail`.
     chunks: VecDeque<Bytes>,
     /// Heads and small bodies are appended here.
     tail: BytesMut,
-    /// Remaining length of each queued frame or heart-beat.
+    /// Remaining length of each queued frame or heart-beat. They add up to `len`.
     frames: VecDeque<usize>,
-    /// Whether a heart-beat is all that is queued. It needs no memory.
-    is_lone_beat: bool,
+    /// Whether the buffers have grown for more than [`BURST`] bytes.
+    has_grown: bool,
     /// Whether a part of the first frame was handed out.
     is_within_frame: bool,
     len: usize,
@@ -46,6 +43,10 @@ pub struct Outbox {
     /// Whether LF follows the NUL of a frame, because the peer needs it.
     ends_with_eol: bool,
 }
+
+/// A buffer that has held more bytes gives its memory back as soon as it runs empty. A smaller one is used
+/// again, so that a working session does not allocate.
+pub(super) const BURST: usize = 32 << 10;
 
 /// How many bytes most heads need.
 const ROOM: usize = 256;
@@ -68,7 +69,7 @@ impl Outbox {
             chunks: VecDeque::new(),
             tail: BytesMut::new(),
             frames: VecDeque::new(),
-            is_lone_beat: false,
+            has_grown: false,
             is_within_frame: false,
             len: 0,
             written: 0,
@@ -93,9 +94,6 @@ impl Outbox {
     ///
     /// If a part of it was already taken, the rest is returned.
     pub fn next_frame(&mut self) -> Option<OutgoingFrame> {
-        if self.is_lone_beat {
-            return Some(OutgoingFrame { bytes: self.take_lone_beat(), is_text: true });
-        }
         let len = *self.frames.front()?;
         let bytes = self.copy_to_bytes(len);
         let is_text = core::str::from_utf8(&bytes).is_ok();
@@ -109,8 +107,8 @@ impl Outbox {
     ///
     /// Those of the writer, which is called once. After an error nothing was removed. Call again at once after
     /// `ErrorKind::Interrupted`, and when the writer is ready after `ErrorKind::WouldBlock`; a loop with
-    /// [`Session::poll_io`](crate::Session::poll_io) does both by going on. After any other error the
-    /// connection is lost: [`Session::handle_lost`](crate::Session::handle_lost).
+    /// [`Session::poll_io`](crate::Session::poll_io) does both by going on. After any other error,
+    /// call [`Session::handle_write_failed`](crate::Session::handle_write_failed).
     ///
     /// `Ok(0)` with a non-empty outbox means that the writer accepts nothing more, like a full slice.
     #[cfg(feature = "std")]
@@ -151,7 +149,6 @@ impl Outbox {
         shared: &[&Bytes],
     ) -> Result<(), E> {
         let is_shared = |bytes: &&Bytes| bytes.len() >= SHARE_FROM;
-        self.store_lone_beat();
         if self.tail.capacity() < ROOM / 4 && shared.iter().any(is_shared) {
             // The old capacity went with the last shared body. Without this, the tail would grow at each line.
             self.tail.reserve(ROOM);
@@ -173,33 +170,22 @@ impl Outbox {
     }
 
     /// Queues a heart-beat. STOMP 1.2, "Heart-beating": one line end; LF is one in every version.
-    #[inline]
     pub(crate) fn beat(&mut self) {
         self.beats = self.beats.wrapping_add(1);
-        if self.len == 0 {
-            (self.is_lone_beat, self.len) = (true, 1);
-            return;
-        }
-        self.store_lone_beat();
-        self.store_beat();
+        self.tail.put_u8(b'\n');
+        self.commit(1);
     }
 
     /// Whether a heart-beat is queued last.
     pub(crate) fn ends_with_beat(&self) -> bool {
-        if self.is_lone_beat {
-            return true;
-        }
         // A remaining length of 1 with LF is a heart-beat, or the LF behind a frame, which serves as one.
         self.frames.back() == Some(&1) && self.tail.last() == Some(&b'\n')
     }
 
-    /// Drops everything, because the transport is lost.
+    /// Drops everything, and gives the memory back.
     pub(crate) fn discard(&mut self) {
-        self.chunks.clear();
-        self.frames.clear();
-        self.is_within_frame = false;
-        self.tail = BytesMut::new();
-        (self.is_lone_beat, self.len) = (false, 0);
+        (self.chunks, self.tail, self.frames) = Default::default();
+        (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
 
     /// Drops the frames of which no byte was handed out.
@@ -222,42 +208,17 @@ impl Outbox {
         self.tail.truncate(kept);
     }
 
-    /// Gives memory back that an idle session does not need.
+    /// Gives the memory back, if there is nothing to write.
     pub(crate) fn shrink(&mut self) {
         if self.len == 0 {
-            *self = Self {
-                written: self.written,
-                max_len: self.max_len,
-                beats: self.beats,
-                ends_with_eol: self.ends_with_eol,
-                ..Self::new()
-            };
+            self.discard();
         }
-    }
-
-    /// Puts a heart-beat that was queued alone where other frames can follow it.
-    #[inline]
-    fn store_lone_beat(&mut self) {
-        if self.is_lone_beat {
-            (self.is_lone_beat, self.len) = (false, 0);
-            self.store_beat();
-        }
-    }
-
-    #[cold]
-    fn store_beat(&mut self) {
-        self.tail.put_u8(b'\n');
-        self.commit(1);
-    }
-
-    fn take_lone_beat(&mut self) -> Bytes {
-        self.advance(1);
-        Bytes::from_static(b"\n")
     }
 
     fn commit(&mut self, len: usize) {
         self.frames.push_back(len);
         self.len += len;
+        self.has_grown |= self.len > BURST;
         self.max_len = self.max_len.max(u32::try_from(self.len).unwrap_or(u32::MAX));
     }
 
@@ -271,18 +232,6 @@ impl Outbox {
             self.chunks.push_back(tail);
         }
         self.chunks.push_back(bytes.clone());
-    }
-
-    /// Clears an outbox from which everything was taken.
-    #[inline(never)]
-    fn clear(&mut self) {
-        self.frames.clear();
-        self.is_within_frame = false;
-        if !self.chunks.is_empty() {
-            self.chunks.clear();
-        }
-        // The buffer is used again from its start.
-        self.tail.clear();
     }
 
     /// Takes some of the bytes, not all.
@@ -324,9 +273,6 @@ impl Buf for Outbox {
 
     #[inline]
     fn chunk(&self) -> &[u8] {
-        if self.is_lone_beat {
-            return b"\n";
-        }
         self.chunks.front().map_or(&self.tail, |chunk| chunk)
     }
 
@@ -337,16 +283,21 @@ impl Buf for Outbox {
             return self.advance_within(count);
         }
         self.written = self.written.wrapping_add(self.len as u64);
-        self.len = 0;
-        if !core::mem::take(&mut self.is_lone_beat) {
-            self.clear();
+        if self.has_grown {
+            return self.discard();
         }
+        (self.len, self.is_within_frame) = (0, false);
+        self.frames.clear();
+        if !self.chunks.is_empty() {
+            self.chunks.clear();
+        }
+        // The buffer is used again from its start.
+        self.tail.clear();
     }
 
     #[cfg(feature = "std")]
     fn chunks_vectored<'a>(&'a self, slices: &mut [std::io::IoSlice<'a>]) -> usize {
-        let tail = if self.is_lone_beat { &b"\n"[..] } else { &self.tail[..] };
-        let tail = Some(tail).filter(|tail| !tail.is_empty());
+        let tail = Some(&self.tail[..]).filter(|tail| !tail.is_empty());
         let chunks = self.chunks.iter().map(|chunk| &chunk[..]).chain(tail);
         let filled = slices.iter_mut().zip(chunks);
         filled.map(|(slice, chunk)| *slice = std::io::IoSlice::new(chunk)).count()
@@ -354,9 +305,6 @@ impl Buf for Outbox {
 
     fn copy_to_bytes(&mut self, len: usize) -> Bytes {
         let len = len.min(self.len);
-        if self.is_lone_beat && len > 0 {
-            return self.take_lone_beat();
-        }
         let bytes = match self.chunks.front_mut() {
             Some(chunk) if len < chunk.len() => chunk.split_to(len),
             None => self.tail.split_to(len).freeze(),
@@ -367,6 +315,9 @@ impl Buf for Outbox {
             }
         };
         self.note_written(len);
+        if self.has_grown {
+            self.shrink();
+        }
         bytes
     }
 }
@@ -385,7 +336,7 @@ impl fmt::Debug for Outbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Without the bytes, because CONNECT can contain a passcode.
         f.debug_struct("Outbox")
-            .field("frames", &(self.frames.len() + usize::from(self.is_lone_beat)))
+            .field("frames", &self.frames.len())
             .field("len", &self.len)
             .field("written", &self.written)
             .finish_non_exhaustive()

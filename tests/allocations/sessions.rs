@@ -6,7 +6,7 @@ use bytes::Buf;
 use stomp_proto::client::{SendRequest, SubscribeRequest};
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::{ConnectResponse, Delivery, Event, ServerConfig, SubscriptionId};
-use stomp_proto::{Client, ClientConfig, HeartBeat, Io, Server, Session, client};
+use stomp_proto::{Client, ClientConfig, HeartBeat, Io, Outbox, Server, Session, client};
 
 use super::corpus::{SEND, SMALL as MESSAGE};
 use super::counting::{Count, counted, held};
@@ -227,6 +227,71 @@ fn a_client_keeps_of_a_subscription_that_ended_little_more_than_its_names() {
         rest(&mut client, 5);
     });
     assert!((1..100).contains(&held), "{held}");
+}
+
+/// No time passes, and nobody polls: an idle session without heart-beats has no deadline.
+#[test]
+fn an_outbox_gives_the_memory_of_a_burst_back_when_it_runs_empty() {
+    let ways: [fn(&mut Outbox); 3] = [
+        |outbox| outbox.advance(outbox.remaining()),
+        |outbox| outbox.advance(1000),
+        |outbox| drop(outbox.next_frame()),
+    ];
+    for take in ways {
+        let mut client = connected_client();
+        let (held, ()) = held(|| {
+            for _ in 0..10_000 {
+                client.send(&SendRequest::new("/queue/a").body("x")).unwrap();
+            }
+            while client.outbox().has_remaining() {
+                take(client.outbox());
+            }
+        });
+        assert_eq!(held, 0);
+    }
+}
+
+#[test]
+fn an_inbox_gives_the_memory_of_a_large_frame_back_when_it_runs_empty() {
+    let mut server = server();
+    let (held, ()) = held(|| {
+        server.receive(b"SEND\ndestination:/q\n\n");
+        for _ in 0..100 {
+            server.receive(&[b'x'; 10_000]);
+            assert!(server.poll_event(Duration::ZERO).is_none());
+        }
+        server.receive(b"\0");
+        assert_eq!(core::iter::from_fn(|| server.poll_event(Duration::ZERO)).count(), 1);
+    });
+    assert_eq!(held, 0);
+}
+
+/// The driver makes room for a large read, and one message comes.
+fn read_one(client: &mut Client<Duration>, room: usize) -> client::Event {
+    let (inbox, _) = client.buffers();
+    inbox.reserve(room);
+    inbox.extend_from_slice(MESSAGE);
+    client.poll_event(Duration::ZERO).unwrap()
+}
+
+#[test]
+fn small_messages_that_are_kept_do_not_keep_a_read_buffer_each() {
+    const COUNT: usize = 1000;
+    for (room, backlog) in [(16 << 10, 0), (64 << 10, 0), (16 << 10, 180), (0, 180)] {
+        let (mut client, mut kept) = (client(), Vec::with_capacity(COUNT));
+        client.receive(&MESSAGE.repeat(backlog));
+        let (held, ()) = held(|| kept.extend((0..COUNT).map(|_| read_one(&mut client, room))));
+        assert!(held.unsigned_abs() < 2 * COUNT * MESSAGE.len(), "{room}, {backlog}: {held}");
+        assert!(kept.iter().all(|message| Some(message) == kept.first()));
+    }
+}
+
+#[test]
+fn small_reads_into_a_large_buffer_cost_no_allocation() {
+    let mut client = client();
+    let mut run = || (0..100).for_each(|_| drop(read_one(&mut client, 16 << 10)));
+    run();
+    assert_eq!(counted(run), Count::NONE);
 }
 
 /// A client that is idle.

@@ -1,7 +1,7 @@
 //! How a session ends: DISCONNECT, ERROR, and what the driver still does.
 
 use bytes::Buf;
-use stomp_proto::client::SendRequest;
+use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::{CloseReason, HeartBeat, ProtocolError, RequestError};
 use stomp_test::client_end::{ClientEnd, config, limited, message};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms, receipt};
@@ -273,8 +273,8 @@ fn every_end_discards_unwritten_frames() {
         app.written();
         app.client.send(&SendRequest::new("/q")).unwrap();
         end(&mut app);
-        // A driver that woke late waits once more.
-        app.at(120_000);
+        // A driver that woke late looks at its socket first.
+        app.at(60_100);
         assert_eq!(app.events(), [told]);
         assert_eq!(app.written(), NOTHING, "{told}");
     }
@@ -404,4 +404,91 @@ fn errors_say_what_was_wrong() {
     assert_eq!(reason.to_string(), "protocol error: unexpected CONNECTED");
     let CloseReason::Protocol(error) = reason else { panic!("{reason:?}") };
     assert_eq!(error, ProtocolError::UnexpectedFrame(stomp_proto::Command::Connected));
+}
+
+#[test]
+fn after_a_failed_write_the_receipts_and_the_error_are_still_read() {
+    let mut app = ClientEnd::connected(V1_2);
+    for _ in 0..2 {
+        let asked = app.client.next_receipt();
+        app.client.send(&SendRequest::new("/q").receipt(asked)).unwrap();
+    }
+    app.client.outbox().next_frame();
+    app.client.handle_write_failed();
+    assert_eq!((app.events(), app.written()), (vec![], vec![]));
+    assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
+    assert!(app.wants_read());
+    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.hears("ERROR\nmessage:too large\n\n\0"), ["CLOSED by ERROR: too large"]);
+    assert_eq!(app.client.unconfirmed().count(), 1);
+    assert!(app.is_finished() && !app.has_closed_write());
+}
+
+#[test]
+fn a_failed_write_and_the_end_of_the_stream_are_a_lost_connection_in_any_order() {
+    for is_eof_first in [false, true] {
+        let mut app = ClientEnd::connected(V1_2);
+        app.feed(message("0", "m") + "MESS");
+        if is_eof_first {
+            app.client.handle_eof();
+            app.client.handle_write_failed();
+        } else {
+            app.client.handle_write_failed();
+            app.client.handle_eof();
+        }
+        assert_eq!(app.events(), ["MESSAGE m", "CLOSED Lost"]);
+        assert!(app.is_finished());
+    }
+}
+
+#[test]
+fn after_a_failed_write_the_broker_is_read_for_the_close_timeout_in_all() {
+    let mut app = ClientEnd::new(config().heart_beat(HeartBeat::every(ms(100))));
+    app.connects("CONNECTED\nversion:1.2\nheart-beat:100,100\n\n\0");
+    app.client.handle_write_failed();
+    for at in (0..5000).step_by(1000) {
+        app.at(at);
+        assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+        assert_eq!((app.deadline(), app.written()), (Some(5000), vec![]), "no heart-beats");
+    }
+    app.at(5000);
+    assert_eq!(app.events(), ["CLOSED Lost"]);
+    assert!(app.is_finished());
+}
+
+#[test]
+fn a_handler_that_is_slower_than_the_disconnect_timeout_gets_all_messages() {
+    for handler in [5000, 5050, 5900] {
+        let mut app = ClientEnd::connected(V1_2);
+        let last = app.disconnect();
+        for _ in 0..10 {
+            assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+            app.now += ms(handler);
+            assert_eq!(app.events(), NOTHING);
+            assert_eq!(app.deadline(), Some(app.now.as_millis() + 100), "a look at the socket");
+            assert_eq!(app.events(), NOTHING);
+        }
+        assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+    }
+}
+
+#[test]
+fn after_the_total_time_of_disconnect_nothing_is_read_and_the_inbox_is_handed_out() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.disconnect();
+    let (mut fed, mut taken) = (0, 0);
+    // One event a turn, from a broker that sends faster.
+    let reason = loop {
+        assert!(app.now < ms(200_000), "no end");
+        if app.wants_read() {
+            app.feed(message("0", "m").repeat(2));
+            fed += 2;
+        }
+        app.now += ms(1000);
+        match app.event() {
+            Some(Event::Closed(reason)) => break reason,
+            event => taken += usize::from(event.is_some()),
+        }
+    };
+    assert_eq!((reason, fed, taken), (CloseReason::TimedOut, 120, 120));
 }

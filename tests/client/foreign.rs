@@ -45,7 +45,7 @@ fn servers() -> Vec<(&'static [u8], ForeignProtocol, &'static str)> {
             ForeignProtocol::SocketIo,
             "peer speaks Socket.IO, not STOMP",
         ),
-        (b"o", ForeignProtocol::SockJs, sock_js),
+        (b"o\n", ForeignProtocol::SockJs, sock_js),
         (b"oa[\"CONNECTED\\nversion:1.2\\n\\n\\u0000\"]", ForeignProtocol::SockJs, sock_js),
         (b"a[\"CONNECTED\\n\"]", ForeignProtocol::SockJs, sock_js),
         (b"c[3000,\"Go away!\"]", ForeignProtocol::SockJs, sock_js),
@@ -91,7 +91,6 @@ fn a_foreign_protocol_is_named_with_its_bytes() {
     }
 }
 
-/// The session ends at the first byte that cannot start a frame. It does not wait for more.
 #[test]
 fn a_foreign_protocol_is_recognised_in_any_chunking() {
     for (bytes, foreign, _) in servers() {
@@ -107,19 +106,8 @@ fn a_foreign_protocol_is_recognised_in_any_chunking() {
             let CloseReason::Protocol(ProtocolError::Foreign(named)) = reason else {
                 panic!("{}: {reason:?}", start.escape_ascii())
             };
-            let expected = match (&foreign, start) {
-                (ForeignProtocol::HttpResponse { .. }, _) => {
-                    let line = start.split(|byte| *byte == b'\r').next().unwrap();
-                    http(core::str::from_utf8(line).unwrap())
-                }
-                (ForeignProtocol::Telnet, [0xff]) => ForeignProtocol::Utf16,
-                (ForeignProtocol::Http2 | ForeignProtocol::Utf16, [0] | [0, 0] | [0, 0, _]) => {
-                    ForeignProtocol::OpenWire
-                }
-                (foreign, _) => foreign.clone(),
-            };
             let label = format!("{} | {}", start.escape_ascii(), rest.escape_ascii());
-            assert_eq!(*named, expected, "{label}");
+            assert_eq!(*named, foreign, "{label}");
         }
     }
 }
@@ -137,7 +125,20 @@ fn a_status_line_is_bounded_and_printable() {
         odd,
         "protocol error: peer speaks HTTP, not STOMP: \"HTTP/1.1 200 \\u{1b}[31m\u{fffd}\""
     );
-    assert_eq!(reason(b"H"), "protocol error: peer speaks HTTP, not STOMP");
+}
+
+#[test]
+fn bytes_that_tell_too_little_are_judged_when_the_stream_ends() {
+    for (bytes, words) in [
+        ("H", "peer speaks HTTP, not STOMP"),
+        ("o", "stream starts with a SockJS frame, not with STOMP"),
+    ] {
+        let mut app = ClientEnd::new(config());
+        assert_eq!(app.hears(bytes), [""; 0]);
+        app.client.handle_eof();
+        assert_eq!(app.ends("").to_string(), format!("protocol error: {words}"));
+        assert_eq!(app.client.stats().bytes_received, 1, "also what was dropped");
+    }
 }
 
 #[test]

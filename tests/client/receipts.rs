@@ -407,3 +407,54 @@ fn the_debug_of_a_receipt_and_a_subscription_is_its_number() {
     assert_eq!(format!("{:?}", app.client.next_receipt()), "ReceiptId(1)");
     assert_eq!(format!("{subscription:?}"), "SubscriptionHandle(1)");
 }
+
+#[test]
+fn a_receipt_that_waits_in_the_socket_during_a_slow_handler_is_not_overdue() {
+    let mut app = with_receipt_timeout();
+    send(&mut app, 2);
+    assert_eq!(app.deadline(), Some(1000));
+    assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+    app.now = ms(1050);
+    assert_eq!((app.events(), app.deadline(), app.events()), (vec![], Some(1150), vec![]));
+    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.deadline(), Some(1150));
+    app.at(1151);
+    assert_eq!(app.events(), ["RECEIPT 2 is overdue"]);
+}
+
+#[test]
+fn no_receipt_is_overdue_while_the_session_does_not_read() {
+    let narrow = limited(|limits| limits.max_inbox_len = 10).receipt_timeout(ms(1000));
+    let mut app = ClientEnd::connected_with(narrow, V1_2);
+    ask(&mut app);
+    app.feed(message("0", "m"));
+    for at in [0, 1000, 3000] {
+        app.at(at);
+        assert!(!app.wants_read());
+    }
+    // The driver has waited to the deadline, but it was not reading.
+    app.now = ms(4000);
+    assert_eq!(app.events(), ["MESSAGE m"]);
+    assert_eq!((app.deadline(), app.events()), (Some(5000), vec![]));
+    app.at(5000);
+    assert_eq!(app.events(), ["RECEIPT 1 is overdue"]);
+}
+
+#[test]
+fn a_receipt_that_is_used_again_gets_its_whole_time_and_is_overdue_once() {
+    let mut app = with_receipt_timeout();
+    ask(&mut app);
+    let request = SendRequest::new("/q").receipt(app.client.next_receipt());
+    app.client.send(&request).unwrap();
+    app.written();
+    app.at(0);
+    app.at(900);
+    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
+    app.client.send(&request).unwrap();
+    for (at, told) in [(1000, "RECEIPT 1 is overdue"), (1900, "RECEIPT 2 is overdue")] {
+        assert_eq!(app.deadline(), Some(at.into()));
+        app.at(at);
+        assert_eq!(app.events(), [told]);
+    }
+    assert_eq!(app.deadline(), None);
+}

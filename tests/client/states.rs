@@ -206,7 +206,7 @@ fn each_state_has_its_deadline() {
         app.at(deadline.map_or(0, |deadline| deadline - 1));
         assert_eq!(app.events(), NOTHING);
         assert!(!app.is_finished());
-        app.at(20_000);
+        app.at(deadline.unwrap_or(20_000));
         assert_eq!(app.events(), told, "{state:?}");
         assert_eq!(app.is_finished(), state == State::Closed);
     }

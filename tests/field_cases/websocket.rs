@@ -134,9 +134,9 @@ fn a_beat_is_a_message_that_holds_a_line_end_and_messages_without_bytes_are_none
         assert_eq!(client.poll_io(turn * second), silence, "not put off");
     }
     client.receive(b"");
-    let now = Io::Wait { read: true, write: false, deadline: Some(3 * second) };
-    assert_eq!(client.poll_io(3 * second), now, "there is something to poll");
-    assert_eq!(client.poll_event(3 * second), Some(Event::Closed(CloseReason::PeerSilent)));
+    let due = second * 5 / 2;
+    assert_eq!(client.poll_io(due), silence, "there is something to poll");
+    assert_eq!(client.poll_event(due), Some(Event::Closed(CloseReason::PeerSilent)));
 
     let mut client = connected(HeartBeat { outgoing: 1000, incoming: 0 });
     for beats in 1..=3 {

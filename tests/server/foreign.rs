@@ -3,6 +3,7 @@
 use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::server::Event;
 use stomp_proto::{CloseReason, ForeignProtocol, ProtocolError, ServerConfig};
+use stomp_test::rng::Rng;
 use stomp_test::server_end::ServerEnd;
 use stomp_test::{NOTHING, V1_2};
 
@@ -98,48 +99,55 @@ fn other_protocols_are_named_and_answered_if_that_does_no_harm() {
     }
 }
 
-/// The session ends with the first byte that starts no command. If the rest comes later, what begins
-/// like several protocols is taken for the most common one.
 #[test]
 fn a_protocol_is_named_alike_however_its_first_bytes_come() {
-    use ForeignProtocol::{Http, Http2, Json, OpenWire, ProxyProtocol, SockJs, Utf16};
     for (bytes, foreign) in CLIENTS {
         for cut in 1..bytes.len() {
             let (start, rest) = bytes.split_at(cut);
-            let expected = match (foreign, start) {
-                (ProxyProtocol | Http2, b"P")
-                | (ForeignProtocol::ArtemisCore, b"H")
-                | (ForeignProtocol::Smtp, b"H" | b"HE") => Some(Http),
-                (Http2, b"PR") => Some(ProxyProtocol),
-                (Json, b"[") => Some(SockJs),
-                (ForeignProtocol::Telnet, b"\xff" | b"\xff\xfe") => Some(Utf16),
-                (ForeignProtocol::Kafka | ForeignProtocol::RabbitMqStream | Utf16, [0]) => {
-                    Some(OpenWire)
+            let error = ends(&mut ServerEnd::new(ServerConfig::default()), &[start, rest]);
+            assert_eq!(error, ProtocolError::Foreign(foreign.clone()), "{}", start.escape_ascii());
+        }
+    }
+}
+
+/// Each stream begins as one protocol and goes on as another, or as STOMP.
+#[test]
+fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
+    let answer = |bytes: &[u8], len| {
+        let mut broker = ServerEnd::new(ServerConfig::default());
+        let mut told = Vec::new();
+        for read in bytes.chunks(len) {
+            broker.feed(read);
+            told.extend(broker.events());
+        }
+        broker.server.handle_eof();
+        told.extend(broker.events());
+        (told, broker.written())
+    };
+    let mut rng = Rng::new(1);
+    for (start, _) in CLIENTS {
+        for cut in 1..=start.len() {
+            let other = CLIENTS[usize::try_from(rng.below(CLIENTS.len() as u64)).unwrap()].0;
+            for rest in [b"", &b"CONNECT\n\n\0"[..], other] {
+                let bytes = [&start[..cut], rest].concat();
+                let whole = answer(&bytes, bytes.len());
+                for len in [1, 2, cut] {
+                    assert_eq!(answer(&bytes, len), whole, "{} by {len}", bytes.escape_ascii());
                 }
-                (ForeignProtocol::Kafka | ForeignProtocol::RabbitMqStream, [0, 0, ..])
-                    if cut <= 4 =>
-                {
-                    Some(OpenWire)
-                }
-                (ForeignProtocol::RabbitMqStream, _) if cut == 5 => Some(ForeignProtocol::Kafka),
-                // With a blank behind it, CONNECT is perhaps only misspelt.
-                (Http | ForeignProtocol::Nats, _) if start.starts_with(b"CONNECT ") => {
-                    let line = start.split(|byte| *byte == b'\n').next().unwrap();
-                    let is_told = start.len() > 8 && *foreign == ForeignProtocol::Nats
-                        || line.windows(6).any(|part| part == b" HTTP/");
-                    is_told.then(|| foreign.clone())
-                }
-                _ => Some(foreign.clone()),
-            };
-            let mut broker = ServerEnd::new(ServerConfig::default());
-            let error = ends(&mut broker, &[start, rest]);
-            let label = format!("{} | {}", start.escape_ascii(), rest.escape_ascii());
-            match expected {
-                Some(expected) => assert_eq!(error, ProtocolError::Foreign(expected), "{label}"),
-                None => assert_eq!(kind(&error), Some(DecodeErrorKind::UnknownCommand), "{label}"),
             }
         }
     }
+    let (_, written) = answer(b"\0CONNECT\n\n\0", 1);
+    assert!(written[0].starts_with("ERROR\nmessage:unknown command"), "{written:?}");
+}
+
+#[test]
+fn bytes_that_tell_too_little_are_judged_when_the_time_for_connect_is_over() {
+    let mut broker = ServerEnd::new(ServerConfig::default());
+    broker.feed("P");
+    assert_eq!((broker.events(), broker.deadline()), (vec![], Some(10_000)));
+    broker.at(10_000);
+    assert_eq!(broker.events(), ["CLOSED Protocol(Foreign(Http)) []"]);
 }
 
 fn kind(error: &ProtocolError) -> Option<DecodeErrorKind> {

@@ -341,18 +341,18 @@ fn without_an_extra_a_client_is_silent_at_its_interval() {
 /// Every driver is late, if only by a little.
 #[test]
 fn a_driver_that_is_always_late_finds_out_all_the_same() {
-    for extra in [0, 1, 500] {
-        let config = timing(|timing| timing.timeout_grace = ms(extra));
-        let mut broker = beating(config, "1000,0", "0,1000");
-        for turn in 1..=2 {
-            let deadline = u64::try_from(broker.deadline().unwrap()).unwrap();
-            broker.at(deadline + extra + 1);
-            if broker.events() == ["CLOSED PeerSilent []"] {
-                break;
+    for (late, looks) in [(1, 0), (100, 0), (101, 8), (60_000, 8)] {
+        let mut broker = lenient("1000,0", "0,1000");
+        let mut deadline = 2500;
+        for _ in 0..=looks {
+            assert_eq!(broker.events(), NOTHING);
+            for _ in 0..3 {
+                assert_eq!(broker.deadline(), Some(deadline.into()), "asking changes nothing");
             }
-            assert!(turn == 1, "late once more, by {extra}");
-            assert!(broker.deadline() > Some(broker.now.as_millis()), "and no later deadline");
+            broker.at(deadline + late);
+            deadline += late + 100;
         }
+        assert_eq!(broker.events(), ["CLOSED PeerSilent []"], "{late} ms late");
         assert_eq!(broker.written().len(), 1, "the ERROR");
         assert!(broker.has_closed_write());
     }

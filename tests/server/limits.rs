@@ -214,7 +214,7 @@ fn acks_in_a_transaction_count_as_its_frames() {
 fn another_protocol_is_told_at_its_first_bytes_and_gets_no_answer() {
     for (bytes, foreign) in [
         (&b"GET / HTTP/1.1\r\n"[..], "Http"),
-        (b"G", "Http"),
+        (b"GET ", "Http"),
         (b"POST /x", "Http"),
         (b"PUT ", "Http"),
         (b"HEAD ", "Http"),
@@ -223,7 +223,7 @@ fn another_protocol_is_told_at_its_first_bytes_and_gets_no_answer() {
         (b"DELETE ", "Http"),
         (b"TRACE ", "Http"),
         (b"\x16\x03\x01\x02\x00", "Tls"),
-        (b"\x16", "Tls"),
+        (b"\x16\x03", "Tls"),
     ] {
         let mut broker = ServerEnd::new(ServerConfig::default());
         broker.feed(bytes);

@@ -23,6 +23,7 @@ mod field_cases;
 mod foreign;
 mod heart_beats;
 mod late_acknowledgements;
+mod late_drivers;
 mod limits;
 mod model;
 mod negotiation;

@@ -75,7 +75,7 @@ fn a_client_that_has_left_and_reads_nothing_is_not_waited_for_for_ever() {
 /// Not polling is back-pressure, and no reason to lose what has come.
 #[test]
 fn what_a_silent_client_sent_is_delivered_before_it_is_convicted() {
-    let mut broker = beating();
+    let mut broker = beating(ServerConfig::new());
     broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0");
     broker.at(1);
     broker.at(2501);
@@ -85,10 +85,10 @@ fn what_a_silent_client_sent_is_delivered_before_it_is_convicted() {
 
 #[test]
 fn a_driver_that_overslept_may_read_first() {
-    let mut broker = beating();
+    let mut broker = beating(ServerConfig::new());
     broker.at(60_000);
     assert_eq!(broker.events(), NOTHING, "its beats may lie in the socket");
-    assert_eq!(broker.deadline(), Some(60_500));
+    assert_eq!(broker.deadline(), Some(60_100));
     broker.feed("\n");
     broker.at(60_500);
     assert_eq!(broker.events(), NOTHING);
@@ -98,10 +98,10 @@ fn a_driver_that_overslept_may_read_first() {
 
 #[test]
 fn a_driver_that_overslept_and_has_nothing_to_read_waits_once() {
-    let mut broker = beating();
+    let mut broker = beating(ServerConfig::new());
     broker.at(60_000);
     assert_eq!(broker.events(), NOTHING);
-    broker.at(60_500);
+    broker.at(60_100);
     assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
 }
 
@@ -137,8 +137,8 @@ fn no_time_is_too_long_for_a_clock() {
 }
 
 /// A client that promised a byte a second.
-fn beating() -> ServerEnd {
-    let mut broker = ServerEnd::new(ServerConfig::default());
+fn beating(config: ServerConfig) -> ServerEnd {
+    let mut broker = ServerEnd::new(config);
     broker.feed("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,0\n\n\0");
     assert_eq!(broker.events(), ["CONNECT 1.2"]);
     let beats = HeartBeat { outgoing: 0, incoming: 1000 };
@@ -146,4 +146,67 @@ fn beating() -> ServerEnd {
     assert_eq!(broker.events(), NOTHING);
     broker.written();
     broker
+}
+
+/// Such a client, with a full outbox.
+fn not_reading(set: impl FnOnce(ServerConfig) -> ServerConfig) -> ServerEnd {
+    let mut broker = beating(set(limited(|it| (it.max_outbox_len, it.max_inbox_len) = (KIB, 20))));
+    broker.subscribe("0", "client");
+    broker.try_deliver(0, &Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build(), 1).unwrap();
+    broker
+}
+
+/// Waits from deadline to deadline until there are events.
+fn next_events(broker: &mut ServerEnd) -> (u64, Vec<String>) {
+    loop {
+        let deadline = u64::try_from(broker.deadline().unwrap()).unwrap();
+        broker.at(deadline);
+        let told = broker.events();
+        if !told.is_empty() || deadline > 1_000_000 {
+            return (deadline, told);
+        }
+    }
+}
+
+#[test]
+fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout() {
+    let mut broker = not_reading(|config| config);
+    broker.feed("SEND\ndestination:/q\n\nlast\0");
+    assert!(!broker.wants_read());
+    let (at, told) = next_events(&mut broker);
+    assert_eq!(told, ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
+    assert_eq!((at, broker.written(), broker.is_finished()), (60_000, vec![], true));
+}
+
+#[test]
+fn each_byte_that_the_socket_takes_starts_the_write_timeout_anew() {
+    let mut broker = not_reading(|config| config.write_timeout(Duration::from_secs(7)));
+    broker.feed("SEND\ndestination:/q\n\nlast\0");
+    for at in (0..=60_000).step_by(6000) {
+        broker.at(at);
+        broker.take(1);
+        assert_eq!((broker.events(), broker.wants_read()), (vec![], false));
+    }
+    assert_eq!(next_events(&mut broker).0, 67_000);
+}
+
+#[test]
+fn a_client_that_takes_nothing_stays_while_its_heart_beats_are_read() {
+    let mut broker = not_reading(|config| config);
+    for second in 0..600 {
+        broker.at(second * 1000);
+        broker.feed("\n");
+        assert_eq!((broker.events(), broker.wants_read()), (vec![], true));
+    }
+}
+
+#[test]
+fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
+    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
+    broker.server.handle_write_failed();
+    assert_eq!((broker.events(), broker.wants_read()), (vec![], true));
+    broker.ack(&messages[0]);
+    broker.server.handle_eof();
+    assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
+    assert!(broker.is_finished());
 }

@@ -256,6 +256,8 @@ fn only_a_session_that_waits_for_connect_or_for_the_end_has_a_deadline() {
         let mut broker = state.broker();
         assert_eq!(broker.deadline(), deadline, "{state:?}");
         broker.at(3_600_000);
+        // A driver that woke late looks at its socket first.
+        broker.at(3_600_100);
         assert_eq!(broker.events(), told.into_iter().collect::<Vec<_>>(), "{state:?}");
         let written = match state {
             State::AwaitConnect => {

@@ -80,6 +80,8 @@ impl<E: End> Play for Played<E> {
             let event = self.end.tell(event);
             self.events.push_back(event);
         }
+        // A driver asks last, and waits from then on.
+        let _ = self.driver.io(self.end.session(), now);
     }
 
     fn lose(&mut self, now: Duration) {

@@ -38,7 +38,7 @@ proptest! {
         let silent = pair.now;
         let promised = [pair.client.heart_beat().incoming, pair.server.heart_beat().incoming];
         let mut has_closed = [false; 2];
-        while pair.now < silent + ms(60_000) {
+        while pair.now < silent + ms(60_000) + 8 * sleep {
             pair.now += sleep;
             pair.turn();
             let told = [pair.app.events(), pair.broker.events()];
@@ -55,8 +55,8 @@ proptest! {
                 let after = pair.now.saturating_sub(silent);
                 // The last sign of life came less than an interval before.
                 prop_assert!(after > interval + ms(500), "{after:?} is too early for {interval:?}");
-                // Who overslept much waits once more, for half a second or until it wakes up.
-                let reprieve = if sleep > ms(500) { sleep } else { ms(0) };
+                // A driver that is more than 100 ms late gets eight looks at most.
+                let reprieve = if sleep > ms(100) { 8 * sleep } else { ms(0) };
                 let most = 2 * interval + ms(500) + sleep + reprieve;
                 prop_assert!(after <= most, "{after:?} is too late for {interval:?}");
             }

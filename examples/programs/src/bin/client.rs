@@ -29,7 +29,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
         }
         // What to do next: write, read until the deadline, close, or end.
-        let done = match client.poll_io(Instant::now()) {
+        let io = client.poll_io(Instant::now());
+        let done = match io {
             Io::Wait { write: true, .. } => client.outbox().write_to(&mut socket).map(drop),
             Io::Wait { deadline, .. } => {
                 let wait = deadline.map(|at| at.saturating_duration_since(Instant::now()));
@@ -44,6 +45,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         };
         match done.map_err(|error| error.kind()) {
             Ok(()) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+            // After a failed write, the ERROR of the broker can still be read.
+            Err(_) if matches!(io, Io::Wait { write: true, .. }) => client.handle_write_failed(),
             Err(_) => client.handle_lost(),
         }
     }

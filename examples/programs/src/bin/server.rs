@@ -38,16 +38,18 @@ async fn serve(mut socket: TcpStream) {
                 let (inbox, outbox) = server.buffers();
                 inbox.reserve(16 << 10);
                 tokio::select! {
+                    // The timer is last, so that what has come is read before the client is judged.
+                    biased;
+                    result = writer.write_buf(outbox), if write => {
+                        if result.is_err() {
+                            server.handle_write_failed();
+                        }
+                    }
                     result = reader.read_buf(inbox), if read => match result {
                         Ok(0) => server.handle_eof(),
                         Ok(_) => {}
                         Err(_) => server.handle_lost(),
                     },
-                    result = writer.write_buf(outbox), if write => {
-                        if result.is_err() {
-                            server.handle_lost();
-                        }
-                    }
                     () = sleep_until(deadline) => {}
                 }
             }

@@ -64,6 +64,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         };
         let deadline = deadline.unwrap_or(Instant::now() + Duration::from_secs(3600));
         tokio::select! {
+            // The timer is last, so that what has come is read before the broker is judged.
+            biased;
             result = poll_fn(|context| {
                 if write { sink.poll_ready_unpin(context) } else { sink.poll_flush_unpin(context) }
             }), if write || flushing => {
@@ -71,7 +73,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 flushing = frame.is_some();
                 let sent = frame.map(|frame| sink.start_send_unpin(message(frame)));
                 if result.and(sent.unwrap_or(Ok(()))).is_err() {
-                    client.handle_lost();
+                    flushing = false;
+                    client.handle_write_failed();
                 }
             }
             message = stream.next(), if read => match message {

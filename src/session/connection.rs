@@ -1,0 +1,481 @@
+//! One connection, as either end sees it: what is read, what is written, and how it ends.
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+
+use super::error::{CloseReason, LimitExceeded, LimitKind, ProtocolError};
+use super::foreign::{self, Recognised};
+use super::heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
+use super::inbox::Inbox;
+use super::keep_alive::{Instant, KeepAlive, LONGEST_TIMEOUT, Timer};
+use super::outbox::Outbox;
+use super::{Io, Stats};
+use crate::codec::DecodeErrorKind::UnknownCommand;
+use crate::codec::{DecodeError, DecoderConfig, DecodingFailed, Layout, Limits};
+use crate::frame::{Frame, Role};
+use crate::version::Version;
+
+/// How many bytes are kept of what is not STOMP.
+const REJECTED_LEN: usize = 128;
+
+/// What client and server share. It has no `Debug`, because its bytes can contain credentials.
+pub(crate) struct Connection<I> {
+    pub(crate) inbox: Inbox,
+    pub(crate) outbox: Outbox,
+    pub(crate) clock: KeepAlive<I>,
+    peer: Role,
+    transport: Transport,
+    /// The `heart-beat` of this end and of the peer.
+    ours: HeartBeat,
+    theirs: HeartBeat,
+    /// How many bytes were written at the last call of the driver.
+    known_written: u64,
+    frames_received: u64,
+    frames_queued: u64,
+    errors: u32,
+    activity: Activity,
+    /// Whether an end or a deadline has made an event, of which the driver does not know yet.
+    must_poll: bool,
+    /// In a box, because a session has none for most of its life.
+    end: Option<Box<End>>,
+}
+
+/// Which directions still work.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Transport {
+    Open,
+    /// The peer has ended its stream.
+    WriteOnly,
+    /// A write has failed.
+    ReadOnly,
+    Lost,
+}
+
+/// Whether the small buffers are worth their memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    Working,
+    /// `poll_event` has found nothing since bytes last moved.
+    Drained,
+    /// After that, the driver has come back later without bytes.
+    Idle,
+}
+
+/// A session that has ended. Its output is still written.
+struct End {
+    /// Until the event `Closed` has it.
+    reason: Option<CloseReason>,
+    /// Whether the driver was told to end our stream.
+    has_closed_write: bool,
+    /// The first bytes of what is not STOMP.
+    rejected: Box<[u8]>,
+}
+
+// The handshake, and what can be asked.
+impl<I: Instant> Connection<I> {
+    pub(crate) fn new(
+        peer: Role,
+        mut config: DecoderConfig,
+        timing: HeartBeatTiming,
+        now: I,
+    ) -> Self {
+        let limits = &mut config.limits;
+        for timeout in [
+            &mut limits.connect_timeout,
+            &mut limits.disconnect_timeout,
+            &mut limits.max_disconnect_timeout,
+            &mut limits.close_timeout,
+        ] {
+            *timeout = (*timeout).min(LONGEST_TIMEOUT);
+        }
+        let mut clock = KeepAlive::new(timing, now);
+        clock.start(Timer::Answer, limits.connect_timeout);
+        Self {
+            inbox: Inbox::new(config),
+            outbox: Outbox::new(),
+            clock,
+            peer,
+            transport: Transport::Open,
+            ours: HeartBeat::NONE,
+            theirs: HeartBeat::NONE,
+            known_written: 0,
+            frames_received: 0,
+            frames_queued: 0,
+            errors: 0,
+            activity: Activity::Working,
+            must_poll: false,
+            end: None,
+        }
+    }
+
+    /// Ends the handshake: the next frames follow `version`, and heart-beats start with the next call.
+    pub(crate) fn connected(&mut self, version: Version, ours: HeartBeat, theirs: HeartBeat) {
+        self.inbox.decoder.set_version(version);
+        (self.ours, self.theirs) = (ours, theirs);
+        self.clock.stop(Timer::Answer);
+        self.clock.agree(ours.agree(theirs));
+        self.stop_dead_directions();
+    }
+
+    pub(crate) fn limits(&self) -> &Limits {
+        self.inbox.decoder.limits()
+    }
+
+    pub(crate) fn heart_beat_intervals(&self) -> HeartBeatIntervals {
+        self.ours.agree(self.theirs)
+    }
+
+    /// How long the peer may be silent, and the interval of its heart-beats.
+    pub(crate) fn silence_timeout(&self) -> Option<(Duration, Duration)> {
+        self.clock.silent_after().zip(self.heart_beat_intervals().incoming)
+    }
+
+    /// Counts an ERROR that was received or queued.
+    pub(crate) fn note_error(&mut self) {
+        self.errors = self.errors.saturating_add(1);
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        Stats {
+            frames_received: self.frames_received,
+            frames_queued: self.frames_queued,
+            bytes_received: self.inbox.received(),
+            bytes_written: self.outbox.written(),
+            line_ends_received: self.inbox.decoder.line_ends(),
+            heart_beats_queued: self.outbox.beats(),
+            errors: self.errors.into(),
+            max_inbox_len: self.inbox.max_len(),
+            max_outbox_len: self.outbox.max_len(),
+            max_unacknowledged: 0,
+        }
+    }
+}
+
+// Bytes in, and frames out of them.
+impl<I: Instant> Connection<I> {
+    #[inline]
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
+        if self.end.is_none() && !self.inbox.decoder.take_heart_beat(bytes) {
+            self.inbox.decoder.buffer().extend_from_slice(bytes);
+        }
+    }
+
+    pub(crate) fn buffers(&mut self) -> (&mut BytesMut, &mut Outbox) {
+        (self.inbox.decoder.buffer(), &mut self.outbox)
+    }
+
+    pub(crate) fn can_read(&self) -> bool {
+        matches!(self.transport, Transport::Open | Transport::ReadOnly)
+    }
+
+    /// After a total limit nothing more is read: a peer that goes on sending could delay the end for ever.
+    pub(crate) fn wants_read(&self) -> bool {
+        self.can_read() && !self.inbox.is_full() && !self.clock.is_overdue(Timer::Answer)
+    }
+
+    /// Finds the next frame; [`take_frame`](Self::take_frame) takes it. `None`: no whole frame has come. The
+    /// error says how the session ends, and comes after all frames.
+    #[inline]
+    pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, CloseReason> {
+        let end = match self.inbox.find_frame() {
+            Ok(Some(layout)) => return Ok(Some(layout)),
+            Ok(None) if self.can_read() => self.timeout(),
+            Ok(None) => self.end_of_stream(),
+            Err(DecodingFailed) => self.decoding_error().map(CloseReason::Protocol),
+        };
+        end.map_or(Ok(None), Err)
+    }
+
+    #[inline]
+    pub(crate) fn take_frame(&mut self, layout: Layout) -> Frame {
+        self.frames_received = self.frames_received.wrapping_add(1);
+        self.inbox.take_frame(layout)
+    }
+
+    /// How the session ends if the peer is overdue.
+    #[inline]
+    pub(crate) fn timeout(&self) -> Option<CloseReason> {
+        if self.clock.is_overdue(Timer::Answer) || self.clock.is_overdue(Timer::Progress) {
+            return Some(CloseReason::TimedOut);
+        }
+        self.clock.is_overdue(Timer::Silence).then_some(CloseReason::PeerSilent)
+    }
+
+    /// How the stream of the peer has ended, if it has.
+    pub(crate) fn input_end(&self) -> Option<CloseReason> {
+        match self.transport {
+            Transport::Open | Transport::ReadOnly => None,
+            Transport::WriteOnly => Some(CloseReason::Eof),
+            Transport::Lost if self.clock.is_overdue(Timer::Write) => Some(CloseReason::TimedOut),
+            Transport::Lost => Some(CloseReason::Lost),
+        }
+    }
+
+    /// The stream has ended, between two frames or in the middle of one.
+    #[cold]
+    fn end_of_stream(&self) -> Option<CloseReason> {
+        Some(match (self.input_end()?, self.inbox.decoder.finish()) {
+            (CloseReason::Eof, Err(error)) => CloseReason::Protocol(error.into()),
+            (reason, _) => reason,
+        })
+    }
+
+    /// What the peer sent in the place of a frame. `None`: the next bytes will tell which protocol it speaks.
+    #[cold]
+    fn decoding_error(&mut self) -> Option<ProtocolError> {
+        let error = self.inbox.decoder.error();
+        if error.kind != UnknownCommand || self.frames_received > 0 {
+            return Some(error.into());
+        }
+        let Recognised { protocol, is_final } =
+            foreign::recognise(self.inbox.decoder.buffer(), error.offset, self.peer);
+        (is_final || !self.wants_read())
+            .then(|| protocol.map_or(error.into(), ProtocolError::Foreign))
+    }
+
+    /// Notes that `poll_event` has found nothing. An idle session gives back even the small buffers that a
+    /// working one uses again. The result is whether it is idle.
+    #[inline]
+    pub(crate) fn release_idle_memory(&mut self) -> bool {
+        if self.activity != Activity::Idle {
+            self.activity = Activity::Drained;
+            return false;
+        }
+        self.inbox.shrink();
+        self.outbox.shrink();
+        self.clock.shrink();
+        true
+    }
+}
+
+// Frames out.
+impl<I: Instant> Connection<I> {
+    pub(crate) fn can_write(&self) -> bool {
+        matches!(self.transport, Transport::Open | Transport::WriteOnly)
+    }
+
+    /// Whether the outbox is over its limit, so that the peer has to read first.
+    pub(crate) fn is_full(&self) -> bool {
+        self.outbox.remaining() > self.limits().max_outbox_len
+    }
+
+    /// Refuses a request or delivery if the outbox is full.
+    #[inline]
+    pub(crate) fn check_room(&self) -> Result<(), LimitExceeded> {
+        LimitExceeded::check(
+            LimitKind::OutboxBytes,
+            self.outbox.remaining(),
+            self.limits().max_outbox_len,
+        )
+    }
+
+    /// Queues a frame; see [`Outbox::frame`].
+    #[inline]
+    pub(crate) fn queue<E>(
+        &mut self,
+        head: impl FnOnce(&mut BytesMut) -> Result<(), E>,
+        shared: &[&Bytes],
+    ) -> Result<(), E> {
+        self.outbox.frame(head, shared)?;
+        self.frames_queued = self.frames_queued.wrapping_add(1);
+        if !self.can_write() {
+            self.outbox.discard();
+        }
+        Ok(())
+    }
+}
+
+// The polls of the driver. `poll_io` is `advance`, then the timers of one end, then `next_io`.
+impl<I: Instant> Connection<I> {
+    /// Tells the clock the time, and what was read and written since the last call. It judges nothing.
+    #[inline]
+    pub(crate) fn advance(&mut self, now: I) {
+        let new_len = self.inbox.take_new_len();
+        let has_written = self.outbox.written() != self.known_written;
+        if has_written {
+            self.known_written = self.outbox.written();
+            self.clock.stop(Timer::Write);
+            self.clock.restart(Timer::Close, self.limits().close_timeout);
+        }
+        self.clock.advance(now, new_len > 0, has_written);
+        if has_written || new_len > 0 {
+            self.activity = Activity::Working;
+            if self.clock.is_set(Timer::Progress)
+                && (has_written || !self.inbox.ends_with_beats(new_len))
+            {
+                self.clock.restart(Timer::Progress, self.limits().disconnect_timeout);
+            }
+        } else if self.activity == Activity::Drained && self.clock.has_moved {
+            self.activity = Activity::Idle;
+        }
+        if self.end.is_some() || self.transport != Transport::Open {
+            self.linger();
+        }
+    }
+
+    /// `advance` for `poll_event`: the application polls, so the driver need not be told to.
+    #[inline]
+    pub(crate) fn begin_poll(&mut self, now: I) {
+        self.advance(now);
+        self.must_poll = false;
+    }
+
+    /// Makes the next `poll_io` say that there is an event.
+    pub(crate) fn require_poll(&mut self) {
+        self.must_poll = true;
+    }
+
+    /// Server: gives up a client that takes nothing of a full outbox while we do not read it. Its silence
+    /// cannot be seen then.
+    pub(crate) fn watch_writes(&mut self, limit: Duration) {
+        if self.clock.is_overdue(Timer::Write) {
+            return;
+        }
+        if !self.is_full() || !self.inbox.is_full() {
+            return self.clock.stop(Timer::Write);
+        }
+        self.clock.start(Timer::Write, limit);
+        if self.clock.judge(Timer::Write) {
+            self.handle_lost();
+        }
+    }
+
+    /// Acts on the deadlines that have passed, and says what the driver does next.
+    pub(crate) fn next_io(&mut self) -> Io<I> {
+        self.judge_peer();
+        let must_beat = match self.clock.take_due_beat() {
+            None => false,
+            // Output that waits will serve as the heart-beat once it is written.
+            Some(HeartBeatPolicy::WhenIdle) => self.outbox.is_empty(),
+            Some(HeartBeatPolicy::Always) => !self.outbox.ends_with_beat(),
+        };
+        if must_beat {
+            self.outbox.beat();
+        }
+        let (read, write, can_write) =
+            (self.wants_read(), !self.outbox.is_empty(), self.can_write());
+        if let Some(end) = self.end.as_mut().filter(|_| !write) {
+            if can_write && !end.has_closed_write {
+                end.has_closed_write = true;
+                return Io::CloseWrite;
+            }
+            if end.reason.is_none() && self.transport != Transport::Open {
+                return Io::Finished;
+            }
+        }
+        let deadline = self.clock.tell(read);
+        // Only once, so that a driver whose application is busy does not spin.
+        let must_poll = core::mem::take(&mut self.must_poll);
+        Io::Wait {
+            read,
+            write,
+            deadline: if must_poll { Some(self.clock.now()) } else { deadline },
+        }
+    }
+
+    fn judge_peer(&mut self) {
+        let is_reading = self.wants_read();
+        if let Some(limit) = self.clock.silent_after() {
+            self.must_poll |= self.clock.judge_input(Timer::Silence, limit, is_reading);
+        }
+        let limit = self.limits().disconnect_timeout;
+        self.must_poll |= self.clock.judge_input(Timer::Progress, limit, is_reading);
+        self.must_poll |= self.clock.judge(Timer::Answer);
+        if self.clock.judge(Timer::Close) {
+            self.handle_lost();
+        }
+    }
+}
+
+// The end.
+impl<I: Instant> Connection<I> {
+    /// Client: DISCONNECT was queued, and its answer is owed.
+    pub(crate) fn disconnecting(&mut self, now: I) {
+        self.advance(now);
+        let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
+        self.clock.stop_heart_beats();
+        self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
+        self.clock.start(Timer::Progress, disconnect_timeout);
+    }
+
+    pub(crate) fn handle_eof(&mut self) {
+        self.set_transport(if self.can_write() { Transport::WriteOnly } else { Transport::Lost });
+    }
+
+    pub(crate) fn handle_write_failed(&mut self) {
+        self.set_transport(if self.can_read() { Transport::ReadOnly } else { Transport::Lost });
+    }
+
+    pub(crate) fn handle_lost(&mut self) {
+        self.set_transport(Transport::Lost);
+    }
+
+    fn set_transport(&mut self, transport: Transport) {
+        self.must_poll |= transport != self.transport;
+        self.transport = transport;
+        self.stop_dead_directions();
+    }
+
+    fn stop_dead_directions(&mut self) {
+        if self.transport != Transport::Open {
+            self.clock.ignore_silence();
+        }
+        if !self.can_write() {
+            self.clock.stop_heart_beats();
+            self.outbox.discard();
+        }
+    }
+
+    /// Limits the time of a connection whose session has ended, or that works in one direction only.
+    #[cold]
+    fn linger(&mut self) {
+        if self.end.is_some() {
+            self.inbox.discard();
+        }
+        if self.can_read() || !self.outbox.is_empty() {
+            self.clock.start(Timer::Close, self.limits().close_timeout);
+        } else {
+            self.clock.stop(Timer::Close);
+        }
+    }
+
+    /// Ends the session: queued output is still written, and received bytes are dropped. Only the first reason
+    /// counts.
+    pub(crate) fn close(&mut self, reason: CloseReason) {
+        if self.end.is_some() {
+            return;
+        }
+        // After other errors the bytes can be a part of a frame, with a passcode.
+        let rejected = match reason {
+            CloseReason::Protocol(
+                ProtocolError::Foreign(_)
+                | ProtocolError::Decode(DecodeError { kind: UnknownCommand, .. }),
+            ) => self.inbox.decoder.buffer().iter().copied().take(REJECTED_LEN).collect(),
+            _ => Box::default(),
+        };
+        self.inbox.discard();
+        self.clock.stop_all();
+        self.end = Some(Box::new(End { reason: Some(reason), has_closed_write: false, rejected }));
+        self.must_poll = true;
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.end.is_some()
+    }
+
+    /// The reason, for the event `Closed`. The second call returns `None`.
+    pub(crate) fn take_close_reason(&mut self) -> Option<CloseReason> {
+        let reason = self.end.as_mut()?.reason.take();
+        self.must_poll = false;
+        // The time of the peer starts with the last event, and not with the next call.
+        self.linger();
+        reason
+    }
+
+    /// The first bytes of what is not STOMP, if the session ended because of it.
+    pub(crate) fn rejected_bytes(&self) -> &[u8] {
+        self.end.as_ref().map_or(&[], |end| &end.rejected)
+    }
+}

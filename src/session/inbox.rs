@@ -1,0 +1,134 @@
+//! The inbox: the bytes that were received and are no event yet, and the memory that they take.
+
+use alloc::boxed::Box;
+
+use bytes::{Buf, BytesMut};
+
+use super::outbox::BURST;
+use crate::codec::{Decoder, DecoderConfig, DecodingFailed, Layout};
+use crate::frame::Frame;
+
+/// A frame may keep a read buffer of this size in memory, however small the frame is.
+const SMALL_BUFFER: usize = 4 << 10;
+
+/// A decoder as a session uses it.
+pub(crate) struct Inbox {
+    pub(crate) decoder: Decoder,
+    /// How many bytes the decoder had received at the last call of the driver.
+    known: u64,
+    /// How many bytes were dropped because the session had ended.
+    dropped: u64,
+    /// How many of the buffered bytes contain no whole frame.
+    examined: usize,
+    /// The most bytes that were buffered. It does not count beyond 4 GiB.
+    max_len: u32,
+    /// Whether the buffer has grown for more than [`BURST`] bytes.
+    has_grown: bool,
+    /// Whether the last read filled only a small part of a large buffer.
+    is_sparse: bool,
+    /// Small frames of a sparse buffer are copied here. A frame keeps its whole buffer in memory, and each
+    /// read would need a new one while the application keeps the frames.
+    copies: Option<Box<BytesMut>>,
+}
+
+impl Inbox {
+    pub(super) fn new(config: DecoderConfig) -> Self {
+        Self {
+            decoder: Decoder::new(config),
+            known: 0,
+            dropped: 0,
+            examined: 0,
+            max_len: 0,
+            has_grown: false,
+            is_sparse: false,
+            copies: None,
+        }
+    }
+
+    /// How many bytes have come since the last call. The driver can append them without telling the session.
+    #[inline]
+    pub(super) fn take_new_len(&mut self) -> usize {
+        let received = self.decoder.received();
+        let new = received.saturating_sub(core::mem::replace(&mut self.known, received));
+        let new = usize::try_from(new).unwrap_or(usize::MAX);
+        if new > 0 {
+            let buffer = self.decoder.buffer();
+            self.max_len = self.max_len.max(u32::try_from(buffer.len()).unwrap_or(u32::MAX));
+            self.has_grown |= buffer.len() > BURST;
+            self.is_sparse = is_small_part(new, buffer);
+        }
+        new
+    }
+
+    /// Whether the last `len` bytes are only heart-beats.
+    pub(super) fn ends_with_beats(&mut self, len: usize) -> bool {
+        // Inside a frame, a line end is no heart-beat.
+        let is_between_frames = self.decoder.is_between_frames();
+        let mut last = self.decoder.buffer().iter().rev().take(len);
+        is_between_frames && last.all(|byte| matches!(byte, b'\n' | b'\r' | 0))
+    }
+
+    /// Whether more bytes wait for the application than `max_inbox_len` allows.
+    pub(super) fn is_full(&self) -> bool {
+        self.decoder.buffered().saturating_sub(self.examined) > self.decoder.limits().max_inbox_len
+    }
+
+    /// Finds the next frame; `None`: no whole frame has come.
+    #[inline]
+    pub(super) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
+        let found = self.decoder.find_frame();
+        if let Ok(Some(_)) = found {
+            self.examined = 0;
+        } else {
+            self.examined = self.decoder.buffered();
+            if self.has_grown {
+                self.shrink();
+            }
+        }
+        found
+    }
+
+    /// Takes the frame that was found.
+    #[inline]
+    pub(super) fn take_frame(&mut self, layout: Layout) -> Frame {
+        let (buffer, len) = (self.decoder.buffer(), layout.consumed());
+        let bytes = if self.is_sparse && is_small_part(len, buffer) {
+            let copies = self.copies.get_or_insert_default();
+            copies.extend_from_slice(buffer.get(..len).unwrap_or_default());
+            buffer.advance(len);
+            copies.split()
+        } else {
+            buffer.split_to(len)
+        };
+        self.decoder.found_frame(layout, bytes.freeze())
+    }
+
+    /// Gives the memory back, if nothing is buffered.
+    pub(super) fn shrink(&mut self) {
+        if self.decoder.buffered() == 0 {
+            self.decoder.shrink();
+            (self.copies, self.has_grown) = (None, false);
+        }
+    }
+
+    /// Drops what is buffered, because the session has ended.
+    pub(super) fn discard(&mut self) {
+        self.dropped = self.dropped.wrapping_add(self.decoder.buffered() as u64);
+        self.decoder.buffer().clear();
+        self.shrink();
+    }
+
+    /// How many bytes have come since the session began.
+    pub(super) fn received(&self) -> u64 {
+        self.decoder.received().wrapping_add(self.dropped)
+    }
+
+    pub(super) fn max_len(&self) -> usize {
+        self.max_len as usize
+    }
+}
+
+#[inline]
+fn is_small_part(len: usize, buffer: &BytesMut) -> bool {
+    buffer.capacity() > SMALL_BUFFER && len < buffer.capacity() / 4
+}
