@@ -131,6 +131,12 @@ impl Decoder {
     /// call returns the same error.
     #[inline]
     pub fn next_item(&mut self) -> Result<Option<Item>, DecodeError> {
+        if self.scanner.skip_body(&self.inbox) { Ok(None) } else { self.take_item() }
+    }
+
+    /// Not inlined, so that the rest of [`Decoder::next_item`] is small enough to be.
+    #[inline(never)]
+    fn take_item(&mut self) -> Result<Option<Item>, DecodeError> {
         loop {
             match self.scanner.scan(&self.inbox) {
                 Ok(ScanResult::NeedMore) => return Ok(None),
@@ -151,6 +157,9 @@ impl Decoder {
     /// Skips line ends and finds the next frame. The caller has to take its bytes from the inbox next.
     #[inline]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
+        if self.scanner.skip_body(&self.inbox) {
+            return Ok(None);
+        }
         loop {
             match self.scanner.scan(&self.inbox) {
                 Ok(ScanResult::NeedMore) => return Ok(None),

@@ -140,7 +140,10 @@ impl Scanner {
     /// The bytes break the protocol or a limit. Every later call returns the same error.
     #[inline]
     pub fn advance<'a>(&'a mut self, buffer: &'a [u8]) -> Result<Step<'a>, DecodeError> {
-        Ok(match self.find(buffer).map_err(|DecodingFailed| self.failure(buffer))? {
+        if self.skip_body(buffer) {
+            return Ok(Step::NeedMore);
+        }
+        Ok(match self.scan(buffer).map_err(|_| self.failure(buffer))? {
             ScanResult::NeedMore => Step::NeedMore,
             ScanResult::Eol { consumed } => Step::Eol { consumed },
             ScanResult::Nul { consumed } => Step::Nul { consumed },
@@ -148,20 +151,6 @@ impl Scanner {
                 Step::Frame { consumed: layout.consumed(), frame: self.frame(layout, buffer) }
             }
         })
-    }
-
-    /// The same as [`Scanner::scan`], for [`Scanner::advance`]. There are two, because their results have the
-    /// size that saves the caller a copy field by field.
-    #[inline]
-    fn find(&mut self, buffer: &[u8]) -> Result<ScanResult, DecodingFailed> {
-        let found = self.step(buffer).map_err(|error| self.fail(error))?;
-        let consumed = match found {
-            ScanResult::NeedMore => return Ok(found),
-            ScanResult::Eol { consumed } | ScanResult::Nul { consumed } => consumed,
-            ScanResult::Frame(layout) => layout.consumed(),
-        };
-        self.offset = self.at(consumed);
-        Ok(found)
     }
 
     /// Reports that the stream has ended, with `rest` not consumed.
@@ -256,46 +245,69 @@ impl Scanner {
         FrameRef::new(layout.command, Headers::new(head, self.spans(), layout.encoding), body)
     }
 
+    /// Finds what is at the start of `buffer`, and counts it as consumed.
     #[inline]
     pub(super) fn scan(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
         let found = self.step(buffer);
-        let consumed = match &found {
-            Ok(ScanResult::NeedMore) => return found,
-            Ok(ScanResult::Eol { consumed } | ScanResult::Nul { consumed }) => *consumed,
-            Ok(ScanResult::Frame(layout)) => layout.consumed(),
-            Err(error) => {
-                let DecodingFailed = self.fail(*error);
-                return found;
+        match &found {
+            Ok(ScanResult::NeedMore) => {}
+            Ok(ScanResult::Eol { consumed } | ScanResult::Nul { consumed }) => {
+                self.offset = self.at(*consumed)
             }
-        };
-        self.offset = self.at(consumed);
+            Ok(ScanResult::Frame(layout)) => self.offset = self.at(layout.consumed()),
+            Err(error) => self.phase = Phase::DecodingFailed(*error),
+        }
         found
     }
 
-    fn step(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
-        // If the caller has removed bytes that were searched already, the search starts again.
-        match self.phase {
-            Phase::Head if !self.head.has_read_more_than(buffer) => self.read_head(buffer),
-            Phase::CountedBody { command, head_len, len } if head_len <= buffer.len() => {
-                self.find_end(buffer, command, head_len, len)
+    /// Skips a read that lies in the middle of a body, as most reads of a large one do. Returns whether it
+    /// did: then [`Scanner::scan`] would find nothing.
+    #[inline]
+    pub(super) fn skip_body(&mut self, buffer: &[u8]) -> bool {
+        match &mut self.phase {
+            Phase::CountedBody { head_len, len, .. } => {
+                buffer.len().checked_sub(*head_len).is_some_and(|received| received <= *len)
             }
-            Phase::BodyToNul { searched, .. } if searched <= buffer.len() => {
-                self.continue_search(buffer)
-            }
-            Phase::DecodingFailed(error) => Err(error),
-            _ => {
-                if let Some(found) = self.scan_between_frames(buffer)? {
-                    self.phase = Phase::BetweenFrames;
-                    return Ok(found);
+            Phase::BodyToNul { searched, max_nul, .. } => match buffer.get(*searched..) {
+                Some(new) if new.len() <= SHORT && buffer.len() <= *max_nul && !has_nul(new) => {
+                    *searched = buffer.len();
+                    true
                 }
-                self.head.command = None;
-                self.read_head(buffer)
-            }
+                _ => false,
+            },
+            Phase::BetweenFrames | Phase::Head | Phase::DecodingFailed(_) => false,
         }
     }
 
     #[inline]
-    fn read_head(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
+    fn step(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
+        if self.is_between_frames() {
+            if let Some(found) = self.scan_between_frames(buffer)? {
+                return Ok(found);
+            }
+        }
+        self.read_frame(buffer)
+    }
+
+    /// Starts to read a frame, or continues where the last call stopped.
+    #[inline(never)]
+    fn read_frame(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
+        match self.phase {
+            Phase::BetweenFrames => self.head.command = None,
+            Phase::Head if !self.head.has_read_more_than(buffer) => {}
+            Phase::CountedBody { command, head_len, len } if head_len <= buffer.len() => {
+                return self.find_end(buffer, command, head_len, len);
+            }
+            Phase::BodyToNul { command, head_len, searched, .. } if searched <= buffer.len() => {
+                return self.find_nul(buffer, command, head_len, searched);
+            }
+            Phase::DecodingFailed(error) => return Err(error),
+            // The caller has removed bytes that were searched already: the search starts again.
+            Phase::Head | Phase::CountedBody { .. } | Phase::BodyToNul { .. } => {
+                self.phase = Phase::BetweenFrames;
+                return self.step(buffer);
+            }
+        }
         let Some((command, head_len)) = self.head.advance(buffer, &self.rules)? else {
             self.phase = Phase::Head;
             return Ok(ScanResult::NeedMore);
@@ -327,15 +339,6 @@ impl Scanner {
             self.eols += 1;
         }
         Ok(Some(ScanResult::Eol { consumed }))
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn fail(&mut self, error: FrameError) -> DecodingFailed {
-        if !self.has_failed() {
-            self.phase = Phase::DecodingFailed(error);
-        }
-        DecodingFailed
     }
 
     /// The error that ended decoding. `buffer` must be as it was then; later calls ignore it.
@@ -376,7 +379,7 @@ const SHORT: usize = 64;
 impl Scanner {
     /// Finds the end of a frame whose head is complete.
     #[inline]
-    pub(super) fn read_body(
+    fn read_body(
         &mut self,
         buffer: &[u8],
         command: Command,
@@ -395,7 +398,7 @@ impl Scanner {
 
     /// Checks the NUL after a body whose length is known.
     #[inline]
-    pub(super) fn find_end(
+    fn find_end(
         &mut self,
         buffer: &[u8],
         command: Command,
@@ -411,34 +414,6 @@ impl Scanner {
             Some(0) => Ok(self.end_frame(command, head_len, len, Body::Deliver)),
             Some(_) => Err(FrameError::new(MissingNul, nul)),
         }
-    }
-
-    /// Continues the search for the NUL that ends a body of unknown length.
-    #[inline(never)]
-    pub(super) fn continue_search(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
-        let Phase::BodyToNul { command, head_len, searched, max_nul } = &mut self.phase else {
-            return Ok(ScanResult::NeedMore);
-        };
-        let unsearched = buffer.get(*searched..).unwrap_or_default();
-        // The usual case: a read from the middle of a large body.
-        if unsearched.len() <= SHORT && buffer.len() <= *max_nul && !has_nul(unsearched) {
-            *searched = buffer.len();
-            return Ok(ScanResult::NeedMore);
-        }
-        let (command, head_len, searched) = (*command, *head_len, *searched);
-        self.find_nul_out_of_line(buffer, command, head_len, searched)
-    }
-
-    /// A call of its own, so that [`Scanner::continue_search`] needs few registers.
-    #[inline(never)]
-    fn find_nul_out_of_line(
-        &mut self,
-        buffer: &[u8],
-        command: Command,
-        head_len: usize,
-        searched: usize,
-    ) -> Result<ScanResult, FrameError> {
-        self.find_nul(buffer, command, head_len, searched)
     }
 
     /// Searches the NUL that ends a body of unknown length.
