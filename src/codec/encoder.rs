@@ -292,7 +292,6 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
         let may_pad = self.version == Version::V1_0;
         // Two special bytes in each line are its first colon and its LF.
         let are_encoded = count_special_bytes(lines) == 2 * count
-            && headers.raw_names().all(|(_, name)| !name.is_empty())
             && !(may_pad && headers.iter().any(|header| starts_with_blank(header.raw_value())));
         if are_encoded {
             self.out.append_bytes(lines);
@@ -327,13 +326,9 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     /// Writes a header line. If that fails, nothing is written.
     #[inline]
     pub(crate) fn header(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
-        if !is_plain(name, value) || self.would_lose_blanks(value) {
+        if self.would_lose_blanks(value) || !put_plain(name, value, self.out) {
             return self.escaped_header(name, value);
         }
-        self.out.append_bytes(name);
-        self.out.append_bytes(b":");
-        self.out.append_bytes(value);
-        self.out.append_bytes(b"\n");
         Ok(())
     }
 
@@ -396,7 +391,11 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     ) -> Result<(), EncodeError> {
         match content_length {
             _ if body.is_empty() => {}
-            ContentLength::Automatic => self.decimal(name::CONTENT_LENGTH, body.len() as u64),
+            ContentLength::Automatic => {
+                self.out.append_bytes(b"content-length:");
+                put_decimal(body.len() as u64, self.out);
+                self.out.append_bytes(b"\n");
+            }
             ContentLength::Omit if memchr::memchr(0, body).is_some() => {
                 return Err(EncodeError::NulWithoutContentLength);
             }
@@ -441,6 +440,18 @@ impl HeadWriter<'_> {
     pub(crate) fn is_same_in_every_version(header: Header<'_>) -> bool {
         is_plain(header.raw_name(), header.raw_value()) && !starts_with_blank(header.raw_value())
     }
+}
+
+/// Writes a header line that needs no escape, as nearly all do. Returns `false` for any other.
+fn put_plain(name: &[u8], value: &[u8], out: &mut impl Buffer) -> bool {
+    if name.is_empty() || !needs_no_escape(name) || !needs_no_escape(value) {
+        return false;
+    }
+    out.append_bytes(name);
+    out.append_bytes(b":");
+    out.append_bytes(value);
+    out.append_bytes(b"\n");
+    true
 }
 
 /// Whether a header has a name, and needs no escape in any version.

@@ -252,7 +252,7 @@ impl Scanner {
         match &found {
             Ok(ScanResult::NeedMore) => {}
             Ok(ScanResult::Eol { consumed } | ScanResult::Nul { consumed }) => {
-                self.offset = self.at(*consumed)
+                self.offset = self.at(*consumed);
             }
             Ok(ScanResult::Frame(layout)) => self.offset = self.at(layout.consumed()),
             Err(error) => self.phase = Phase::DecodingFailed(*error),

@@ -79,33 +79,47 @@ fn padded(bytes: &[u8]) -> [u8; BLOCK] {
 ///
 /// `false` also for a tab and other control characters; the slower [`HeadWriter`](super::HeadWriter) code
 /// then writes them as they are.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "a call costs as much as the comparison")]
 pub(super) fn needs_no_escape(text: &[u8]) -> bool {
-    // Bytes that are not ASCII are marked, but need no escape.
-    !any_word(text, |word| marks(word) & !word != 0)
+    // Zero for a special byte. One comparison makes shorter vector code than three.
+    !any_byte(text, |byte| byte.saturating_sub(13).min(byte ^ b':').min(byte ^ b'\\') == 0)
 }
 
 /// Whether `text` contains a NUL. For short text this is faster than calling `memchr`.
 #[inline]
 pub(super) fn has_nul(text: &[u8]) -> bool {
-    const ONE: u64 = splat(1);
-    const TOP: u64 = splat(0x80);
-    // The top bit of a lane is set if it was 0, or if it was 1 and a lane below was 0.
-    any_word(text, |word| word.wrapping_sub(ONE) & !word & TOP != 0)
+    any_byte(text, |byte| byte == 0)
 }
 
-/// Whether `is_hit` holds for one of the words that cover `text`. The last two may overlap.
-#[inline]
-fn any_word(text: &[u8], is_hit: impl Fn(u64) -> bool) -> bool {
-    let Some(last) = text.last_chunk() else { return is_hit(short_word(text)) };
-    let mut rest = text;
-    while let Some((word, behind @ [_, ..])) = rest.split_first_chunk() {
-        if is_hit(u64::from_le_bytes(*word)) {
-            return true;
-        }
-        rest = behind;
+/// Whether `is_hit` holds for a byte of a short text.
+///
+/// Chunks of a fixed size cover the text; the last two may overlap.
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "a call costs as much as the comparison")]
+fn any_byte(text: &[u8], is_hit: impl Fn(u8) -> bool + Copy) -> bool {
+    /// No early exit, so that the compiler compares all bytes in one vector register.
+    #[inline(always)]
+    fn any<const N: usize>(chunk: &[u8; N], is_hit: impl Fn(u8) -> bool) -> bool {
+        chunk.iter().fold(false, |found, byte| found | is_hit(*byte))
     }
-    is_hit(u64::from_le_bytes(*last))
+
+    if let Some(last) = text.last_chunk::<16>() {
+        let mut rest = text;
+        while let Some((chunk, behind @ [_, ..])) = rest.split_first_chunk::<16>() {
+            if any(chunk, is_hit) {
+                return true;
+            }
+            rest = behind;
+        }
+        any(last, is_hit)
+    } else if let (Some(first), Some(last)) = (text.first_chunk::<8>(), text.last_chunk::<8>()) {
+        any(first, is_hit) | any(last, is_hit)
+    } else if let (Some(first), Some(last)) = (text.first_chunk::<4>(), text.last_chunk::<4>()) {
+        any(first, is_hit) | any(last, is_hit)
+    } else {
+        text.iter().copied().any(is_hit)
+    }
 }
 
 /// At most 255 words are counted at once, because each lane is a counter of eight bits.

@@ -109,12 +109,12 @@ impl<'a> Headers<'a> {
     }
 
     /// The header lines with their line ends, and their number. `None` if a name or value is escaped or
-    /// padded, if a line is malformed, or if there is no header.
+    /// padded, if a line is malformed or has no name, or if there is no header.
     #[inline]
     pub(crate) fn literal_lines(self) -> Option<(&'a [u8], usize)> {
         let (first, last) = (self.spans.first()?, self.spans.last()?);
         if self.encoding != HeaderEncoding::Literal
-            || self.spans.iter().any(|span| span.is_malformed())
+            || self.spans.iter().any(|span| span.is_malformed() || span.colon == span.start)
         {
             return None;
         }
