@@ -23,8 +23,8 @@ def main():
             streams[direction].add(data)
     vectors = set(codec_vectors())
     frames = streams["c2s"] | streams["s2c"] | vectors
-    for version in range(4):
-        save("decode", {bytes([version]) + SCRIPT[1:] + data for data in frames})
+    for target in ("decode", "splits"):
+        save(target, {bytes([n]) + SCRIPT[1:] + data for data in frames for n in range(4)})
     save("server", {SCRIPT + data for data in streams["c2s"] | vectors})
     save("client", {SCRIPT + data for data in streams["s2c"] | vectors})
     save("round_trip", {bytes([n]) + data for data in frames for n in range(3)})

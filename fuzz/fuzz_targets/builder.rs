@@ -1,10 +1,11 @@
 //! Anything that a frame can be made of: it is refused, or encoded to bytes that decode to it.
+//! `FrameWriter` does the same as `encode`.
 
 #![no_main]
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use stomp_proto::codec::{ContentLength, encode};
+use stomp_proto::codec::{ContentLength, FrameWriter, encode};
 use stomp_proto::frame::name;
 use stomp_proto::{Command, Frame, Version};
 use stomp_test::decoding::{Item, Plain, Setup};
@@ -24,6 +25,13 @@ fuzz_target!(|input: &[u8]| {
     let built = headers.fold(start, |built, (name, value)| built.header(name, value)).build();
     let mut out = BytesMut::from("before");
     let encoded = encode(built.as_frame_ref(), version, content_length, &mut out);
+    let mut from_parts = b"before".to_vec();
+    let writer = FrameWriter::new(&mut from_parts, frame.command, version, &frame.body);
+    let written = writer.and_then(|mut writer| {
+        frame.headers.iter().try_for_each(|(name, value)| writer.header(name, value))?;
+        writer.finish(content_length)
+    });
+    assert_eq!((&written, &from_parts[..]), (&encoded, &out[..]));
     if encoded.is_err() {
         return assert_eq!(out, "before");
     }
