@@ -6,6 +6,7 @@
 
 mod corpora;
 #[path = "../../corpus/mod.rs"]
+#[expect(dead_code, reason = "shared by the benches, each of which uses a part")]
 mod corpus;
 mod counting;
 mod decode;

@@ -17,10 +17,11 @@ pub(crate) trait Encode {
 /// Makes a contestant for a frame.
 type Enter = fn(&Outgoing) -> Result<Box<dyn Encode>, &'static str>;
 
-pub(crate) const CONTESTANTS: [(&str, Enter); 13] = [
+pub(crate) const CONTESTANTS: [(&str, Enter); 14] = [
     ("lower-bound", yardsticks::pieces),
     ("memcpy", yardsticks::memcpy),
     ("ours-borrowed", ours::borrowed),
+    ("ours-parts", ours::parts),
     ("ours-built", ours::built),
     ("ours-client", ours::client),
     ("ours-server", ours::server),

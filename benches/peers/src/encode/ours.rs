@@ -1,11 +1,11 @@
-//! This crate: from a frame that is kept, from one that is built each time, and as a request to a
-//! session.
+//! This crate: from a frame that is kept, from one that is built each time, from its parts, and as a
+//! request to a session.
 
 use core::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use stomp_proto::client::SendRequest;
-use stomp_proto::codec::{ContentLength, encode};
+use stomp_proto::codec::{ContentLength, FrameWriter, encode};
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::{Delivery, SubscriptionId};
 use stomp_proto::{Client, Command, Frame, Session, Version};
@@ -59,6 +59,25 @@ fn build(headers: &[(String, String)], body: Bytes) -> Frame {
 fn write(frame: &Frame, out: &mut BytesMut) -> Result<(), String> {
     encode(frame.as_frame_ref(), Version::V1_2, ContentLength::Automatic, out)
         .map_err(|error| error.to_string())
+}
+
+struct Parts(Built);
+
+pub(super) fn parts(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
+    Ok(Box::new(Parts(Built::new(outgoing.headers.clone(), outgoing))))
+}
+
+impl Encode for Parts {
+    fn encode(&mut self, out: &mut BytesMut) -> Result<(), String> {
+        let mut write = || {
+            let mut frame = FrameWriter::new(out, Command::Send, Version::V1_2, &self.0.body)?;
+            for (name, value) in &self.0.headers {
+                frame.header(name, value)?;
+            }
+            frame.finish(ContentLength::Automatic)
+        };
+        write().map_err(|error| error.to_string())
+    }
 }
 
 struct OfClient {
