@@ -43,12 +43,14 @@ pub struct Dialect {
     pub ack_without_subscription: Tolerance,
     /// ACK or NACK of 1.1 with a wrong or unknown `subscription`. If one open delivery has its
     /// `message-id`, it acknowledges that one, as with large brokers, which read only the `message-id`.
+    /// If the message was settled in the subscription that it names, it is a second ACK and settles nothing.
     pub ack_with_wrong_subscription: Tolerance,
     /// ACK or NACK of 1.2 whose `id` is a `message-id`. If one open delivery has it, it acknowledges that
     /// one, as with brokers that write one value into `message-id` and `ack`.
     pub ack_by_message_id: Tolerance,
-    /// ACK or NACK of a delivery of this session that is already settled. It is ignored. Of ids that the
-    /// application chose, the last 4,096 settled ones are known.
+    /// ACK or NACK of a delivery of this session that is already settled, or that the same transaction has
+    /// acknowledged already. It is ignored. Ids that the application chose are known for the last 4,096
+    /// settled deliveries, each by a hash of 64 bits.
     pub ack_of_settled: Tolerance,
     /// UNSUBSCRIBE of a subscription of this session that has already ended. It gets its RECEIPT and makes
     /// no event. The last 64 names of ended subscriptions are known, each by a hash of 64 bits.

@@ -8,7 +8,6 @@ use core::time::Duration;
 use bytes::{BufMut, BytesMut};
 
 use super::event::ErrorResponse;
-use super::requests::raw_text;
 use crate::codec::DecodeErrorKind;
 use crate::frame::escape::EscapeRules;
 use crate::frame::value::{self, BLANKS};
@@ -68,6 +67,18 @@ impl ErrorFrame {
             error => format!("{error}"),
         };
         Some(Self { message, explanation: error.to_string(), ..Self::default() })
+    }
+
+    /// Like [`ErrorFrame::of`], for a frame that was read. Where the text of the error names no frame, the
+    /// body begins with its command and number: a client may have many under way. CONNECT is frame 1. The
+    /// id is not repeated, because any value of the client may be a misplaced credential.
+    #[cold]
+    pub(super) fn about(command: Command, number: u64, error: &ProtocolError) -> Option<Self> {
+        let mut frame = Self::of(error)?;
+        if matches!(error, ProtocolError::UnknownDelivery | ProtocolError::UnknownTransaction) {
+            frame.explanation = format!("{command} (frame {number} of the connection) {error}");
+        }
+        Some(frame)
     }
 
     /// The client did not send a whole CONNECT in time.
@@ -152,8 +163,7 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
     let is_line = matches!(version, Some(Version::V1_0 | Version::V1_1)) || !value.contains(&b'\r');
     let has_valid_escapes =
         EscapeRules::of(version, Command::Send).first_undefined(value).is_none();
-    let is_valid = is_line && has_valid_escapes && core::str::from_utf8(value).is_ok();
-    is_valid.then(|| raw_text(value))
+    core::str::from_utf8(value).ok().filter(|_| is_line && has_valid_escapes).map(SharedStr::new)
 }
 
 #[cfg(test)]

@@ -113,38 +113,6 @@ pub enum TransactionOperation<T> {
     },
 }
 
-/// Whether deliveries are settled by ACK or by NACK.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Settlement {
-    Ack,
-    Nack,
-}
-
-impl Settlement {
-    pub(super) fn event<T>(
-        self,
-        frame: AckFrame,
-        deliveries: Vec<UnackedDelivery<T>>,
-        responder: Responder,
-    ) -> Event<T> {
-        match self {
-            Self::Ack => Event::Ack { frame, deliveries, responder },
-            Self::Nack => Event::Nack { frame, deliveries, responder },
-        }
-    }
-
-    pub(super) fn operation<T>(
-        self,
-        frame: AckFrame,
-        deliveries: Vec<UnackedDelivery<T>>,
-    ) -> TransactionOperation<T> {
-        match self {
-            Self::Ack => TransactionOperation::Ack { frame, deliveries },
-            Self::Nack => TransactionOperation::Nack { frame, deliveries },
-        }
-    }
-}
-
 macro_rules! frame_access {
     ($name:ident) => {
         impl $name {
@@ -484,6 +452,9 @@ impl ErrorResponse {
 
     /// Adds a header. Those that the server writes (`receipt-id`, `message`, `content-type`,
     /// `content-length`) are left out, and so is what the version of the session cannot carry.
+    ///
+    /// Before CONNECTED nothing is escaped. Then a header is left out if 1.0 cannot carry it, or if it has a
+    /// backslash and the client may speak a later version.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let name = name.into();
         let owned = [name::RECEIPT_ID, name::MESSAGE, name::CONTENT_TYPE, name::CONTENT_LENGTH];

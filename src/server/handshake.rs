@@ -2,6 +2,7 @@
 
 use bytes::BytesMut;
 
+use super::deliveries::Remembered;
 use super::dialect::HeartBeatOn1_0;
 use super::endpoint::Server;
 use super::event::{ConnectFrame, Event};
@@ -26,15 +27,7 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    /// The first frame.
-    pub(super) fn open(&mut self, frame: Frame) -> Result<Option<Event<T>>, ProtocolError> {
-        match frame.command() {
-            Command::Connect | Command::Stomp => self.connect(frame).map(Some),
-            command => Err(ProtocolError::NotConnected(command)),
-        }
-    }
-
-    fn connect(&mut self, mut frame: Frame) -> Result<Event<T>, ProtocolError> {
+    pub(super) fn connect(&mut self, mut frame: Frame) -> Result<Event<T>, ProtocolError> {
         let dialect = self.dialect;
         let theirs = VersionSet::accepted(
             frame.header(name::ACCEPT_VERSION).as_deref(),
@@ -130,6 +123,7 @@ impl<I: Instant, T> Server<I, T> {
         self.connection.queue(head, &[])?;
         let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
         self.connection.connected(version, response.heart_beat, theirs);
+        self.deliveries.remembered = Remembered::new(&self.dialect, version);
         self.state.accepted(version);
         Ok(())
     }

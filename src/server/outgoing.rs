@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 
-use super::deliveries::{ACK_PREFIX, CONSUMED_PREFIX, ChosenIds, DeliveryTag, MadeId};
+use super::deliveries::{ChosenIds, DeliveryTag, Receiver};
 use super::delivery::Delivery;
 use super::dialect::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::endpoint::Server;
@@ -10,7 +10,7 @@ use super::error_frame::{self, ErrorFrame};
 use super::event::{Answers, ErrorResponse, Responder};
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId};
-use crate::codec::{EncodeError, HeadWriter, put_decimal};
+use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, SharedStr, name};
 use crate::session::Owner;
 use crate::{
@@ -76,7 +76,7 @@ impl<I: Instant, T> Server<I, T> {
     }
 
     /// Queues a RECEIPT if one was asked for, with the bytes that the client wrote.
-    pub(super) fn receipt(&mut self, receipt: Option<&SharedStr>) {
+    fn receipt(&mut self, receipt: Option<&SharedStr>) {
         let (Some(receipt), Some(version)) = (receipt, self.version()) else { return };
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Receipt, version);
@@ -94,7 +94,10 @@ impl<I: Instant, T> Server<I, T> {
         let version = self.state.announced_version();
         let message = notice.one_line(version);
         let body = notice.explanation.clone().into_bytes().into();
-        let version = version.unwrap_or(Version::V1_2);
+        // Before CONNECTED nothing is escaped. A client of a later version may take a backslash for an escape
+        // all the same.
+        let may_misread = version.is_none() && self.version() != Some(Version::V1_0);
+        let version = version.unwrap_or(Version::V1_0);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Error, version);
             if let Some(receipt) = receipt {
@@ -105,6 +108,9 @@ impl<I: Instant, T> Server<I, T> {
             }
             head.header(name::MESSAGE.as_bytes(), message.as_bytes())?;
             for (name, value) in &notice.headers {
+                if may_misread && (name.contains('\\') || value.contains('\\')) {
+                    continue;
+                }
                 // A header that cannot be written is left out. The rest is still useful.
                 let _: Result<(), EncodeError> = head.header(name.as_bytes(), value.as_bytes());
             }
@@ -143,84 +149,83 @@ impl<I: Instant, T> Server<I, T> {
         delivery: &Delivery,
         value: T,
     ) -> Result<Delivered<T>, Refused<T>> {
-        match self.try_deliver(subscription, delivery) {
-            Ok(Queued { dropped_headers, ids, scope: None }) => {
-                let tag = self.deliveries.consume(ids.ack_id);
-                Ok(Delivered { tag, dropped_headers, settled: Some(value) })
-            }
-            Ok(Queued { dropped_headers, ids, scope: Some(scope) }) => {
-                let tag = self.deliveries.insert(subscription, scope, ids, value);
-                Ok(Delivered { tag, dropped_headers, settled: None })
-            }
-            Err(error) => Err(Refused::new(error, value)),
-        }
+        let Queued { dropped_headers, ack_id, receiver } =
+            match self.queue_message(subscription, delivery) {
+                Ok(queued) => queued,
+                Err(error) => return Err(Refused::new(error, value)),
+            };
+        let Some(receiver) = receiver else {
+            let tag = self.deliveries.consume(ack_id.map(SharedStr::as_str));
+            return Ok(Delivered { tag, dropped_headers, settled: Some(value) });
+        };
+        let ids = ChosenIds { message_id: delivery.message_id.clone(), ack_id: ack_id.cloned() };
+        let tag = self.deliveries.insert(receiver, ids, value);
+        Ok(Delivered { tag, dropped_headers, settled: None })
     }
 
-    fn try_deliver(
+    fn queue_message<'a>(
         &mut self,
         subscription: SubscriptionId,
-        delivery: &Delivery,
-    ) -> Result<Queued, RequestError> {
+        delivery: &'a Delivery,
+    ) -> Result<Queued<'a>, RequestError> {
         let version = self.deliverable()?;
         self.connection.check_room()?;
-        let receiver = self.subscriptions.get(subscription);
-        let receiver = receiver
-            .filter(|receiver| receiver.stage == Stage::Live)
-            .ok_or_else(|| self.subscriptions.refusal(subscription))?;
+        let Some(to) = self.subscriptions.get(subscription).filter(|it| it.stage == Stage::Live)
+        else {
+            return Err(self.subscriptions.refusal(subscription).into());
+        };
         let tail = delivery.tail(version)?;
         if tail.dropped > 0 && !self.dialect.unrepresentable_header.accepts() {
             return Err(UsageError::HeadersNotCarried(tail.dropped).into());
         }
-        let is_auto = receiver.ack_mode == AckMode::Auto;
-        let in_every_mode = self.dialect.ack_in_auto == AckInAuto::Written;
-        let has_ack = version == Version::V1_2 && (!is_auto || in_every_mode);
+        let scope = match (to.ack_mode, version) {
+            (AckMode::Auto, _) => None,
+            (AckMode::Client, Version::V1_0) => Some(self.dialect.ack_on_1_0),
+            (AckMode::Client, _) => Some(AckScope::Cumulative),
+            (AckMode::ClientIndividual, _) => Some(AckScope::Individual),
+        };
+        let receiver = scope.map(|scope| Receiver { subscription, id: to.fingerprint, scope });
+        let is_auto = receiver.is_none();
+        let has_ack = version == Version::V1_2
+            && (!is_auto || self.dialect.ack_in_auto == AckInAuto::Written);
+        let has_subscription = version != Version::V1_0
+            || self.dialect.subscription_on_1_0 == SubscriptionOn1_0::IfNamed;
+        let message_id = delivery.message_id.as_ref();
         let ack_id = delivery.ack_id.as_ref().filter(|_| has_ack);
-        let ids = ChosenIds { message_id: delivery.message_id.clone(), ack_id: ack_id.cloned() };
-        if !is_auto {
-            self.check_unacknowledged(subscription, &ids)?;
-        } else if ids.ack_id.is_some() {
-            self.check_ack_id(&ids)?;
+
+        if let Some(receiver) = receiver {
+            let max = self.connection.limits().max_unacknowledged;
+            LimitExceeded::check(LimitKind::Unacknowledged, self.deliveries.len() + 1, max)?;
+            if message_id.is_some_and(|id| self.deliveries.has_message_id(receiver, id)) {
+                return Err(UsageError::DuplicateMessageId.into());
+            }
         }
-        let needs_message_id = ids.message_id.is_none() && !is_auto;
-        if needs_message_id || (ids.ack_id.is_none() && has_ack) {
-            self.deliveries.skip_chosen_ids();
+        if ack_id.is_some_and(|id| self.deliveries.with_ack_id(id).is_some()) {
+            return Err(UsageError::DuplicateAckId.into());
         }
-        let scope = self.ack_scope(version, receiver.ack_mode);
-        let id = receiver.name.id().filter(|_| self.writes_subscription(version));
-        let (tag, index) = self.deliveries.upcoming();
-        // Written once or twice in the client modes, in which an ACK has to find the delivery.
-        let made_id = (!is_auto).then(|| MadeId::new(tag, index));
+        if (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack) {
+            self.deliveries.skip_chosen_ids(is_auto);
+        }
+
+        let made = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Message, version);
-            if let Some(id) = id {
+            if let Some(id) = to.name.id().filter(|_| has_subscription) {
                 head.raw_header(name::SUBSCRIPTION, id.raw.as_bytes());
             }
-            match &ids.message_id {
+            match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
-                // In the mode `auto` no ACK has to find it.
-                None => match &made_id {
-                    Some(id) => head.raw_header(name::MESSAGE_ID, id.as_bytes()),
-                    None => head.decimal(name::MESSAGE_ID, tag.number()),
-                },
+                None => head.raw_header(name::MESSAGE_ID, made.message_id()),
             }
-            if has_ack {
-                match &ids.ack_id {
-                    Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
-                    None => head.line(name::ACK, |out| {
-                        if let Some(id) = &made_id {
-                            out.extend_from_slice(ACK_PREFIX.as_bytes());
-                            out.extend_from_slice(id.as_bytes());
-                        } else {
-                            out.extend_from_slice(CONSUMED_PREFIX.as_bytes());
-                            put_decimal(tag.number(), out);
-                        }
-                    }),
-                }
+            match ack_id {
+                Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
+                None if has_ack => head.raw_header(name::ACK, made.ack_id()),
+                None => {}
             }
             Ok(())
         };
         self.connection.queue(head, &[&tail.bytes, &delivery.body])?;
-        Ok(Queued { dropped_headers: tail.dropped, ids, scope })
+        Ok(Queued { dropped_headers: tail.dropped, ack_id, receiver })
     }
 
     /// The version in which a MESSAGE is written, if one can be.
@@ -235,51 +240,13 @@ impl<I: Instant, T> Server<I, T> {
             Phase::AwaitConnect | Phase::Answering(_) => Err(RequestError::NotConnected),
         }
     }
-
-    fn check_unacknowledged(
-        &self,
-        subscription: SubscriptionId,
-        ids: &ChosenIds,
-    ) -> Result<(), RequestError> {
-        let max = self.connection.limits().max_unacknowledged;
-        if self.deliveries.len() >= max {
-            let kind = LimitKind::Unacknowledged;
-            return Err(LimitExceeded { kind, max }.into());
-        }
-        let is_open = |id: &SharedStr| self.deliveries.has_message_id(subscription, id);
-        if ids.message_id.as_ref().is_some_and(is_open) {
-            return Err(UsageError::DuplicateMessageId.into());
-        }
-        Ok(self.check_ack_id(ids)?)
-    }
-
-    fn check_ack_id(&self, ids: &ChosenIds) -> Result<(), UsageError> {
-        if ids.ack_id.as_ref().is_some_and(|id| self.deliveries.has_ack_id(id)) {
-            return Err(UsageError::DuplicateAckId);
-        }
-        Ok(())
-    }
-
-    /// What an ACK or NACK settles in a subscription of that mode; `None` in the mode `auto`.
-    fn ack_scope(&self, version: Version, ack_mode: AckMode) -> Option<AckScope> {
-        match (ack_mode, version) {
-            (AckMode::Auto, _) => None,
-            (AckMode::Client, Version::V1_0) => Some(self.dialect.ack_on_1_0),
-            (AckMode::Client, _) => Some(AckScope::Cumulative),
-            (AckMode::ClientIndividual, _) => Some(AckScope::Individual),
-        }
-    }
-
-    fn writes_subscription(&self, version: Version) -> bool {
-        version != Version::V1_0 || self.dialect.subscription_on_1_0 == SubscriptionOn1_0::IfNamed
-    }
 }
 
 /// A MESSAGE that was queued.
-struct Queued {
+struct Queued<'a> {
     dropped_headers: usize,
-    /// The ids that the application chose, where they are written.
-    ids: ChosenIds,
-    /// What an ACK of it settles; `None` in the mode `auto`.
-    scope: Option<AckScope>,
+    /// The `ack` id that the application chose, if it was written.
+    ack_id: Option<&'a SharedStr>,
+    /// `None` in the mode `auto`.
+    receiver: Option<Receiver>,
 }

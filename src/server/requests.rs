@@ -2,69 +2,123 @@
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use bytes::BytesMut;
 
-use super::deliveries::{Lookup, UnackedDelivery};
-use super::dialect::AckInAuto;
+use super::deliveries::{Lookup, Receiver, Search, UnackedDelivery};
 use super::endpoint::Server;
+use super::error_frame::ErrorFrame;
 use super::event::{
-    AckFrame, DisconnectFrame, Event, SendFrame, Settlement, SubscribeFrame, TransactionOperation,
-    UnsubscribeFrame,
+    AckFrame, Answers, DisconnectFrame, Event, Responder, SendFrame, SubscribeFrame,
+    TransactionOperation, UnsubscribeFrame,
 };
-use super::event::{Answers, Responder};
 use super::state::Phase;
-use super::subscriptions::{EndedName, SubscriptionId, WireId};
+use super::subscriptions::{Stage, SubscriptionId, WireId};
 use super::transactions::HeldFrame;
 use crate::codec::{HeadWriter, Layout};
-use crate::frame::{AckMode, Header, SharedStr, name};
-use crate::session::{Owner, Tolerance};
-use crate::{
-    Command, Frame, Instant, LimitExceeded, LimitKind, ProtocolError, RequestError, UsageError,
-    Version,
+use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
+use crate::session::{
+    CloseReason, Instant, LimitExceeded, LimitKind, ProtocolError, RequestError, UsageError,
 };
+use crate::version::Version;
+
+/// What a request has done, and what its event needs apart from the frame.
+enum Accepted<T> {
+    /// The session answers it, and there is no event.
+    Silently,
+    Send,
+    Subscribe(SubscriptionId, AckMode),
+    Unsubscribe(SubscriptionId),
+    Acknowledge(Receiver, Vec<UnackedDelivery<T>>),
+    Commit(SharedStr, Vec<TransactionOperation<T>>),
+    Disconnect,
+}
+
+type Outcome<T> = Result<Accepted<T>, ProtocolError>;
 
 impl<I: Instant, T> Server<I, T> {
     /// Handles the next frame. `None`: the application need not know of it, or it ended the session.
     pub(super) fn handle(&mut self, layout: Layout) -> Option<Event<T>> {
         let frame = self.connection.take_frame(layout);
-        let phase = self.state.phase();
-        let receipt = match (phase, frame.command()) {
-            // STOMP 1.2, "receipt": it may be added to any frame other than CONNECT.
-            (Phase::AwaitConnect, Command::Connect | Command::Stomp) => None,
-            _ => receipt(&frame),
-        };
-        let event = match phase {
-            Phase::Connected(version) => {
-                let (receipt, owner) = (receipt.clone(), self.identity.owner());
-                self.request(Request { version, frame, receipt, owner })
+        let outcome = match (self.state.phase(), frame.command()) {
+            (Phase::Connected(version), _) => self.request(&frame, version),
+            (Phase::AwaitConnect, Command::Connect | Command::Stomp) => {
+                // STOMP 1.2, "receipt": it may be added to any frame other than CONNECT.
+                return self.connect(frame).map_err(|error| self.reject(error, None)).ok();
             }
-            Phase::AwaitConnect => self.open(frame),
-            Phase::Answering(_) | Phase::Disconnecting(_) => {
-                Err(ProtocolError::UnexpectedFrame(frame.command()))
+            (Phase::AwaitConnect, command) => Err(ProtocolError::NotConnected(command)),
+            (Phase::Answering(_) | Phase::Disconnecting(_), command) => {
+                Err(ProtocolError::UnexpectedFrame(command))
             }
         };
-        match event {
-            Ok(event) => event,
+        let receipt = frame.headers().find(name::RECEIPT).map(|it| raw_text(it.raw_value()));
+        let mut responder =
+            Responder { receipt, answers: Answers::Other, owner: self.identity.owner() };
+        match outcome {
+            Ok(Accepted::Silently) => {
+                self.confirm(responder);
+                None
+            }
+            Ok(Accepted::Send) => Some(Event::Send { frame: SendFrame { frame }, responder }),
+            Ok(Accepted::Subscribe(subscription, ack_mode)) => {
+                responder.answers = Answers::Subscribe(subscription);
+                let frame = SubscribeFrame { frame, subscription, ack_mode };
+                Some(Event::Subscribe { frame, responder })
+            }
+            Ok(Accepted::Unsubscribe(subscription)) => Some(Event::Unsubscribe {
+                frame: UnsubscribeFrame { frame, subscription },
+                responder,
+            }),
+            Ok(Accepted::Acknowledge(Receiver { subscription, scope, .. }, deliveries)) => {
+                let frame = AckFrame { frame, subscription, scope };
+                match frame.frame.command() {
+                    Command::Ack => Some(Event::Ack { frame, deliveries, responder }),
+                    _ => Some(Event::Nack { frame, deliveries, responder }),
+                }
+            }
+            Ok(Accepted::Commit(transaction, operations)) => {
+                Some(Event::Commit { transaction, operations, responder })
+            }
+            Ok(Accepted::Disconnect) => {
+                responder.answers = Answers::Disconnect;
+                Some(Event::Disconnect { frame: DisconnectFrame { frame }, responder })
+            }
             Err(error) => {
-                self.reject(error, receipt.as_ref());
+                let number = self.connection.stats().frames_received;
+                if let Some(answer) = ErrorFrame::about(frame.command(), number, &error) {
+                    self.error(responder.receipt.as_ref(), &answer);
+                }
+                self.connection.close(CloseReason::Protocol(error));
                 None
             }
         }
     }
 
-    fn request(&mut self, request: Request) -> Result<Option<Event<T>>, ProtocolError> {
-        match request.frame.command() {
-            Command::Send => self.send(request),
-            Command::Subscribe => self.subscribe(request).map(Some),
-            Command::Unsubscribe => self.unsubscribe(request),
-            Command::Ack => self.acknowledge(Settlement::Ack, request),
-            Command::Nack => self.acknowledge(Settlement::Nack, request),
-            Command::Begin => self.begin(&request),
-            Command::Abort => self.abort(&request),
-            Command::Commit => self.commit(request).map(Some),
-            Command::Disconnect => Ok(Some(self.disconnect(request))),
+    fn request(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+        match frame.command() {
+            Command::Send => self.send(frame),
+            Command::Subscribe => self.subscribe(frame, version),
+            Command::Unsubscribe => self.unsubscribe(frame, version),
+            Command::Ack | Command::Nack => self.acknowledge(frame, version),
+            Command::Begin => {
+                let transaction = SharedStr::new(&required(frame, name::TRANSACTION)?);
+                self.transactions.begin(transaction, self.connection.limits())?;
+                Ok(Accepted::Silently)
+            }
+            Command::Commit => self.commit(frame),
+            Command::Abort => {
+                let frames = self.transactions.end(&required(frame, name::TRANSACTION)?)?;
+                self.abort(frames);
+                Ok(Accepted::Silently)
+            }
+            Command::Disconnect => {
+                // STOMP 1.2, "BEGIN": open transactions are aborted.
+                let frames = self.transactions.end_all();
+                self.abort(frames);
+                self.state.disconnect_read(version);
+                self.connection.clock.ignore_silence();
+                Ok(Accepted::Disconnect)
+            }
             command @ (Command::Connect | Command::Stomp) => {
                 Err(ProtocolError::AlreadyConnected(command))
             }
@@ -75,150 +129,30 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    fn disconnect(&mut self, mut request: Request) -> Event<T> {
-        // STOMP 1.2, "BEGIN": open transactions are aborted.
-        let held = self.transactions.end_all();
-        self.restore(held);
-        self.state.disconnect_read(request.version);
-        self.connection.clock.ignore_silence();
-        let responder = request.responder(Answers::Disconnect);
-        Event::Disconnect { frame: DisconnectFrame { frame: request.frame }, responder }
-    }
-}
-
-/// A frame that the client sent after CONNECT.
-#[derive(Debug)]
-pub(super) struct Request {
-    /// The version of the session.
-    pub(super) version: Version,
-    pub(super) frame: Frame,
-    /// The `receipt` as the client wrote it.
-    pub(super) receipt: Option<SharedStr>,
-    pub(super) owner: Owner,
-}
-
-impl Request {
-    /// The first header of that name, which is one of [`name`].
-    pub(super) fn header(&self, name: &str) -> Option<Cow<'_, str>> {
-        self.frame.headers().find(name).map(Header::value)
+    fn send(&mut self, frame: &Frame) -> Outcome<T> {
+        destination(frame)?;
+        let Some(transaction) = header(frame, name::TRANSACTION) else { return Ok(Accepted::Send) };
+        self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
+        self.transactions.hold(&transaction, HeldFrame::Send(frame.to_compact()));
+        Ok(Accepted::Silently)
     }
 
-    pub(super) fn required(&self, name: &'static str) -> Result<Cow<'_, str>, ProtocolError> {
-        self.header(name).ok_or_else(|| self.missing(name))
-    }
-
-    /// The destination, which must not be empty.
-    pub(super) fn destination(&self) -> Result<Cow<'_, str>, ProtocolError> {
-        let destination = self.required(name::DESTINATION)?;
-        if destination.is_empty() {
-            return Err(self.invalid(name::DESTINATION));
-        }
-        Ok(destination)
-    }
-
-    pub(super) fn missing(&self, name: &'static str) -> ProtocolError {
-        ProtocolError::MissingHeader { command: self.frame.command(), name }
-    }
-
-    pub(super) fn invalid(&self, name: &'static str) -> ProtocolError {
-        ProtocolError::invalid_header(&self.frame, name)
-    }
-
-    /// The responder that answers it, which takes the receipt.
-    pub(super) fn responder(&mut self, answers: Answers) -> Responder {
-        Responder { receipt: self.receipt.take(), answers, owner: self.owner }
-    }
-}
-
-/// The receipt that a frame asks for, as the client wrote it.
-#[inline]
-pub(super) fn receipt(frame: &Frame) -> Option<SharedStr> {
-    frame.headers().find(name::RECEIPT).map(|receipt| raw_text(receipt.raw_value()))
-}
-
-/// The value of a header as it is on the wire, for a frame that repeats it.
-pub(super) fn raw_text(value: &[u8]) -> SharedStr {
-    // The decoder or the encoder has checked that it is UTF-8.
-    SharedStr::new(core::str::from_utf8(value).unwrap_or_default())
-}
-
-impl<I: Instant, T> Server<I, T> {
-    pub(super) fn send(&mut self, mut request: Request) -> Result<Option<Event<T>>, ProtocolError> {
-        request.destination()?;
-        let Some(transaction) = self.open_transaction(&request)? else {
-            let responder = request.responder(Answers::Other);
-            return Ok(Some(Event::Send { frame: SendFrame { frame: request.frame }, responder }));
-        };
-        let limits = self.connection.limits();
-        self.transactions.check_room(&transaction, request.frame.bytes(), limits)?;
-        self.transactions.hold(&transaction, HeldFrame::Send(request.frame.to_compact()));
-        self.receipt(request.receipt.as_ref());
-        Ok(None)
-    }
-
-    pub(super) fn begin(&mut self, request: &Request) -> Result<Option<Event<T>>, ProtocolError> {
-        let transaction = SharedStr::new(&request.required(name::TRANSACTION)?);
-        self.transactions.begin(transaction, self.connection.limits())?;
-        self.receipt(request.receipt.as_ref());
-        Ok(None)
-    }
-
-    pub(super) fn abort(&mut self, request: &Request) -> Result<Option<Event<T>>, ProtocolError> {
-        let held = self.transactions.end(&request.required(name::TRANSACTION)?)?;
-        self.restore(held);
-        self.receipt(request.receipt.as_ref());
-        Ok(None)
-    }
-
-    pub(super) fn commit(&mut self, mut request: Request) -> Result<Event<T>, ProtocolError> {
-        let transaction = SharedStr::new(&request.required(name::TRANSACTION)?);
-        let held = self.transactions.end(&transaction)?;
-        let mut operations = Vec::with_capacity(held.len());
-        for held in held {
-            operations.push(match held {
-                HeldFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
-                HeldFrame::Acknowledge { settlement, frame, deliveries } => {
-                    let deliveries = self.deliveries.settle_held(deliveries);
-                    self.forget_if_settled(frame.subscription);
-                    settlement.operation(frame, deliveries)
-                }
-            });
-        }
-        let responder = request.responder(Answers::Other);
-        Ok(Event::Commit { transaction, operations, responder })
-    }
-
-    /// The open transaction that a SEND, ACK or NACK belongs to.
-    pub(super) fn open_transaction(
-        &self,
-        request: &Request,
-    ) -> Result<Option<SharedStr>, ProtocolError> {
-        match request.header(name::TRANSACTION) {
-            Some(transaction) if self.transactions.is_open(&transaction) => {
-                Ok(Some(SharedStr::new(&transaction)))
-            }
-            Some(_) => Err(ProtocolError::UnknownTransaction),
-            None => Ok(None),
-        }
-    }
-}
-
-impl<I: Instant, T> Server<I, T> {
-    pub(super) fn subscribe(&mut self, mut request: Request) -> Result<Event<T>, ProtocolError> {
-        let (dialect, version) = (self.dialect, request.version);
-        let destination = SharedStr::new(&request.destination()?);
-        let id = request.frame.headers().find(name::ID);
+    fn subscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+        let dialect = self.dialect;
+        let destination = SharedStr::new(&destination(frame)?.value());
+        let id = frame.headers().find(name::ID);
         let is_empty = id.is_some_and(|id| id.raw_value().is_empty());
         let is_missing = id.is_none() || (is_empty && !dialect.empty_subscription_id.accepts());
         if is_missing && version != Version::V1_0 {
-            return Err(request.missing(name::ID));
+            return Err(missing(frame, name::ID));
         }
-        let ack_mode = match request.header(name::ACK) {
-            Some(mode) => AckMode::parse(&mode).ok_or_else(|| request.invalid(name::ACK))?,
+        let ack_mode = match header(frame, name::ACK) {
+            Some(mode) => AckMode::parse(&mode)
+                .ok_or_else(|| ProtocolError::invalid_header(frame, name::ACK))?,
             None => AckMode::Auto,
         };
-        let is_later = ack_mode == AckMode::ClientIndividual && version == Version::V1_0;
-        if is_later && !dialect.client_individual_on_1_0.accepts() {
+        let needs_1_1 = ack_mode == AckMode::ClientIndividual && version == Version::V1_0;
+        if needs_1_1 && !dialect.client_individual_on_1_0.accepts() {
             let (what, since) = ("ack mode client-individual", Version::V1_1);
             return Err(ProtocolError::NotInVersion { what, since, version });
         }
@@ -231,60 +165,149 @@ impl<I: Instant, T> Server<I, T> {
             let missing = dialect.missing_id_on_1_0;
             self.subscriptions.insert_without_id(destination, ack_mode, missing)
         };
-        let responder = request.responder(Answers::Subscribe(subscription));
-        let frame = SubscribeFrame { frame: request.frame, subscription, ack_mode };
-        Ok(Event::Subscribe { frame, responder })
+        Ok(Accepted::Subscribe(subscription, ack_mode))
     }
 
-    pub(super) fn unsubscribe(
-        &mut self,
-        mut request: Request,
-    ) -> Result<Option<Event<T>>, ProtocolError> {
-        let version = request.version;
-        let subscription = match (request.header(name::ID), version) {
-            (Some(id), _) => self.or_ended(self.subscriptions.by_id(&id), EndedName::Id(&id)),
+    fn unsubscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+        let all = &mut self.subscriptions;
+        let (live, has_ended) = match (header(frame, name::ID), version) {
+            (Some(id), _) => (all.by_id(&id), all.remembers_id(&id)),
             (None, Version::V1_0) => {
-                let destination = request.required(name::DESTINATION)?;
-                let subscription = self.subscriptions.by_destination(&destination);
-                self.or_ended(subscription, EndedName::Destination(&destination))
+                let destination = required(frame, name::DESTINATION)?;
+                (all.by_destination(&destination), all.remembers_destination(&destination))
             }
-            (None, _) => return Err(request.missing(name::ID)),
-        }?;
-        let Some(subscription) = subscription else {
-            self.receipt(request.receipt.as_ref());
-            return Ok(None);
+            (None, _) => return Err(missing(frame, name::ID)),
+        };
+        let subscription = match live {
+            Some(subscription) => subscription,
+            None if has_ended => return Ok(Accepted::Silently),
+            None => return Err(ProtocolError::UnknownSubscription),
         };
         if self.dialect.unsubscribe_of_ended.accepts() {
-            self.subscriptions.remember_ended(subscription, version);
+            all.remember_ended(subscription, version);
         }
-        self.subscriptions.end(subscription);
-        self.forget_if_settled(subscription);
-        let responder = request.responder(Answers::Other);
-        let frame = UnsubscribeFrame { frame: request.frame, subscription };
-        Ok(Some(Event::Unsubscribe { frame, responder }))
+        all.end(subscription);
+        self.forget_finished(subscription);
+        Ok(Accepted::Unsubscribe(subscription))
     }
 
-    /// The subscription that an UNSUBSCRIBE ends; `None`: it has ended already, which is tolerated.
-    fn or_ended(
+    fn acknowledge(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+        let command = frame.command();
+        let needs_1_1 = command == Command::Nack && version == Version::V1_0;
+        if needs_1_1 && !self.dialect.nack_on_1_0.accepts() {
+            let (what, since) = (command.as_str(), Version::V1_1);
+            return Err(ProtocolError::NotInVersion { what, since, version });
+        }
+        let transaction = header(frame, name::TRANSACTION);
+        let number = transaction.as_ref().and_then(|name| self.transactions.number(name));
+        let named = match self.named_delivery(frame, version, number)? {
+            Lookup::Misnamed if version == Version::V1_2 => {
+                return Err(ProtocolError::AckByMessageId(command));
+            }
+            Lookup::Misnamed => return Err(ProtocolError::WrongSubscription(command)),
+            _ if transaction.is_some() && number.is_none() => {
+                return Err(ProtocolError::UnknownTransaction);
+            }
+            Lookup::Open(named) => named,
+            Lookup::Consumed => return Ok(Accepted::Silently),
+            Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
+                return Ok(Accepted::Silently);
+            }
+            Lookup::Settled | Lookup::Held | Lookup::Unknown => {
+                return Err(ProtocolError::UnknownDelivery);
+            }
+        };
+        let (Some(transaction), Some(number)) = (transaction, number) else {
+            let (receiver, settled) =
+                self.deliveries.settle(named).ok_or(ProtocolError::UnknownDelivery)?;
+            self.forget_finished(receiver.subscription);
+            return Ok(Accepted::Acknowledge(receiver, settled));
+        };
+        self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
+        let (Receiver { subscription, scope, .. }, hold) =
+            self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
+        let frame = AckFrame { frame: frame.to_compact(), subscription, scope };
+        self.transactions.hold(&transaction, HeldFrame::Acknowledge(frame, hold));
+        Ok(Accepted::Silently)
+    }
+
+    /// The delivery that an ACK or NACK names, by the headers of its version.
+    fn named_delivery(
         &self,
-        subscription: Option<SubscriptionId>,
-        name: EndedName<'_>,
-    ) -> Result<Option<SubscriptionId>, ProtocolError> {
-        let is_tolerant = self.dialect.unsubscribe_of_ended.accepts();
-        match subscription {
-            None if is_tolerant && self.subscriptions.has_ended(name) => Ok(None),
-            None => Err(ProtocolError::UnknownSubscription),
-            found => Ok(found),
+        frame: &Frame,
+        version: Version,
+        transaction: Option<u64>,
+    ) -> Result<Lookup, ProtocolError> {
+        let search = Search { deliveries: &self.deliveries, dialect: &self.dialect, transaction };
+        if version == Version::V1_2 {
+            return Ok(search.by_ack_id(&required(frame, name::ID)?));
+        }
+        let message_id = required(frame, name::MESSAGE_ID)?;
+        match (version, header(frame, name::SUBSCRIPTION)) {
+            (Version::V1_1, Some(id)) => {
+                Ok(search.by_subscription(&id, &message_id, &self.subscriptions))
+            }
+            (Version::V1_1, None) if !self.dialect.ack_without_subscription.accepts() => {
+                Err(missing(frame, name::SUBSCRIPTION))
+            }
+            _ => Ok(search.by_message_id(&message_id)),
+        }
+    }
+
+    fn commit(&mut self, frame: &Frame) -> Outcome<T> {
+        let transaction = required(frame, name::TRANSACTION)?;
+        let frames = self.transactions.end(&transaction)?;
+        let mut operations = Vec::with_capacity(frames.len());
+        for frame in frames {
+            operations.push(match frame {
+                HeldFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
+                HeldFrame::Acknowledge(frame, hold) => {
+                    let deliveries = self.deliveries.commit(hold);
+                    self.forget_finished(frame.subscription);
+                    match frame.frame.command() {
+                        // The application has released them.
+                        _ if deliveries.is_empty() => continue,
+                        Command::Ack => TransactionOperation::Ack { frame, deliveries },
+                        _ => TransactionOperation::Nack { frame, deliveries },
+                    }
+                }
+            });
+        }
+        Ok(Accepted::Commit(SharedStr::new(&transaction), operations))
+    }
+
+    fn abort(&mut self, frames: Vec<HeldFrame>) {
+        for frame in frames {
+            if let HeldFrame::Acknowledge(_, hold) = frame {
+                self.deliveries.abort(hold);
+            }
+        }
+    }
+
+    /// Takes the unacknowledged deliveries of a subscription back from the client, oldest first. A later ACK
+    /// of one counts as that of a settled delivery.
+    ///
+    /// Deliveries that the client has acknowledged in an open transaction stay while the subscription is
+    /// live. After UNSUBSCRIBE they come back too, because nobody would ask for them after an ABORT. Their
+    /// ACKs and NACKs are then left out of [`Event::Commit`].
+    pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
+        let Some(known) = self.subscriptions.get(subscription) else { return Vec::new() };
+        let released = self.deliveries.release(subscription, known.stage == Stage::Ended);
+        self.forget_finished(subscription);
+        released
+    }
+
+    /// Forgets a subscription that has ended once its last delivery is settled.
+    fn forget_finished(&mut self, subscription: SubscriptionId) {
+        if !self.deliveries.has_unacknowledged(subscription) {
+            self.subscriptions.forget_ended(subscription);
         }
     }
 
     /// Whether one more subscription finds room.
     fn check_subscriptions(&self) -> Result<(), LimitExceeded> {
         let max = self.connection.limits().max_subscriptions;
-        if self.subscriptions.len() >= max {
-            return Err(LimitExceeded { kind: LimitKind::Subscriptions, max });
-        }
-        Ok(())
+        LimitExceeded::check(LimitKind::Subscriptions, self.subscriptions.len() + 1, max)
     }
 
     /// Opens a subscription that the client did not ask for, in the mode `auto`: replies to a
@@ -312,138 +335,32 @@ impl<I: Instant, T> Server<I, T> {
     }
 }
 
-impl<I: Instant, T> Server<I, T> {
-    pub(super) fn acknowledge(
-        &mut self,
-        settlement: Settlement,
-        mut request: Request,
-    ) -> Result<Option<Event<T>>, ProtocolError> {
-        let version = request.version;
-        let is_later = settlement == Settlement::Nack && version == Version::V1_0;
-        if is_later && !self.dialect.nack_on_1_0.accepts() {
-            let (what, since) = (Command::Nack.as_str(), Version::V1_1);
-            return Err(ProtocolError::NotInVersion { what, since, version });
-        }
-        let lookup = self.named_delivery(&request)?;
-        let transaction = self.open_transaction(&request)?;
-        let (index, subscription) = match lookup {
-            Lookup::Open { index, subscription } => (index, subscription),
-            Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
-                self.receipt(request.receipt.as_ref());
-                return Ok(None);
-            }
-            Lookup::Consumed => {
-                self.receipt(request.receipt.as_ref());
-                return Ok(None);
-            }
-            Lookup::Settled | Lookup::Held | Lookup::Unknown => {
-                return Err(ProtocolError::UnknownDelivery);
-            }
-        };
-        let Some(transaction) = transaction else {
-            let scope = self.deliveries.scope(subscription);
-            let deliveries = self.deliveries.settle_through(index, subscription);
-            self.forget_if_settled(subscription);
-            let responder = request.responder(Answers::Other);
-            let frame = AckFrame { frame: request.frame, subscription, scope };
-            return Ok(Some(settlement.event(frame, deliveries, responder)));
-        };
-        let limits = self.connection.limits();
-        self.transactions.check_room(&transaction, request.frame.bytes(), limits)?;
-        let scope = self.deliveries.scope(subscription);
-        let deliveries = self.deliveries.hold_through(index, subscription);
-        let frame = AckFrame { frame: request.frame.to_compact(), subscription, scope };
-        let held = HeldFrame::Acknowledge { settlement, frame, deliveries };
-        self.transactions.hold(&transaction, held);
-        self.receipt(request.receipt.as_ref());
-        Ok(None)
-    }
+/// The first header of that name, which is one of [`name`].
+#[inline]
+fn header<'a>(frame: &'a Frame, name: &str) -> Option<Cow<'a, str>> {
+    frame.headers().find(name).map(Header::value)
+}
 
-    /// The delivery that an ACK or NACK names, by the headers of its version.
-    fn named_delivery(&self, request: &Request) -> Result<Lookup, ProtocolError> {
-        if request.version == Version::V1_2 {
-            let id = request.required(name::ID)?;
-            return match self.deliveries.find_by_ack_id(&id) {
-                Lookup::Unknown if self.was_consumed(&id) => Ok(Lookup::Consumed),
-                Lookup::Unknown => self.by_message_id_alone(
-                    &id,
-                    self.dialect.ack_by_message_id,
-                    ProtocolError::AckByMessageId(request.frame.command()),
-                ),
-                lookup => Ok(lookup),
-            };
-        }
-        let message_id = request.required(name::MESSAGE_ID)?;
-        let subscription = match (request.version, request.header(name::SUBSCRIPTION)) {
-            (Version::V1_0, _) => None,
-            (_, None) if !self.dialect.ack_without_subscription.accepts() => {
-                return Err(request.missing(name::SUBSCRIPTION));
-            }
-            (_, subscription) => subscription,
-        };
-        let Some(id) = subscription else {
-            return Ok(self
-                .deliveries
-                .find_by_message_id(&message_id, |_, tag| Some(Reverse(tag))));
-        };
-        // The subscription that has that id comes before those that had it.
-        let rank = |of, _| self.subscriptions.rank(of, &id);
-        match self.deliveries.find_by_message_id(&message_id, rank) {
-            Lookup::Unknown => self.by_message_id_alone(
-                &message_id,
-                self.dialect.ack_with_wrong_subscription,
-                ProtocolError::WrongSubscription(request.frame.command()),
-            ),
-            lookup => Ok(lookup),
-        }
-    }
+#[inline]
+fn required<'a>(frame: &'a Frame, name: &'static str) -> Result<Cow<'a, str>, ProtocolError> {
+    header(frame, name).ok_or_else(|| missing(frame, name))
+}
 
-    /// Looks for the only open delivery with that `message-id`, for an ACK or NACK whose other headers
-    /// name none. If there is one and this is not tolerated, the result is `error`.
-    fn by_message_id_alone(
-        &self,
-        message_id: &str,
-        tolerance: Tolerance,
-        error: ProtocolError,
-    ) -> Result<Lookup, ProtocolError> {
-        let mut open = self.deliveries.open_with_message_id(message_id);
-        match (open.next(), open.next()) {
-            (None, _) if tolerance.accepts() => {
-                // It may be settled.
-                let oldest = |_, tag| Some(Reverse(tag));
-                Ok(self.deliveries.find_by_message_id(message_id, oldest))
-            }
-            (None, _) => Ok(Lookup::Unknown),
-            (Some(lookup), None) if tolerance.accepts() => Ok(lookup),
-            (Some(_), _) => Err(error),
-        }
+/// The destination, which must not be empty.
+fn destination(frame: &Frame) -> Result<Header<'_>, ProtocolError> {
+    match frame.headers().find(name::DESTINATION) {
+        Some(header) if !header.raw_value().is_empty() => Ok(header),
+        Some(_) => Err(ProtocolError::invalid_header(frame, name::DESTINATION)),
+        None => Err(missing(frame, name::DESTINATION)),
     }
+}
 
-    /// Whether a MESSAGE in the mode `auto` had that `ack`.
-    fn was_consumed(&self, ack_id: &str) -> bool {
-        self.dialect.ack_in_auto == AckInAuto::Written && self.deliveries.was_consumed(ack_id)
-    }
+fn missing(frame: &Frame, name: &'static str) -> ProtocolError {
+    ProtocolError::MissingHeader { command: frame.command(), name }
+}
 
-    /// Takes the open deliveries of a subscription back from the client, oldest first; those that an
-    /// open transaction settles stay.
-    ///
-    /// A later ACK of one counts as that of a settled delivery.
-    pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
-        let released = self.deliveries.release(subscription);
-        self.forget_if_settled(subscription);
-        released
-    }
-
-    /// Opens again the deliveries that aborted transactions acknowledged.
-    pub(super) fn restore(&mut self, held: Vec<HeldFrame>) {
-        let deliveries = held.into_iter().filter_map(HeldFrame::into_deliveries);
-        self.deliveries.restore(deliveries);
-    }
-
-    /// Forgets a subscription that has ended once its last delivery is settled.
-    pub(super) fn forget_if_settled(&mut self, subscription: SubscriptionId) {
-        if self.deliveries.is_settled(subscription) {
-            self.subscriptions.forget_ended(subscription);
-        }
-    }
+/// The value of a header as it is on the wire, for a frame that repeats it.
+fn raw_text(value: &[u8]) -> SharedStr {
+    // The decoder or the encoder has checked that it is UTF-8.
+    SharedStr::new(core::str::from_utf8(value).unwrap_or_default())
 }

@@ -5,9 +5,9 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::fmt;
 
-use slab::Slab;
-
 use super::dialect::MissingIdOn1_0;
+use super::recent::{Fingerprint, Recent};
+use super::slots::{Index, Slots};
 use crate::frame::{AckMode, SharedStr};
 use crate::session::Owner;
 use crate::{UsageError, Version};
@@ -22,13 +22,13 @@ pub struct SubscriptionId {
     /// Counts the subscriptions of the session. It is never used again.
     pub(super) number: u64,
     /// The place of the subscription. It is used again.
-    pub(super) index: u32,
+    pub(super) index: Index,
     pub(super) owner: Owner,
 }
 
 #[cfg(test)]
 impl SubscriptionId {
-    pub(super) const fn of_nobody(number: u64, index: u32) -> Self {
+    pub(super) const fn of_nobody(number: u64, index: Index) -> Self {
         Self { number, index, owner: Owner::NOBODY }
     }
 }
@@ -44,21 +44,24 @@ impl fmt::Debug for SubscriptionId {
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,
-    slots: Slab<Subscription>,
-    by_id: BTreeMap<SharedStr, u32>,
+    slots: Slots<Subscription>,
+    by_id: BTreeMap<SharedStr, Index>,
     /// On 1.0 only, where UNSUBSCRIBE may name the destination: sorted by destination, then by age.
-    by_destination: Vec<u32>,
+    by_destination: Vec<Index>,
     /// How many were made.
     made: u64,
     /// The number of the next one without an id, which is in its name.
     next_number: u64,
-    ended: EndedNames,
+    /// The last names of those that have ended, where the dialect accepts a second UNSUBSCRIBE.
+    ended: Recent<64>,
 }
 
 #[derive(Debug)]
 pub(super) struct Subscription {
     handle: SubscriptionId,
     pub(super) name: Name,
+    /// Of its name.
+    pub(super) fingerprint: Fingerprint,
     pub(super) destination: SharedStr,
     pub(super) ack_mode: AckMode,
     pub(super) stage: Stage,
@@ -94,12 +97,12 @@ impl Subscriptions {
     pub(super) fn new(owner: Owner) -> Self {
         Self {
             owner,
-            slots: Slab::new(),
+            slots: Slots::new(),
             by_id: BTreeMap::new(),
             by_destination: Vec::new(),
             made: 0,
             next_number: 1,
-            ended: EndedNames::new(),
+            ended: Recent::default(),
         }
     }
 
@@ -156,29 +159,24 @@ impl Subscriptions {
         version: Version,
     ) -> SubscriptionId {
         self.made += 1;
-        // So many as would not fit into this type do not fit into memory.
-        let index = u32::try_from(self.slots.vacant_key()).unwrap_or(u32::MAX);
+        let index = self.slots.next_index();
         let handle = SubscriptionId { number: self.made, index, owner: self.owner };
         if version == Version::V1_0 {
             let place = self.place(&destination, handle.number);
             self.by_destination.insert(place, index);
         }
-        let stage = Stage::Requested;
-        self.slots.insert(Subscription { handle, name, destination, ack_mode, stage });
+        let (stage, fingerprint) = (Stage::Requested, Fingerprint::of(&name.text()));
+        self.slots.insert(Subscription { handle, name, fingerprint, destination, ack_mode, stage });
         handle
     }
 
     #[inline]
     pub(super) fn get(&self, handle: SubscriptionId) -> Option<&Subscription> {
-        self.slots.get(handle.index as usize).filter(|it| it.handle == handle)
+        self.slots.get(handle.index).filter(|it| it.handle == handle)
     }
 
     fn get_mut(&mut self, handle: SubscriptionId) -> Option<&mut Subscription> {
-        self.slots.get_mut(handle.index as usize).filter(|it| it.handle == handle)
-    }
-
-    fn handle(&self, index: u32) -> Option<SubscriptionId> {
-        self.slots.get(index as usize).map(|subscription| subscription.handle)
+        self.slots.get_mut(handle.index).filter(|it| it.handle == handle)
     }
 
     /// Why there is no subscription to deliver to.
@@ -189,20 +187,20 @@ impl Subscriptions {
 
     /// The subscription of that id that has not ended.
     pub(super) fn by_id(&self, id: &str) -> Option<SubscriptionId> {
-        self.handle(*self.by_id.get(id)?)
+        Some(self.slots.get(*self.by_id.get(id)?)?.handle)
     }
 
     /// On 1.0, the oldest subscription to that destination that has not ended.
     pub(super) fn by_destination(&self, destination: &str) -> Option<SubscriptionId> {
         let index = *self.by_destination.get(self.place(destination, 0))?;
-        let subscription = self.slots.get(index as usize)?;
+        let subscription = self.slots.get(index)?;
         (*subscription.destination == *destination).then_some(subscription.handle)
     }
 
     /// Where a subscription of that destination and number is in `by_destination`, or would be.
     fn place(&self, destination: &str, number: u64) -> usize {
         self.by_destination.partition_point(|index| {
-            let of = self.slots.get(*index as usize);
+            let of = self.slots.get(*index);
             of.is_some_and(|it| (&*it.destination, it.handle.number) < (destination, number))
         })
     }
@@ -228,48 +226,54 @@ impl Subscriptions {
         let place = self.place(&destination, handle.number);
         if self.by_destination.get(place) == Some(&handle.index) {
             self.by_destination.remove(place);
+            if self.by_destination.len() < self.by_destination.capacity() / 4 {
+                self.by_destination.shrink_to_fit();
+            }
         }
     }
 
     /// Drops a subscription that has ended and whose deliveries are settled.
     pub(super) fn forget_ended(&mut self, handle: SubscriptionId) {
         if self.get(handle).is_some_and(|it| it.stage == Stage::Ended) {
-            self.slots.try_remove(handle.index as usize);
+            self.slots.remove(handle.index);
+            self.slots.compact();
         }
     }
 
     /// Remembers the names that a client may use to end that subscription again.
     pub(super) fn remember_ended(&mut self, handle: SubscriptionId, version: Version) {
-        let Self { slots, ended, .. } = self;
-        let Some(subscription) = slots.get(handle.index as usize) else { return };
-        if let Name::Given(id) = &subscription.name {
-            ended.remember(EndedName::Id(&id.text));
+        let Some(subscription) = self.slots.get(handle.index) else { return };
+        if self.by_id.get(&subscription.name.text()) == Some(&handle.index) {
+            self.ended.renew(subscription.fingerprint);
         }
         if version == Version::V1_0 {
-            ended.remember(EndedName::Destination(&subscription.destination));
+            self.ended.renew(destination_fingerprint(&subscription.destination));
         }
     }
 
-    /// Whether a subscription of that name has ended not long ago.
-    pub(super) fn has_ended(&self, name: EndedName<'_>) -> bool {
-        self.ended.contains(name)
+    /// Whether a subscription with that id has ended not long ago.
+    pub(super) fn remembers_id(&self, id: &str) -> bool {
+        self.ended.contains(Fingerprint::of(id))
     }
 
-    /// Gives back the memory of empty collections.
+    /// On 1.0, whether a subscription to that destination has ended not long ago.
+    pub(super) fn remembers_destination(&self, destination: &str) -> bool {
+        self.ended.contains(destination_fingerprint(destination))
+    }
+
+    /// Gives back the little that is kept for the next subscription.
     pub(super) fn shrink(&mut self) {
-        self.slots.shrink_to_fit();
+        self.slots.shrink();
         if self.by_id.is_empty() {
             self.by_id = BTreeMap::new();
         }
         self.by_destination.shrink_to_fit();
     }
 
-    /// How far a subscription is preferred among those that have or had that id: live before ended, then
-    /// the newest. `None`: it never had that id.
-    pub(super) fn rank(&self, handle: SubscriptionId, id: &str) -> Option<(bool, SubscriptionId)> {
-        let subscription = self.get(handle)?;
-        let is_meant = subscription.name.id().is_some_and(|its| *its.text == *id);
-        is_meant.then_some((subscription.stage != Stage::Ended, handle))
+    /// Whether the client gave that id to the subscription at `index`, which may have ended.
+    pub(super) fn has_id(&self, index: Index, id: &str) -> bool {
+        let given = self.slots.get(index).and_then(|it| it.name.id());
+        given.is_some_and(|given| given.text == *id)
     }
 
     /// What a broker may call it: the client's id, or `auto-N`, which MESSAGE never has.
@@ -295,57 +299,9 @@ impl Name {
     }
 }
 
-/// The name of a subscription that has ended. An id and a destination with the same text are two names.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum EndedName<'a> {
-    Id(&'a str),
-    /// On 1.0, where a subscription may end by its destination.
-    Destination(&'a str),
-}
-
-/// The last [`EndedNames::MAX`] names, each as a hash of 64 bits: at most 512 bytes in a session, however
-/// long the names are.
-///
-/// If an unknown name has the hash of a known one, an UNSUBSCRIBE of it gets a RECEIPT instead of an
-/// ERROR. Nothing else happens.
-#[derive(Debug)]
-pub(super) struct EndedNames(Vec<u64>);
-
-impl EndedNames {
-    pub(super) const MAX: usize = 64;
-
-    pub(super) fn new() -> Self {
-        Self(Vec::new())
-    }
-
-    pub(super) fn remember(&mut self, name: EndedName<'_>) {
-        let hash = name.hash();
-        if self.0.contains(&hash) {
-            return;
-        }
-        if self.0.len() >= Self::MAX {
-            self.0.remove(0);
-        }
-        self.0.push(hash);
-    }
-
-    pub(super) fn contains(&self, name: EndedName<'_>) -> bool {
-        self.0.contains(&name.hash())
-    }
-}
-
-impl EndedName<'_> {
-    /// FNV-1a over the kind and the name.
-    fn hash(self) -> u64 {
-        const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
-        const PRIME: u64 = 0x0100_0000_01b3;
-        let (kind, name) = match self {
-            Self::Id(name) => (0, name),
-            Self::Destination(name) => (1, name),
-        };
-        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(PRIME);
-        name.bytes().fold(step(OFFSET, kind), step)
-    }
+/// An id and a destination with the same text are two names.
+fn destination_fingerprint(destination: &str) -> Fingerprint {
+    Fingerprint::of("").and(destination)
 }
 
 #[cfg(test)]
@@ -478,35 +434,19 @@ mod tests {
     }
 
     #[test]
-    fn live_ranks_before_ended_and_then_the_newest() {
+    fn the_last_64_names_are_remembered_each_once() {
         let mut all = subscriptions();
-        let mut handles = Vec::new();
-        for _ in 0..3 {
-            let handle = subscribe(&mut all, Some("a"), "/q");
+        let end = |all: &mut Subscriptions, id: &str| {
+            let handle = insert(all, id).unwrap();
+            all.remember_ended(handle, Version::V1_2);
             all.end(handle);
-            handles.push(handle);
-        }
-        let other = subscribe(&mut all, Some("b"), "/q");
-        let nameless = subscribe(&mut all, None, "/q");
-        let rank = |handle: &SubscriptionId| all.rank(*handle, "a");
-        assert_eq!(handles.iter().max_by_key(|handle| rank(handle)), handles.last());
-        assert_eq!((rank(&other), rank(&nameless)), (None, None));
-        let live = subscribe(&mut all, Some("a"), "/q");
-        assert!(all.rank(live, "a") > all.rank(handles[2], "a"));
-    }
-
-    #[test]
-    fn the_oldest_name_is_forgotten() {
-        let mut ended = EndedNames::new();
-        ended.remember(EndedName::Id("a"));
-        assert!(ended.contains(EndedName::Id("a")));
-        assert!(!ended.contains(EndedName::Destination("a")), "an id is no destination");
-        for number in 1..EndedNames::MAX {
-            ended.remember(EndedName::Id(&format!("{number}")));
-        }
-        ended.remember(EndedName::Id("1"));
-        assert!(ended.contains(EndedName::Id("a")), "one that is known takes no room");
-        ended.remember(EndedName::Id("one more"));
-        assert!(!ended.contains(EndedName::Id("a")) && ended.contains(EndedName::Id("1")));
+        };
+        (0..64).for_each(|id| end(&mut all, &format!("{id}")));
+        end(&mut all, "9");
+        assert!(all.remembers_id("0"), "one that is known takes no room");
+        assert!(!all.remembers_destination("0"), "an id is no destination");
+        end(&mut all, "0");
+        end(&mut all, "one more");
+        assert_eq!(["0", "1", "2"].map(|id| all.remembers_id(id)), [true, false, true]);
     }
 }

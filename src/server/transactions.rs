@@ -3,8 +3,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::deliveries::HeldDeliveries;
-use super::event::{AckFrame, Settlement};
+use super::deliveries::Hold;
+use super::event::AckFrame;
 use crate::codec::Limits;
 use crate::frame::SharedStr;
 use crate::{Frame, LimitExceeded, LimitKind, ProtocolError};
@@ -12,9 +12,17 @@ use crate::{Frame, LimitExceeded, LimitKind, ProtocolError};
 /// Invariant: `bytes` is the sum over all frames in `open`.
 #[derive(Debug)]
 pub(super) struct Transactions {
-    open: BTreeMap<SharedStr, Vec<HeldFrame>>,
+    open: BTreeMap<SharedStr, Transaction>,
+    /// How many were begun.
+    begun: u64,
     /// Bytes of the frames in all transactions.
     bytes: usize,
+}
+
+#[derive(Debug)]
+struct Transaction {
+    number: u64,
+    frames: Vec<HeldFrame>,
 }
 
 /// A frame that waits for COMMIT.
@@ -22,46 +30,37 @@ pub(super) struct Transactions {
 pub(super) enum HeldFrame {
     Send(Frame),
     /// An ACK or NACK, with the deliveries that it settles.
-    Acknowledge {
-        settlement: Settlement,
-        frame: AckFrame,
-        deliveries: HeldDeliveries,
-    },
+    Acknowledge(AckFrame, Hold),
 }
 
 impl HeldFrame {
-    /// The deliveries that an ACK or NACK holds.
-    pub(super) fn into_deliveries(self) -> Option<HeldDeliveries> {
-        match self {
-            Self::Send(_) => None,
-            Self::Acknowledge { deliveries, .. } => Some(deliveries),
-        }
-    }
-
     fn bytes(&self) -> usize {
         match self {
             Self::Send(frame) => frame.bytes(),
-            Self::Acknowledge { frame, .. } => frame.as_frame().bytes(),
+            Self::Acknowledge(frame, _) => frame.as_frame().bytes(),
         }
     }
 }
 
 impl Transactions {
     pub(super) fn new() -> Self {
-        Self { open: BTreeMap::new(), bytes: 0 }
+        Self { open: BTreeMap::new(), begun: 0, bytes: 0 }
     }
 
     pub(super) fn begin(&mut self, name: SharedStr, limits: &Limits) -> Result<(), ProtocolError> {
-        if self.is_open(&name) {
+        if self.open.contains_key(&name) {
             return Err(ProtocolError::DuplicateTransaction);
         }
-        check(LimitKind::Transactions, self.open.len() + 1, limits.max_transactions)?;
-        self.open.insert(name, Vec::new());
+        LimitExceeded::check(LimitKind::Transactions, self.open.len() + 1, limits.max_transactions)
+            .map_err(ProtocolError::LimitExceeded)?;
+        self.begun += 1;
+        self.open.insert(name, Transaction { number: self.begun, frames: Vec::new() });
         Ok(())
     }
 
-    pub(super) fn is_open(&self, name: &str) -> bool {
-        self.open.contains_key(name)
+    /// The number of an open transaction. Unlike its name it is never used again.
+    pub(super) fn number(&self, name: &str) -> Option<u64> {
+        Some(self.open.get(name)?.number)
     }
 
     /// Whether a frame that long finds room.
@@ -71,23 +70,29 @@ impl Transactions {
         bytes: usize,
         limits: &Limits,
     ) -> Result<(), ProtocolError> {
-        let held = self.open.get(name).ok_or(ProtocolError::UnknownTransaction)?;
-        check(LimitKind::TransactionFrames, held.len() + 1, limits.max_transaction_frames)?;
+        let held = &self.open.get(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
+        LimitExceeded::check(
+            LimitKind::TransactionFrames,
+            held.len() + 1,
+            limits.max_transaction_frames,
+        )
+        .map_err(ProtocolError::LimitExceeded)?;
         let bytes = self.bytes.saturating_add(bytes);
-        check(LimitKind::TransactionBytes, bytes, limits.max_transaction_len)
+        LimitExceeded::check(LimitKind::TransactionBytes, bytes, limits.max_transaction_len)
+            .map_err(ProtocolError::LimitExceeded)
     }
 
     /// Holds a frame that [`Transactions::check_room`] found room for.
     pub(super) fn hold(&mut self, name: &str, held: HeldFrame) {
         if let Some(transaction) = self.open.get_mut(name) {
             self.bytes += held.bytes();
-            transaction.push(held);
+            transaction.frames.push(held);
         }
     }
 
     /// Ends a transaction and hands over what it held.
     pub(super) fn end(&mut self, name: &str) -> Result<Vec<HeldFrame>, ProtocolError> {
-        let held = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?;
+        let held = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
         let bytes: usize = held.iter().map(HeldFrame::bytes).sum();
         self.bytes = self.bytes.saturating_sub(bytes);
         Ok(held)
@@ -103,24 +108,14 @@ impl Transactions {
     /// Ends all transactions and hands over what they held.
     pub(super) fn end_all(&mut self) -> Vec<HeldFrame> {
         self.bytes = 0;
-        core::mem::take(&mut self.open).into_values().flatten().collect()
+        core::mem::take(&mut self.open).into_values().flat_map(|it| it.frames).collect()
     }
-}
-
-fn check(what: LimitKind, wanted: usize, most: usize) -> Result<(), ProtocolError> {
-    if wanted > most {
-        return Err(ProtocolError::LimitExceeded(LimitExceeded { kind: what, max: most }));
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Command;
-    use crate::server::deliveries::{ChosenIds, Deliveries};
-    use crate::server::dialect::AckScope;
-    use crate::server::subscriptions::SubscriptionId;
 
     fn limits() -> Limits {
         Limits {
@@ -144,7 +139,7 @@ mod tests {
         let (mut all, limits) = (Transactions::new(), limits());
         assert_eq!(all.begin("t".into(), &limits), Ok(()));
         assert_eq!(all.begin("t".into(), &limits), Err(ProtocolError::DuplicateTransaction));
-        assert!(all.is_open("t") && !all.is_open("u"));
+        assert_eq!((all.number("t"), all.number("u")), (Some(1), None));
         assert_eq!(all.begin("u".into(), &limits), Ok(()));
         assert_eq!(all.begin("v".into(), &limits), exceeded(LimitKind::Transactions, 2));
         assert_eq!(all.end("t").unwrap().len(), 0);
@@ -173,27 +168,5 @@ mod tests {
         assert_eq!(all.end_all().len(), 1);
         all.begin("t".into(), &limits).unwrap();
         assert_eq!(check(&all, "t", 20), Ok(()));
-    }
-
-    #[test]
-    fn what_was_held_comes_back_in_order() {
-        let (mut all, limits) = (Transactions::new(), limits());
-        all.begin("t".into(), &limits).unwrap();
-        let mut deliveries = Deliveries::new();
-        let subscription = SubscriptionId::of_nobody(1, 0);
-        deliveries.insert(subscription, AckScope::Cumulative, ChosenIds::default(), ());
-        let frame = AckFrame { frame: body(0), subscription, scope: AckScope::Individual };
-        let deliveries = deliveries.hold_through(0, subscription);
-        let settlement = Settlement::Nack;
-        all.hold("t", HeldFrame::Acknowledge { settlement, frame, deliveries });
-        all.hold("t", HeldFrame::Send(body(1)));
-        all.hold("gone", HeldFrame::Send(body(1)));
-        let held = all.end("t").unwrap();
-        let [HeldFrame::Acknowledge { settlement, .. }, HeldFrame::Send(frame)] = &held[..] else {
-            panic!("{held:?}")
-        };
-        assert_eq!(*settlement, Settlement::Nack);
-        assert_eq!(frame.body().len(), 1);
-        assert_eq!(all.bytes, 0);
     }
 }

@@ -8,4 +8,5 @@ mod codec;
 mod corpus;
 mod counting;
 mod sensor;
+mod server_tables;
 mod sessions;

@@ -16,9 +16,6 @@ use crate::user;
 type Probe = (&'static str, [&'static str; 3]);
 
 const PASSES: &str = "RECEIPT e1";
-const UNKNOWN_DELIVERY: &str =
-    "ERROR e1: unknown ack id [acknowledges no open delivery: never made, or settled already]";
-const NO_TRANSACTION: &str = "ERROR e1: no such transaction [names a transaction that is not open]";
 const NO_MESSAGE_ID: &str = "ERROR e1: missing message-id [ACK without message-id]";
 const NO_SUBSCRIPTION_ID: &str = "ERROR e1: invalid subscription [id header required]";
 const NO_DECIMAL: &str =
@@ -28,7 +25,11 @@ const NO_ESCAPE: &str =
 
 const PROBES: [Probe; 35] = [
     ("ACK_no_headers", [NO_MESSAGE_ID, NO_MESSAGE_ID, "ERROR e1: missing id [ACK without id]"]),
-    ("ACK_unknown", [UNKNOWN_DELIVERY; 3]),
+    (
+        "ACK_unknown",
+        ["ERROR e1: unknown ack id [ACK (frame 2 of the connection) acknowledges no open delivery: never made, or settled already]";
+            3],
+    ),
     ("BEGIN_no_transaction", ["ERROR e1: missing transaction [BEGIN without transaction]"; 3]),
     (
         "BEGIN_twice",
@@ -36,7 +37,11 @@ const PROBES: [Probe; 35] = [
             3],
     ),
     ("BOGUS_command", ["ERROR e1: unknown command [unknown command at byte 2 of its line]"; 3]),
-    ("COMMIT_unknown", [NO_TRANSACTION; 3]),
+    (
+        "COMMIT_unknown",
+        ["ERROR e1: no such transaction [COMMIT (frame 2 of the connection) names a transaction that is not open]";
+            3],
+    ),
     (
         "CONNECT_again",
         ["ERROR: already connected [CONNECT in a session that is connected already]"; 3],
@@ -51,7 +56,11 @@ const PROBES: [Probe; 35] = [
     ),
     ("DISCONNECT_without_receipt", [""; 3]),
     // 1.0 does not know NACK, but the dialect lets it pass.
-    ("NACK_unknown", [UNKNOWN_DELIVERY; 3]),
+    (
+        "NACK_unknown",
+        ["ERROR e1: unknown ack id [NACK (frame 2 of the connection) acknowledges no open delivery: never made, or settled already]";
+            3],
+    ),
     (
         "NUL_in_header",
         ["ERROR: malformed frame [header line 2 has a NUL at byte 4, before the end of the head]";
@@ -59,7 +68,11 @@ const PROBES: [Probe; 35] = [
     ),
     ("SEND_bad_destination", [PASSES; 3]),
     ("SEND_no_destination", ["ERROR e1: missing destination [SEND without destination]"; 3]),
-    ("SEND_unknown_transaction", [NO_TRANSACTION; 3]),
+    (
+        "SEND_unknown_transaction",
+        ["ERROR e1: no such transaction [SEND (frame 2 of the connection) names a transaction that is not open]";
+            3],
+    ),
     (
         "SUBSCRIBE_bad_ack_mode",
         ["ERROR e1: invalid ack [header line 3 (ack) of SUBSCRIBE is none of auto, client and \

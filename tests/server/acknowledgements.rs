@@ -6,6 +6,8 @@ use stomp_proto::server::{Delivery, Dialect, Event};
 use stomp_test::server_end::{ServerEnd, named, refused, speaking};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
+use crate::errors::assert_refusal;
+
 /// requirements A-001 to A-003, SU-011, SU-012, NK-003
 #[test]
 fn an_ack_in_client_mode_covers_what_was_delivered_before_in_its_subscription() {
@@ -104,7 +106,7 @@ fn an_id_that_was_never_issued_is_an_error_in_every_dialect() {
             broker.send(0, &named("m"), 1);
             broker.feed(format!("ACK\n{lines}receipt:r\n\n\0"));
             assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"], "{lines}");
-            assert_eq!(broker.written(), [broker.refusal_for("r", "unknown ack id")]);
+            assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
         }
     }
 }
@@ -127,7 +129,7 @@ fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
             assert_eq!((message.header("message-id"), message.header("ack")), (Some("1"), ack));
             broker.feed(format!("ACK\n{lines}\n\0"));
             assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-            assert_eq!(broker.written(), [broker.refusal("unknown ack id")]);
+            assert_refusal(&broker.written(), &broker, "", "unknown ack id");
         }
     }
 }
@@ -189,7 +191,7 @@ fn on_1_1_message_and_subscription_must_belong_together() {
             let id = message.header("message-id").unwrap();
             broker.feed(format!("ACK\nsubscription:1\nmessage-id:{id}\n\n\0"));
             assert_eq!(broker.events(), ["CLOSED Protocol(WrongSubscription(Ack)) [1]"]);
-            assert_eq!(broker.written(), [broker.refusal("unknown ack id")]);
+            assert_refusal(&broker.written(), &broker, "", "unknown ack id");
         }
     }
 }

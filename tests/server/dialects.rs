@@ -8,6 +8,8 @@ use stomp_proto::{EmptyAcceptVersion, HeartBeat, UsageError};
 use stomp_test::server_end::{ServerEnd, refused, speaking};
 use stomp_test::{NOTHING, PRESETS, V1_0, V1_1, V1_2, explained, receipt};
 
+use crate::errors::assert_refusal;
+
 /// Runs a row of the table: what the presets say there, and that nothing but its own field says it.
 ///
 /// `expected` is in the order of [`PRESETS`], `outcome` whether it passes under a dialect.
@@ -466,10 +468,8 @@ fn a_message_id_alone_names_a_delivery_only_if_no_other_open_one_has_it() {
         broker.send(1, &named, 2);
         broker.ack(&first);
         assert_eq!(broker.events(), ["ACK #0 [1]"]);
-        if version == V1_2 {
-            broker.feed(&ack);
-            assert_eq!(broker.events(), ["ACK #1 [2]"]);
-        }
+        broker.feed(&ack);
+        assert_eq!(broker.events(), ["ACK #1 [2]"]);
         broker.feed(ack.replace("\n\n\0", "\nreceipt:late\n\n\0"));
         assert_eq!((broker.events(), broker.written()), (vec![], vec![receipt("late")]));
         broker.feed(ack.replace("id:m", "id:never"));
@@ -572,7 +572,7 @@ fn an_ack_of_what_is_settled() {
                 return true;
             }
             assert_eq!(told, ["CLOSED Protocol(UnknownDelivery) []"]);
-            assert_eq!(written, [broker.refusal_for("r", "unknown ack id")]);
+            assert_refusal(&written, &broker, "receipt-id:r\n", "unknown ack id");
             false
         },
     );

@@ -441,14 +441,14 @@ fn duplicate_and_unknown_names() {
             "COMMIT\ntransaction:t\nreceipt:r\n\n\0",
             "UnknownTransaction",
             "no such transaction",
-            "names a transaction that is not open",
+            "COMMIT (frame 2 of the connection) names a transaction that is not open",
         ),
         (
             "",
             "ACK\nid:nope\nreceipt:r\n\n\0",
             "UnknownDelivery",
             "unknown ack id",
-            "acknowledges no open delivery: never made, or settled already",
+            "ACK (frame 2 of the connection) acknowledges no open delivery: never made, or settled already",
         ),
     ] {
         let mut broker = ServerEnd::connected(V1_2);
@@ -600,4 +600,41 @@ fn headers_of_the_application() {
         broker.server.fail(None::<Responder>, &failure);
         assert_eq!(broker.written(), [format!("ERROR\nmessage:gone\n{headers}{text}")]);
     }
+}
+
+#[test]
+fn headers_of_an_error_before_connected_are_not_escaped() {
+    for (version, path) in [("1.0", "path:a\\b\n"), ("1.2", "")] {
+        let mut broker = ServerEnd::new(ServerConfig::new());
+        broker.feed(format!("CONNECT\naccept-version:{version}\n\n\0"));
+        broker.events();
+        let response = ErrorResponse::new("expired")
+            .header("help", "https://sso.example/login")
+            .header("path", "a\\b")
+            .header("two", "a\nb")
+            .header("a:b", "c");
+        broker.server.fail(broker.connect.take().unwrap(), &response);
+        let expected =
+            format!("ERROR\nmessage:expired\nhelp:https://sso.example/login\n{path}\n\0");
+        assert_eq!(broker.written(), [expected]);
+    }
+}
+
+#[test]
+fn an_error_names_one_of_many_frames_by_its_number_without_counting_heart_beats() {
+    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 1);
+    broker.ack(&messages[0]);
+    broker.feed("\n\nNACK\nid:nope\n\n\0NACK\nid:neither\n\n\0");
+    assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Protocol(UnknownDelivery) []"]);
+    let body = format!("NACK (frame 4 of the connection) {}", broker.wrong);
+    assert_eq!(broker.written(), [explained("", "unknown ack id", &body)]);
+}
+
+/// Asserts that all that was `written` is one ERROR with the header `lines` and `message`. Its body is the
+/// text of the error, behind the words that name the frame if there are some.
+#[track_caller]
+pub(crate) fn assert_refusal(written: &[String], broker: &ServerEnd, lines: &str, message: &str) {
+    let (_, body) = written[0].split_once("\n\n").unwrap();
+    let frame = body.find(") ").map_or("", |end| body.split_at(end + 2).0);
+    assert_eq!(written, [explained(lines, message, &format!("{frame}{}", broker.wrong))]);
 }

@@ -6,6 +6,8 @@ use stomp_proto::{HeartBeat, HeartBeatPolicy, HeartBeatTiming, Io, ServerConfig}
 use stomp_test::server_end::{ServerEnd, limited};
 use stomp_test::{NOTHING, V1_2, explained, ms, receipt};
 
+use crate::errors::assert_refusal;
+
 const BEAT: [&str; 1] = ["\n"];
 const SEND: &str = "SEND\ndestination:/q\n\nx\0";
 
@@ -150,7 +152,7 @@ fn there_is_no_beat_after_the_last_frame() {
     let mut broker = lenient("0,1000", "1000,0");
     broker.feed("ACK\nid:nope\n\n\0");
     assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-    assert_eq!(broker.written(), [broker.refusal("unknown ack id")]);
+    assert_refusal(&broker.written(), &broker, "", "unknown ack id");
     assert_eq!(written_at(&mut broker, 4000), NOTHING);
     let mut broker = lenient("0,1000", "1000,0");
     broker.feed("DISCONNECT\nreceipt:d\n\n\0");

@@ -1,8 +1,11 @@
 //! ACK and NACK that come late: of what is settled, released, or of a subscription that has ended.
 
-use stomp_proto::server::{Delivery, Dialect, Tolerance};
-use stomp_test::server_end::{ServerEnd, named, speaking};
+use stomp_proto::UsageError;
+use stomp_proto::server::{Delivery, Dialect, MissingIdOn1_0, Tolerance};
+use stomp_test::server_end::{ServerEnd, named, refused, speaking};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
+
+use crate::errors::assert_refusal;
 
 /// requirement A-009: ACK of a delivery that is no longer open, by dialect
 #[test]
@@ -25,7 +28,7 @@ fn a_second_ack_is_ignored_or_an_error_but_nothing_is_settled_twice() {
                     assert_eq!(broker.written(), [receipt("r")], "{version}");
                 } else {
                     assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-                    assert_eq!(broker.written(), [broker.refusal_for("r", "unknown ack id")]);
+                    assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
                 }
             }
         }
@@ -45,7 +48,7 @@ fn the_message_id_of_what_is_settled_is_no_late_ack() {
         assert_eq!(broker.events(), ["ACK #0 [1]"]);
         broker.feed("ACK\nid:m\nreceipt:r\n\n\0");
         assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-        assert_eq!(broker.written(), [broker.refusal_for("r", "unknown ack id")]);
+        assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
     }
 }
 
@@ -107,4 +110,89 @@ fn release_takes_back_what_is_open_and_a_later_ack_finds_it_settled() {
     broker.deliver(0, 1);
     assert_eq!(broker.release(0), [1], "of a live one as well");
     assert_eq!(broker.deliver(0, 2).header("subscription"), Some("0"), "which goes on");
+}
+
+#[test]
+fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
+    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
+    for dialect in [Dialect::LENIENT, strict] {
+        for (version, lines) in [(V1_1, "subscription:/q\nmessage-id"), (V1_2, "id")] {
+            // Also ids that look like those that the session makes.
+            for id in ["m", "1-7", "a1-7"] {
+                let mut broker = ServerEnd::connected_with(speaking(dialect), version);
+                broker.subscribe("0", "client");
+                for (command, value) in [("NACK", 1), ("ACK", 2)] {
+                    broker.send(0, &named(id), value);
+                    broker.feed(format!("{command}\n{lines}:{id}\n\n\0"));
+                    assert_eq!(
+                        broker.events(),
+                        [format!("{command} #0 [{value}]")],
+                        "{version} {id}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_second_ack_does_not_settle_the_copy_of_another_subscription() {
+    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
+    for (dialect, then) in
+        [(Dialect::LENIENT, &[][..]), (strict, &["CLOSED Protocol(UnknownDelivery) [2]"])]
+    {
+        for version in [V1_1, V1_2] {
+            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
+            broker.subscribe("0", "client");
+            broker.subscribe("1", "client");
+            let first = broker.send(0, &named("m").with_ack_id("m"), 1);
+            broker.send(1, &named("m"), 2);
+            broker.ack(&first);
+            assert_eq!(broker.events(), ["ACK #0 [1]"]);
+            broker.ack(&first);
+            assert_eq!(broker.events(), then, "{version}");
+        }
+    }
+}
+
+#[test]
+fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
+    for (version, header) in [(V1_0, "message-id"), (V1_2, "id")] {
+        let mut broker = ServerEnd::connected(version);
+        broker.subscribe("0", "client");
+        for id in (0..4096).chain([0, 4096]).map(|id| id.to_string()) {
+            broker.send(0, &named(&id).with_ack_id(&id), 1);
+            broker.release(0);
+        }
+        for (id, told) in [(0, &[][..]), (2, &[]), (1, &["CLOSED Protocol(UnknownDelivery) []"])] {
+            broker.feed(format!("ACK\n{header}:{id}\n\n\0"));
+            assert_eq!(broker.events(), told, "{version} {id}");
+        }
+    }
+}
+
+/// A proxy passes on the ids of another session of this crate, which begin anew with each connection.
+#[test]
+fn an_ack_id_in_the_form_of_ours_is_refused_only_while_it_is_open() {
+    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 1);
+    let relayed = named("m").with_ack_id(messages[0].header("ack").unwrap());
+    for value in 1..=3 {
+        assert_eq!(
+            refused(broker.try_deliver(0, &Delivery::builder("/q").ack_id("a1-0").build(), 9), 9),
+            UsageError::DuplicateAckId.into()
+        );
+        broker.ack(&messages[0]);
+        assert_eq!(broker.events(), [format!("ACK #0 [{value}]")]);
+        broker.send(0, &relayed, value + 1);
+    }
+}
+
+#[test]
+fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
+    let dialect = Dialect { missing_id_on_1_0: MissingIdOn1_0::Numbered, ..Dialect::LENIENT };
+    let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
+    broker.feed("SUBSCRIBE\ndestination:/q\n\n\0UNSUBSCRIBE\nid:auto-1\n\n\0");
+    broker.feed("UNSUBSCRIBE\nid:auto-1\nreceipt:r\n\n\0");
+    assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0"]);
+    assert_eq!(broker.written(), [receipt("r")]);
 }

@@ -213,7 +213,13 @@ impl Model {
                 vec![format!("SUBSCRIBE #{} /q {}", newest + 1, self.setting.mode)]
             }
             Operation::Release => {
-                let open = self.values(|it| it.of == newest && it.state == State::Open);
+                let has_ended = !self.state.subscriptions[newest];
+                let is_taken =
+                    |it: &Made| it.state == State::Open || (has_ended && is_unsettled(it));
+                let open = self.values(|it| it.of == newest && is_taken(it));
+                if let Some(held) = self.state.transaction.as_mut().filter(|_| has_ended) {
+                    held.retain(|(_, of, _)| *of != newest);
+                }
                 self.mark_settled(&open);
                 vec![format!("RELEASED {open:?}")]
             }
@@ -253,8 +259,8 @@ impl Model {
         }
         match named.state {
             State::Open => {}
-            State::Held => return self.fail(),
-            State::Settled(_) => {
+            State::Held if !in_transaction => return self.fail(),
+            State::Held | State::Settled(_) => {
                 return if self.is_lenient() { Vec::new() } else { self.fail() };
             }
         }

@@ -4,6 +4,8 @@ use stomp_proto::server::{ErrorResponse, Event, TransactionOperation};
 use stomp_test::server_end::{ServerEnd, error_for};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
+use crate::errors::assert_refusal;
+
 const BEGIN: &str = "BEGIN\ntransaction:t\n\n\0";
 const COMMIT: &str = "COMMIT\ntransaction:t\nreceipt:c\n\n\0";
 const ABORT: &str = "ABORT\ntransaction:t\nreceipt:a\n\n\0";
@@ -69,7 +71,7 @@ fn abort_drops_the_sends_and_gives_the_deliveries_back() {
 fn what_a_transaction_settles_is_settled_by_nothing_else() {
     for version in [V1_0, V1_1, V1_2] {
         for command in ["ACK", "NACK"] {
-            for lines in ["", IN_T, "transaction:u\n"] {
+            for lines in ["", "transaction:u\n"] {
                 let mut broker = ServerEnd::connected(version);
                 broker.subscribe("0", "client-individual");
                 let message = broker.deliver(0, 1);
@@ -78,7 +80,7 @@ fn what_a_transaction_settles_is_settled_by_nothing_else() {
                 assert_eq!(broker.events(), NOTHING);
                 broker.settle(command, &message, &format!("{lines}receipt:r\n"));
                 assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"]);
-                assert_eq!(broker.written(), [broker.refusal_for("r", "unknown ack id")]);
+                assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
             }
         }
     }
@@ -131,8 +133,9 @@ fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
     broker.feed(BEGIN);
     broker.settle("ACK", &messages[1], IN_T);
-    broker.unsubscribe("0");
+    assert_eq!(broker.events(), NOTHING);
     assert_eq!(broker.release(0), [1, 3], "all but that which the transaction settles");
+    broker.unsubscribe("0");
     broker.feed(COMMIT);
     assert_eq!(broker.events(), ["COMMIT t: ACK #0 [2]"]);
     assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
@@ -176,14 +179,14 @@ fn a_frame_names_a_transaction_that_is_open() {
             broker.feed(BEGIN);
             broker.feed(frame);
             assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) []"], "{frame}");
-            assert_eq!(broker.written(), [broker.refusal("no such transaction")]);
+            assert_refusal(&broker.written(), &broker, "", "no such transaction");
         }
         let mut broker = ServerEnd::connected(version);
         broker.subscribe("0", "client");
         let message = broker.deliver(0, 1);
         broker.settle("ACK", &message, "transaction:u\nreceipt:r\n");
         assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) [1]"]);
-        assert_eq!(broker.written(), [broker.refusal_for("r", "no such transaction")]);
+        assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "no such transaction");
         // Also what would settle nothing.
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 1);
         broker.ack(&messages[0]);
@@ -274,4 +277,37 @@ fn every_end_of_the_session_gives_back_what_was_tentative() {
         "the work is the application's by then"
     );
     assert_eq!(broker.written(), [error_for("c", "disk full")]);
+}
+
+#[test]
+fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
+    for version in [V1_0, V1_1, V1_2] {
+        let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
+        broker.feed(BEGIN);
+        for message in [1, 0, 1] {
+            broker.settle("ACK", &messages[message], "transaction:t\nreceipt:r\n");
+        }
+        broker.feed(COMMIT);
+        assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
+        assert_eq!(broker.written(), ["r"; 3].map(receipt));
+    }
+}
+
+#[test]
+fn release_after_unsubscribe_also_gives_what_a_transaction_holds() {
+    for (end, told) in [(ABORT, &[][..]), (COMMIT, &["COMMIT t: "])] {
+        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
+        broker.feed(BEGIN);
+        broker.settle("ACK", &messages[1], IN_T);
+        broker.unsubscribe("0");
+        assert_eq!(broker.release(0), [1, 2, 3]);
+        // They take the places of the old subscription and its deliveries.
+        broker.subscribe("0", "client");
+        let new = [4, 5, 6].map(|value| broker.deliver(1, value));
+        broker.feed(end);
+        assert_eq!(broker.events(), told);
+        broker.ack(&new[2]);
+        assert_eq!(broker.events(), ["ACK #1 [4, 5, 6]"]);
+        assert_eq!(broker.server.unacknowledged(), 0);
+    }
 }

@@ -1,56 +1,71 @@
 //! The ids of deliveries: those that the session makes, and those that the application chooses.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::Entry;
 
-use super::{ChosenIds, DeliveryTag, Index};
-use crate::frame::{SharedStr, value};
+use super::Receiver;
+use crate::frame::{SharedStr, text};
+use crate::server::dialect::Dialect;
+use crate::server::recent::{Fingerprint, Recent};
+use crate::server::slots::Index;
+use crate::version::Version;
 
-/// Starts every `ack` id that a session makes, so that none equals a `message-id`.
-pub(in crate::server) const ACK_PREFIX: &str = "a";
+/// Starts the `ack` id that a session makes in a client mode, so that it equals no `message-id`.
+const ACK_PREFIX: u8 = b'a';
 
-/// Starts every `ack` id that a session makes in the mode `auto`. The number of the delivery follows,
-/// without an index: the delivery was consumed when it was made.
-pub(in crate::server) const CONSUMED_PREFIX: &str = "c";
+/// Starts the `ack` id that a session makes in the mode `auto`.
+const CONSUMED_PREFIX: u8 = b'c';
 
-/// The number and the index of a delivery, in the form in which they are written.
-#[derive(Clone, Copy)]
+/// The ids that a session makes for one delivery.
+///
+/// The `message-id` is the number of the delivery and its index, `7-3`, so that an ACK finds its delivery
+/// without a search. In the mode `auto` there is no index. The `ack` id has a letter before that.
 pub(in crate::server) struct MadeId {
     bytes: [u8; Self::MAX_LEN],
     start: usize,
 }
 
 impl MadeId {
-    /// The digits of a `u64`, a hyphen, and the digits of a `u32`.
-    const MAX_LEN: usize = 31;
+    /// A letter, the digits of a `u64`, a hyphen, and the digits of a `u32`.
+    const MAX_LEN: usize = 32;
 
-    pub(in crate::server) fn new(DeliveryTag(tag): DeliveryTag, index: Index) -> Self {
-        let mut id = Self { bytes: [b'-'; Self::MAX_LEN], start: Self::MAX_LEN };
-        id.prepend(index.into());
-        id.start -= 1;
-        id.prepend(tag);
-        id
+    #[inline]
+    pub(super) fn new(tag: u64, index: Option<Index>) -> Self {
+        let mut bytes = [b'-'; Self::MAX_LEN];
+        let (prefix, end) = match index {
+            Some(index) => (ACK_PREFIX, text::write_decimal(index.into(), &mut bytes) - 1),
+            None => (CONSUMED_PREFIX, Self::MAX_LEN),
+        };
+        let start = text::write_decimal(tag, bytes.get_mut(..end).unwrap_or_default()) - 1;
+        if let Some(first) = bytes.get_mut(start) {
+            *first = prefix;
+        }
+        Self { bytes, start }
     }
 
-    fn prepend(&mut self, number: u64) {
-        let unused = self.bytes.get_mut(..self.start).unwrap_or_default();
-        self.start = value::write_decimal(number, unused);
+    pub(in crate::server) fn message_id(&self) -> &[u8] {
+        self.bytes.get(self.start + 1..).unwrap_or_default()
     }
 
-    pub(in crate::server) fn as_bytes(&self) -> &[u8] {
+    pub(in crate::server) fn ack_id(&self) -> &[u8] {
         self.bytes.get(self.start..).unwrap_or_default()
     }
 }
 
+/// The number and the index in an `ack` id that a session made in a client mode.
+pub(super) fn parse_ack(id: &str) -> Option<(u64, Index)> {
+    parse(id.strip_prefix(char::from(ACK_PREFIX))?)
+}
+
 /// The number in an `ack` id that a session made in the mode `auto`.
 pub(super) fn parse_consumed(id: &str) -> Option<u64> {
-    match number(id.strip_prefix(CONSUMED_PREFIX)?.as_bytes())? {
+    match number(id.strip_prefix(char::from(CONSUMED_PREFIX))?.as_bytes())? {
         (tag, []) => Some(tag),
         _ => None,
     }
 }
 
-/// The number and the index in an id that a session made.
+/// The number and the index in a `message-id` that a session made.
 pub(super) fn parse(id: &str) -> Option<(u64, Index)> {
     let (tag, [b'-', index @ ..]) = number(id.as_bytes())? else { return None };
     match number(index)? {
@@ -71,136 +86,145 @@ fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     is_made.then_some((number, text.get(len..)?))
 }
 
-/// Finds a delivery by a chosen id. An id that the session made contains the index, and is not here.
-///
-/// `None` until the application chooses an id: most choose none.
-#[derive(Debug)]
-pub(super) struct ChosenIdIndex(Option<Box<Maps>>);
-
+/// The ids that the application chose for one delivery. `None`: the session makes the id.
 #[derive(Debug, Default)]
-struct Maps {
-    /// With the number of the delivery, since several subscriptions can get the same message.
-    by_message_id: BTreeMap<(SharedStr, u64), Index>,
+pub(in crate::server) struct ChosenIds {
+    pub(in crate::server) message_id: Option<SharedStr>,
+    pub(in crate::server) ack_id: Option<SharedStr>,
+}
+
+/// Which ids of settled deliveries a session remembers: those that decide whether it accepts an ACK.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::server) struct Remembered {
+    ack_ids: bool,
+    message_ids: bool,
+    pairs: bool,
+}
+
+impl Remembered {
+    pub(in crate::server) fn new(dialect: &Dialect, version: Version) -> Self {
+        let late = dialect.ack_of_settled.accepts();
+        let by_message_id = dialect.ack_by_message_id.accepts();
+        Self {
+            ack_ids: late || by_message_id,
+            message_ids: late && (version != Version::V1_2 || by_message_id),
+            pairs: version == Version::V1_1
+                && (late || dialect.ack_with_wrong_subscription.accepts()),
+        }
+    }
+}
+
+/// Of how many deliveries the ids are remembered.
+const REMEMBERED: usize = 4096;
+
+/// Finds a delivery by a chosen id. An id that the session made contains the index, and is not here.
+#[derive(Debug, Default)]
+pub(super) struct ChosenIdIndex {
     by_ack_id: BTreeMap<SharedStr, Index>,
-    settled: RecentlySettled,
+    /// Each `message-id` once, though many subscriptions can get the same message.
+    messages: BTreeMap<SharedStr, Message>,
+    /// By the key of the message, then by the number of the delivery.
+    by_age: BTreeMap<(u64, u64), Index>,
+    /// By the key of the message, then by the id and the number of the subscription.
+    by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
+    /// Of settled deliveries.
+    pub(super) ack_ids: Recent<REMEMBERED>,
+    pub(super) message_ids: Recent<REMEMBERED>,
+    /// The id of the subscription together with the `message-id`.
+    pub(super) pairs: Recent<REMEMBERED>,
+    /// The `ack` ids of deliveries in the mode `auto`.
+    pub(super) consumed: Recent<REMEMBERED>,
+}
+
+#[derive(Debug)]
+struct Message {
+    /// Stands for the `message-id`: the number of its first delivery.
+    key: u64,
+    deliveries: usize,
 }
 
 impl ChosenIdIndex {
-    pub(super) fn new() -> Self {
-        Self(None)
-    }
-
-    /// Whether no unacknowledged delivery has a chosen id.
-    #[inline]
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.as_ref().is_none_or(|it| it.by_message_id.is_empty() && it.by_ack_id.is_empty())
-    }
-
-    #[inline]
-    pub(super) fn insert(&mut self, ids: &ChosenIds, tag: u64, index: Index) {
-        if ids.message_id.is_none() && ids.ack_id.is_none() {
-            return;
+    pub(super) fn insert(&mut self, ids: &ChosenIds, to: Receiver, tag: u64, index: Index) {
+        if let Some(id) = &ids.ack_id {
+            self.by_ack_id.insert(id.clone(), index);
         }
-        let maps = self.0.get_or_insert_default();
-        if let Some(message_id) = &ids.message_id {
-            maps.by_message_id.insert((message_id.clone(), tag), index);
-        }
-        if let Some(ack_id) = &ids.ack_id {
-            maps.by_ack_id.insert(ack_id.clone(), index);
+        if let Some(id) = &ids.message_id {
+            let message =
+                self.messages.entry(id.clone()).or_insert(Message { key: tag, deliveries: 0 });
+            message.deliveries += 1;
+            self.by_age.insert((message.key, tag), index);
+            self.by_subscription.insert((message.key, to.id, to.subscription.number), index);
         }
     }
 
-    /// Removes the ids of a delivery that is settled, and remembers them.
-    #[inline]
-    pub(super) fn settle(&mut self, ids: ChosenIds, tag: u64) {
-        let Some(maps) = &mut self.0 else { return };
-        if let Some(ack_id) = ids.ack_id {
-            maps.by_ack_id.remove(&*ack_id);
-            maps.settled.remember(SettledId::Ack(ack_id));
-        }
-        if let Some(message_id) = ids.message_id {
-            maps.by_message_id.remove(&(message_id.clone(), tag));
-            maps.settled.remember(SettledId::Message(message_id));
-        }
-    }
-
-    /// Remembers the `ack` id of a delivery in the mode `auto`.
-    pub(super) fn consume(&mut self, ack_id: SharedStr) {
-        self.0.get_or_insert_default().settled.remember(SettledId::Consumed(ack_id));
-    }
-
-    #[inline]
-    pub(super) fn by_ack_id(&self, ack_id: &str) -> Option<Index> {
-        self.0.as_ref()?.by_ack_id.get(ack_id).copied()
-    }
-
-    pub(super) fn by_message_id(&self, message_id: &str) -> impl Iterator<Item = Index> {
-        let all = self.0.as_ref().map(|maps| {
-            let key = SharedStr::new(message_id);
-            maps.by_message_id.range((key.clone(), 0)..=(key, u64::MAX))
-        });
-        all.into_iter().flatten().map(|(_, index)| *index)
-    }
-
-    /// Whether a delivery with that id was settled not long ago.
-    pub(super) fn was_settled(&self, id: &SettledId) -> bool {
-        self.0.as_ref().is_some_and(|maps| maps.settled.contains(id))
-    }
-
-    /// Gives back the memory of the maps, which are empty when nothing is unacknowledged.
-    pub(super) fn shrink(&mut self) {
-        debug_assert!(self.is_empty());
-        if let Some(maps) = &mut self.0 {
-            (maps.by_message_id, maps.by_ack_id) = (BTreeMap::new(), BTreeMap::new());
-        }
-    }
-}
-
-/// How many ids are remembered.
-pub(super) const REMEMBERED: usize = 4096;
-
-/// A settled id. A `message-id` and an `ack` id with the same text are two ids.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum SettledId {
-    Message(SharedStr),
-    Ack(SharedStr),
-    /// The acknowledgement id of a delivery in the mode `auto`.
-    Consumed(SharedStr),
-}
-
-/// The last [`REMEMBERED`] settled ids.
-///
-/// Invariant: both fields hold the same ids.
-#[derive(Debug, Default)]
-pub(super) struct RecentlySettled {
-    ids: BTreeSet<SettledId>,
-    /// Oldest first.
-    by_age: VecDeque<SettledId>,
-}
-
-impl RecentlySettled {
-    pub(super) fn contains(&self, id: &SettledId) -> bool {
-        self.ids.contains(id)
-    }
-
-    pub(super) fn remember(&mut self, id: SettledId) {
-        if !self.ids.insert(id.clone()) {
-            return;
-        }
-        // Remove before adding: one id more would double the capacity of the queue.
-        if self.by_age.len() >= REMEMBERED {
-            if let Some(oldest) = self.by_age.pop_front() {
-                self.ids.remove(&oldest);
+    /// Removes the ids of a delivery that is settled.
+    pub(super) fn remove(&mut self, ids: ChosenIds, to: Receiver, tag: u64, keep: Remembered) {
+        if let Some(id) = ids.ack_id {
+            self.by_ack_id.remove(&id);
+            if keep.ack_ids {
+                self.ack_ids.push(Fingerprint::of(&id));
             }
         }
-        self.by_age.push_back(id);
+        let Some(id) = ids.message_id else { return };
+        if keep.message_ids {
+            self.message_ids.push(Fingerprint::of(&id));
+        }
+        if keep.pairs {
+            self.pairs.push(to.id.and(&id));
+        }
+        let Entry::Occupied(mut entry) = self.messages.entry(id) else { return };
+        let message = entry.get_mut();
+        self.by_age.remove(&(message.key, tag));
+        self.by_subscription.remove(&(message.key, to.id, to.subscription.number));
+        message.deliveries -= 1;
+        if message.deliveries == 0 {
+            entry.remove();
+        }
+    }
+
+    pub(super) fn with_ack_id(&self, id: &str) -> Option<Index> {
+        self.by_ack_id.get(id).copied()
+    }
+
+    /// The deliveries of a message, oldest first.
+    pub(super) fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
+        let all = |it: &Message| self.by_age.range((it.key, 0)..=(it.key, u64::MAX));
+        self.messages.get(id).into_iter().flat_map(all).map(|(_, index)| *index)
+    }
+
+    /// The deliveries of a message to the subscriptions that have or had one id, newest first.
+    pub(super) fn in_subscriptions(
+        &self,
+        id: &str,
+        of: Fingerprint,
+    ) -> impl Iterator<Item = Index> {
+        let all = move |it: &Message| {
+            self.by_subscription.range((it.key, of, 0)..=(it.key, of, u64::MAX))
+        };
+        self.messages.get(id).into_iter().flat_map(all).rev().map(|(_, index)| *index)
+    }
+
+    pub(super) fn has_message_id(&self, to: Receiver, id: &str) -> bool {
+        let Some(message) = self.messages.get(id) else { return false };
+        self.by_subscription.contains_key(&(message.key, to.id, to.subscription.number))
+    }
+
+    pub(super) fn collides_with(&self, made: &MadeId) -> bool {
+        let text = |id| SharedStr::new(core::str::from_utf8(id).unwrap_or_default());
+        self.messages.contains_key(&text(made.message_id()))
+            || self.by_ack_id.contains_key(&text(made.ack_id()))
+    }
+
+    /// Gives back the node that each map keeps when nothing is unacknowledged.
+    pub(super) fn shrink(&mut self) {
+        debug_assert!(self.by_ack_id.is_empty() && self.messages.is_empty());
+        debug_assert!(self.by_age.is_empty() && self.by_subscription.is_empty());
+        (self.by_ack_id, self.messages, self.by_age, self.by_subscription) = Default::default();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
-
     use super::*;
 
     #[test]
@@ -210,8 +234,8 @@ mod tests {
             (90, 305, "90-305"),
             (u64::MAX, Index::MAX, "18446744073709551615-4294967295"),
         ] {
-            let id = MadeId::new(DeliveryTag(tag), index);
-            assert_eq!(id.as_bytes(), text.as_bytes());
+            let id = MadeId::new(tag, Some(index));
+            assert_eq!(id.message_id(), text.as_bytes());
             assert_eq!(parse(text), Some((tag, index)));
         }
     }
@@ -241,30 +265,5 @@ mod tests {
             (parse_consumed("c7"), parse_consumed("7"), parse_consumed("c07")),
             (Some(7), None, None)
         );
-    }
-
-    fn ack(id: &str) -> SettledId {
-        SettledId::Ack(id.into())
-    }
-
-    #[test]
-    fn an_id_is_known_for_what_it_was() {
-        let mut settled = RecentlySettled::default();
-        settled.remember(SettledId::Message("m".into()));
-        assert!(settled.contains(&SettledId::Message("m".into())));
-        assert!(!settled.contains(&ack("m")));
-    }
-
-    #[test]
-    fn the_oldest_is_forgotten() {
-        let mut settled = RecentlySettled::default();
-        for number in 0..REMEMBERED {
-            settled.remember(ack(&format!("{number}")));
-        }
-        settled.remember(ack("0"));
-        assert!(settled.contains(&ack("0")), "known already: none makes room");
-        settled.remember(ack("one more"));
-        assert!(!settled.contains(&ack("0")) && settled.contains(&ack("1")));
-        assert_eq!((settled.ids.len(), settled.by_age.len()), (REMEMBERED, REMEMBERED));
     }
 }

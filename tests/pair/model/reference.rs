@@ -202,7 +202,21 @@ impl ReferenceModel {
         let Some(&place) = named.iter().find(|place| self.made[**place].state == State::Open)
         else {
             // Made it was: the client got it. A transaction may settle it by now.
-            let is_settled = named.is_empty();
+            let own = self.transactions.iter().filter(|open| Some(open.0) == transaction);
+            let is_repeated = own.flat_map(|open| &open.1).any(|held| match held {
+                Held::Settle { places, .. } => places.iter().any(|place| named.contains(place)),
+                Held::Send(_) => false,
+            });
+            let is_settled = named.is_empty() || is_repeated;
+            // A strict dialect remembers no settled id, and sees only an open delivery that is misnamed.
+            let (id, reasons) = match self.version {
+                V1_2 => (&ids.ack, ["AckByMessageId(Ack)", "AckByMessageId(Nack)"]),
+                _ => (&ids.message_id, ["WrongSubscription(Ack)", "WrongSubscription(Nack)"]),
+            };
+            let is_namesake = |it: &Made| is_open(it) && it.message_id.as_ref() == Some(id);
+            if named.is_empty() && !is_lenient && self.made.iter().any(is_namesake) {
+                return Outcome::Fault(reasons[usize::from(nack)], "unknown ack id");
+            }
             return if is_settled && is_lenient { Outcome::Silent } else { UNKNOWN };
         };
         let of = self.made[place].of;
@@ -331,8 +345,16 @@ impl ReferenceModel {
         }
     }
 
-    /// Takes what is open of a subscription.
+    /// Takes what is open of a subscription; if it has ended, also what transactions hold.
     pub(super) fn release(&mut self, of: usize) -> Vec<u64> {
+        if self.subscriptions[of].has_ended {
+            for (_, held) in &mut self.transactions {
+                held.retain(|it| !matches!(it, Held::Settle { of: its, .. } if *its == of));
+            }
+            for made in self.made.iter_mut().filter(|it| it.of == of && it.state == State::Held) {
+                made.state = State::Open;
+            }
+        }
         let is_free = |place: &usize| self.made[*place].of == of && is_open(&self.made[*place]);
         let places: Vec<_> = (0..self.made.len()).filter(is_free).collect();
         self.set(&places, State::Gone);

@@ -5,6 +5,8 @@ use stomp_proto::server::{Delivery, Dialect, Event};
 use stomp_test::server_end::{ServerEnd, refused, speaking};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
+use crate::errors::assert_refusal;
+
 fn named(message_id: &str, ack_id: &str) -> Delivery {
     Delivery::builder("/q").message_id(message_id).ack_id(ack_id).body("x").build()
 }
@@ -29,7 +31,7 @@ fn b80_on_1_2_the_ack_header_is_what_counts() {
         broker.send(0, &named("ID:A", "ID:B"), 1);
         broker.feed(format!("ACK\nid:{wrong}\n\n\0"));
         assert_eq!(broker.events(), [format!("CLOSED Protocol({error}) [1]")], "{wrong}");
-        assert_eq!(broker.written(), [broker.refusal("unknown ack id")]);
+        assert_refusal(&broker.written(), &broker, "", "unknown ack id");
     }
 }
 

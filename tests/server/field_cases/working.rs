@@ -4,6 +4,8 @@ use stomp_proto::server::Delivery;
 use stomp_test::server_end::{ServerEnd, limited, refused};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
+use crate::errors::assert_refusal;
+
 /// B92: receipt-id emitted twice
 #[test]
 fn b92_one_receipt_with_one_header() {
@@ -61,7 +63,7 @@ fn b100_a_frame_of_an_unknown_transaction_is_never_run_outside_it() {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SEND\ndestination:/q\ntransaction:nope\n\nx\0");
         assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) []"]);
-        assert_eq!(broker.written(), [broker.refusal("no such transaction")]);
+        assert_refusal(&broker.written(), &broker, "", "no such transaction");
         let mut broker = ServerEnd::connected(version);
         broker.feed("COMMIT\n\n\0");
         let missing = r#"MissingHeader { command: Commit, name: "transaction" }"#;
@@ -70,7 +72,7 @@ fn b100_a_frame_of_an_unknown_transaction_is_never_run_outside_it() {
     }
 }
 
-/// B102: double settlement on COMMIT; here the second one is refused at once
+/// B102: double settlement on COMMIT; here the second one is ignored
 #[test]
 fn b102_a_delivery_is_settled_once_and_others_are_left_alone() {
     let mut broker = ServerEnd::connected(V1_2);
@@ -82,8 +84,7 @@ fn b102_a_delivery_is_settled_once_and_others_are_left_alone() {
     broker.feed("ACK\nid:2\n\n\0");
     assert_eq!(broker.events(), ["ACK #0 [2]"], "outside of the transaction");
     broker.feed("NACK\nid:1\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:c\n\n\0");
-    assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"], "settled by neither");
-    assert_eq!(broker.written(), [broker.refusal("unknown ack id")]);
+    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "settled by the first");
 }
 
 /// B104: unbounded transactions

@@ -1,0 +1,148 @@
+//! A set of deliveries that is split and joined without a visit to each.
+//!
+//! A cumulative ACK in a transaction takes all open deliveries up to one, and ABORT gives them back. A client
+//! can repeat the two for ever, so neither may cost more with more deliveries.
+
+use alloc::boxed::Box;
+use core::mem;
+
+use crate::server::slots::Index;
+
+/// A binary trie over the numbers of deliveries, at most 64 levels deep.
+///
+/// A split follows one path. A join descends into both halves only where both sets have the same node, and
+/// frees one of the two. So it is paid for by the split or the insertion that made that node, however the
+/// sets interleave.
+#[derive(Debug, Default)]
+pub(super) enum TagSet {
+    #[default]
+    Empty,
+    One {
+        tag: u64,
+        index: Index,
+    },
+    /// The tags below `middle`, and the others; neither half is empty. All tags agree with `middle` in the
+    /// bits above its lowest one.
+    Many {
+        middle: u64,
+        halves: Box<(Self, Self)>,
+    },
+}
+
+impl TagSet {
+    pub(super) fn contains(&self, wanted: u64) -> bool {
+        match self {
+            Self::Empty => false,
+            Self::One { tag, .. } => *tag == wanted,
+            Self::Many { middle, halves } if wanted < *middle => halves.0.contains(wanted),
+            Self::Many { halves, .. } => halves.1.contains(wanted),
+        }
+    }
+
+    /// Takes out the deliveries up to `last`, and that one.
+    pub(super) fn split_through(&mut self, last: u64) -> Self {
+        let (low, high) = match mem::take(self) {
+            Self::Many { middle, halves } if last < (middle | (middle - 1)) => {
+                let (mut low, mut high) = *halves;
+                if last < middle {
+                    let taken = low.split_through(last);
+                    high.join(low);
+                    (taken, high)
+                } else {
+                    low.join(high.split_through(last));
+                    (low, high)
+                }
+            }
+            one @ Self::One { tag, .. } if last < tag => (Self::Empty, one),
+            all => (all, Self::Empty),
+        };
+        *self = high;
+        low
+    }
+
+    /// Adds the deliveries of another set.
+    pub(super) fn join(&mut self, mut other: Self) {
+        if self.root() < other.root() {
+            mem::swap(self, &mut other);
+        }
+        let (Some((half_width, ours)), Some((_, theirs))) = (self.root(), other.root()) else {
+            return;
+        };
+        match self {
+            // The other set lies within the range of this one.
+            Self::Many { halves, .. } if (ours ^ theirs) / 2 < half_width => match other {
+                Self::Many { middle, halves: others } if middle == ours => {
+                    halves.0.join(others.0);
+                    halves.1.join(others.1);
+                }
+                _ if theirs < ours => halves.0.join(other),
+                _ => halves.1.join(other),
+            },
+            _ => {
+                let Some(bit) = (ours ^ theirs).checked_ilog2() else { return };
+                let this = mem::take(self);
+                let halves = Box::new(if ours < theirs { (this, other) } else { (other, this) });
+                *self = Self::Many { middle: ours.max(theirs) >> bit << bit, halves };
+            }
+        }
+    }
+
+    /// Visits the deliveries, oldest first.
+    pub(super) fn for_each(self, visit: &mut impl FnMut(Index)) {
+        match self {
+            Self::Empty => {}
+            Self::One { index, .. } => visit(index),
+            Self::Many { halves, .. } => {
+                halves.0.for_each(visit);
+                halves.1.for_each(visit);
+            }
+        }
+    }
+
+    /// How many tags a half has room for, and the middle.
+    fn root(&self) -> Option<(u64, u64)> {
+        match self {
+            Self::Empty => None,
+            Self::One { tag, .. } => Some((0, *tag)),
+            Self::Many { middle, .. } => Some((1 << middle.trailing_zeros(), *middle)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn tag() -> impl Strategy<Value = u64> {
+        prop_oneof![0..40u64, u64::MAX - 8.., any::<u64>()]
+    }
+
+    proptest! {
+        #[test]
+        fn splits_and_joins_move_the_right_tags_and_keep_their_order(
+            tags in prop::collection::btree_map(tag(), 0..3usize, 0..40),
+            moves in prop::collection::vec((0..3usize, 0..3usize, tag()), 0..20),
+        ) {
+            let (mut sets, mut tags): ([TagSet; 3], _) = (Default::default(), tags);
+            for ((&tag, &set), index) in tags.iter().zip(0..) {
+                sets[set].join(TagSet::One { tag, index });
+            }
+            for (from, to, last) in moves {
+                let taken = sets[from].split_through(last);
+                sets[to].join(taken);
+                tags.range_mut(..=last).filter(|it| *it.1 == from).for_each(|it| *it.1 = to);
+            }
+            for (number, set) in sets.into_iter().enumerate() {
+                prop_assert!(tags.iter().all(|(tag, of)| set.contains(*tag) == (*of == number)));
+                let mut found = Vec::new();
+                set.for_each(&mut |index| found.push(index));
+                let expected = tags.values().zip(0..).filter(|it| *it.0 == number).map(|it| it.1);
+                prop_assert_eq!(found, expected.collect::<Vec<Index>>());
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! A slab whose memory follows what is in use.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use core::mem;
+
+use slab::Slab;
+
+/// The place of a value. It stays the same until the value is removed, and is then used again.
+pub(super) type Index = u32;
+
+/// A slab with room for this many is kept, so that steady work does not allocate.
+const SMALL: usize = 64;
+
+/// A larger slab is given up when it has this many places for each value.
+const SPARSE: usize = 16;
+
+/// Values by index. `None` before the first, so that a session that only sends is small.
+#[derive(Debug)]
+pub(super) struct Slots<T>(Option<Box<Values<T>>>);
+
+/// A slab cannot shrink below its highest index, and indexes are in ids that others hold. So the few values
+/// that outlive a burst move to a map, and come back when a new slab grows to their index.
+///
+/// Invariant: every index in `survivors` is above those of `slab`, and is not its vacant key.
+#[derive(Debug)]
+struct Values<T> {
+    slab: Slab<T>,
+    survivors: BTreeMap<Index, T>,
+}
+
+impl<T> Slots<T> {
+    pub(super) fn new() -> Self {
+        Self(None)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.as_ref().map_or(0, |it| it.slab.len() + it.survivors.len())
+    }
+
+    /// The index that the next [`Slots::insert`] uses.
+    pub(super) fn next_index(&self) -> Index {
+        self.0.as_ref().map_or(0, |it| index(it.slab.vacant_key()))
+    }
+
+    #[inline]
+    pub(super) fn insert(&mut self, value: T) {
+        let empty = || Box::new(Values { slab: Slab::new(), survivors: BTreeMap::new() });
+        let values = self.0.get_or_insert_with(empty);
+        values.slab.insert(value);
+        if !values.survivors.is_empty() {
+            values.take_survivors_back();
+        }
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: Index) -> Option<&T> {
+        let Values { slab, survivors } = self.0.as_deref()?;
+        slab.get(index as usize).or_else(|| survivors.get(&index))
+    }
+
+    #[inline]
+    pub(super) fn get_mut(&mut self, index: Index) -> Option<&mut T> {
+        let Values { slab, survivors } = self.0.as_deref_mut()?;
+        slab.get_mut(index as usize).or_else(|| survivors.get_mut(&index))
+    }
+
+    #[inline]
+    pub(super) fn remove(&mut self, index: Index) -> Option<T> {
+        let Values { slab, survivors } = self.0.as_deref_mut()?;
+        slab.try_remove(index as usize).or_else(|| survivors.remove(&index))
+    }
+
+    /// Gives back the memory of a burst that is over. The removals that made the slab sparse pay for it.
+    #[inline]
+    pub(super) fn compact(&mut self) {
+        let Some(values) = &mut self.0 else { return };
+        let capacity = values.slab.capacity();
+        if capacity > SMALL && values.slab.len() <= capacity / SPARSE {
+            let left = mem::take(&mut values.slab).into_iter();
+            values.survivors.extend(left.map(|(key, value)| (index(key), value)));
+            values.take_survivors_back();
+        }
+    }
+
+    /// Gives back the room that is kept for steady work.
+    pub(super) fn shrink(&mut self) {
+        let Some(Values { slab, survivors }) = self.0.as_deref_mut() else { return };
+        if survivors.is_empty() {
+            *survivors = BTreeMap::new();
+        }
+        if slab.capacity() <= SMALL {
+            slab.shrink_to_fit();
+        }
+    }
+
+    pub(super) fn into_values(self) -> impl Iterator<Item = T> {
+        self.0.into_iter().flat_map(|it| {
+            it.slab.into_iter().map(|(_, value)| value).chain(it.survivors.into_values())
+        })
+    }
+}
+
+impl<T> Values<T> {
+    #[cold]
+    fn take_survivors_back(&mut self) {
+        while let Some(value) = self.survivors.remove(&index(self.slab.vacant_key())) {
+            self.slab.insert(value);
+        }
+    }
+}
+
+fn index(key: usize) -> Index {
+    // More values would not fit into any memory.
+    Index::try_from(key).unwrap_or(Index::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn values_keep_their_index_through_bursts_whose_memory_is_given_back() {
+        let (mut slots, mut model) = (Slots::new(), BTreeMap::new());
+        for (round, burst) in [1000, 300, 2000, 70, 1000].into_iter().enumerate() {
+            for number in 0..burst {
+                assert_eq!(model.insert(slots.next_index(), (round, number)), None);
+                slots.insert((round, number));
+            }
+            model.retain(|index, value| {
+                let stays = value.1 % 250 == 249 && value.0 + 2 > round;
+                if !stays {
+                    assert_eq!(slots.remove(*index), Some(*value));
+                    slots.compact();
+                }
+                stays
+            });
+            assert!(slots.0.as_ref().unwrap().slab.capacity() <= SMALL, "round {round}");
+            slots.shrink();
+            assert_eq!(slots.len(), model.len());
+            for index in 0..2100 {
+                assert_eq!(slots.get(index), model.get(&index));
+                assert_eq!(slots.get_mut(index), model.get_mut(&index));
+            }
+        }
+        let left: Vec<_> = slots.into_values().collect();
+        assert_eq!(left, [(4, 249), (4, 499), (4, 749), (4, 999)]);
+    }
+}
