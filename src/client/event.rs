@@ -147,6 +147,9 @@ impl Message {
 
     /// The subscription; `None` if it has ended, or if the session never made one with that id. Brokers
     /// send replies to temporary queues without a SUBSCRIBE.
+    ///
+    /// For a message that does not name a live subscription, the session searches all of them. That takes time
+    /// in proportion to their number, which [`max_subscriptions`](crate::Limits::max_subscriptions) bounds.
     #[must_use]
     pub fn subscription(&self) -> Option<SubscriptionHandle> {
         self.meta.subscription
@@ -243,8 +246,12 @@ impl MessageMeta {
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
         let receiver = match bytes(positions.subscription) {
             Some(id) => subscriptions.by_id(&id),
-            None => subscriptions.by_destination(&bytes(positions.destination).unwrap_or_default()),
+            None => {
+                let destination = bytes(positions.destination).unwrap_or_default();
+                subscriptions.by_destination(|it| *it.as_bytes() == *destination)
+            }
         };
+        let receiver = receiver.unwrap_or_default();
         let mut ack_version = receiver.is_by_client.then_some(version);
         if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
             // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
@@ -288,11 +295,13 @@ impl MessageMeta {
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
         let id = bytes(positions.subscription);
         let receiver = match (&id, bytes(positions.destination)) {
-            (Some(id), _) => subscriptions.known_by_id(id),
-            (None, Some(destination)) => subscriptions.only_by_destination(&destination),
+            (Some(id), _) => subscriptions.by_id(id),
+            (None, Some(destination)) => {
+                subscriptions.by_destination(|it| *it.as_bytes() == *destination)
+            }
             (None, None) => None,
         };
-        let Some(receiver) = receiver else {
+        let Some(receiver) = receiver.filter(|it| !it.is_ambiguous) else {
             return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
         };
         let missing_for_ack =

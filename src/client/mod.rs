@@ -56,7 +56,6 @@ mod outgoing;
 mod receipts;
 mod request;
 mod state;
-mod subscription_index;
 mod subscriptions;
 
 pub use client::Client;

@@ -112,14 +112,13 @@ impl<I: Instant> Client<I> {
         };
         check_headers(Command::Unsubscribe, request.headers.names())?;
         self.connection.check_room()?;
-        let subscription = self.subscriptions.get(request.subscription)?;
-        let id = Bytes::copy_from_slice(subscription.id.as_bytes());
+        let subscription = self.subscriptions.get(request.subscription)?.clone();
         self.queue(version, Command::Unsubscribe, request.receipt, &[], |head| {
-            head.header(name::ID.as_bytes(), &id)?;
+            head.header(name::ID.as_bytes(), subscription.id.as_bytes())?;
             request.headers.write_with_receipt(head, request.receipt)
         })?;
         let max = self.connection.limits().max_subscriptions;
-        self.subscriptions.end(request.subscription, max);
+        self.subscriptions.end(subscription, max);
         Ok(())
     }
 

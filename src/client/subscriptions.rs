@@ -8,7 +8,6 @@ use core::fmt;
 use core::num::NonZeroU64;
 
 use super::request::SubscribeRequest;
-use super::subscription_index::{Group, SubscriptionIndex};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, name};
 use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
@@ -41,15 +40,6 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    pub(super) fn number(&self) -> u64 {
-        self.handle.number.get()
-    }
-
-    /// Whether the client acknowledges its messages.
-    pub(super) fn is_by_client(&self) -> bool {
-        self.ack_mode.is_by_client()
-    }
-
     /// Writes the headers of SUBSCRIBE, without `receipt`.
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         head.header(name::ID.as_bytes(), self.id.as_bytes())?;
@@ -69,19 +59,11 @@ impl Subscription {
 
 /// A subscription that has ended. Messages that arrive late still belong to it.
 #[derive(Debug)]
-pub(super) struct EndedSubscription {
-    pub(super) id: Box<str>,
-    pub(super) destination: Box<str>,
+struct EndedSubscription {
+    id: Box<str>,
+    destination: Box<str>,
     /// Whether the client acknowledges its messages.
-    pub(super) is_by_client: bool,
-}
-
-impl From<Subscription> for EndedSubscription {
-    fn from(subscription: Subscription) -> Self {
-        let is_by_client = subscription.is_by_client();
-        let Subscription { id, destination, .. } = subscription;
-        Self { id, destination, is_by_client }
-    }
+    is_by_client: bool,
 }
 
 /// The subscription to which a message belongs.
@@ -93,55 +75,34 @@ pub(super) struct Receiver {
     pub(super) is_by_client: bool,
     /// Whether the message may belong to an earlier subscription with the same id and the mode `auto`.
     pub(super) may_be_auto: bool,
+    /// Whether several live subscriptions fit.
+    pub(super) is_ambiguous: bool,
 }
 
-/// Invariant: `by_id` has all live ones in `slots`. So has `index`, if there is one, and all of `ended`.
-///
-/// Invariant: without an index, `slots` and `ended` together have at most [`MAX_WITHOUT_INDEX`].
-///
-/// Invariant: at most half of `slots`, rounded up, are empty.
+/// The subscriptions of a client. Only a live one is found by its id at once. All other questions search, through
+/// twice `max_subscriptions` entries at most.
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,
-    /// In the order of their numbers.
-    slots: Vec<Slot>,
-    by_id: BTreeMap<Box<[u8]>, Live>,
+    /// In the order of their handles.
+    live: Vec<Subscription>,
+    /// The same ones.
+    by_id: BTreeMap<Box<[u8]>, Receiver>,
     /// Oldest first. Their messages may still arrive and be acknowledged.
     ended: VecDeque<EndedSubscription>,
-    index: Option<Box<SubscriptionIndex>>,
     /// Whether one in the mode `auto` has ended and was removed from `ended`.
     has_forgotten_auto: bool,
     /// The last number that was given to a subscription. It goes on from session to session.
     last_number: u64,
 }
 
-/// A subscription, or the gap that it has left. Gaps are closed many at once, because closing one
-/// moves all slots behind it.
-#[derive(Debug)]
-struct Slot {
-    number: u64,
-    subscription: Option<Subscription>,
-}
-
-/// What a MESSAGE needs to know of a live subscription.
-#[derive(Clone, Copy, Debug)]
-struct Live {
-    handle: SubscriptionHandle,
-    is_by_client: bool,
-    may_be_auto: bool,
-}
-
-/// As many are searched one by one, which takes less memory than an index.
-const MAX_WITHOUT_INDEX: usize = 16;
-
 impl Subscriptions {
     pub(super) fn new(owner: Owner) -> Self {
         Self {
             owner,
-            slots: Vec::new(),
+            live: Vec::new(),
             by_id: BTreeMap::new(),
             ended: VecDeque::new(),
-            index: None,
             has_forgotten_auto: false,
             last_number: 0,
         }
@@ -154,8 +115,6 @@ impl Subscriptions {
         for live in self.by_id.values_mut() {
             live.may_be_auto = false;
         }
-        self.index = None;
-        self.index_if_many();
     }
 
     /// The subscription that a request makes, unless it is refused. It is not added yet.
@@ -164,9 +123,7 @@ impl Subscriptions {
         request: &SubscribeRequest<'_>,
         max: usize,
     ) -> Result<Subscription, RequestError> {
-        if self.len() >= max {
-            return Err(LimitExceeded { kind: LimitKind::Subscriptions, max }.into());
-        }
+        LimitExceeded::check(LimitKind::Subscriptions, self.len() + 1, max)?;
         let (number, id) = match request.id {
             Some(id) if self.is_live(id.as_bytes()) => {
                 return Err(UsageError::DuplicateSubscription.into());
@@ -193,7 +150,7 @@ impl Subscriptions {
         loop {
             number = number.saturating_add(1);
             let id: Box<str> = number.to_string().into();
-            if !self.is_live(id.as_bytes()) && !self.ended_of_id(&id).has_ended() {
+            if self.by_id(id.as_bytes()).is_none() {
                 return (number, id);
             }
         }
@@ -202,20 +159,17 @@ impl Subscriptions {
     /// Adds a subscription whose SUBSCRIBE was queued.
     pub(super) fn add(&mut self, subscription: Subscription) -> SubscriptionHandle {
         let handle = subscription.handle;
-        let live = Live {
-            handle,
-            is_by_client: subscription.is_by_client(),
+        let was_auto = |it: &EndedSubscription| !it.is_by_client && it.id == subscription.id;
+        let receiver = Receiver {
+            subscription: Some(handle),
+            is_by_client: subscription.ack_mode.is_by_client(),
             // One that was forgotten may have had this id.
-            may_be_auto: self.has_forgotten_auto
-                || self.ended_of_id(&subscription.id).has_ended_auto(),
+            may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
+            is_ambiguous: false,
         };
-        self.by_id.insert(subscription.id.as_bytes().into(), live);
-        if let Some(index) = &mut self.index {
-            index.add(&subscription);
-        }
-        self.last_number = subscription.number();
-        self.slots.push(Slot { number: self.last_number, subscription: Some(subscription) });
-        self.index_if_many();
+        self.by_id.insert(subscription.id.as_bytes().into(), receiver);
+        self.last_number = handle.number.get();
+        self.live.push(subscription);
         handle
     }
 
@@ -224,55 +178,41 @@ impl Subscriptions {
         if handle.owner != self.owner {
             return Err(UsageError::Stale);
         }
-        let slot = self.position(handle).and_then(|at| self.slots.get(at));
-        let subscription = slot.and_then(|slot| slot.subscription.as_ref());
-        subscription.ok_or(UsageError::UnknownSubscription)
+        let at = self.live.binary_search_by_key(&handle, |it| it.handle).ok();
+        at.and_then(|at| self.live.get(at)).ok_or(UsageError::UnknownSubscription)
     }
 
     /// The live ones, oldest first.
     pub(super) fn live(&self) -> impl Iterator<Item = &Subscription> {
-        self.slots.iter().filter_map(|slot| slot.subscription.as_ref())
+        self.live.iter()
     }
 
     /// How many are live.
     pub(super) fn len(&self) -> usize {
-        self.by_id.len()
+        self.live.len()
     }
 
-    /// Removes a subscription that this session has not made: no message of it can arrive.
+    /// Removes a subscription, and remembers nothing of it.
     pub(super) fn remove(&mut self, handle: SubscriptionHandle) {
-        self.take(handle);
+        let Ok(at) = self.live.binary_search_by_key(&handle, |it| it.handle) else { return };
+        self.by_id.remove(self.live.remove(at).id.as_bytes());
+        if self.live.len() <= self.live.capacity() / 4 {
+            self.live.shrink_to_fit();
+        }
     }
 
-    /// Ends a subscription. At most `max` ended ones are remembered.
-    pub(super) fn end(&mut self, handle: SubscriptionHandle, max: usize) {
-        let Some(subscription) = self.take(handle) else { return };
-        let ended = EndedSubscription::from(subscription);
-        if let Some(index) = &mut self.index {
-            index.remember(&ended);
+    /// Ends a subscription whose UNSUBSCRIBE was queued. At most `max` ended ones are remembered.
+    pub(super) fn end(&mut self, subscription: Subscription, max: usize) {
+        let Subscription { handle, id, destination, ack_mode, .. } = subscription;
+        self.remove(handle);
+        self.ended.push_back(EndedSubscription {
+            id,
+            destination,
+            is_by_client: ack_mode.is_by_client(),
+        });
+        if self.ended.len() > max {
+            self.has_forgotten_auto |= self.ended.pop_front().is_some_and(|it| !it.is_by_client);
         }
-        self.ended.push_back(ended);
-        while self.ended.len() > max {
-            let Some(forgotten) = self.ended.pop_front() else { break };
-            self.has_forgotten_auto |= !forgotten.is_by_client;
-            if let Some(index) = &mut self.index {
-                index.forget(&forgotten);
-            }
-        }
-        self.index_if_many();
-    }
-
-    fn take(&mut self, handle: SubscriptionHandle) -> Option<Subscription> {
-        let at = self.position(handle)?;
-        let subscription = self.slots.get_mut(at)?.subscription.take()?;
-        self.by_id.remove(subscription.id.as_bytes());
-        if let Some(index) = &mut self.index {
-            index.remove(&subscription);
-        }
-        if self.slots.len() > 2 * self.len() {
-            self.slots.retain(|slot| slot.subscription.is_some());
-        }
-        Some(subscription)
     }
 
     /// Whether a live one has that id.
@@ -280,125 +220,48 @@ impl Subscriptions {
         self.by_id.contains_key(id)
     }
 
-    /// The subscription of a message with that `subscription` header.
+    /// The subscription of a message with that `subscription` header, if this session has or had one.
     #[inline]
-    pub(super) fn by_id(&self, id: &[u8]) -> Receiver {
-        match self.by_id.get(id) {
-            Some(&Live { handle, is_by_client, may_be_auto }) => {
-                Receiver { subscription: Some(handle), is_by_client, may_be_auto }
-            }
-            None => self.ended_by_id(id),
-        }
+    pub(super) fn by_id(&self, id: &[u8]) -> Option<Receiver> {
+        self.by_id.get(id).copied().or_else(|| self.last_ended(|it| it.id.as_bytes() == id))
     }
 
+    /// The subscription of a message without a `subscription` header, by the destinations that `fit` it.
     #[cold]
-    fn ended_by_id(&self, id: &[u8]) -> Receiver {
-        let group = core::str::from_utf8(id).map(|id| self.ended_of_id(id));
-        Self::of_ended(group.unwrap_or_default())
-    }
-
-    /// The subscription of a message of 1.0 without a `subscription` header: the only one of its
-    /// destination.
-    pub(super) fn by_destination(&self, destination: &[u8]) -> Receiver {
-        let group = core::str::from_utf8(destination).map(|it| self.of_destination(it));
-        let group = group.unwrap_or_default();
-        if !group.has_live() {
-            return Self::of_ended(group);
-        }
-        // If there are several, the client acknowledges the message only if it acknowledges those of
-        // all of them.
-        let number = group.only_live().and_then(NonZeroU64::new);
-        Receiver {
-            subscription: number.map(|number| SubscriptionHandle { number, owner: self.owner }),
-            is_by_client: group.are_live_by_client(),
+    pub(super) fn by_destination(&self, fit: impl Fn(&str) -> bool) -> Option<Receiver> {
+        let mut live = self.live.iter().filter(|it| fit(&it.destination)).peekable();
+        let Some(first) = live.next() else {
+            return self.last_ended(|it| fit(&it.destination));
+        };
+        let subscription = live.peek().is_none().then_some(first.handle);
+        // The client acknowledges the message only if it acknowledges those of all of them.
+        let is_by_client = live.chain([first]).all(|it| it.ack_mode.is_by_client());
+        Some(Receiver {
+            subscription,
+            is_by_client,
             may_be_auto: false,
-        }
+            is_ambiguous: subscription.is_none(),
+        })
     }
 
-    /// The subscription of a message with that `subscription` header, if this session has or had one
-    /// with that id.
     #[cold]
-    pub(super) fn known_by_id(&self, id: &[u8]) -> Option<Receiver> {
-        let has_ended =
-            || core::str::from_utf8(id).is_ok_and(|id| self.ended_of_id(id).has_ended());
-        (self.is_live(id) || has_ended()).then(|| self.by_id(id))
-    }
-
-    /// The subscription of a message of that destination, if exactly one live subscription has it, or
-    /// if only ended ones have it.
-    #[cold]
-    pub(super) fn only_by_destination(&self, destination: &[u8]) -> Option<Receiver> {
-        let group = self.of_destination(core::str::from_utf8(destination).ok()?);
-        let is_known =
-            if group.has_live() { group.only_live().is_some() } else { group.has_ended() };
-        is_known.then(|| self.by_destination(destination))
-    }
-
-    /// The subscription of a message of a group without live ones.
-    fn of_ended(group: Group) -> Receiver {
-        let is_by_client = group.is_last_ended_by_client();
-        Receiver { subscription: None, is_by_client, may_be_auto: true }
-    }
-
-    /// The ended ones of an id.
-    fn ended_of_id(&self, id: &str) -> Group {
-        match &self.index {
-            Some(index) => index.ended_of_id(id),
-            None => self.search_ended_of_id(id),
-        }
-    }
-
-    fn search_ended_of_id(&self, id: &str) -> Group {
-        let mut group = Group::default();
-        self.ended.iter().filter(|ended| *ended.id == *id).for_each(|ended| group.end(ended));
-        group
-    }
-
-    /// All of a destination.
-    fn of_destination(&self, destination: &str) -> Group {
-        match &self.index {
-            Some(index) => index.of_destination(destination),
-            None => self.search_destination(destination),
-        }
-    }
-
-    fn search_destination(&self, destination: &str) -> Group {
-        let mut group = Group::default();
-        let live = self.live().filter(|it| *it.destination == *destination);
-        live.for_each(|subscription| group.add(subscription));
-        let ended = self.ended.iter().filter(|it| *it.destination == *destination);
-        ended.for_each(|ended| group.end(ended));
-        group
-    }
-
-    fn index_if_many(&mut self) {
-        if self.index.is_none() && self.slots.len() + self.ended.len() > MAX_WITHOUT_INDEX {
-            let index = SubscriptionIndex::of(self.live(), self.ended.iter());
-            self.index = Some(Box::new(index));
-        }
+    fn last_ended(&self, fits: impl Fn(&EndedSubscription) -> bool) -> Option<Receiver> {
+        let is_by_client = self.ended.iter().rfind(|it| fits(it))?.is_by_client;
+        Some(Receiver { subscription: None, is_by_client, may_be_auto: true, is_ambiguous: false })
     }
 
     /// Frees memory that is not needed now.
     pub(super) fn shrink(&mut self) {
-        self.slots.retain(|slot| slot.subscription.is_some());
-        self.slots.shrink_to_fit();
+        self.live.shrink_to_fit();
         self.ended.shrink_to_fit();
         if self.by_id.is_empty() {
             self.by_id = BTreeMap::new();
         }
-        if self.slots.len() + self.ended.len() <= MAX_WITHOUT_INDEX {
-            self.index = None;
-        }
-    }
-
-    fn position(&self, handle: SubscriptionHandle) -> Option<usize> {
-        self.slots.binary_search_by_key(&handle.number.get(), |slot| slot.number).ok()
     }
 }
 
 #[cfg(test)]
 mod tests {
-
     use alloc::format;
 
     use proptest::prelude::*;
@@ -427,7 +290,7 @@ mod tests {
         let mut subscriptions = subscriptions();
         let default = SubscribeRequest::new("/q");
         let gone = add(&mut subscriptions, &default.clone().id("3"));
-        subscriptions.end(gone, 10);
+        end(&mut subscriptions, gone, 10);
         add(&mut subscriptions, &default.clone().id("2"));
         add(&mut subscriptions, &default);
         add(&mut subscriptions, &default);
@@ -441,16 +304,15 @@ mod tests {
         let mut subscriptions = subscriptions();
         let request = SubscribeRequest::new("/q").ack_mode(AckMode::Client);
         let handles: Vec<_> = (0..5).map(|_| add(&mut subscriptions, &request)).collect();
-        subscriptions.end(handles[1], 10);
-        subscriptions.end(handles[1], 10);
+        end(&mut subscriptions, handles[1], 10);
         assert_eq!(ids(&subscriptions), ["1", "3", "4", "5"]);
         for (handle, id) in handles.iter().zip(["1", "2", "3", "4", "5"]) {
             let live = Some(*handle).filter(|handle| *handle != handles[1]);
             assert_eq!(subscriptions.get(*handle).map(|it| it.handle).ok(), live);
-            let receiver = subscriptions.by_id(id.as_bytes());
+            let receiver = subscriptions.by_id(id.as_bytes()).unwrap_or_default();
             assert_eq!((receiver.subscription, receiver.is_by_client), (live, true));
         }
-        assert_eq!(subscriptions.by_id(b"6"), Subscriptions::of_ended(Group::default()));
+        assert_eq!(subscriptions.by_id(b"6"), None);
     }
 
     #[test]
@@ -460,9 +322,9 @@ mod tests {
             let id = format!("s{number}");
             let request = SubscribeRequest::new("/q").id(&id).ack_mode(AckMode::ClientIndividual);
             let handle = add(&mut subscriptions, &request);
-            subscriptions.end(handle, 2);
+            end(&mut subscriptions, handle, 2);
         }
-        let known = |id: &str| subscriptions.by_id(id.as_bytes()).is_by_client;
+        let known = |id: &str| subscriptions.by_id(id.as_bytes()).unwrap_or_default().is_by_client;
         assert_eq!(["s0", "s1", "s2", "s3", "s4"].map(known), [false, false, false, true, true]);
         subscriptions.reconnect();
         assert!(subscriptions.ended.is_empty());
@@ -475,7 +337,7 @@ mod tests {
         let by_client = SubscribeRequest::new("/q").ack_mode(AckMode::Client);
         let first = add(&mut subscriptions, &by_client);
         let found = |subscriptions: &Subscriptions, destination: &str| {
-            let receiver = subscriptions.by_destination(destination.as_bytes());
+            let receiver = subscriptions.by_destination(|it| it == destination).unwrap_or_default();
             (receiver.subscription, receiver.is_by_client)
         };
         assert_eq!(found(&subscriptions, "/q"), (Some(first), true));
@@ -485,7 +347,7 @@ mod tests {
         let third = add(&mut subscriptions, &SubscribeRequest::new("/q"));
         assert_eq!(found(&subscriptions, "/q"), (None, false));
         for handle in [second, third, first] {
-            subscriptions.end(handle, 10);
+            end(&mut subscriptions, handle, 10);
         }
         assert_eq!(found(&subscriptions, "/q"), (None, true), "as the one that ended last");
     }
@@ -503,118 +365,20 @@ mod tests {
             let mut subscriptions = subscriptions();
             for request in [request("d", ack_mode), request("e", AckMode::Client)] {
                 let handle = add(&mut subscriptions, &request);
-                subscriptions.end(handle, max);
+                end(&mut subscriptions, handle, max);
             }
             add(&mut subscriptions, &request("d", AckMode::Client));
-            let receiver = subscriptions.by_id(b"d");
+            let receiver = subscriptions.by_id(b"d").unwrap_or_default();
             assert_eq!((receiver.is_by_client, receiver.may_be_auto), (true, may_be_auto), "{max}");
             subscriptions.reconnect();
-            assert!(!subscriptions.by_id(b"d").may_be_auto, "not in the next session");
+            assert!(
+                !subscriptions.by_id(b"d").unwrap_or_default().may_be_auto,
+                "not in the next session"
+            );
         }
     }
 
-    /// Neither a MESSAGE nor the end of a subscription searches all subscriptions.
-    #[test]
-    fn many_subscriptions_are_indexed_and_their_gaps_closed_seldom() {
-        const MANY: usize = 16_000;
-        let mut subscriptions = subscriptions();
-        let request = SubscribeRequest::new("/q").ack_mode(AckMode::Client);
-        let prepared = |subscriptions: &mut Subscriptions| {
-            let subscription = subscriptions.prepare(&request, MANY).unwrap();
-            subscriptions.add(subscription)
-        };
-        let handles: Vec<_> = (0..MANY).map(|_| prepared(&mut subscriptions)).collect();
-        let mut moves = 0;
-        for handle in handles {
-            let before = subscriptions.slots.len();
-            subscriptions.end(handle, MANY);
-            assert!(subscriptions.index.is_some(), "nothing is searched");
-            if subscriptions.slots.len() < before {
-                moves += subscriptions.slots.len();
-            }
-        }
-        assert!(moves <= 2 * MANY, "{moves}");
-        assert_eq!((subscriptions.slots.len(), subscriptions.ended.len()), (0, MANY));
-        subscriptions.reconnect();
-        assert!(subscriptions.index.is_none() && subscriptions.ended.is_empty());
-    }
-
-    #[test]
-    fn the_index_holds_no_more_than_what_is_remembered() {
-        let mut subscriptions = subscriptions();
-        for number in 0..1000 {
-            let destination = format!("/q/{number}");
-            let handle = add(&mut subscriptions, &SubscribeRequest::new(&destination));
-            subscriptions.end(handle, 20);
-        }
-        let index = subscriptions.index.as_ref().unwrap();
-        assert_eq!(index.len(), 40, "20 ids and 20 destinations");
-    }
-
-    #[derive(Clone, Debug)]
-    enum Step {
-        Add { id: Option<u8>, destination: u8, ack_mode: AckMode },
-        End { position: usize, max: usize },
-        Remove(usize),
-        Shrink,
-        Reconnect,
-    }
-
-    fn steps() -> impl Strategy<Value = Vec<Step>> {
-        let ack_mode = prop_oneof![Just(AckMode::Auto), Just(AckMode::Client)];
-        let add = (prop::option::of(0..6_u8), 0..3_u8, ack_mode);
-        let step = prop_oneof![
-            10 => add.prop_map(|(id, destination, ack_mode)| Step::Add { id, destination, ack_mode }),
-            8 => (0..40_usize, 0..20_usize).prop_map(|(position, max)| Step::End { position, max }),
-            1 => (0..40_usize).prop_map(Step::Remove),
-            1 => Just(Step::Shrink),
-            1 => Just(Step::Reconnect),
-        ];
-        prop::collection::vec(step, 0..120)
-    }
-
-    proptest! {
-        #[test]
-        fn an_index_finds_what_a_search_finds(steps in steps()) {
-            let mut subscriptions = subscriptions();
-            let mut live = Vec::new();
-            for step in steps {
-                match step {
-                    Step::Add { id, destination, ack_mode } => {
-                        let id = id.map(|id| format!("n{id}"));
-                        let destination = format!("/{destination}");
-                        let mut request = SubscribeRequest::new(&destination).ack_mode(ack_mode);
-                        if let Some(id) = &id {
-                            request = request.id(id);
-                        }
-                        if let Ok(subscription) = subscriptions.prepare(&request, 30) {
-                            live.push(subscriptions.add(subscription));
-                        }
-                    }
-                    Step::End { position, max } if position < live.len() => {
-                        subscriptions.end(live.remove(position), max);
-                    }
-                    Step::Remove(position) if position < live.len() => {
-                        subscriptions.remove(live.remove(position));
-                    }
-                    Step::End { .. } | Step::Remove(_) => {}
-                    Step::Shrink => subscriptions.shrink(),
-                    Step::Reconnect => subscriptions.reconnect(),
-                }
-                prop_assert!(subscriptions.live().map(|it| it.handle).eq(live.iter().copied()));
-                prop_assert_eq!(subscriptions.len(), live.len());
-                prop_assert!(subscriptions.slots.len() <= 2 * live.len());
-                let few = subscriptions.slots.len() + subscriptions.ended.len() <= MAX_WITHOUT_INDEX;
-                prop_assert!(few || subscriptions.index.is_some());
-                for id in (0..6).map(|id| format!("n{id}")) {
-                    let found = subscriptions.search_ended_of_id(&id);
-                    prop_assert_eq!(subscriptions.ended_of_id(&id), found);
-                }
-                for destination in (0..3).map(|destination| format!("/{destination}")) {
-                    let found = subscriptions.search_destination(&destination);
-                    prop_assert_eq!(subscriptions.of_destination(&destination), found);
-                }
-            }
-        }
+    fn end(subscriptions: &mut Subscriptions, handle: SubscriptionHandle, max: usize) {
+        subscriptions.end(subscriptions.get(handle).unwrap().clone(), max);
     }
 }
