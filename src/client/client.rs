@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use super::config::{ClientConfig, Leniency};
 use super::event::Event;
 use super::handshake::Offer;
-use super::receipts::{ReceiptDeadlines, ReceiptId, Receipts, Unconfirmed};
+use super::receipts::{ReceiptDeadlines, Receipts, Unconfirmed};
 use super::state::{SessionId, State};
 use super::subscriptions::Subscriptions;
 use crate::codec::DecoderConfig;
@@ -17,8 +17,8 @@ use crate::frame::Role;
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
-    HeartBeatIntervals, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox, RequestError,
-    Session, Stats, UsageError, inherent_session_methods,
+    HeartBeatIntervals, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox, ReceiptId,
+    RequestError, Session, Stats, UsageError, inherent_session_methods,
 };
 use crate::version::Version;
 
@@ -32,7 +32,9 @@ use crate::version::Version;
 /// three also to one session of it: another client, or the same one after it has
 /// [reconnected](Client::reconnect), refuses them with [`UsageError::Stale`]. Drop them with the
 /// client: a client that is created later may not recognise them as foreign.
-pub struct Client<I> {
+///
+/// `I` is the clock of the driver. With the feature `std` it is `std::time::Instant` unless you name another.
+pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(super) connection: Connection<I>,
     pub(super) state: State,
     pub(super) offer: Offer,
@@ -68,7 +70,7 @@ impl<I: Instant> Client<I> {
         let owner = identity.owner();
         Ok(Self {
             connection,
-            state: State::connect_queued(),
+            state: State::Connecting,
             offer,
             leniency: config.leniency,
             _identity: identity,
@@ -109,7 +111,7 @@ impl<I: Instant> Client<I> {
         let (connection, offer) = Self::open(&config, now)?;
         let unconfirmed = self.unconfirmed().collect();
         (self.connection, self.offer, self.leniency) = (connection, offer, config.leniency);
-        self.state.reconnected();
+        self.state = State::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::boxed);

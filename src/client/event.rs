@@ -7,12 +7,11 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::config::{Deviation, Deviations, Leniency};
-use super::receipts::ReceiptId;
 use super::request::{AckHeaders, AckToken};
 use super::state::SessionId;
 use super::subscriptions::{SubscriptionHandle, Subscriptions};
 use crate::frame::{Command, Frame, Header, Headers, SharedStr, name};
-use crate::session::{CloseReason, HeartBeatIntervals, ProtocolError};
+use crate::session::{CloseReason, HeartBeatIntervals, ProtocolError, ReceiptId};
 use crate::version::Version;
 
 /// What a client tells the application.
@@ -359,7 +358,6 @@ const MISSING: u32 = Headers::NOWHERE;
 
 #[cfg(test)]
 mod tests {
-
     use super::super::request::SubscribeRequest;
     use super::*;
     use crate::frame::AckMode;

@@ -6,12 +6,13 @@ use alloc::vec::Vec;
 use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message, MessageMeta};
-use super::receipts::{OutboxRange, ReceiptId};
+use super::receipts::OutboxRange;
+use super::state::State;
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::escape::EscapeRules;
 use crate::frame::{Command, Frame, HeaderEncoding, Headers, SharedStr, name};
-use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError};
+use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError, ReceiptId};
 use crate::version::Version;
 
 impl<I: Instant> Client<I> {
@@ -113,7 +114,7 @@ impl<I: Instant> Client<I> {
         // The bytes behind CONNECTED in the inbox are decoded in this version.
         self.connection.connected(version, self.offer.heart_beat, theirs);
         let heart_beat = self.connection.heart_beat_intervals();
-        self.state.connected(version);
+        self.state = State::Connected(version);
         let not_renewed = self.renew_subscriptions(version);
         Ok(Event::Connected(Connected { frame, version, heart_beat, not_renewed, deviations }))
     }

@@ -46,6 +46,19 @@
 //! # }
 //! ```
 
+// | question                                                     | file             |
+// |--------------------------------------------------------------|------------------|
+// | What does a client hold, and what does the driver call?      | client.rs        |
+// | Which states are there?                                      | state.rs         |
+// | What can be configured, and which deviations are accepted?   | config.rs        |
+// | What does CONNECT offer, and which answer is accepted?       | handshake.rs     |
+// | What does a frame of the broker do?                          | incoming.rs      |
+// | What is the application told, and what must a MESSAGE have?  | event.rs         |
+// | What can the application ask for, and how is it written?     | request.rs       |
+// | When is a request refused, and what is remembered of it?     | outgoing.rs      |
+// | Which receipts are pending, and when is one overdue?         | receipts.rs      |
+// | To which subscription does a MESSAGE belong?                 | subscriptions.rs |
+
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;
 mod config;
@@ -61,7 +74,7 @@ mod subscriptions;
 pub use client::Client;
 pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMismatch};
 pub use event::{Connected, Event, Message};
-pub use receipts::{ReceiptId, Sent, Unconfirmed};
+pub use receipts::{Sent, Unconfirmed};
 pub use request::{
     AckRequest, AckToken, EndTransaction, SendRequest, SubscribeRequest, Transaction,
     UnsubscribeRequest,
@@ -69,4 +82,4 @@ pub use request::{
 pub use subscriptions::SubscriptionHandle;
 
 pub use crate::frame::AckMode;
-pub use crate::session::Tolerance;
+pub use crate::session::{ReceiptId, Tolerance};

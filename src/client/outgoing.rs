@@ -3,16 +3,16 @@
 use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
-use super::receipts::{OutboxRange, ReceiptId, own_number};
+use super::receipts::{OutboxRange, own_number};
 use super::request::{
     AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
     check_headers,
 };
-use super::state::Disconnect;
+use super::state::{Disconnect, State};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
 use crate::frame::{Command, Frame, name};
-use crate::session::{Instant, Refused, RequestError, UsageError};
+use crate::session::{Instant, ReceiptId, Refused, RequestError, UsageError};
 use crate::version::Version;
 
 #[cfg(doc)]
@@ -220,7 +220,7 @@ impl<I: Instant> Client<I> {
             Ok(())
         })?;
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
-        self.state.disconnect_queued(version, Disconnect { receipt, frame });
+        self.state = State::Disconnecting(version, Disconnect { receipt, frame });
         self.connection.disconnecting(now);
         Ok(())
     }
@@ -254,28 +254,24 @@ impl<I: Instant> Client<I> {
         command: Command,
         request: EndTransaction<'_>,
     ) -> Result<(), Refused<Transaction>> {
-        self.try_end_transaction(command, &request)
-            .map_err(|error| Refused::new(error, request.transaction))
-    }
-
-    fn try_end_transaction(
-        &mut self,
-        command: Command,
-        request: &EndTransaction<'_>,
-    ) -> Result<(), RequestError> {
-        let version = self.ready()?;
-        self.check_transaction(Some(&request.transaction))?;
-        check_headers(command, request.headers.names())?;
-        self.queue(version, command, request.receipt, &[], |head| request.write(head))
+        let queued = self.ready().and_then(|version| {
+            self.session.check(request.transaction.session)?;
+            check_headers(command, request.headers.names())?;
+            self.queue(version, command, request.receipt, &[], |head| request.write(head))
+        });
+        queued.map_err(|error| Refused::new(error, request.transaction))
     }
 
     /// The version in which a request is written; an error if no request is accepted now.
     #[inline]
-    pub(super) fn ready(&self) -> Result<Version, RequestError> {
+    fn ready(&self) -> Result<Version, RequestError> {
         if self.connection.is_closed() || !self.connection.can_write() {
             return Err(RequestError::Ended);
         }
-        self.state.ready()
+        match self.state {
+            State::Connected(version) => Ok(version),
+            State::Connecting | State::Disconnecting(..) => Err(RequestError::NotConnected),
+        }
     }
 
     fn check_transaction(&self, transaction: Option<&Transaction>) -> Result<(), UsageError> {
@@ -303,7 +299,7 @@ impl<I: Instant> Client<I> {
 
     /// Queues a frame. `write` writes its head, with the `receipt` if there is one.
     #[inline]
-    pub(super) fn queue_with_receipt(
+    fn queue_with_receipt(
         &mut self,
         command: Command,
         receipt: Option<ReceiptId>,
@@ -321,9 +317,7 @@ impl<I: Instant> Client<I> {
         }
         Ok(())
     }
-}
 
-impl<I: Instant> Client<I> {
     /// Queues a frame that the application has built, in the version of the session. Every client
     /// command is allowed except CONNECT, STOMP and DISCONNECT.
     ///

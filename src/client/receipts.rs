@@ -2,24 +2,15 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use core::fmt;
 use core::time::Duration;
 
 use crate::codec::HeadWriter;
 use crate::frame::{Command, name, value};
 use crate::session::connection::Connection;
 use crate::session::keep_alive::{KeepAlive, Timer};
-use crate::session::{Instant, LimitExceeded, LimitKind, Owner, RequestError, UsageError};
-
-/// A receipt: [`Client::next_receipt`](super::Client::next_receipt) makes it, and any one request of
-/// the same session can ask for it.
-///
-/// `Display` writes the value of the `receipt` header.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ReceiptId {
-    number: u64,
-    owner: Owner,
-}
+use crate::session::{
+    Instant, LimitExceeded, LimitKind, Owner, ReceiptId, RequestError, UsageError,
+};
 
 /// A request whose receipt has not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,18 +72,6 @@ pub(super) struct Receipts {
 impl ReceiptId {
     pub(super) fn write(self, head: &mut HeadWriter<'_>) {
         head.decimal(name::RECEIPT, self.number);
-    }
-}
-
-impl fmt::Display for ReceiptId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.number.fmt(f)
-    }
-}
-
-impl fmt::Debug for ReceiptId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ReceiptId({})", self.number)
     }
 }
 

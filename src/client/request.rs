@@ -8,12 +8,11 @@ use core::fmt;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::receipts::ReceiptId;
 use super::state::SessionId;
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, SharedStr, name};
-use crate::session::UsageError;
+use crate::session::{ReceiptId, UsageError};
 
 /// A SEND, for [`Client::send`](super::Client::send).
 ///
@@ -516,7 +515,6 @@ impl fmt::Debug for ExtraHeaders<'_> {
 
 #[cfg(test)]
 mod tests {
-
     use alloc::format;
 
     use super::*;

@@ -1,9 +1,7 @@
-//! The states of a client session. Only this file changes them.
+//! The states of a client session, and what tells one session from the next.
 
-use core::fmt;
-
-use super::receipts::{OutboxRange, ReceiptId};
-use crate::session::{Owner, RequestError, UsageError};
+use super::receipts::OutboxRange;
+use crate::session::{Owner, ReceiptId, UsageError};
 use crate::version::Version;
 
 /// How far a session has come.
@@ -17,13 +15,8 @@ use crate::version::Version;
 ///
 /// The end of the session is not a state here: `Connection::is_closed` tells it, and the state stays
 /// as it was.
-#[derive(Clone, Copy)]
-pub(super) struct State {
-    current: Current,
-}
-
 #[derive(Clone, Copy, Debug)]
-enum Current {
+pub(super) enum State {
     Connecting,
     Connected(Version),
     Disconnecting(Version, Disconnect),
@@ -38,56 +31,24 @@ pub(super) struct Disconnect {
 }
 
 impl State {
-    pub(super) fn connect_queued() -> Self {
-        Self { current: Current::Connecting }
-    }
-
-    pub(super) fn connected(&mut self, version: Version) {
-        debug_assert!(self.is_connecting(), "a second CONNECTED is refused");
-        self.current = Current::Connected(version);
-    }
-
-    pub(super) fn disconnect_queued(&mut self, version: Version, disconnect: Disconnect) {
-        debug_assert_eq!(self.ready(), Ok(version), "a second DISCONNECT is refused");
-        self.current = Current::Disconnecting(version, disconnect);
-    }
-
-    pub(super) fn reconnected(&mut self) {
-        *self = Self::connect_queued();
-    }
-
     pub(super) fn is_connecting(self) -> bool {
-        matches!(self.current, Current::Connecting)
+        matches!(self, Self::Connecting)
     }
 
     /// The DISCONNECT, once it was queued.
     pub(super) fn disconnect(self) -> Option<Disconnect> {
-        match self.current {
-            Current::Connecting | Current::Connected(_) => None,
-            Current::Disconnecting(_, disconnect) => Some(disconnect),
+        match self {
+            Self::Connecting | Self::Connected(_) => None,
+            Self::Disconnecting(_, disconnect) => Some(disconnect),
         }
     }
 
     /// The version of the session, once CONNECTED was accepted.
     pub(super) fn version(self) -> Option<Version> {
-        match self.current {
-            Current::Connecting => None,
-            Current::Connected(version) | Current::Disconnecting(version, _) => Some(version),
+        match self {
+            Self::Connecting => None,
+            Self::Connected(version) | Self::Disconnecting(version, _) => Some(version),
         }
-    }
-
-    /// The version in which a request is written; an error in states that take no request.
-    pub(super) fn ready(self) -> Result<Version, RequestError> {
-        match self.current {
-            Current::Connected(version) => Ok(version),
-            Current::Connecting | Current::Disconnecting(..) => Err(RequestError::NotConnected),
-        }
-    }
-}
-
-impl fmt::Debug for State {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.current.fmt(f)
     }
 }
 

@@ -3,7 +3,8 @@
 use alloc::boxed::Box;
 use core::fmt;
 
-use super::ForeignProtocol;
+use super::ReceiptId;
+use super::foreign::ForeignProtocol;
 use crate::codec::{DecodeError, EncodeError};
 use crate::frame::{Command, Frame, SharedStr, name};
 use crate::version::{Version, VersionSet};
@@ -29,7 +30,7 @@ pub enum CloseReason {
         /// The ERROR.
         frame: Box<Frame>,
         /// The receipt that the broker says has failed with it.
-        receipt: Option<crate::client::ReceiptId>,
+        receipt: Option<ReceiptId>,
     },
     /// Server: the application failed the session with ERROR.
     Failed {

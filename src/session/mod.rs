@@ -292,6 +292,28 @@ impl fmt::Debug for Owner {
     }
 }
 
+/// A receipt: [`Client::next_receipt`](crate::Client::next_receipt) makes it, and any one request of
+/// the same session can ask for it.
+///
+/// `Display` writes the value of the `receipt` header.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReceiptId {
+    pub(crate) number: u64,
+    pub(crate) owner: Owner,
+}
+
+impl fmt::Display for ReceiptId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.number.fmt(f)
+    }
+}
+
+impl fmt::Debug for ReceiptId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ReceiptId({})", self.number)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::vec::Vec;
