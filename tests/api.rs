@@ -61,6 +61,7 @@ public_types! {
     client::Event,
     client::Leniency,
     client::Message,
+    client::Notice,
     client::ReceiptId,
     client::SendRequest<'static>,
     client::Sent,
@@ -219,3 +220,6 @@ fn source_files(directory: &Path) -> Vec<PathBuf> {
     let files = |path: PathBuf| if path.is_dir() { source_files(&path) } else { vec![path] };
     compiled.flat_map(files).collect()
 }
+
+#[cfg(feature = "std")]
+const _: fn(client::Client) -> client::Client<std::time::Instant> = |client| client;

@@ -41,7 +41,10 @@ impl Failure {
             (CloseReason::Error { frame, .. }, _) if !frame.body().is_empty() => {
                 let body = String::from_utf8_lossy(frame.body());
                 let body: String = body.trim().chars().take(BODY_SHOWN).collect();
-                Self::session(format_args!("{reason}: {body}"))
+                // `reason` would show only the first line of the body.
+                let message =
+                    frame.header("message").map_or("an error".into(), |it| format!("{it:?}"));
+                Self::session(format_args!("broker reported {message}: {body}"))
             }
             (CloseReason::Lost, Some(error)) => Self::session(format_args!("{reason}: {error}")),
             _ => Self::session(reason),

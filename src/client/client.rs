@@ -9,7 +9,9 @@ use bytes::BytesMut;
 use super::config::{ClientConfig, Leniency};
 use super::event::Event;
 use super::handshake::Offer;
+use super::notice::{HarmlessErrors, Notice, Notices};
 use super::receipts::{ReceiptDeadlines, Receipts, Unconfirmed};
+use super::renewals::Renewals;
 use super::state::{SessionId, State};
 use super::subscriptions::Subscriptions;
 use crate::codec::DecoderConfig;
@@ -46,6 +48,9 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     /// In a box, because most sessions have none.
     pub(super) receipt_deadlines: Option<Box<ReceiptDeadlines<I>>>,
     pub(super) subscriptions: Subscriptions,
+    pub(super) renewals: Renewals,
+    pub(super) harmless_errors: HarmlessErrors,
+    pub(super) notices: Notices,
     /// The number of the last transaction that was begun. It goes on from session to session.
     pub(super) last_transaction: u64,
 }
@@ -78,6 +83,9 @@ impl<I: Instant> Client<I> {
             receipts: Receipts::new(owner),
             receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::boxed),
             subscriptions: Subscriptions::new(owner),
+            renewals: Renewals::default(),
+            harmless_errors: HarmlessErrors::default(),
+            notices: Notices::default(),
             last_transaction: 0,
         })
     }
@@ -89,9 +97,9 @@ impl<I: Instant> Client<I> {
     /// the application may have to send again.
     ///
     /// Live subscriptions continue with the same handles and ids. When CONNECTED comes, their SUBSCRIBE
-    /// frames are queued again, without receipts, before [`Event::Connected`] is returned. To drop a
-    /// subscription, perhaps because the broker has refused it with ERROR, call
-    /// [`Client::unsubscribe`] before that.
+    /// frames are queued again before [`Event::Connected`] is returned. They ask for receipts that only the
+    /// session sees. If the broker refuses one, [`Notice::RenewalRefused`] names it. To drop a subscription,
+    /// call [`Client::unsubscribe`] before CONNECTED comes.
     ///
     /// Receipt numbers go on, so none is used twice. Tokens, transactions and receipts of the session
     /// that has ended are [`UsageError::Stale`].
@@ -116,6 +124,8 @@ impl<I: Instant> Client<I> {
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::boxed);
         self.subscriptions.reconnect();
+        self.renewals.reconnect();
+        self.harmless_errors = HarmlessErrors::default();
         Ok(unconfirmed)
     }
 
@@ -129,6 +139,15 @@ impl<I: Instant> Client<I> {
         let mut connection = Connection::new(Role::Server, decoder, config.heart_beat_timing, now);
         connection.queue(|out| offer.write_connect(config, out), &[])?;
         Ok((connection, offer))
+    }
+
+    /// The next piece of news that is no [`Event`], oldest first. Ask after [`Client::poll_event`], which makes
+    /// them. Allowed in every state.
+    ///
+    /// A program need not call this. At most 64 notices wait, also across [`Client::reconnect`]. Then the
+    /// oldest is dropped, first of those that need no action.
+    pub fn poll_notice(&mut self) -> Option<Notice> {
+        self.notices.pop()
     }
 
     /// Makes a receipt, for one request to ask for. Allowed in every state.
@@ -212,6 +231,10 @@ impl<I: Instant> Session for Client<I> {
     }
 
     fn handle_eof(&mut self) {
+        if let State::Disconnecting(_, disconnect) = &mut self.state {
+            let is_written = disconnect.frame.end <= self.connection.outbox.written();
+            disconnect.is_answered_by_eof |= is_written && self.connection.can_read();
+        }
         self.connection.handle_eof();
     }
 

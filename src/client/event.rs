@@ -24,8 +24,8 @@ pub enum Event {
     /// The broker has processed the request that asked for this receipt.
     Receipt(ReceiptId),
     /// The receipt has not come within
-    /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout). The session goes on: the receipt stays among the [unconfirmed](super::Client::unconfirmed) ones, and it
-    /// can still come.
+    /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout), as `poll_io` has found. The
+    /// session goes on: the receipt stays [unconfirmed](super::Client::unconfirmed), and it can still come.
     ReceiptOverdue(ReceiptId),
     /// A RECEIPT with this `receipt-id`, for which no request waits: none asked for it, or it came
     /// before, or the request is not completely written, so that the broker cannot have received it.
@@ -218,7 +218,7 @@ impl fmt::Debug for Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessageMeta {
     positions: Positions,
-    subscription: Option<SubscriptionHandle>,
+    pub(super) subscription: Option<SubscriptionHandle>,
     /// The version whose form the ACK has; `None` if the client does not acknowledge the message.
     ack_version: Option<Version>,
     deviations: Deviations,
@@ -247,7 +247,8 @@ impl MessageMeta {
             Some(id) => subscriptions.by_id(&id),
             None => {
                 let destination = bytes(positions.destination).unwrap_or_default();
-                subscriptions.by_destination(|it| *it.as_bytes() == *destination)
+                let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
+                same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
             }
         };
         let receiver = receiver.unwrap_or_default();
@@ -318,6 +319,13 @@ impl MessageMeta {
         };
         Ok(Self { positions, subscription: receiver.subscription, ack_version, deviations })
     }
+}
+
+/// Whether a subscription is to a pattern that can match a destination. Each broker has wildcards of its own, so
+/// only what stands before the first one is compared.
+fn may_match(pattern: &str, destination: &[u8]) -> bool {
+    let start = pattern.split_once(['*', '#', '>']).map(|(start, _)| start.trim_end_matches('.'));
+    start.is_some_and(|start| destination.starts_with(start.as_bytes()))
 }
 
 fn missing(name: &'static str) -> ProtocolError {

@@ -9,7 +9,7 @@ use super::config::{ClientConfig, ConnectCommand, VersionMismatch};
 use super::request::check_headers;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::escape::EscapeRules;
-use crate::frame::{Command, Frame, SharedStr, name};
+use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
 use crate::session::{HeartBeat, ProtocolError, UsageError};
 use crate::version::{Version, VersionSet};
 
@@ -19,7 +19,7 @@ use crate::version::{Version, VersionSet};
 #[derive(Clone, Debug)]
 pub(super) struct Offer {
     versions: VersionSet,
-    pub(super) highest: Version,
+    highest: Version,
     subprotocol: Option<Version>,
     version_mismatch: VersionMismatch,
     pub(super) heart_beat: HeartBeat,
@@ -83,6 +83,19 @@ impl Offer {
         Ok(())
     }
 
+    /// How an ERROR in the place of CONNECTED is read: as in the highest version that was offered.
+    ///
+    /// No text says which escapes are defined there. Undefined ones are kept as they are, because the
+    /// application needs this ERROR and not a decoding error about it.
+    pub(super) fn refusal_encoding(&self) -> HeaderEncoding {
+        match self.highest {
+            Version::V1_0 => HeaderEncoding::Padded,
+            Version::V1_1 | Version::V1_2 => {
+                HeaderEncoding::Escaped(EscapeRules::of(Some(self.highest), Command::Error))
+            }
+        }
+    }
+
     /// The version of a CONNECTED, if it is accepted.
     pub(super) fn version_of(&self, connected: &Frame) -> Result<Version, ProtocolError> {
         // STOMP 1.2, "Protocol Negotiation": brokers of 1.0 do not send the header.
@@ -118,7 +131,6 @@ fn escaped(value: &[u8]) -> Cow<'_, [u8]> {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     fn connect(config: &ClientConfig) -> Result<BytesMut, UsageError> {

@@ -1,17 +1,14 @@
 //! What each frame from the broker does to the session, and which event it makes.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message, MessageMeta};
-use super::receipts::OutboxRange;
+use super::notice::Notice;
 use super::state::State;
-use super::subscriptions::SubscriptionHandle;
-use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::escape::EscapeRules;
-use crate::frame::{Command, Frame, HeaderEncoding, Headers, SharedStr, name};
+use crate::codec::Layout;
+use crate::frame::{Command, Frame, Header, HeaderEncoding, SharedStr, name};
 use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError, ReceiptId};
 use crate::version::Version;
 
@@ -22,30 +19,29 @@ impl<I: Instant> Client<I> {
         if self.connection.is_closed() {
             return self.connection.take_close_reason().map(Event::Closed);
         }
-        let end = match self.connection.find_frame() {
-            Ok(Some(layout)) if layout.command == Command::Message => {
-                match self.check_message(self.connection.inbox.decoder.found_headers(layout)) {
-                    // The event is built here, because it is large and each return would copy it.
-                    Ok(meta) => {
-                        let frame = self.connection.take_frame(layout);
-                        return Some(Event::Message(Message::new(frame, meta, self.session)));
-                    }
-                    Err(error) => CloseReason::Protocol(error),
-                }
-            }
-            Ok(Some(layout)) => {
+        let end = loop {
+            let layout = match self.connection.find_frame() {
+                Ok(Some(layout)) => layout,
+                Ok(None) => return self.next_overdue().map(Event::ReceiptOverdue),
+                Err(reason) => break self.end_of_stream(reason),
+            };
+            if let (Command::Message, Some(version)) = (layout.command, self.state.version()) {
+                let headers = self.connection.inbox.decoder.found_headers(layout);
+                let meta =
+                    match MessageMeta::of(headers, version, &self.subscriptions, self.leniency) {
+                        Ok(meta) => meta,
+                        Err(error) => break CloseReason::Protocol(error),
+                    };
+                self.renewals.message_came(meta.subscription);
+                // The event is built here, because it is large and each return would copy it.
                 let frame = self.connection.take_frame(layout);
-                match self.handle_frame(frame) {
-                    Event::Closed(reason) => reason,
-                    event => {
-                        // After CONNECTED this starts the heart-beats now and not at the next call.
-                        self.connection.advance(now);
-                        return Some(event);
-                    }
-                }
+                return Some(Event::Message(Message::new(frame, meta, self.session)));
             }
-            Ok(None) => return self.next_overdue().map(Event::ReceiptOverdue),
-            Err(reason) => self.end_of_stream(reason),
+            match self.handle_frame(layout, now) {
+                Ok(None) => {}
+                Ok(event) => return event,
+                Err(reason) => break reason,
+            }
         };
         self.connection.close(end);
         self.receipt_deadlines = None;
@@ -70,24 +66,27 @@ impl<I: Instant> Client<I> {
         deadlines.next_overdue()
     }
 
-    #[inline]
-    fn check_message(&self, message: Headers<'_>) -> Result<MessageMeta, ProtocolError> {
-        match self.state.version() {
-            Some(version) => MessageMeta::of(message, version, &self.subscriptions, self.leniency),
-            None => Err(ProtocolError::UnexpectedFrame(Command::Message)),
-        }
-    }
-
-    /// The event of a frame other than MESSAGE.
-    #[cold]
-    fn handle_frame(&mut self, frame: Frame) -> Event {
-        let event = match (frame.command(), self.state.version()) {
+    /// The event of a frame other than MESSAGE, if it makes one. The error says how the frame ends the session.
+    #[inline(never)]
+    fn handle_frame(&mut self, layout: Layout, now: I) -> Result<Option<Event>, CloseReason> {
+        let frame = self.connection.take_frame(layout);
+        match (frame.command(), self.state.version()) {
             (Command::Receipt, Some(_)) => self.handle_receipt(&frame),
-            (Command::Error, version) => Ok(self.handle_error(frame, version)),
-            (Command::Connected, None) => self.handle_connected(frame),
-            (command, _) => Err(ProtocolError::UnexpectedFrame(command)),
-        };
-        event.unwrap_or_else(|error| Event::Closed(CloseReason::Protocol(error)))
+            (Command::Error, _) => {
+                self.connection.note_error();
+                let notice = self.harmless_errors.accept(&frame, self.connection.stats());
+                let Some(notice) = notice else { return Err(self.end_by_error(frame)) };
+                self.notices.push(notice);
+                Ok(None)
+            }
+            (Command::Connected, None) => {
+                let event = self.handle_connected(frame).map_err(CloseReason::Protocol)?;
+                // The heart-beats start now, and not with the next call.
+                self.connection.advance(now);
+                Ok(Some(event))
+            }
+            (command, _) => Err(CloseReason::Protocol(ProtocolError::UnexpectedFrame(command))),
+        }
     }
 
     #[cold]
@@ -115,96 +114,95 @@ impl<I: Instant> Client<I> {
         self.connection.connected(version, self.offer.heart_beat, theirs);
         let heart_beat = self.connection.heart_beat_intervals();
         self.state = State::Connected(version);
-        let not_renewed = self.renew_subscriptions(version);
+        let not_renewed =
+            self.renewals.renew(&mut self.subscriptions, &mut self.connection, version);
         Ok(Event::Connected(Connected { frame, version, heart_beat, not_renewed, deviations }))
     }
 
-    /// Queues SUBSCRIBE for the live subscriptions of the previous session. Those whose SUBSCRIBE
-    /// cannot be written end, and are the result.
-    fn renew_subscriptions(&mut self, version: Version) -> Vec<SubscriptionHandle> {
-        let mut not_renewed = Vec::new();
-        for subscription in self.subscriptions.live() {
-            let write = |out: &mut _| -> Result<(), EncodeError> {
-                let mut head = HeadWriter::new(out, Command::Subscribe, version);
-                subscription.write(&mut head)?;
-                head.finish();
-                Ok(())
-            };
-            if self.connection.queue(write, &[]).is_err() {
-                not_renewed.push(subscription.handle);
+    fn handle_receipt(&mut self, frame: &Frame) -> Result<Option<Event>, CloseReason> {
+        let Some(receipt_id) = frame.headers().find(name::RECEIPT_ID) else {
+            let (command, name) = (Command::Receipt, name::RECEIPT_ID);
+            return Err(CloseReason::Protocol(ProtocolError::MissingHeader { command, name }));
+        };
+        let id = receipt_id.value_bytes();
+        if let Some((receipt, command)) = self.take_pending(&id) {
+            if command == Command::Subscribe {
+                self.renewals.subscribe_confirmed();
             }
+            return Ok(Some(Event::Receipt(receipt)));
         }
-        for handle in &not_renewed {
-            self.subscriptions.remove(*handle);
+        if let Some((_, renewal)) = self.renewals.answer(&id) {
+            self.renewals.subscribe_confirmed();
+            self.receipts.answered(renewal.start);
+            return Ok(None);
         }
-        not_renewed
+        // The broker cannot answer a frame before it was written to its end.
+        let written = self.connection.outbox.written();
+        let disconnect = self.state.disconnect().filter(|it| it.frame.end <= written);
+        if let Some(disconnect) =
+            disconnect.filter(|it| self.receipts.issued(&id) == Some(it.receipt))
+        {
+            self.receipts.answered(disconnect.frame.start);
+            return Err(CloseReason::Disconnected);
+        }
+        // It can answer a frame of `send_frame`, which was queued behind all renewals.
+        self.receipts.answered(self.renewals.end());
+        Ok(Some(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))))
+    }
+
+    /// Ends the wait of the request that the `receipt-id` of a RECEIPT or an ERROR names.
+    fn take_pending(&mut self, receipt_id: &[u8]) -> Option<(ReceiptId, Command)> {
+        let (receipt, request) =
+            self.receipts.confirm(receipt_id, self.connection.outbox.written())?;
+        if let Some(deadlines) = &mut self.receipt_deadlines {
+            deadlines.remove(request.frame);
+        }
+        if request.command == Command::Unsubscribe {
+            self.renewals.unsubscribe_answered(receipt);
+        }
+        Some((receipt, request.command))
     }
 
     /// The reason for which the session ends when no frame can follow.
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
-        match reason {
+        let last_words = self.harmless_errors.take_last_words(self.connection.stats());
+        match (reason, last_words) {
+            (CloseReason::Eof | CloseReason::Lost, Some(error)) => {
+                // It is about an UNSUBSCRIBE, which was queued behind all renewals.
+                self.receipts.answered(self.renewals.end());
+                self.end_by_error(error)
+            }
             // STOMP 1.2, "Connection Lingering": the broker may close so fast that its last RECEIPT
             // is lost.
-            CloseReason::Eof if self.has_written_disconnect() => CloseReason::Disconnected,
-            reason => reason,
-        }
-    }
-
-    fn handle_receipt(&mut self, frame: &Frame) -> Result<Event, ProtocolError> {
-        let missing =
-            ProtocolError::MissingHeader { command: Command::Receipt, name: name::RECEIPT_ID };
-        let receipt_id = frame.headers().find(name::RECEIPT_ID).ok_or(missing)?;
-        let bytes = receipt_id.value_bytes();
-        if let Some((receipt, request)) =
-            self.receipts.confirm(&bytes, self.connection.outbox.written())
-        {
-            if let Some(deadlines) = &mut self.receipt_deadlines {
-                deadlines.remove(request.frame);
-            }
-            return Ok(Event::Receipt(receipt));
-        }
-        match self.state.disconnect() {
-            Some(disconnect)
-                if self.receipts.issued(&bytes) == Some(disconnect.receipt)
-                    && self.has_written(disconnect.frame) =>
+            (CloseReason::Eof, None)
+                if self.state.disconnect().is_some_and(|it| it.is_answered_by_eof) =>
             {
-                self.receipts.answered(disconnect.frame);
-                Ok(Event::Closed(CloseReason::Disconnected))
+                CloseReason::Disconnected
             }
-            _ => Ok(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))),
+            (reason, _) => reason,
         }
     }
 
-    fn has_written_disconnect(&self) -> bool {
-        self.state.disconnect().is_some_and(|disconnect| self.has_written(disconnect.frame))
-    }
-
-    /// Whether a frame was taken from the outbox to its end. The broker cannot answer it before.
-    fn has_written(&self, frame: OutboxRange) -> bool {
-        frame.end <= self.connection.outbox.written()
-    }
-
-    /// An ERROR ends the session in every version: some brokers do not close the connection after it,
-    /// but no broker promises to go on (STOMP 1.2, "ERROR").
+    /// Finds the request or the renewal that an ERROR is about.
     #[cold]
-    fn handle_error(&mut self, mut frame: Frame, version: Option<Version>) -> Event {
-        self.connection.note_error();
-        if version.is_none() {
-            // No text says which escapes are defined before CONNECTED. Undefined ones are kept as they
-            // are, because the application needs this ERROR and not a decoding error about it.
-            let escapes = EscapeRules::of(Some(self.offer.highest), Command::Error);
-            frame.reread(match self.offer.highest {
-                Version::V1_0 => HeaderEncoding::Padded,
-                Version::V1_1 | Version::V1_2 => HeaderEncoding::Escaped(escapes),
-            });
+    fn end_by_error(&mut self, mut frame: Frame) -> CloseReason {
+        if self.state.is_connecting() {
+            frame.reread(self.offer.refusal_encoding());
         }
-        let receipt_id = frame.headers().find(name::RECEIPT_ID);
-        let written = self.connection.outbox.written();
-        let receipt = receipt_id.and_then(|it| self.receipts.confirm(&it.value_bytes(), written));
-        Event::Closed(CloseReason::Error {
-            frame: Box::new(frame),
-            receipt: receipt.map(|it| it.0),
-        })
+        let (receipt, renewal) =
+            match frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes) {
+                Some(id) => {
+                    (self.take_pending(&id), self.renewals.answer(&id).map(|(handle, _)| handle))
+                }
+                None => (
+                    None,
+                    self.renewals.suspect(self.receipts.received, self.connection.outbox.written()),
+                ),
+            };
+        if let Some(subscription) = renewal {
+            self.notices.push(Notice::RenewalRefused { subscription });
+        }
+        CloseReason::Error { frame: Box::new(frame), receipt: receipt.map(|(receipt, _)| receipt) }
     }
 }

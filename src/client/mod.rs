@@ -58,6 +58,8 @@
 // | When is a request refused, and what is remembered of it?     | outgoing.rs      |
 // | Which receipts are pending, and when is one overdue?         | receipts.rs      |
 // | To which subscription does a MESSAGE belong?                 | subscriptions.rs |
+// | What does the next session repeat, and what was refused?     | renewals.rs      |
+// | Which news is no event, and which ERROR ends nothing?        | notice.rs        |
 
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;
@@ -65,8 +67,10 @@ mod config;
 mod event;
 mod handshake;
 mod incoming;
+mod notice;
 mod outgoing;
 mod receipts;
+mod renewals;
 mod request;
 mod state;
 mod subscriptions;
@@ -74,6 +78,7 @@ mod subscriptions;
 pub use client::Client;
 pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMismatch};
 pub use event::{Connected, Event, Message};
+pub use notice::Notice;
 pub use receipts::{Sent, Unconfirmed};
 pub use request::{
     AckRequest, AckToken, EndTransaction, SendRequest, SubscribeRequest, Transaction,

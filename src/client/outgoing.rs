@@ -1,5 +1,7 @@
 //! Requests of the application: each is checked, then queued, then remembered.
 
+use alloc::boxed::Box;
+
 use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
@@ -92,12 +94,17 @@ impl<I: Instant> Client<I> {
     /// and the new session does not renew it. Do this with a subscription that the broker has refused
     /// with ERROR; otherwise every session renews it and is refused again.
     ///
+    /// An UNSUBSCRIBE that an earlier session left [unconfirmed](Client::unconfirmed) can be repeated with the
+    /// same handle, for example to delete a durable subscription. SUBSCRIBE is queued before it, because a
+    /// broker ends only a subscription of the same session.
+    ///
     /// # Errors
     ///
     /// * [`UsageError::UnknownSubscription`]: the subscription has ended.
     /// * [`UsageError::Stale`]: it is of another client.
     /// * [`RequestError::NotConnected`]: also before CONNECTED if there is nothing to drop, or if the
-    ///   request asks for a receipt, which the broker would not send.
+    ///   request has a receipt or headers, which the broker would not see.
+    /// * [`UsageError::DuplicateSubscription`]: it is repeated, and a live subscription has its `id` now.
     /// * Otherwise those of [`Client::send`].
     pub fn unsubscribe<'a>(
         &mut self,
@@ -112,12 +119,29 @@ impl<I: Instant> Client<I> {
         };
         check_headers(Command::Unsubscribe, request.headers.names())?;
         self.connection.check_room()?;
-        let subscription = self.subscriptions.get(request.subscription)?.clone();
-        self.queue(version, Command::Unsubscribe, request.receipt, &[], |head| {
+        let repeated = self.renewals.left_unconfirmed(request.subscription);
+        let is_repeated = repeated.is_some();
+        let subscription =
+            repeated.map_or_else(|| self.subscriptions.get(request.subscription), Ok)?.clone();
+        let write = |head: &mut HeadWriter<'_>| {
             head.header(name::ID.as_bytes(), subscription.id.as_bytes())?;
             request.headers.write_with_receipt(head, request.receipt)
-        })?;
+        };
+        if is_repeated {
+            // Whatever can refuse the second frame is checked before the first one is queued.
+            if self.subscriptions.is_live(subscription.id.as_bytes()) {
+                return Err(UsageError::DuplicateSubscription.into());
+            }
+            if let Some(receipt) = request.receipt {
+                self.receipts.check(receipt, self.connection.limits().max_pending_receipts)?;
+            }
+            write(&mut HeadWriter::new(&mut BytesMut::new(), Command::Unsubscribe, version))?;
+            self.queue(version, Command::Subscribe, None, &[], |head| subscription.write(head))?;
+        }
+        self.queue(version, Command::Unsubscribe, request.receipt, &[], write)?;
         let max = self.connection.limits().max_subscriptions;
+        self.harmless_errors.unsubscribe_queued(self.connection.outbox.end());
+        self.renewals.unsubscribe_queued(&subscription, request.receipt, max);
         self.subscriptions.end(subscription, max);
         Ok(())
     }
@@ -205,6 +229,8 @@ impl<I: Instant> Client<I> {
     ///   [`disconnect_timeout`](crate::codec::Limits::disconnect_timeout) has passed without progress, or
     ///   [`max_disconnect_timeout`](crate::codec::Limits::max_disconnect_timeout) in all. The broker can
     ///   have many messages to send before it comes to the DISCONNECT.
+    /// * Any other reason that ends a session meanwhile, such as an ERROR, or [`CloseReason::PeerSilent`] if
+    ///   the heart-beats of the broker stop.
     ///
     /// To end the session without waiting, drop the connection.
     ///
@@ -220,7 +246,8 @@ impl<I: Instant> Client<I> {
             Ok(())
         })?;
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
-        self.state = State::Disconnecting(version, Disconnect { receipt, frame });
+        let disconnect = Disconnect { receipt, frame, is_answered_by_eof: false };
+        self.state = State::Disconnecting(version, Box::new(disconnect));
         self.connection.disconnecting(now);
         Ok(())
     }
@@ -232,6 +259,9 @@ impl<I: Instant> Client<I> {
             return Err(RequestError::NotConnected);
         }
         check_headers(Command::Unsubscribe, request.headers.names())?;
+        if request.headers.names().next().is_some() {
+            return Err(RequestError::NotConnected);
+        }
         self.subscriptions.remove(request.subscription);
         Ok(())
     }
@@ -326,8 +356,8 @@ impl<I: Instant> Client<I> {
     /// the frame is the text of a [`ReceiptId`](super::ReceiptId) of this session, otherwise
     /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt).
     ///
-    /// The session names receipts, subscriptions and transactions by decimal numbers from 1 on. Name
-    /// those of the frame differently.
+    /// The session names receipts, subscriptions and transactions by decimal numbers from 1 on, and the
+    /// receipts of renewals `renewal-` and such a number. Name those of the frame differently.
     ///
     /// # Errors
     ///
@@ -360,7 +390,11 @@ impl<I: Instant> Client<I> {
         let receipt = receipt.and_then(|receipt| self.receipts.issued(&receipt.value_bytes()));
         let write =
             |out: &mut _| write_head(frame.as_frame_ref(), version, ContentLength::Automatic, out);
-        self.queue_with_receipt(command, receipt, &[frame.body()], write)
+        self.queue_with_receipt(command, receipt, &[frame.body()], write)?;
+        if command == Command::Unsubscribe {
+            self.harmless_errors.unsubscribe_queued(self.connection.outbox.end());
+        }
+        Ok(())
     }
 
     /// Refuses a frame with a number by which the session names something else, or may do so later:

@@ -66,7 +66,7 @@ pub(super) struct Receipts {
     /// The receipts that have not come, each with the request that asked for it.
     pending: BTreeMap<u64, Pending>,
     /// How many bytes the broker is known to have received.
-    received: u64,
+    pub(super) received: u64,
 }
 
 impl ReceiptId {
@@ -133,14 +133,14 @@ impl Receipts {
         let number = own_number(receipt_id)?;
         let request = *self.pending.get(&number).filter(|it| it.frame.end <= written)?;
         self.pending.remove(&number);
-        self.answered(request.frame);
+        self.answered(request.frame.start);
         Some((self.id(number), request))
     }
 
-    /// The broker has answered a frame, so it has received all frames before it (STOMP 1.2, "RECEIPT":
+    /// The broker has answered the frame at `start`, so it has received all frames before it (STOMP 1.2, "RECEIPT":
     /// "a receipt is also a cumulative acknowledgment").
-    pub(super) fn answered(&mut self, frame: OutboxRange) {
-        self.received = self.received.max(frame.start);
+    pub(super) fn answered(&mut self, start: u64) {
+        self.received = self.received.max(start);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -345,7 +345,7 @@ mod tests {
             [Received, Written],
             "the later one says so of the earlier"
         );
-        receipts.answered(OutboxRange { start: 30, end: 40 });
+        receipts.answered(30);
         assert_eq!(sent(&receipts, 40), [Received, Received]);
         receipts.reconnect();
         assert_eq!(receipts.unconfirmed(99).count(), 0);

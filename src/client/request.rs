@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use super::state::SessionId;
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
-use crate::frame::{AckMode, Command, Frame, SharedStr, name};
+use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
 use crate::session::{ReceiptId, UsageError};
 
 /// A SEND, for [`Client::send`](super::Client::send).
@@ -81,6 +81,13 @@ impl<'a> SendRequest<'a> {
         self
     }
 
+    /// Sets a header, in the place of all of that name that were [relayed](Self::relay) or added before. Of
+    /// repeated headers the first counts, so [`header`](Self::header) cannot change a relayed one.
+    pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.set(name, value);
+        self
+    }
+
     /// Sets the body. A large one is shared, not copied.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
@@ -113,7 +120,7 @@ impl<'a> SendRequest<'a> {
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         match self.relayed {
             None => head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?,
-            Some(frame) => relay(frame, head)?,
+            Some(frame) => relay(frame, &self.headers, head)?,
         }
         if let Some(transaction) = self.transaction {
             transaction.write(head);
@@ -125,11 +132,15 @@ impl<'a> SendRequest<'a> {
 
 /// Writes `destination` and the headers of a message that do not belong to its session.
 #[cold]
-fn relay(frame: &Frame, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+fn relay(
+    frame: &Frame,
+    added: &ExtraHeaders<'_>,
+    head: &mut HeadWriter<'_>,
+) -> Result<(), EncodeError> {
     if let Some(destination) = frame.headers().find(name::DESTINATION) {
         head.entry(destination)?;
     }
-    for header in frame.headers().iter().filter(|it| !name::is_of_session(it.raw_name())) {
+    for header in added.kept_of(frame).filter(|it| !name::is_of_session(it.raw_name())) {
         head.entry(header)?;
     }
     Ok(())
@@ -199,6 +210,12 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
+    /// Sets a header, as [`SendRequest::set_header`] does.
+    pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.set(name, value);
+        self
+    }
+
     /// Adds a header after the others, such as `selector`; not one that the request
     /// [owns](SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
@@ -223,7 +240,7 @@ impl SubscribeRequest<'_> {
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
         const OWNED: [&str; 5] =
             [name::ID, name::DESTINATION, name::ACK, name::RECEIPT, name::CONTENT_LENGTH];
-        let relayed = self.relayed.into_iter().flat_map(|frame| frame.headers().iter());
+        let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.kept_of(frame));
         let relayed = relayed.map(|header| (header.name(), header.value()));
         let added = self.headers.iter().map(|(name, value)| (name.into(), value.into()));
         relayed.filter(|(name, _)| !OWNED.contains(&&**name)).chain(added)
@@ -472,15 +489,34 @@ impl From<Transaction> for EndTransaction<'_> {
 
 /// Headers of the application, in its order.
 #[derive(Clone, Default)]
-pub(super) struct ExtraHeaders<'a>(SmallVec<[(&'a str, &'a str); 4]>);
+pub(super) struct ExtraHeaders<'a> {
+    all: SmallVec<[(&'a str, &'a str); 4]>,
+    /// So many of the first ones replace relayed headers.
+    replacing: usize,
+}
 
 impl<'a> ExtraHeaders<'a> {
     pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
-        self.0.push((name, value));
+        self.all.push((name, value));
+    }
+
+    fn set(&mut self, name: &'a str, value: &'a str) {
+        let at = self.names().take(self.replacing).filter(|it| *it != name).count();
+        self.all.retain(|(it, _)| *it != name);
+        self.all.insert(at, (name, value));
+        self.replacing = at + 1;
+    }
+
+    /// The headers of a relayed frame that were not replaced.
+    fn kept_of<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
+        relayed
+            .headers()
+            .iter()
+            .filter(|it| !self.names().take(self.replacing).any(|name| it.name() == name))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.0.iter().copied()
+        self.all.iter().copied()
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {

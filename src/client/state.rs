@@ -1,5 +1,7 @@
 //! The states of a client session, and what tells one session from the next.
 
+use alloc::boxed::Box;
+
 use super::receipts::OutboxRange;
 use crate::session::{Owner, ReceiptId, UsageError};
 use crate::version::Version;
@@ -15,11 +17,11 @@ use crate::version::Version;
 ///
 /// The end of the session is not a state here: `Connection::is_closed` tells it, and the state stays
 /// as it was.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) enum State {
     Connecting,
     Connected(Version),
-    Disconnecting(Version, Disconnect),
+    Disconnecting(Version, Box<Disconnect>),
 }
 
 /// The DISCONNECT that was queued.
@@ -28,15 +30,17 @@ pub(super) struct Disconnect {
     /// The receipt that it asks for, which ends the session.
     pub(super) receipt: ReceiptId,
     pub(super) frame: OutboxRange,
+    /// Whether the broker has ended its stream after the frame was written.
+    pub(super) is_answered_by_eof: bool,
 }
 
 impl State {
-    pub(super) fn is_connecting(self) -> bool {
+    pub(super) fn is_connecting(&self) -> bool {
         matches!(self, Self::Connecting)
     }
 
     /// The DISCONNECT, once it was queued.
-    pub(super) fn disconnect(self) -> Option<Disconnect> {
+    pub(super) fn disconnect(&self) -> Option<&Disconnect> {
         match self {
             Self::Connecting | Self::Connected(_) => None,
             Self::Disconnecting(_, disconnect) => Some(disconnect),
@@ -44,10 +48,10 @@ impl State {
     }
 
     /// The version of the session, once CONNECTED was accepted.
-    pub(super) fn version(self) -> Option<Version> {
+    pub(super) fn version(&self) -> Option<Version> {
         match self {
             Self::Connecting => None,
-            Self::Connected(version) | Self::Disconnecting(version, _) => Some(version),
+            Self::Connected(version) | Self::Disconnecting(version, _) => Some(*version),
         }
     }
 }

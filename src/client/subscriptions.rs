@@ -264,8 +264,6 @@ impl Subscriptions {
 mod tests {
     use alloc::format;
 
-    use proptest::prelude::*;
-
     use super::*;
     use crate::session::Identity;
 

@@ -309,7 +309,12 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
             {
                 line
             }
-            (None, Some(line)) if is_fully_escaped(header) => line,
+            // An ERROR that came before CONNECTED can have undefined escapes.
+            (None, Some(line))
+                if is_fully_escaped(header) && self.escapes.first_undefined(line).is_none() =>
+            {
+                line
+            }
             _ => return self.header(&header.name_bytes(), &header.value_bytes()),
         };
         self.out.append_bytes(line);

@@ -1,6 +1,8 @@
 //! Who erred: how a session ended, what the peer did wrong, and why a request was refused.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
+use alloc::string::String;
 use core::fmt;
 
 use super::ReceiptId;
@@ -25,7 +27,7 @@ pub enum CloseReason {
     PeerSilent,
     /// The peer broke the protocol.
     Protocol(ProtocolError),
-    /// Client: the broker sent ERROR.
+    /// Client: the broker sent ERROR. `Display` shows its `message` and the first line of its body.
     Error {
         /// The ERROR.
         frame: Box<Frame>,
@@ -57,13 +59,28 @@ impl fmt::Display for CloseReason {
             Self::TimedOut => f.write_str("peer did not answer in time"),
             Self::PeerSilent => f.write_str("peer fell silent"),
             Self::Protocol(error) => write!(f, "protocol error: {error}"),
-            Self::Error { frame, .. } => match frame.header(name::MESSAGE) {
-                Some(message) => write!(f, "broker reported {message:?}"),
-                None => f.write_str("broker reported an error"),
-            },
+            Self::Error { frame, .. } => {
+                let (message, why) = (frame.header(name::MESSAGE), explanation(frame));
+                match &message {
+                    Some(message) => write!(f, "broker reported {message:?}")?,
+                    None => f.write_str("broker reported an error")?,
+                }
+                if why.is_empty() || message.as_ref() == Some(&why) {
+                    return Ok(());
+                }
+                write!(f, ": {why:?}")
+            }
             Self::Failed { message } => write!(f, "failed by the application: {message:?}"),
         }
     }
+}
+
+/// The first line of the body of an ERROR, cut after 200 bytes. Further lines can be a stack trace, or a copy
+/// of the refused frame with its credentials.
+pub(crate) fn explanation(error: &Frame) -> Cow<'_, str> {
+    let body = error.body().trim_ascii_start();
+    let line = body.get(..200).unwrap_or(body).split(|byte| *byte == b'\n').next();
+    String::from_utf8_lossy(line.unwrap_or_default().trim_ascii_end())
 }
 
 /// The peer broke the protocol. Fatal: the session ends with it.

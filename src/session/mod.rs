@@ -13,6 +13,7 @@ use core::{fmt, ptr};
 
 use bytes::BytesMut;
 
+pub(crate) use error::explanation;
 pub use error::{
     CloseReason, LimitExceeded, LimitKind, ProtocolError, Refused, RequestError, UsageError,
 };

@@ -1,7 +1,8 @@
 //! How a session ends: DISCONNECT, ERROR, and what the driver still does.
 
-use bytes::Buf;
+use bytes::{Buf, BytesMut};
 use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::codec::{ContentLength, encode};
 use stomp_proto::{CloseReason, HeartBeat, ProtocolError, RequestError};
 use stomp_test::client_end::{ClientEnd, config, limited, message};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms, receipt};
@@ -218,7 +219,7 @@ fn an_error_is_the_last_event() {
 #[test]
 fn an_error_needs_no_message_header() {
     let reason = ClientEnd::connected(V1_2).ends("ERROR\n\nboom\0");
-    assert_eq!(reason.to_string(), "broker reported an error");
+    assert_eq!(reason.to_string(), "broker reported an error: \"boom\"");
     let CloseReason::Error { frame, .. } = reason else { panic!("{reason:?}") };
     assert_eq!(frame.body(), "boom");
     let reason = ClientEnd::connected(V1_2).ends("ERROR\nmessage:a\\nb\n\n\0");
@@ -491,4 +492,38 @@ fn after_the_total_time_of_disconnect_nothing_is_read_and_the_inbox_is_handed_ou
         }
     };
     assert_eq!((reason, fed, taken), (CloseReason::TimedOut, 120, 120));
+}
+
+#[test]
+fn the_reason_shows_the_first_line_of_the_body_of_an_error() {
+    let long = "x".repeat(200);
+    for (body, shown) in [
+        ("access refused\r\npasscode:hush", ": \"access refused\""),
+        ("\n \x1b[31m\n", ": \"\\u{1b}[31m\""),
+        ("Bad CONNECT\n", ""),
+        ("\n", ""),
+        (&long.repeat(2), &format!(": {long:?}")),
+    ] {
+        let reason =
+            ClientEnd::new(config()).ends(format!("ERROR\nmessage:Bad CONNECT\n\n{body}\0"));
+        assert_eq!(reason.to_string(), format!("broker reported \"Bad CONNECT\"{shown}"));
+    }
+}
+
+#[test]
+fn a_stream_that_ended_before_disconnect_was_written_is_no_answer_however_late_it_is_polled() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.client.handle_eof();
+    app.disconnect();
+    app.client.handle_eof();
+    assert_eq!(app.events(), ["CLOSED Eof"]);
+}
+
+#[test]
+fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
+    let reason = ClientEnd::new(config()).ends("ERROR\nmessage:no\\c \\temp\n\nx\0");
+    let CloseReason::Error { frame, .. } = reason else { panic!("{reason:?}") };
+    let mut out = BytesMut::new();
+    encode(frame.as_frame_ref(), V1_2, ContentLength::Automatic, &mut out).unwrap();
+    assert_eq!(out, "ERROR\nmessage:no\\c \\\\temp\ncontent-length:1\n\nx\0");
 }

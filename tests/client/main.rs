@@ -18,6 +18,7 @@ mod heart_beats;
 mod leniencies;
 mod limits;
 mod messages;
+mod notices;
 mod promises;
 mod receipts;
 mod reconnecting;

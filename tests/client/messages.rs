@@ -210,3 +210,22 @@ fn not_polling_is_back_pressure() {
     assert!(app.wants_read());
     assert_eq!(app.events(), NOTHING);
 }
+
+#[test]
+fn on_1_0_a_message_without_subscription_belongs_to_the_pattern_that_can_match_it() {
+    let mut app = ClientEnd::connected(V1_0);
+    let pattern = app.subscribe_to("/topic/a.#", AckMode::Client);
+    let exact = app.subscribe_to("/topic/a.exact", AckMode::Auto);
+    app.subscribe_to("/topic/a.both.*", AckMode::Auto);
+    for (destination, expected) in [
+        ("/topic/a.b", (Some(pattern), true)),
+        ("/topic/a", (Some(pattern), true)),
+        ("/topic/a.exact", (Some(exact), false)),
+        ("/topic/a.both.c", (None, false)),
+        ("/queue/a", (None, false)),
+    ] {
+        let message =
+            app.message(format!("MESSAGE\nmessage-id:1\ndestination:{destination}\n\n\0"));
+        assert_eq!((message.subscription(), message.token().is_some()), expected, "{destination}");
+    }
+}

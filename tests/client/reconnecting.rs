@@ -42,11 +42,11 @@ fn live_subscriptions_are_renewed_before_the_connected_event() {
     assert_eq!(
         app.written(),
         [
-            "SUBSCRIBE\nid:1\ndestination:/a\n\n\0",
-            "SUBSCRIBE\nid:du\\crable\ndestination:/b\nack:client\nselector:a\\cb\n\n\0",
+            "SUBSCRIBE\nid:1\ndestination:/a\nreceipt:renewal-1\n\n\0",
+            "SUBSCRIBE\nid:du\\crable\ndestination:/b\nack:client\nselector:a\\cb\nreceipt:renewal-3\n\n\0",
         ]
     );
-    assert_eq!(app.client.unconfirmed().count(), 0, "receipts are not asked for again");
+    assert_eq!(app.client.unconfirmed().count(), 0, "only the session sees their receipts");
     assert_eq!(app.message(message("1", "m")).subscription(), Some(first));
     let message_of_named = app.message(message("du\\crable", "m"));
     assert_eq!(message_of_named.subscription(), Some(named));
@@ -195,14 +195,14 @@ fn a_subscription_that_cannot_be_renewed_ends() {
     connect(&mut app, V1_0);
     let connected = app.connects("");
     assert_eq!(connected.not_renewed(), [odd]);
-    assert_eq!(app.written(), ["SUBSCRIBE\nid:2\ndestination:/q\n\n\0"]);
+    assert_eq!(app.written(), ["SUBSCRIBE\nid:2\ndestination:/q\nreceipt:renewal-2\n\n\0"]);
     assert_eq!(app.client.unsubscribe(odd), Err(UsageError::UnknownSubscription.into()));
     assert_eq!(app.client.unsubscribe(plain), Ok(()));
 }
 
 #[test]
 fn a_client_reconnects_in_any_state() {
-    let subscribe = ["SUBSCRIBE\nid:1\ndestination:/a\n\n\0"];
+    let subscribe = ["SUBSCRIBE\nid:1\ndestination:/a\nreceipt:renewal-1\n\n\0"];
     let mut app = ClientEnd::connected(V1_2);
     app.subscribe_to("/a", AckMode::Auto);
     for _ in 0..2 {
@@ -281,8 +281,10 @@ fn a_refused_subscription_can_be_dropped_before_renewal() {
     reconnect(&mut app);
     connect(&mut app, V1_2);
     app.events();
-    let again =
-        ["SUBSCRIBE\nid:1\ndestination:/good\n\n\0", "SUBSCRIBE\nid:2\ndestination:/bad\n\n\0"];
+    let again = [
+        "SUBSCRIBE\nid:1\ndestination:/good\nreceipt:renewal-1\n\n\0",
+        "SUBSCRIBE\nid:2\ndestination:/bad\nreceipt:renewal-2\n\n\0",
+    ];
     assert_eq!(app.written(), again, "as long as nobody drops it");
     assert_eq!(
         app.hears("ERROR\nmessage:access refused\n\n\0"),
@@ -314,6 +316,8 @@ fn unsubscribe_before_connected_queues_nothing() {
         Err(RequestError::NotConnected),
         "who would answer?"
     );
+    let for_the_broker = UnsubscribeRequest::new(subscription).header("durable", "true");
+    assert_eq!(app.client.unsubscribe(for_the_broker), Err(RequestError::NotConnected));
     let owned = UnsubscribeRequest::new(subscription).header("id", "x");
     assert_eq!(app.client.unsubscribe(owned), Err(UsageError::OwnedHeader("id".into()).into()));
     assert_eq!(app.client.unsubscribe(subscription), Ok(()));
@@ -324,4 +328,45 @@ fn unsubscribe_before_connected_queues_nothing() {
     assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()), "still free");
     let again = app.client.subscribe(&SubscribeRequest::new("/q").id("named"));
     assert!(again.is_ok_and(|again| again != subscription), "and so is the id");
+}
+
+#[test]
+fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
+    let unknown = Err(UsageError::UnknownSubscription.into());
+    let mut app = ClientEnd::connected(V1_2);
+    let [confirmed, durable] = ["c", "d"].map(|id| app.subscribe(id, AckMode::Client));
+    let receipts = [confirmed, durable].map(|subscription| {
+        let receipt = app.client.next_receipt();
+        app.client.unsubscribe(UnsubscribeRequest::new(subscription).receipt(receipt)).unwrap();
+        receipt
+    });
+    app.client.outbox().next_frame();
+    assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
+    assert_eq!(app.client.unsubscribe(durable), unknown, "not in the same session");
+    reconnect(&mut app);
+    reconnect(&mut app);
+    connect(&mut app, V1_2);
+    app.events();
+    assert_eq!(app.client.unsubscribe(confirmed), unknown);
+
+    let request = UnsubscribeRequest::new(durable).header("durable", "true");
+    assert!(app.client.unsubscribe(request.clone().header("a", "\0")).is_err());
+    assert_eq!(
+        app.client.unsubscribe(request.clone().receipt(receipts[1])),
+        Err(UsageError::Stale.into())
+    );
+    assert_eq!(app.written(), NOTHING, "it is not renewed, and a refused call queues nothing");
+    let namesake = app.subscribe("d", AckMode::Auto);
+    assert_eq!(app.client.unsubscribe(durable), Err(UsageError::DuplicateSubscription.into()));
+    app.client.unsubscribe(namesake).unwrap();
+    app.written();
+
+    app.client.unsubscribe(request).unwrap();
+    let both = [
+        "SUBSCRIBE\nid:d\ndestination:/q\nack:client\n\n\0",
+        "UNSUBSCRIBE\nid:d\ndurable:true\n\n\0",
+    ];
+    assert_eq!(app.written(), both);
+    assert!(app.message(message("d", "between them")).token().is_some());
+    assert_eq!(app.client.unsubscribe(durable), unknown);
 }

@@ -400,3 +400,20 @@ fn each_frame_is_one_message_and_text_if_utf_8() {
     let mut is_text = || app.client.outbox().next_frame().map(|frame| frame.is_text);
     assert_eq!([is_text(), is_text(), is_text()], [Some(true), Some(false), None]);
 }
+
+#[test]
+fn a_header_that_is_set_replaces_all_relayed_and_added_ones_of_its_name() {
+    let frame = Frame::builder(Command::Send).header("destination", "/q").header("a", "old");
+    let frame = frame.header("b", "old").header("a", "older").build();
+    let mut app = ClientEnd::connected(V1_2);
+    let send = SendRequest::relay(&frame).header("b", "added").header("a", "added");
+    app.client.send(&send.set_header("a", "1").set_header("a", "2")).unwrap();
+    app.client.subscribe(&SubscribeRequest::relay(&frame).set_header("a", "1")).unwrap();
+    assert_eq!(
+        app.written(),
+        [
+            "SEND\ndestination:/q\nb:old\na:2\nb:added\n\n\0",
+            "SUBSCRIBE\nid:1\ndestination:/q\nb:old\na:1\n\n\0"
+        ]
+    );
+}

@@ -31,8 +31,8 @@ fn subscriptions_are_made_again_before_anything_else_is_asked_for() {
         pair.drive();
         let host = if version == V1_0 { "" } else { "host:h\n" };
         let connect = format!("CONNECT\naccept-version:{version}\n{host}\n\0");
-        let subscribe = "SUBSCRIBE\nid:1\ndestination:/a\n\n\0SUBSCRIBE\nid:durable\n\
-             destination:/b\nack:client-individual\nselector:a > 1\n\n\0";
+        let subscribe = "SUBSCRIBE\nid:1\ndestination:/a\nreceipt:renewal-1\n\n\0SUBSCRIBE\nid:durable\n\
+             destination:/b\nack:client-individual\nselector:a > 1\nreceipt:renewal-2\n\n\0";
         for _ in 0..3 {
             lose_and_reconnect(&mut pair);
             assert_eq!(pair.client.send(&SendRequest::new("/a")), Err(RequestError::NotConnected));
@@ -40,7 +40,7 @@ fn subscriptions_are_made_again_before_anything_else_is_asked_for() {
             assert_eq!(
                 pair.up.take_written(),
                 format!("{connect}{subscribe}"),
-                "without the receipt"
+                "with receipts of the session"
             );
             let told = ["SUBSCRIBE #0 /a auto", "SUBSCRIBE #1 /b client-individual"];
             assert_eq!(pair.broker.events()[1..], told);

@@ -87,7 +87,7 @@ fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_renewed() {
     assert_eq!(app.written().len(), 1, "CONNECT");
     app.connects("CONNECTED\nversion:1.1\n\n\0");
     let lines = lines.replace("q:a", "q\\ca").replace("b:c", "b\\cc");
-    assert_eq!(app.written(), [format!("SUBSCRIBE\n{lines}\n\0")]);
+    assert_eq!(app.written(), [format!("SUBSCRIBE\n{lines}receipt:renewal-1\n\n\0")]);
 }
 
 #[test]

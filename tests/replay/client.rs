@@ -62,7 +62,7 @@ fn stomp_broker_js_chooses_a_version_that_was_not_offered() {
 fn the_first_error_is_the_end_whether_the_broker_closes_or_not() {
     let mut count = 0;
     for_all(|recording, outcome| {
-        let error = recording.frames(Role::Server).find(|it| it.command() == Command::Error);
+        let error = eventful(recording).find(|it| it.command() == Command::Error);
         let reported = match &outcome.closed {
             Some(CloseReason::Error { frame, .. }) => Some(&**frame),
             _ => None,
@@ -70,7 +70,7 @@ fn the_first_error_is_the_end_whether_the_broker_closes_or_not() {
         assert_eq!(reported, error, "{}", recording.name());
         count += usize::from(error.is_some());
     });
-    assert_eq!(count, 102);
+    assert_eq!(count, 99, "all but three, which answer an UNSUBSCRIBE");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
 /// The frames that events are made of: all up to an ERROR.
 fn events_of(recording: &Recording, outcome: &Outcome) -> Vec<Frame> {
     let mut has_failed = false;
-    let frames = recording.frames(Role::Server).take_while(|frame| {
+    let frames = eventful(recording).take_while(|frame| {
         let is_behind = has_failed;
         has_failed |= frame.command() == Command::Error;
         !is_behind
@@ -201,4 +201,10 @@ fn receipt_alone(frame: &Frame) -> Frame {
         }
         _ => frame.clone(),
     }
+}
+
+/// The frames of the broker, without the ERROR by which a RabbitMQ answers an UNSUBSCRIBE and goes on.
+fn eventful(recording: &Recording) -> impl Iterator<Item = &Frame> {
+    let frames = recording.frames(Role::Server);
+    frames.filter(|it| it.header(name::MESSAGE).as_deref() != Some("No subscription found"))
 }

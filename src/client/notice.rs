@@ -1,0 +1,99 @@
+//! News that is no event, and the one kind of ERROR that does not end a session.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use core::num::NonZeroU64;
+
+use super::subscriptions::SubscriptionHandle;
+use crate::frame::{Frame, SharedStr, name};
+use crate::session::{Stats, explanation};
+
+/// How many notices wait at most.
+const MAX_NOTICES: usize = 64;
+
+/// News beside the events: the result of [`Client::poll_notice`](super::Client::poll_notice).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Notice {
+    /// The ERROR that has ended the session is about the renewal of this subscription. The notice is there
+    /// when [`Event::Closed`](super::Event::Closed) is.
+    ///
+    /// The next session renews the subscription again. To drop it, call
+    /// [`unsubscribe`](super::Client::unsubscribe) right after [`reconnect`](super::Client::reconnect).
+    ///
+    /// The `receipt-id` of the ERROR names the renewal. RabbitMQ sends none. Then it is the first renewal with
+    /// neither a RECEIPT nor a MESSAGE, if the broker has confirmed a SUBSCRIBE of this client before, and has
+    /// confirmed no later frame. Otherwise there is no notice.
+    #[non_exhaustive]
+    RenewalRefused {
+        /// The subscription.
+        subscription: SubscriptionHandle,
+    },
+    /// After an UNSUBSCRIBE the broker has sent an ERROR whose `message` is `Subscription not found` or
+    /// `No subscription found`. The session goes on. RabbitMQ 4 sends one for each message that was under way.
+    ///
+    /// If the stream ends next, this ERROR is the reason in [`Event::Closed`](super::Event::Closed).
+    #[non_exhaustive]
+    SubscriptionNotFound {
+        /// The first line of the body of the ERROR, cut after 200 bytes.
+        explanation: SharedStr,
+    },
+}
+
+/// The notices that wait, oldest first. They outlive a session.
+#[derive(Default)]
+#[expect(clippy::box_collection, reason = "an idle session is small, and most never have a notice")]
+pub(super) struct Notices(Option<Box<VecDeque<Notice>>>);
+
+impl Notices {
+    pub(super) fn push(&mut self, notice: Notice) {
+        let waiting = self.0.get_or_insert_default();
+        if waiting.len() == MAX_NOTICES {
+            let needs_no_action = |it: &Notice| matches!(it, Notice::SubscriptionNotFound { .. });
+            waiting.remove(waiting.iter().position(needs_no_action).unwrap_or(0));
+        }
+        waiting.push_back(notice);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Notice> {
+        let notice = self.0.as_mut()?.pop_front();
+        self.0.take_if(|waiting| waiting.is_empty());
+        notice
+    }
+}
+
+/// The ERROR frames of one session that only echo an UNSUBSCRIBE.
+///
+/// Every other ERROR ends the session. A broker may keep the connection open after it, but never confirms the
+/// request that it is about (STOMP 1.2, "ERROR").
+#[derive(Default)]
+pub(super) struct HarmlessErrors {
+    /// How many bytes are written when the first UNSUBSCRIBE is.
+    unsubscribed_at: Option<NonZeroU64>,
+    /// The last one, and what the session had counted with it.
+    last: Option<Box<(Frame, Stats)>>,
+}
+
+impl HarmlessErrors {
+    pub(super) fn unsubscribe_queued(&mut self, end: u64) {
+        self.unsubscribed_at = self.unsubscribed_at.or(NonZeroU64::new(end));
+    }
+
+    /// The notice for an ERROR, if it is harmless.
+    pub(super) fn accept(&mut self, error: &Frame, stats: Stats) -> Option<Notice> {
+        self.unsubscribed_at.filter(|end| end.get() <= stats.bytes_written)?;
+        let message = error.header(name::MESSAGE)?;
+        if !matches!(&*message, "Subscription not found" | "No subscription found") {
+            return None;
+        }
+        self.last = Some(Box::new((error.to_compact(), stats)));
+        Some(Notice::SubscriptionNotFound { explanation: SharedStr::new(&explanation(error)) })
+    }
+
+    /// The last one, if nothing has followed it but the line end that some brokers put behind each frame.
+    pub(super) fn take_last_words(&mut self, now: Stats) -> Option<Frame> {
+        let (error, then) = *self.last.take()?;
+        let line_ends = now.line_ends_received.wrapping_sub(then.line_ends_received);
+        (now.frames_received == then.frames_received && line_ends <= 1).then_some(error)
+    }
+}

@@ -1,0 +1,148 @@
+//! What the next session repeats: SUBSCRIBE of each live subscription, and on request an UNSUBSCRIBE that was
+//! not confirmed.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::BytesMut;
+
+use super::receipts::{OutboxRange, own_number};
+use super::subscriptions::{Subscription, SubscriptionHandle, Subscriptions};
+use crate::codec::{EncodeError, HeadWriter};
+use crate::frame::{Command, name};
+use crate::session::connection::Connection;
+use crate::session::{Instant, ReceiptId};
+use crate::version::Version;
+
+/// The `receipt` of a renewal is this and the number of its handle. So it takes no number from the
+/// application's receipts.
+const RECEIPT_PREFIX: &str = "renewal-";
+
+#[derive(Default)]
+pub(super) struct Renewals {
+    /// The renewals of this session without a RECEIPT, by the numbers of their handles. They were queued in
+    /// that order.
+    pending: BTreeMap<u64, Renewal>,
+    /// Subscriptions whose UNSUBSCRIBE has asked for a receipt that has not come, oldest first. Without the
+    /// receipt: of an earlier session.
+    leaving: Vec<(Option<ReceiptId>, Subscription)>,
+    /// Whether the broker has ever confirmed a SUBSCRIBE. If not, a missing RECEIPT proves nothing.
+    confirms_subscribe: bool,
+}
+
+struct Renewal {
+    handle: SubscriptionHandle,
+    frame: OutboxRange,
+    has_message: bool,
+}
+
+impl Renewals {
+    pub(super) fn reconnect(&mut self) {
+        self.pending.clear();
+        for (receipt, _) in &mut self.leaving {
+            *receipt = None;
+        }
+    }
+
+    /// Queues SUBSCRIBE for the live subscriptions. Those whose SUBSCRIBE the version cannot carry end, and are
+    /// the result.
+    pub(super) fn renew(
+        &mut self,
+        subscriptions: &mut Subscriptions,
+        connection: &mut Connection<impl Instant>,
+        version: Version,
+    ) -> Vec<SubscriptionHandle> {
+        let mut not_renewed = Vec::new();
+        for subscription in subscriptions.live() {
+            let handle = subscription.handle;
+            let write = |out: &mut BytesMut| -> Result<(), EncodeError> {
+                let mut head = HeadWriter::new(out, Command::Subscribe, version);
+                subscription.write(&mut head)?;
+                head.raw_header(
+                    name::RECEIPT,
+                    format!("{RECEIPT_PREFIX}{}", handle.number).as_bytes(),
+                );
+                head.finish();
+                Ok(())
+            };
+            let start = connection.outbox.end();
+            if connection.queue(write, &[]).is_err() {
+                not_renewed.push(handle);
+            } else if connection.can_write() {
+                let frame = OutboxRange { start, end: connection.outbox.end() };
+                self.pending
+                    .insert(handle.number.get(), Renewal { handle, frame, has_message: false });
+            }
+        }
+        for handle in &not_renewed {
+            subscriptions.remove(*handle);
+        }
+        not_renewed
+    }
+
+    /// Removes the renewal that a `receipt-id` names.
+    pub(super) fn answer(
+        &mut self,
+        receipt_id: &[u8],
+    ) -> Option<(SubscriptionHandle, OutboxRange)> {
+        let number = own_number(receipt_id.strip_prefix(RECEIPT_PREFIX.as_bytes())?)?;
+        let Renewal { handle, frame, .. } = self.pending.remove(&number)?;
+        if self.pending.is_empty() {
+            self.pending = BTreeMap::new();
+        }
+        Some((handle, frame))
+    }
+
+    pub(super) fn subscribe_confirmed(&mut self) {
+        self.confirms_subscribe = true;
+    }
+
+    #[inline]
+    pub(super) fn message_came(&mut self, handle: Option<SubscriptionHandle>) {
+        if let Some(renewal) = handle.and_then(|it| self.pending.get_mut(&it.number.get())) {
+            renewal.has_message = true;
+        }
+    }
+
+    /// The renewal that an ERROR without `receipt-id` is about, if the broker is known to have `received` so
+    /// many bytes of those that were `written`.
+    pub(super) fn suspect(&self, received: u64, written: u64) -> Option<SubscriptionHandle> {
+        let first = self.pending.values().find(|it| !it.has_message)?;
+        let is_next = received < first.frame.end && first.frame.end <= written;
+        (self.confirms_subscribe && is_next).then_some(first.handle)
+    }
+
+    /// Where the last pending renewal ends. Every request of the application lies behind it.
+    pub(super) fn end(&self) -> u64 {
+        self.pending.last_key_value().map_or(0, |(_, last)| last.frame.end)
+    }
+
+    /// Keeps a subscription until the `receipt` of its UNSUBSCRIBE has come; at most `max` of them.
+    pub(super) fn unsubscribe_queued(
+        &mut self,
+        subscription: &Subscription,
+        receipt: Option<ReceiptId>,
+        max: usize,
+    ) {
+        self.leaving.retain(|(_, it)| it.handle != subscription.handle);
+        if receipt.is_some() {
+            self.leaving.push((receipt, subscription.clone()));
+        }
+        self.leaving.drain(..self.leaving.len().saturating_sub(max));
+    }
+
+    pub(super) fn unsubscribe_answered(&mut self, receipt: ReceiptId) {
+        self.leaving.retain(|(asked, _)| *asked != Some(receipt));
+        if self.leaving.is_empty() {
+            self.leaving = Vec::new();
+        }
+    }
+
+    /// The subscription, if an earlier session has left its UNSUBSCRIBE unconfirmed.
+    pub(super) fn left_unconfirmed(&self, handle: SubscriptionHandle) -> Option<&Subscription> {
+        self.leaving
+            .iter()
+            .find_map(|(asked, it)| (asked.is_none() && it.handle == handle).then_some(it))
+    }
+}

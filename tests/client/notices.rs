@@ -1,0 +1,142 @@
+//! Notices: which renewal was refused, and the ERROR that ends nothing.
+
+use stomp_proto::client::{AckMode, Notice, SendRequest, SubscribeRequest};
+use stomp_proto::{Command, Frame};
+use stomp_test::client_end::{ClientEnd, limited, message};
+use stomp_test::{NOTHING, V1_2, ms, receipt};
+
+const REFUSED: &str = "ERROR\nmessage:access refused\n\n\0";
+const NOT_FOUND: &str = "ERROR\nmessage:Subscription not found\n\nno tag T_1\n\0\n";
+
+fn notices(app: &mut ClientEnd) -> Vec<String> {
+    let words = |notice| match notice {
+        Notice::RenewalRefused { subscription, .. } => format!("{subscription:?}"),
+        Notice::SubscriptionNotFound { explanation, .. } => explanation.to_string(),
+        other => panic!("{other:?}"),
+    };
+    core::iter::from_fn(|| app.client.poll_notice()).map(words).collect()
+}
+
+/// Opens the next session, which allows one pending receipt. The renewals are still to be written.
+fn reconnect(app: &mut ClientEnd) {
+    app.reconnect(limited(|it| it.max_pending_receipts = 1).receipt_timeout(ms(1000)));
+    app.written();
+    app.connects("CONNECTED\nversion:1.2\n\n\0");
+}
+
+/// The second session of a client with the subscriptions 1 to 3.
+fn renewing(has_confirmed: bool) -> ClientEnd {
+    let mut app = ClientEnd::connected(V1_2);
+    let request = SubscribeRequest::new("/q").receipt(app.client.next_receipt());
+    app.client.subscribe(&request).unwrap();
+    app.subscribe_to("/q", AckMode::Auto);
+    app.subscribe_to("/q", AckMode::Auto);
+    app.written();
+    if has_confirmed {
+        app.hears(receipt("1"));
+    }
+    reconnect(&mut app);
+    app
+}
+
+fn send_with_receipt(app: &mut ClientEnd) {
+    let request = SendRequest::new("/q").receipt(app.client.next_receipt());
+    app.client.send(&request).unwrap();
+    app.written();
+}
+
+#[test]
+fn a_refused_renewal_is_named_only_if_the_frames_of_the_broker_point_to_it() {
+    let about = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
+    let renewed = |number| receipt(&format!("renewal-{number}"));
+    for (has_confirmed, frames, named) in [
+        (false, about("renewal-2"), Some(2)),
+        (true, about("2"), None),
+        (true, about("renewal-9"), None),
+        (false, String::new(), None),
+        (true, String::new(), Some(1)),
+        (false, renewed(1), Some(2)),
+        (true, renewed(1) + &message("2", "m"), Some(3)),
+        (true, renewed(2), None),
+        (true, renewed(1) + &receipt("2"), None),
+        (true, receipt("of send_frame"), None),
+        (true, [1, 2, 3].map(renewed).concat(), None),
+    ] {
+        let mut app = renewing(has_confirmed);
+        send_with_receipt(&mut app);
+        let told = app.hears(frames.clone() + REFUSED);
+        assert!(told.last().unwrap().starts_with("CLOSED by ERROR"), "{told:?}");
+        let named = named.map(|number| format!("SubscriptionHandle({number})"));
+        assert_eq!(notices(&mut app), Vec::from_iter(named), "{has_confirmed} {frames:?}");
+    }
+}
+
+#[test]
+fn a_renewal_that_was_not_written_is_not_blamed() {
+    let mut app = renewing(true);
+    app.ends(REFUSED);
+    assert_eq!(notices(&mut app), NOTHING);
+}
+
+#[test]
+fn the_receipts_of_renewals_are_in_no_event_and_under_no_limit() {
+    let mut app = renewing(true);
+    app.written();
+    assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
+    send_with_receipt(&mut app);
+    assert_eq!(app.hears(["renewal-1", "renewal-3", "2"].map(receipt).concat()), ["RECEIPT 2"]);
+}
+
+/// A session that has written an UNSUBSCRIBE, and a SEND with the receipt 1.
+fn unsubscribed() -> ClientEnd {
+    let mut app = ClientEnd::connected(V1_2);
+    let subscription = app.subscribe_to("/q", AckMode::Auto);
+    app.client.unsubscribe(subscription).unwrap();
+    send_with_receipt(&mut app);
+    app
+}
+
+#[test]
+fn an_error_that_echoes_an_unsubscribe_ends_nothing_and_is_told() {
+    let mut app = unsubscribed();
+    let other_words = "ERROR\nmessage:No subscription found\n\n\0";
+    assert_eq!(app.hears([NOT_FOUND, other_words, &receipt("1")].concat()), ["RECEIPT 1"]);
+    assert_eq!(notices(&mut app), ["no tag T_1", ""]);
+    assert_eq!(app.client.stats().errors, 2);
+    assert_eq!(app.hears(REFUSED), ["CLOSED by ERROR: access refused"]);
+}
+
+#[test]
+fn without_an_unsubscribe_of_this_session_that_error_is_the_end() {
+    let mut app = unsubscribed();
+    reconnect(&mut app);
+    assert_eq!(app.hears(NOT_FOUND), ["CLOSED by ERROR: Subscription not found"]);
+    assert_eq!(notices(&mut app), NOTHING);
+}
+
+#[test]
+fn that_error_is_the_reason_if_the_stream_ends_next() {
+    let by_error = "CLOSED by ERROR: Subscription not found";
+    for (next, end) in [("", by_error), ("\n", "CLOSED Eof"), (&receipt("1"), "CLOSED Eof")] {
+        let mut app = unsubscribed();
+        app.hears([NOT_FOUND, next].concat());
+        app.client.handle_eof();
+        assert_eq!(app.events(), [end], "{next:?}");
+    }
+    let mut app = unsubscribed();
+    app.feed(NOT_FOUND);
+    app.client.handle_lost();
+    assert_eq!(app.events(), [by_error]);
+}
+
+#[test]
+fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_renewal() {
+    let mut app = renewing(true);
+    app.written();
+    app.ends(REFUSED);
+    reconnect(&mut app);
+    app.client.send_frame(&Frame::builder(Command::Unsubscribe).header("id", "x").build()).unwrap();
+    app.written();
+    assert_eq!(app.hears(NOT_FOUND.repeat(1000)), NOTHING);
+    assert_eq!(notices(&mut app), [&["SubscriptionHandle(1)"][..], &["no tag T_1"; 63]].concat());
+}
