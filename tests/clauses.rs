@@ -1,13 +1,11 @@
-//! The pages of clauses name tests that exist, and tests name clauses that are there.
+//! `data/clauses.tsv` names tests that exist, and tests cite clauses that it has.
+//! `data/README.md` documents the format.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test may panic where it sets things up")]
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-
-/// What one page says, by the ids of its clauses.
-type Page = HashMap<String, Row>;
 
 #[derive(Debug)]
 struct Row {
@@ -24,30 +22,21 @@ fn text(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The rows of a page: a clause first, its versions second, and in the last column the tests.
-fn page(name: &str) -> Page {
-    let mut page = Page::new();
-    for line in text(Path::new("docs").join(name)).lines() {
-        let mut columns = line.trim_matches('|').split(" | ").map(str::trim);
-        let (Some(id), Some(versions)) = (columns.next(), columns.next()) else { continue };
-        if parts(id).is_none() {
-            continue;
-        }
-        let last = columns.last().unwrap();
-        let tests = last.split(", ").map(|test| test.trim_matches('`').to_owned()).collect();
+/// The rows by the ids of their clauses.
+fn table() -> HashMap<String, Row> {
+    let mut table = HashMap::new();
+    for (line, number) in text("tests/data/clauses.tsv").lines().zip(1..).skip(1) {
+        let place = format!("tests/data/clauses.tsv:{number}");
+        let [id, versions, _, _, _, _, tests] = line.split('\t').collect::<Vec<_>>()[..] else {
+            panic!("{place}: not seven columns with tabs between them");
+        };
+        assert!(parts(id).is_some(), "{place}: {id:?} is no id like HB-007");
+        let tests = tests.split(", ").map(str::to_owned).collect();
         let row = Row { versions: versions.to_owned(), tests };
-        assert!(page.insert(id.to_owned(), row).is_none(), "{id} is there twice");
+        assert!(table.insert(id.to_owned(), row).is_none(), "{place}: {id} is there twice");
     }
-    page
-}
-
-fn pages() -> Page {
-    let (mut all, silences) = (page("clauses.md"), page("silences.md"));
-    assert!(all.len() > 150 && silences.len() > 90, "{} and {}", all.len(), silences.len());
-    for (id, row) in silences {
-        assert!(all.insert(id.clone(), row).is_none(), "{id} is in both");
-    }
-    all
+    assert!(table.len() > 250, "{}", table.len());
+    table
 }
 
 /// `HB-007`: `HB` and 7.
@@ -109,7 +98,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 #[test]
 fn each_clause_is_shown_by_tests_that_are_there() {
     let vectors = text("tests/data/codec-vectors.jsonl");
-    for (id, row) in pages() {
+    for (id, row) in table() {
         for test in row.tests {
             if test == "vectors" {
                 assert!(vectors.contains(&format!("\"id\": \"{id}")), "{id} has no vector");
@@ -125,7 +114,7 @@ fn each_clause_is_shown_by_tests_that_are_there() {
 
 #[test]
 fn each_clause_is_of_some_version() {
-    for (id, row) in pages() {
+    for (id, row) in table() {
         let known = |version: &str| matches!(version, "1.0" | "1.1" | "1.2");
         let is_sound = row.versions == "all" || row.versions.split(", ").all(known);
         assert!(is_sound, "{id}: {}", row.versions);
@@ -133,8 +122,8 @@ fn each_clause_is_of_some_version() {
 }
 
 #[test]
-fn each_clause_that_a_test_names_is_in_the_pages() {
-    let pages = pages();
+fn each_clause_that_a_test_names_is_in_the_table() {
+    let table = table();
     let mut files = Vec::new();
     for directory in ["src", "tests", "examples", "broker"] {
         sources(&root().join(directory), &mut files);
@@ -148,7 +137,7 @@ fn each_clause_that_a_test_names_is_in_the_pages() {
                 continue;
             };
             for id in clauses(rest) {
-                assert!(pages.contains_key(&id), "{}: {id}", file.display());
+                assert!(table.contains_key(&id), "{}: {id}", file.display());
                 named += 1;
             }
         }
