@@ -45,6 +45,14 @@ pub enum AddressError {
     NotUtf8,
 }
 
+impl Address {
+    #[cfg(feature = "testing")]
+    pub(crate) fn in_memory() -> Self {
+        let (host, virtual_host) = ("memory".to_owned(), "/".to_owned());
+        Self { host, port: 0, security: Security::None, virtual_host, credentials: None }
+    }
+}
+
 impl FromStr for Address {
     type Err = AddressError;
 

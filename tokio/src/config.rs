@@ -4,9 +4,11 @@ use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
 use core::time::Duration;
+use std::io;
 use std::sync::Arc;
 
 use stomp_proto::{ClientConfig, HeartBeat, Limits, VersionSet};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::address::Address;
 use crate::backoff::Backoff;
@@ -32,6 +34,7 @@ use crate::error::ConnectError;
 pub struct Config {
     pub(crate) addresses: Vec<Address>,
     pub(crate) credentials: Option<CredentialsSource>,
+    pub(crate) connector: Option<Connector>,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) versions: VersionSet,
     pub(crate) heart_beat: HeartBeat,
@@ -68,12 +71,21 @@ pub(crate) type CredentialsSource = Arc<
     dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials, String>> + Send>> + Send + Sync,
 >;
 
+type Connector = Arc<dyn Fn(Address) -> BoxFuture<io::Result<Box<dyn Socket>>> + Send + Sync>;
+type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// A stream of bytes to a broker.
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
 impl Config {
     /// The configuration for a broker: all versions, no heart-beats, and reconnecting for ever.
     pub fn new(address: Address) -> Self {
         Self {
             addresses: vec![address],
             credentials: None,
+            connector: None,
             headers: Vec::new(),
             versions: VersionSet::ALL,
             heart_beat: HeartBeat::NONE,
@@ -166,6 +178,35 @@ impl Config {
     pub fn tls(mut self, config: Arc<tokio_rustls::rustls::ClientConfig>) -> Self {
         self.tls = Some(config);
         self
+    }
+
+    /// Opens each connection with this function in place of TCP: through a proxy, a tunnel or a Unix socket.
+    /// The client puts TLS and WebSocket on top of the stream if the address asks for them.
+    pub fn connector<F, R, S>(mut self, open: F) -> Self
+    where
+        F: Fn(Address) -> R + Send + Sync + 'static,
+        R: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        self.connector = Some(Arc::new(move |address| {
+            let stream = open(address);
+            Box::pin(async { Ok(Box::new(Box::pin(stream.await?)) as Box<dyn Socket>) })
+        }));
+        self
+    }
+
+    /// Connects over any `AsyncRead + AsyncWrite`: [`Config::connector`], then [`Config::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Config::connect`].
+    pub async fn connect_with<F, R, S>(self, open: F) -> Result<Client, ConnectError>
+    where
+        F: Fn(Address) -> R + Send + Sync + 'static,
+        R: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        self.connector(open).connect().await
     }
 
     /// Connects, and spawns the task that drives the connection.

@@ -10,6 +10,8 @@ mod events;
 mod message;
 mod send;
 mod subscription;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod transaction;
 
 pub use address::{Address, AddressError};

@@ -10,10 +10,10 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, trace};
 
-use super::socket::Socket;
 use super::{Command, Driver, End, Pending};
 use crate::address::Address;
 use crate::config::Resend;
+use crate::config::Socket;
 use crate::error::{ConnectError, SendError};
 use crate::events::ConnectionEvent;
 use crate::subscription::Sink;

@@ -2,24 +2,22 @@
 
 use std::io;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use crate::address::{Address, Security};
-use crate::config::Config;
+use crate::config::{Config, Socket};
 
-/// A connection, encrypted or not.
-pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
-
-#[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only TLS is configured"))]
 pub(super) async fn open(address: &Address, config: &Config) -> io::Result<Box<dyn Socket>> {
-    let socket = TcpStream::connect((&*address.host, address.port)).await?;
-    // A request is often one small frame.
-    socket.set_nodelay(true)?;
+    let socket = if let Some(open) = &config.connector {
+        open(address.clone()).await?
+    } else {
+        let socket = TcpStream::connect((&*address.host, address.port)).await?;
+        // A request is often one small frame.
+        socket.set_nodelay(true)?;
+        Box::new(socket)
+    };
     match address.security {
-        Security::None => Ok(Box::new(socket)),
+        Security::None => Ok(socket),
         #[cfg(feature = "tls")]
         Security::Tls => Ok(Box::new(encrypt(address, config, socket).await?)),
     }
@@ -29,8 +27,8 @@ pub(super) async fn open(address: &Address, config: &Config) -> io::Result<Box<d
 async fn encrypt(
     address: &Address,
     config: &Config,
-    socket: TcpStream,
-) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
+    socket: Box<dyn Socket>,
+) -> io::Result<tokio_rustls::client::TlsStream<Box<dyn Socket>>> {
     use tokio_rustls::rustls::pki_types::ServerName;
 
     let name = ServerName::try_from(address.host.clone()).map_err(io::Error::other)?;
