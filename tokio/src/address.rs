@@ -4,35 +4,36 @@ use core::fmt;
 use core::str::FromStr;
 
 use percent_encoding::percent_decode_str;
-use url::Url;
+use url::{Host, Position, Url};
 
-use crate::config::Credentials;
+use crate::credentials::Credentials;
 
-/// The address of a broker, from a URL: `stomp://user:passcode@host:61613/vhost`, or with the feature `tls`
-/// `stomps://` in the same form.
+/// The address of a broker, from a URL such as `stomp://user:passcode@host:61613/vhost`.
 ///
-/// The port is 61613 if the URL has none, and 61614 with TLS. The path is the virtual host without its slash; without a path it
-/// is the name of the machine, which is what ActiveMQ and Artemis expect. `RabbitMQ`'s default virtual host
-/// is `/`: write it as `%2F`, as in `stomp://localhost/%2F`.
+/// | scheme | features | default port | the path is | default virtual host |
+/// |---|---|---|---|---|
+/// | `stomp://` | | 61613 | the virtual host | the name of the machine |
+/// | `stomps://` | `tls` | 61614 | the virtual host | the name of the machine |
+/// | `ws://` | `websocket` | 80 | the path of HTTP, with its query | `/` |
+/// | `wss://` | `tls`, `websocket` | 443 | the path of HTTP, with its query | `/` |
+///
+/// ActiveMQ and Artemis expect the name of the machine. The default virtual host of RabbitMQ is `/`: write it
+/// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
+/// `%3F`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
     pub(crate) port: u16,
-    pub(crate) security: Security,
     pub(crate) virtual_host: String,
     pub(crate) credentials: Option<Credentials>,
-}
-
-/// Whether a connection is encrypted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Security {
-    None,
-    #[cfg(feature = "tls")]
-    Tls,
+    /// With TLS: the name that the certificate must have.
+    pub(crate) tls_name: Option<String>,
+    /// With WebSocket: the URL without the credentials.
+    pub(crate) websocket: Option<String>,
 }
 
 /// Why a URL is no address of a broker.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressError {
     /// It is no URL.
@@ -43,13 +44,45 @@ pub enum AddressError {
     MissingHost,
     /// User, passcode or virtual host is not UTF-8 once its escapes are decoded.
     NotUtf8,
+    /// The user or the passcode seems to contain this character, which ends that part of a URL.
+    Unescaped(char),
+    /// The URL has a query or a fragment that means nothing to the client.
+    Parameters,
 }
 
 impl Address {
+    /// The name or the IP address of the machine.
+    #[must_use]
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
+    /// The port.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Sets the virtual host, for which a URL with `ws://` has no place.
+    #[must_use]
+    pub fn with_virtual_host(mut self, virtual_host: impl Into<String>) -> Self {
+        self.virtual_host = virtual_host.into();
+        self
+    }
+
+    /// Uses TLS, and expects this name in the certificate in place of the host. A client needs it if it reaches
+    /// the broker through a tunnel or by an IP address.
+    #[cfg(feature = "tls-no-provider")]
+    #[must_use]
+    pub fn with_tls_name(mut self, name: impl Into<String>) -> Self {
+        self.tls_name = Some(name.into());
+        self
+    }
+
     #[cfg(feature = "testing")]
     pub(crate) fn in_memory() -> Self {
         let (host, virtual_host) = ("memory".to_owned(), "/".to_owned());
-        Self { host, port: 0, security: Security::None, virtual_host, credentials: None }
+        Self { host, port: 0, virtual_host, credentials: None, tls_name: None, websocket: None }
     }
 }
 
@@ -57,18 +90,34 @@ impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        let url = Url::parse(text).map_err(AddressError::Url)?;
-        let (security, port) = match url.scheme() {
-            "stomp" => (Security::None, 61613),
-            #[cfg(feature = "tls")]
-            "stomps" => (Security::Tls, 61614),
+        const TLS: bool = cfg!(feature = "tls-no-provider");
+        const WEBSOCKET: bool = cfg!(feature = "websocket");
+        if let Some(character) = unescaped_in_credentials(text) {
+            return Err(AddressError::Unescaped(character));
+        }
+        let (text, zone) = split_zone(text).unwrap_or((text.to_owned(), ""));
+        let url = Url::parse(&text).map_err(AddressError::Url)?;
+        let (is_tls, is_websocket, port) = match url.scheme() {
+            "stomp" => (false, false, 61613),
+            "stomps" if TLS => (true, false, 61614),
+            "ws" if WEBSOCKET => (false, true, 80),
+            "wss" if TLS && WEBSOCKET => (true, true, 443),
             scheme => return Err(AddressError::Scheme(scheme.to_owned())),
         };
-        let host = url.host_str().filter(|host| !host.is_empty());
-        let host = decode(host.ok_or(AddressError::MissingHost)?)?;
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+        if url.fragment().is_some() || (url.query().is_some() && !is_websocket) {
+            return Err(AddressError::Parameters);
+        }
+        let name = match url.host().ok_or(AddressError::MissingHost)? {
+            Host::Ipv6(address) => address.to_string(),
+            // `url` escapes a name that is not ASCII, unless it knows the scheme. DNS needs Punycode.
+            Host::Domain(name) if name.contains('%') => {
+                Host::parse(name).map_err(AddressError::Url)?.to_string()
+            }
+            host => host.to_string(),
+        };
         let virtual_host = match url.path().strip_prefix('/').unwrap_or_default() {
-            "" => host.clone(),
+            _ if is_websocket => "/".to_owned(),
+            "" => name.clone(),
             path => decode(path)?,
         };
         let credentials = match (url.username(), url.password()) {
@@ -77,9 +126,32 @@ impl FromStr for Address {
                 Some(Credentials::new(decode(login)?, decode(passcode.unwrap_or_default())?))
             }
         };
-        let port = url.port().unwrap_or(port);
-        Ok(Self { host, port, security, virtual_host, credentials })
+        Ok(Self {
+            host: if zone.is_empty() { name.clone() } else { format!("{name}%{zone}") },
+            port: url.port().unwrap_or(port),
+            virtual_host,
+            credentials,
+            tls_name: is_tls.then_some(name),
+            websocket: is_websocket
+                .then(|| format!("{}://{}", url.scheme(), &url[Position::BeforeHost..])),
+        })
     }
+}
+
+/// Finds the `#` in `stomp://user:12#3@host`. A URL parser reads that as port 12 of the machine `user`.
+fn unescaped_in_credentials(text: &str) -> Option<char> {
+    let (_, rest) = text.split_once("://")?;
+    let (credentials, _) = rest.split_once('@').filter(|(before, _)| before.contains(':'))?;
+    credentials.chars().find(|character| "#/?".contains(*character))
+}
+
+/// Takes the zone out of `[fe80::1%25eth0]` (RFC 6874), because `url` refuses it.
+fn split_zone(text: &str) -> Option<(String, &str)> {
+    let (before, rest) = text.rsplit_once('[')?;
+    let (inside, after) = rest.split_once(']')?;
+    let (address, zone) = inside.split_once("%25")?;
+    let is_host = (before.ends_with("://") || before.ends_with('@')) && !after.contains('@');
+    is_host.then(|| (format!("{before}[{address}]{after}"), zone))
 }
 
 fn decode(text: &str) -> Result<String, AddressError> {
@@ -96,22 +168,55 @@ impl fmt::Debug for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.host, self.port)
+        let Self { host, port, .. } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// This is what a `main` prints when it returns the error, so it has the hint too.
+impl fmt::Debug for AddressError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "AddressError({self})")
     }
 }
 
 impl fmt::Display for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Url(error) => write!(f, "no URL: {error}"),
-            Self::Scheme(scheme) => write!(f, "scheme {scheme:?} is not stomp"),
+            Self::Url(error) => write!(f, "no URL such as stomp://host:61613: {error}"),
+            Self::Scheme(scheme) => match &**scheme {
+                "stomps" => f.write_str("stomps:// needs the feature `tls` of stomp-tokio"),
+                "ws" => f.write_str("ws:// needs the feature `websocket` of stomp-tokio"),
+                "wss" => {
+                    f.write_str("wss:// needs the features `tls` and `websocket` of stomp-tokio")
+                }
+                "failover" => f.write_str("a URL names one broker; add others with `Config::or`"),
+                // Not shown: in `token:secret@host` the scheme is a credential.
+                _ => f.write_str("URL must begin with stomp://, stomps://, ws:// or wss://"),
+            },
+            Self::Unescaped(character) => write!(
+                f,
+                "write {character:?} in a user or passcode as %{:02X}, and '@' behind the host as %40",
+                u32::from(*character)
+            ),
+            Self::Parameters => f.write_str(
+                "URL takes no parameters: settings are methods of `Config`; \
+                 in a name write '?' as %3F and '#' as %23",
+            ),
             Self::MissingHost => f.write_str("no host"),
             Self::NotUtf8 => f.write_str("user, passcode or virtual host is not UTF-8"),
         }
     }
 }
 
-impl core::error::Error for AddressError {}
+impl core::error::Error for AddressError {
+    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
+        match self {
+            Self::Url(error) => Some(error),
+            _ => None,
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -136,5 +241,41 @@ mod tests {
         assert_eq!(error("stomp://broker/%FF"), AddressError::NotUtf8);
         assert!(matches!(error("broker:61613/"), AddressError::Scheme(_)));
         assert!(matches!(error("//broker"), AddressError::Url(_)));
+    }
+
+    #[test]
+    fn a_refused_url_says_what_to_write_and_shows_no_credential() {
+        for (text, hint) in [
+            ("stomp://alice:4711#x@broker", "%23"),
+            ("stomp://alice:4711/x@broker:61613/%2F", "%2F"),
+            ("stomp://alice:hu?4711@broker", "%3F"),
+            ("stomp://alice:a@4711#x@broker", "%23"),
+            ("stomp://broker?heart-beat=10000,10000", "`Config`"),
+            ("stomp://broker/prod#eu", "%23"),
+            ("alice:4711@broker", "stomp://"),
+            ("127.0.0.1:61613", "stomp://"),
+            ("failover:(stomp://a:61613,stomp://b:61613)", "`Config::or`"),
+        ] {
+            let error = text.parse::<Address>().unwrap_err().to_string();
+            assert!(error.contains(hint), "{text}: {error}");
+            assert!(!error.contains("4711") && !error.contains("alice"), "{error}");
+        }
+        for (scheme, feature) in [("stomps", "feature `tls`"), ("ws", "feature `websocket`")] {
+            assert!(AddressError::Scheme(scheme.to_owned()).to_string().contains(feature));
+        }
+    }
+
+    #[test]
+    fn unusual_hosts_and_passcodes_are_accepted() {
+        for (text, shown) in [
+            ("stomp://[::1]", "[::1]:61613"),
+            ("stomp://[fe80::1%25eth0]:1", "[fe80::1%eth0]:1"),
+            ("STOMP://my_broker/a@b", "my_broker:61613"),
+            ("stomp://bücher.example", "xn--bcher-kva.example:61613"),
+            ("stomp://alice:h@[u%25s]h@broker", "broker:61613"),
+            ("wss://broker/ws?token=hush", "broker:443"),
+        ] {
+            assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
+        }
     }
 }

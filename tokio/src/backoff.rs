@@ -4,13 +4,17 @@ use core::time::Duration;
 
 /// The waits between attempts to reconnect: each twice as long as the one before, less a random part of up to
 /// half, so that a thousand clients do not come back at the same moment.
+///
+/// With several addresses the client tries all of them before it waits again. The waits also grow after each
+/// short session that has brought neither a receipt nor a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backoff {
     /// The first wait. Default: 100 ms.
     pub first: Duration,
     /// The longest wait. Default: 30 s.
     pub longest: Duration,
-    /// After so many failed attempts in a row the client gives up. Default: never.
+    /// After so many failed attempts in a row the client gives up, but not before it has tried each address.
+    /// With 0 it never reconnects. Default: it never gives up.
     pub max_attempts: Option<u32>,
 }
 
@@ -23,15 +27,15 @@ impl Default for Backoff {
 
 impl Backoff {
     /// Whether the client gives up after so many attempts that failed.
-    pub(crate) fn is_exhausted(&self, failed: u32) -> bool {
-        self.max_attempts.is_some_and(|max| failed > max)
+    pub(crate) fn is_exhausted(&self, failed: u32, addresses: u32) -> bool {
+        self.max_attempts.is_some_and(|max| max == 0 || failed >= max.max(addresses))
     }
 
     /// The wait before an attempt; the first has number 1.
     pub(crate) fn wait(&self, attempt: u32) -> Duration {
         let doubled = self.first.saturating_mul(1 << attempt.saturating_sub(1).min(30));
         let wait = doubled.min(self.longest);
-        wait.mul_f64(1.0 - fastrand::f64() / 2.0)
+        wait.saturating_sub(wait.mul_f64(fastrand::f64() / 2.0))
     }
 }
 
@@ -51,6 +55,6 @@ mod tests {
                 assert!(full / 2 <= wait && wait <= full, "{wait:?}");
             }
         }
-        assert_eq!((backoff.is_exhausted(40), backoff.is_exhausted(41)), (false, true));
+        assert_eq!((backoff.is_exhausted(39, 1), backoff.is_exhausted(40, 1)), (false, true));
     }
 }

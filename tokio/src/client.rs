@@ -1,16 +1,23 @@
 //! The handle of a client.
 
 use core::fmt;
+use core::future::Future;
+use core::marker;
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stomp_proto::{AckMode, Stats};
-use tokio::sync::{Semaphore, broadcast, mpsc, oneshot, watch};
+use stomp_proto::Stats;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{broadcast, oneshot, watch};
 
+use crate::address::Address;
+use crate::command::{Action, Claim, Command, Shared};
 use crate::config::Config;
-use crate::driver::{self, Command};
+use crate::driver;
 use crate::error::{ConnectError, Error};
-use crate::events::ConnectionEvent;
+use crate::events::{ConnectionEvent, State};
+use crate::request::Request;
 use crate::send::Send;
 use crate::subscription::Subscribe;
 use crate::transaction::Transaction;
@@ -20,22 +27,64 @@ use crate::transaction::Transaction;
 /// The client reconnects when the connection is lost, and its subscriptions continue. It disconnects when
 /// [`Client::disconnect`] is called, or when the last of its clones, subscriptions, messages and
 /// transactions is dropped. Then the task ends.
+///
+/// Call [`Client::disconnect`] before `main` returns. The end of the runtime stops the task at once, and what
+/// the task has not written is lost.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) shared: Arc<Shared>,
+    shared: Arc<Shared>,
 }
 
-/// What a client, its subscriptions, messages and transactions share. When it is dropped the driver leaves.
-pub(crate) struct Shared {
-    commands: mpsc::UnboundedSender<Command>,
-    leave: watch::Sender<bool>,
-    /// One permit for each message that is sent and not confirmed.
-    pub(crate) pending: Arc<Semaphore>,
-    events: broadcast::Sender<ConnectionEvent>,
-}
+impl Config {
+    /// Connects, and spawns the task that drives the connection.
+    ///
+    /// # Errors
+    ///
+    /// The first attempt with each address has failed, and the client does not
+    /// [wait for the broker](Config::wait_for_broker). Later the client reconnects by itself.
+    pub async fn connect(self) -> Result<Client, ConnectError> {
+        let (first, connected) = oneshot::channel();
+        // If this future is dropped, so is the handle, and the driver leaves.
+        let client = Client { shared: driver::spawn(self, Some(first)) };
+        connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
+        Ok(client)
+    }
 
-/// How many events of the connection wait for a receiver that is slow.
-const EVENTS: usize = 64;
+    /// Connects over any `AsyncRead + AsyncWrite`: [`Config::connector`], then [`Config::connect`].
+    ///
+    /// ```no_run
+    /// # #[cfg(unix)]
+    /// # async fn connect() -> Result<(), Box<dyn std::error::Error>> {
+    /// let client = stomp_tokio::Config::new("stomp://guest:guest@broker/%2F".parse()?)
+    ///     .connect_with(|_address| tokio::net::UnixStream::connect("/run/broker.sock"))
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Config::connect`].
+    pub async fn connect_with<F, R, S>(self, open: F) -> Result<Client, ConnectError>
+    where
+        F: Fn(Address) -> R + marker::Send + Sync + 'static,
+        R: Future<Output = io::Result<S>> + marker::Send + 'static,
+        S: AsyncRead + AsyncWrite + marker::Send + 'static,
+    {
+        self.connector(open).connect().await
+    }
+
+    /// Returns a client at once. Its calls wait for the first session as they wait after a lost one.
+    /// [`Client::state`] says why there is no session, also after a refused login.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime.
+    #[must_use]
+    pub fn connect_in_background(self) -> Client {
+        Client { shared: driver::spawn(self, None) }
+    }
+}
 
 impl Client {
     /// Connects to the broker at a URL: `stomp://user:passcode@host:61613/vhost`. [`Config`] has more choices.
@@ -45,24 +94,8 @@ impl Client {
     /// The URL is none, or the broker cannot be reached or refuses the login.
     pub async fn connect(
         url: &str,
-    ) -> Result<Self, Box<dyn core::error::Error + core::marker::Send + Sync>> {
+    ) -> Result<Self, Box<dyn core::error::Error + marker::Send + Sync>> {
         Ok(Config::new(url.parse()?).connect().await?)
-    }
-
-    pub(crate) async fn start(config: Config) -> Result<Self, ConnectError> {
-        let (commands, receiver) = mpsc::unbounded_channel();
-        let (leave, leaving) = watch::channel(false);
-        let (events, _) = broadcast::channel(EVENTS);
-        let pending = Arc::new(Semaphore::new(config.max_pending));
-        let (first, connected) = oneshot::channel();
-        tokio::spawn(driver::run(config, receiver, leaving, events.clone(), first));
-        // If this future is dropped, so is the handle, and the driver leaves.
-        let shared = Arc::new(Shared { commands, leave, pending, events });
-        match connected.await {
-            Ok(Ok(())) => Ok(Self { shared }),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(ConnectError::Disconnected),
-        }
     }
 
     /// A message for a destination. Await it to send it.
@@ -93,14 +126,46 @@ impl Client {
         Subscribe::new(&self.shared, destination.into())
     }
 
-    /// Begins a transaction. It is aborted when it is dropped.
+    /// A message that expects a reply. Await it to send it and to get the reply.
+    pub fn request(&self, destination: impl Into<String>, body: impl Into<Bytes>) -> Request<'_> {
+        Request::new(&self.shared, destination.into(), body.into())
+    }
+
+    /// Begins a transaction. It is aborted when it is dropped, or when this future is dropped.
     ///
     /// # Errors
     ///
-    /// [`Error::Closed`] and [`Error::Refused`].
+    /// [`Error::Closed`], [`Error::Refused`] and [`Error::TimedOut`].
     pub async fn begin(&self) -> Result<Transaction, Error> {
-        let key = self.shared.call(|reply| Command::Begin { reply }).await??;
-        Ok(Transaction::new(Arc::clone(&self.shared), key))
+        let claim = Claim::new(&self.shared);
+        self.shared.call(Action::Begin { transaction: claim.key }).await?;
+        Ok(Transaction::new(claim))
+    }
+
+    /// Waits until all earlier calls have their results, and until all that they have queued is written to the
+    /// connection. Only a receipt proves that the broker has it.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ConnectionLost`]: since the last flush, a session has ended before it could write an
+    /// acknowledgement or a message without a receipt. Also [`Error::TimedOut`] and [`Error::Closed`].
+    pub async fn flush(&self) -> Result<(), Error> {
+        Ok(self.shared.call(Action::Flush { until: None }).await?)
+    }
+
+    /// Whether the client is connected, since when, and its last error.
+    #[must_use]
+    pub fn state(&self) -> State {
+        self.shared.state.borrow().clone()
+    }
+
+    /// The state and its changes: `client.watch().wait_for(State::is_connected).await`. Do not hold a borrowed
+    /// state across an `await`, because that blocks the task of the client.
+    #[must_use]
+    pub fn watch(&self) -> watch::Receiver<State> {
+        let mut state = self.shared.state.clone();
+        state.mark_unchanged();
+        state
     }
 
     /// What happens to the connection from now on. A receiver that is slow misses the oldest events.
@@ -109,46 +174,26 @@ impl Client {
         self.shared.events.subscribe()
     }
 
-    /// What the current session has counted.
+    /// What the current session has counted. Between two sessions: the last session or attempt.
     ///
     /// # Errors
     ///
     /// [`Error::Closed`].
     pub async fn stats(&self) -> Result<Stats, Error> {
-        self.shared.call(|reply| Command::Stats { reply }).await
+        let (reply, answer) = oneshot::channel();
+        self.shared.command(Command::Stats(reply));
+        answer.await.map_err(|_| Error::Closed)
     }
 
     /// Disconnects: what was sent before is written, and the broker confirms that it has received
-    /// everything. Returns when the connection has ended and the task is gone. Messages that subscriptions
-    /// have no room for are dropped, and requests that follow are refused.
+    /// everything. Later requests are refused. Subscriptions hand out what has come, and end.
+    ///
+    /// Returns when the connection has ended and the task is gone. Without a session that is at once. The broker
+    /// has [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s) from the call. If it
+    /// does not confirm, [`State::last_error`] says so.
     pub async fn disconnect(&self) {
-        self.shared.leave.send_replace(true);
+        self.shared.command(Command::Disconnect);
         self.shared.commands.closed().await;
-    }
-}
-
-impl Shared {
-    /// Gives the driver a command. `false`: it has ended.
-    pub(crate) fn command(&self, command: Command) -> bool {
-        self.commands.send(command).is_ok()
-    }
-
-    /// Gives the driver a command and waits for its answer.
-    pub(crate) async fn call<T>(
-        &self,
-        command: impl FnOnce(oneshot::Sender<T>) -> Command,
-    ) -> Result<T, Error> {
-        let (reply, answer) = oneshot::channel();
-        if !self.command(command(reply)) {
-            return Err(Error::Closed);
-        }
-        answer.await.map_err(|_| Error::Closed)
-    }
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        self.leave.send_replace(true);
     }
 }
 
@@ -156,25 +201,4 @@ impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").finish_non_exhaustive()
     }
-}
-
-impl fmt::Debug for Shared {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared").finish_non_exhaustive()
-    }
-}
-
-/// What a SEND has, kept to be sent again.
-#[derive(Clone)]
-pub(crate) struct OwnedSend {
-    pub(crate) destination: String,
-    pub(crate) headers: Vec<(String, String)>,
-    pub(crate) body: Bytes,
-}
-
-/// What a SUBSCRIBE has.
-pub(crate) struct OwnedSubscribe {
-    pub(crate) destination: String,
-    pub(crate) ack_mode: AckMode,
-    pub(crate) headers: Vec<(String, String)>,
 }

@@ -7,15 +7,16 @@ use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 
-use stomp_proto::{ClientConfig, HeartBeat, Limits, VersionSet};
+use stomp_proto::client::Leniency;
+use stomp_proto::{ClientConfig, HeartBeat, HeartBeatTiming, Limits, VersionSet};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::address::Address;
 use crate::backoff::Backoff;
-use crate::client::Client;
+use crate::credentials::Credentials;
 use crate::error::ConnectError;
 
-/// The configuration of a [`Client`]: a builder.
+/// The configuration of a [`Client`](crate::Client): a builder.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -33,26 +34,28 @@ use crate::error::ConnectError;
 #[must_use = "`connect` makes a client of it"]
 pub struct Config {
     pub(crate) addresses: Vec<Address>,
-    pub(crate) credentials: Option<CredentialsSource>,
     pub(crate) connector: Option<Connector>,
-    pub(crate) headers: Vec<(String, String)>,
+    credentials: Option<Source<Credentials>>,
+    headers: Vec<(String, String)>,
+    header_source: Option<Source<Vec<(String, String)>>>,
+    has_host: bool,
+    escapes_connect: bool,
+    leniency: Leniency,
     pub(crate) versions: VersionSet,
-    pub(crate) heart_beat: HeartBeat,
+    heart_beat: HeartBeat,
+    heart_beat_timing: HeartBeatTiming,
     pub(crate) connect_timeout: Duration,
+    pub(crate) waits_for_broker: bool,
     pub(crate) receipt_timeout: Option<Duration>,
     pub(crate) max_pending: usize,
     pub(crate) resend: Resend,
+    pub(crate) reply_queue: Option<String>,
     pub(crate) backoff: Backoff,
     pub(crate) limits: Limits,
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<Arc<tokio_rustls::rustls::ClientConfig>>,
-}
-
-/// The user and the passcode of a login.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Credentials {
-    pub(crate) login: String,
-    pub(crate) passcode: String,
+    #[cfg(feature = "websocket")]
+    pub(crate) websocket_headers: Vec<(String, String)>,
 }
 
 /// What happens to messages when it is not known whether the broker has received them, because the
@@ -64,13 +67,15 @@ pub enum Resend {
     #[default]
     Never,
     /// They are sent again when the client has reconnected, so the broker can get them twice.
+    ///
+    /// A message that may itself have ended the session is not sent again, because it would end every session.
+    /// Its sender gets `Unknown`. This happens after an ERROR that may be about it, and after ten lost sessions
+    /// in which it was the oldest pending message.
     AtLeastOnce,
 }
 
-pub(crate) type CredentialsSource = Arc<
-    dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials, String>> + Send>> + Send + Sync,
->;
-
+/// The client asks it at each attempt to connect.
+type Source<T> = Arc<dyn Fn() -> BoxFuture<Result<T, String>> + Send + Sync>;
 type Connector = Arc<dyn Fn(Address) -> BoxFuture<io::Result<Box<dyn Socket>>> + Send + Sync>;
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -81,23 +86,50 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 impl Config {
     /// The configuration for a broker: all versions, no heart-beats, and reconnecting for ever.
+    /// [`Config::recommended`] has better defaults for a service.
     pub fn new(address: Address) -> Self {
         Self {
             addresses: vec![address],
             credentials: None,
             connector: None,
             headers: Vec::new(),
+            header_source: None,
+            has_host: true,
+            escapes_connect: false,
+            leniency: Leniency::LENIENT,
             versions: VersionSet::ALL,
             heart_beat: HeartBeat::NONE,
+            heart_beat_timing: HeartBeatTiming::default(),
             connect_timeout: Duration::from_secs(10),
+            waits_for_broker: false,
             receipt_timeout: None,
             max_pending: 1000,
             resend: Resend::default(),
+            reply_queue: None,
             backoff: Backoff::default(),
             limits: Limits::CLIENT,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: None,
+            #[cfg(feature = "websocket")]
+            websocket_headers: Vec::new(),
         }
+    }
+
+    /// The configuration for a service: [`Config::new`] with heart-beats every 10 s, a
+    /// [`receipt_timeout`](Self::receipt_timeout) of 30 s, and [`wait_for_broker`](Self::wait_for_broker).
+    pub fn recommended(address: Address) -> Self {
+        Self::new(address)
+            .heart_beat(HeartBeat::every(Duration::from_secs(10)))
+            .receipt_timeout(Duration::from_secs(30))
+            .wait_for_broker(true)
+    }
+
+    /// Whether [`connect`](Self::connect) tries again until the broker is up, as the [`Backoff`] says. It still
+    /// fails if waiting cannot help: after a refused login or certificate, or an answer that is not STOMP.
+    /// Default: `false`.
+    pub fn wait_for_broker(mut self, waits: bool) -> Self {
+        self.waits_for_broker = waits;
+        self
     }
 
     /// Adds another broker. They are tried in turn.
@@ -123,6 +155,44 @@ impl Config {
         self
     }
 
+    /// Where further headers of CONNECT come from, such as `Authorization` with a token that expires. The client
+    /// asks at each attempt to connect. An error ends the attempt with [`ConnectError::Credentials`].
+    pub fn headers_from<F, R>(mut self, source: F) -> Self
+    where
+        F: Fn() -> R + Send + Sync + 'static,
+        R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
+    {
+        self.header_source = Some(Arc::new(move || Box::pin(source())));
+        self
+    }
+
+    /// Adds a header to the HTTP request that opens a WebSocket, such as `Authorization`, `Cookie` or `Origin`.
+    /// It replaces an earlier header of that name.
+    #[cfg(feature = "websocket")]
+    pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.websocket_headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Leaves the `host` header out of CONNECT. The client then offers only STOMP 1.0, because later versions
+    /// require that header.
+    pub fn without_host(mut self) -> Self {
+        self.has_host = false;
+        self.versions(stomp_proto::Version::V1_0)
+    }
+
+    /// Escapes the values in CONNECT. RabbitMQ and ActiveMQ need this for a passcode with a backslash.
+    pub fn escape_connect(mut self) -> Self {
+        self.escapes_connect = true;
+        self
+    }
+
+    /// Which deviations from STOMP the client accepts. Default: [`Leniency::LENIENT`].
+    pub fn leniency(mut self, leniency: Leniency) -> Self {
+        self.leniency = leniency;
+        self
+    }
+
     /// The versions to offer. Default: all.
     pub fn versions(mut self, versions: impl Into<VersionSet>) -> Self {
         self.versions = versions.into();
@@ -136,13 +206,20 @@ impl Config {
         self
     }
 
+    /// How early the client sends heart-beats, and how late those of the broker may come.
+    pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
+        self.heart_beat_timing = timing;
+        self
+    }
+
     /// The time to reach the broker, and again for its answer. Default: 10 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// The time for each receipt. Default: no limit.
+    /// The time for each call, such as `send`, `subscribe` or `commit`. It counts from the call, also while there
+    /// is no connection. A request that still waits in the client after this time is never sent. Default: no limit.
     pub fn receipt_timeout(mut self, timeout: Duration) -> Self {
         self.receipt_timeout = Some(timeout);
         self
@@ -160,6 +237,13 @@ impl Config {
         self
     }
 
+    /// Where the replies to [`Client::request`](crate::Client::request) go. No other client may read it.
+    /// Default: `/temp-queue/` and a random name, which RabbitMQ, ActiveMQ and `stomp-broker` understand.
+    pub fn reply_queue(mut self, destination: impl Into<String>) -> Self {
+        self.reply_queue = Some(destination.into());
+        self
+    }
+
     /// How the client reconnects.
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = backoff;
@@ -172,9 +256,9 @@ impl Config {
         self
     }
 
-    /// The certificates to trust and to show, for `stomps://`. Default: those that the platform trusts, and
-    /// none to show.
-    #[cfg(feature = "tls")]
+    /// The certificates to trust and to show, for `stomps://` and `wss://`. Default: those that the platform
+    /// trusts, read once for the process, and none to show.
+    #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, config: Arc<tokio_rustls::rustls::ClientConfig>) -> Self {
         self.tls = Some(config);
         self
@@ -195,29 +279,6 @@ impl Config {
         self
     }
 
-    /// Connects over any `AsyncRead + AsyncWrite`: [`Config::connector`], then [`Config::connect`].
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Config::connect`].
-    pub async fn connect_with<F, R, S>(self, open: F) -> Result<Client, ConnectError>
-    where
-        F: Fn(Address) -> R + Send + Sync + 'static,
-        R: Future<Output = io::Result<S>> + Send + 'static,
-        S: AsyncRead + AsyncWrite + Send + 'static,
-    {
-        self.connector(open).connect().await
-    }
-
-    /// Connects, and spawns the task that drives the connection.
-    ///
-    /// # Errors
-    ///
-    /// The first attempt with each address has failed. Later the client reconnects by itself.
-    pub async fn connect(self) -> Result<Client, ConnectError> {
-        Client::start(self).await
-    }
-
     /// What one session with a broker needs.
     pub(crate) async fn session(&self, address: &Address) -> Result<ClientConfig, ConnectError> {
         let credentials = match &self.credentials {
@@ -225,33 +286,31 @@ impl Config {
             None => address.credentials.clone(),
         };
         let limits = Limits { connect_timeout: self.connect_timeout, ..self.limits.clone() };
-        let mut config = ClientConfig::new(&*address.virtual_host)
+        let fresh_headers = match &self.header_source {
+            Some(source) => source().await.map_err(ConnectError::Credentials)?,
+            None => Vec::new(),
+        };
+        let config = if self.has_host {
+            ClientConfig::new(&*address.virtual_host)
+        } else {
+            ClientConfig::without_host()
+        };
+        let mut config = config
             .versions(self.versions)
             .heart_beat(self.heart_beat)
+            .heart_beat_timing(self.heart_beat_timing)
+            .leniency(self.leniency)
             .limits(limits);
-        if let Some(timeout) = self.receipt_timeout {
-            config = config.receipt_timeout(timeout);
+        if self.escapes_connect {
+            config = config.escape_connect();
         }
         if let Some(Credentials { login, passcode }) = credentials {
             config = config.login(login).passcode(passcode);
         }
-        for (name, value) in &self.headers {
+        for (name, value) in self.headers.iter().chain(&fresh_headers) {
             config = config.header(name, value);
         }
         Ok(config)
-    }
-}
-
-impl Credentials {
-    /// A user and a passcode.
-    pub fn new(login: impl Into<String>, passcode: impl Into<String>) -> Self {
-        Self { login: login.into(), passcode: passcode.into() }
-    }
-}
-
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Credentials(…)")
     }
 }
 

@@ -3,8 +3,49 @@
 use std::sync::Arc;
 
 use stomp_proto::Version;
+use tokio::time::Instant;
 
-use crate::error::ConnectError;
+use crate::error::{ConnectError, Failure};
+
+/// The state of a client: the result of [`Client::state`](crate::Client::state).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct State {
+    /// Whether there is a session.
+    pub status: Status,
+    /// When the status has changed.
+    pub since: Instant,
+    /// How many sessions have begun.
+    pub sessions: u64,
+    /// Why the last session or attempt has failed. It stays when the next session begins.
+    pub last_error: Option<Failure>,
+}
+
+/// Whether a client has a session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Status {
+    /// The client connects, or waits for its next attempt.
+    Connecting,
+    /// There is a session.
+    #[non_exhaustive]
+    Connected {
+        /// The address of the broker, without credentials.
+        address: String,
+        /// The version of the session.
+        version: Version,
+    },
+    /// The client has disconnected or has given up.
+    Closed,
+}
+
+impl State {
+    /// Whether there is a session.
+    #[must_use]
+    pub fn is_connected(&self) -> bool {
+        matches!(self.status, Status::Connected { .. })
+    }
+}
 
 /// What happens to the connection of a client: the items of [`Client::events`](crate::Client::events).
 #[derive(Clone, Debug)]

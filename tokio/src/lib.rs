@@ -1,30 +1,50 @@
 #![doc = include_str!("../README.md")]
 
+// Each group imports only from the groups above it.
+
+// Values.
 mod address;
 mod backoff;
-mod client;
 mod config;
-mod driver;
+mod credentials;
 mod error;
 mod events;
+
+// What the handles and the driver share.
+mod command;
+mod inbox;
+
+// The task that owns the connection.
+mod driver;
+
+// Handles.
+mod client;
 mod message;
+mod request;
 mod send;
 mod subscription;
+mod transaction;
+
 #[cfg(feature = "testing")]
 pub mod testing;
-mod transaction;
+
+#[doc = include_str!("guide/guide.md")]
+pub mod guide {}
 
 pub use address::{Address, AddressError};
 pub use backoff::Backoff;
 pub use client::Client;
-pub use config::{Config, Credentials, Resend};
-pub use error::{ConnectError, Error, SendError};
-pub use events::ConnectionEvent;
+pub use config::{Config, Resend};
+pub use credentials::Credentials;
+pub use error::{ConnectError, EndReason, Error, Failure, SendError};
+pub use events::{ConnectionEvent, State, Status};
 pub use message::Message;
-pub use send::Send;
+pub use request::Request;
+pub use send::{Receipt, Send};
 pub use stomp_proto as proto;
+pub use stomp_proto::codec::ContentLength;
 pub use stomp_proto::{AckMode, CloseReason, HeartBeat, Version};
 pub use subscription::{Overflow, Subscribe, Subscription};
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub use tokio_rustls::rustls;
 pub use transaction::{Transaction, TransactionSend};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stomp_proto::Headers;
-use stomp_proto::client::AckToken;
 
-use crate::client::Shared;
-use crate::driver::Command;
+use crate::command::{Action, Key, Settle, Shared, owned};
 use crate::error::Error;
+use crate::inbox::Delivery;
+use crate::send::Send;
 
 /// A message of a subscription.
 ///
@@ -18,78 +18,107 @@ use crate::error::Error;
 /// [`Message::nack`]. A message that is dropped is not acknowledged: the broker delivers it again after the
 /// session.
 pub struct Message {
-    message: stomp_proto::client::Message,
-    pub(crate) shared: Arc<Shared>,
+    delivery: Delivery,
+    shared: Arc<Shared>,
 }
 
 impl Message {
-    pub(crate) fn new(message: stomp_proto::client::Message, shared: Arc<Shared>) -> Self {
-        Self { message, shared }
+    pub(crate) fn new(delivery: Delivery, shared: Arc<Shared>) -> Self {
+        Self { delivery, shared }
     }
 
-    /// The body.
+    /// The body. It shares the read buffer (16 KiB or more) and keeps it in memory. To keep a small body for
+    /// long, copy it with [`Bytes::copy_from_slice`].
     #[must_use]
     pub fn body(&self) -> &Bytes {
-        self.message.body()
+        self.delivery.frame.body()
     }
 
     /// The destination.
     #[must_use]
     pub fn destination(&self) -> Cow<'_, str> {
-        self.message.destination()
+        self.header("destination").unwrap_or_default()
     }
 
     /// The value of the first header of that name.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<Cow<'_, str>> {
-        self.message.headers().get(name)
+        self.delivery.frame.headers().get(name)
     }
 
     /// All headers.
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
-        self.message.headers()
+        self.delivery.frame.headers()
+    }
+
+    /// Whether the message needs an acknowledgement, and its session has ended. A queue delivers such a
+    /// message again, so a worker can skip it.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        let state = self.shared.state.borrow();
+        let is_current = state.is_connected() && state.sessions == self.delivery.session;
+        self.delivery.token.is_some() && !is_current
+    }
+
+    /// The reply to a [request](crate::Client::request): a message to its `reply-to`, with its
+    /// `correlation-id`. `None` if it has no `reply-to`.
+    #[must_use]
+    pub fn reply(&self) -> Option<Send<'_>> {
+        let reply = Send::new(&self.shared, self.header("reply-to")?.into_owned());
+        Some(match self.header("correlation-id") {
+            Some(id) => reply.header("correlation-id", id),
+            None => reply,
+        })
     }
 
     /// Acknowledges the message; in the mode `client` all earlier ones of the subscription too. Done when the
-    /// ACK is queued. In the mode `auto` it does nothing.
+    /// ACK is queued, so call [`disconnect`](crate::Client::disconnect) before the program ends.
+    /// In the mode `auto` it does nothing.
     ///
     /// # Errors
     ///
     /// [`Error::ConnectionLost`]: the session of the message has ended, and the broker delivers it again.
     pub async fn ack(&self) -> Result<(), Error> {
-        self.settle(Settle::Ack).await
+        self.settle(&self.shared, Settle::Ack, None).await
     }
 
     /// Tells the broker that the message was not consumed. Otherwise like [`Message::ack`].
+    ///
+    /// RabbitMQ delivers it again at once, so a message that always fails comes back for ever. Use
+    /// [`Message::nack_with`] to get rid of it.
     ///
     /// # Errors
     ///
     /// Those of [`Message::ack`].
     pub async fn nack(&self) -> Result<(), Error> {
-        self.settle(Settle::Nack).await
+        self.nack_with(&[]).await
     }
 
-    async fn settle(&self, settle: Settle) -> Result<(), Error> {
-        let Some(token) = self.token() else { return Ok(()) };
-        let call = |reply| Command::Settle { settle, token, transaction: None, reply };
-        self.shared.call(call).await?
+    /// [`Message::nack`] with headers. After `&[("requeue", "false")]` RabbitMQ drops the message, or moves it
+    /// to the dead-letter exchange of its queue.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Message::ack`].
+    pub async fn nack_with(&self, headers: &[(&str, &str)]) -> Result<(), Error> {
+        self.settle(&self.shared, Settle::Nack(owned(headers)), None).await
     }
 
-    pub(crate) fn token(&self) -> Option<AckToken> {
-        self.message.token()
+    /// `shared` is the client of the transaction. It refuses the message of another client.
+    pub(crate) async fn settle(
+        &self,
+        shared: &Shared,
+        settle: Settle,
+        transaction: Option<Key>,
+    ) -> Result<(), Error> {
+        let Some(token) = self.delivery.token.clone() else { return Ok(()) };
+        Ok(shared.call(Action::Settle { settle, token, transaction }).await?)
     }
-}
-
-/// ACK or NACK.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Settle {
-    Ack,
-    Nack,
 }
 
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.message.fmt(f)
+        self.delivery.frame.fmt(f)
     }
 }

@@ -3,13 +3,15 @@
 use core::fmt;
 use core::future::{Future, IntoFuture};
 use core::pin::Pin;
-use std::sync::Arc;
+use core::task::{Context, Poll};
+use core::time::Duration;
 
 use bytes::Bytes;
+use stomp_proto::codec::ContentLength;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use crate::client::{OwnedSend, Shared};
-use crate::driver::Command;
+use crate::command::{Action, Outgoing, Shared};
 use crate::error::SendError;
 
 /// A message that is not sent yet: the result of [`Client::send`](crate::Client::send). Await it.
@@ -18,19 +20,26 @@ use crate::error::SendError;
 /// awaited together, do not wait for each other; at most
 /// [`max_pending`](crate::Config::max_pending) are sent and not confirmed at a time.
 ///
-/// If the future is dropped while it waits for a permit, nothing is sent. Dropped later, the message is sent,
-/// and its result is lost.
+/// The client writes messages in the order in which their futures are first polled, also after a reconnect.
+///
+/// If the future is dropped while `max_pending` other messages are ahead of it, nothing is sent. Dropped
+/// later, the message is still sent, and its result is lost. To withdraw a message, use [`Send::expires`].
 #[must_use = "a message is sent when it is awaited"]
 pub struct Send<'a> {
-    shared: &'a Arc<Shared>,
-    message: OwnedSend,
+    shared: &'a Shared,
+    message: Outgoing,
     has_receipt: bool,
+    lifetime: Option<Duration>,
 }
 
+/// The result of a message that is under way: the result of [`Send::start`]. Await it at any time, or drop it.
+#[derive(Debug)]
+#[must_use = "only the receipt says what became of the message"]
+pub struct Receipt(oneshot::Receiver<Result<(), SendError>>);
+
 impl<'a> Send<'a> {
-    pub(crate) fn new(shared: &'a Arc<Shared>, destination: String) -> Self {
-        let message = OwnedSend { destination, headers: Vec::new(), body: Bytes::new() };
-        Self { shared, message, has_receipt: true }
+    pub(crate) fn new(shared: &'a Shared, destination: String) -> Self {
+        Self { shared, message: Outgoing::new(destination), has_receipt: true, lifetime: None }
     }
 
     /// Adds a header.
@@ -45,22 +54,64 @@ impl<'a> Send<'a> {
         self
     }
 
+    /// Whether the client writes `content-length`. With [`ContentLength::Omit`] ActiveMQ and Artemis make a
+    /// JMS `TextMessage`, and a body with a NUL is refused.
+    pub fn content_length(mut self, content_length: ContentLength) -> Self {
+        self.message.content_length = content_length;
+        self
+    }
+
     /// Asks for no receipt: the future is done when the message is queued. It is lost if the connection is lost
     /// before it was written.
+    ///
+    /// **Call [`disconnect`](crate::Client::disconnect) before the program ends**, or queued messages are lost.
     pub fn no_receipt(mut self) -> Self {
         self.has_receipt = false;
         self
     }
 
-    async fn send(self) -> Result<(), SendError> {
-        let pending = Arc::clone(&self.shared.pending);
-        let permit = pending.acquire_owned().await.map_err(|_| SendError::Closed)?;
-        let (reply, answer) = oneshot::channel();
-        let (message, has_receipt) = (self.message, self.has_receipt);
-        if !self.shared.command(Command::Send { message, has_receipt, permit, reply }) {
-            return Err(SendError::Closed);
-        }
-        answer.await.unwrap_or(Err(SendError::Closed))
+    /// Withdraws the message if it still waits in the client after this time: for a connection, or for room.
+    /// This holds for a dropped future too. The result is [`SendError::Expired`], or [`SendError::Unknown`] if an
+    /// earlier session has written the message.
+    ///
+    /// It does not limit how long the broker keeps the message. Brokers have headers for that.
+    pub fn expires(mut self, after: Duration) -> Self {
+        self.lifetime = Some(after);
+        self
+    }
+
+    /// Sends now, and lets you await the receipt later. Done when the message is queued in a session, or when
+    /// it has failed. So it waits while [`max_pending`](crate::Config::max_pending) messages are not confirmed.
+    ///
+    /// ```
+    /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {
+    /// let first = client.send("/queue/a").body("1").start().await;
+    /// let second = client.send("/queue/a").body("2").start().await;
+    /// first.await?;
+    /// second.await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn start(self) -> Receipt {
+        let (queued, is_queued) = oneshot::channel();
+        let shared = self.shared;
+        let (waiting, answer) = shared.submit(self.into_action(Some(queued)));
+        let _: Result<(), _> = is_queued.await;
+        waiting.finish();
+        Receipt(answer)
+    }
+
+    fn into_action(self, queued: Option<oneshot::Sender<()>>) -> Action {
+        let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+        Action::Send { message: self.message, has_receipt: self.has_receipt, expires, queued }
+    }
+}
+
+impl Future for Receipt {
+    type Output = Result<(), SendError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(context).map(|answer| answer.unwrap_or(Err(SendError::Closed)))
     }
 }
 
@@ -69,7 +120,7 @@ impl<'a> IntoFuture for Send<'a> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + core::marker::Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.send())
+        Box::pin(self.shared.call(self.into_action(None)))
     }
 }
 

@@ -3,35 +3,30 @@
 use core::fmt;
 use core::future::{Future, IntoFuture};
 use core::pin::Pin;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use stomp_proto::codec::ContentLength;
 
-use crate::client::{OwnedSend, Shared};
-use crate::driver::Command;
+use crate::command::{Action, Claim, Outgoing, Settle, owned};
 use crate::error::Error;
-use crate::message::{Message, Settle};
+use crate::message::Message;
 
 /// An open transaction: the result of [`Client::begin`](crate::Client::begin).
 ///
 /// What it contains takes effect with [`Transaction::commit`], all or nothing. Dropped without it, it is aborted.
 /// It ends with its session: after the connection was lost every call is [`Error::ConnectionLost`].
 pub struct Transaction {
-    shared: Arc<Shared>,
-    key: u64,
-    has_ended: bool,
+    claim: Claim,
 }
 
 impl Transaction {
-    pub(crate) fn new(shared: Arc<Shared>, key: u64) -> Self {
-        Self { shared, key, has_ended: false }
+    pub(crate) fn new(claim: Claim) -> Self {
+        Self { claim }
     }
 
     /// A message for a destination, in the transaction. Await it to send it; done when it is queued.
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
-        let message =
-            OwnedSend { destination: destination.into(), headers: Vec::new(), body: Bytes::new() };
-        TransactionSend { transaction: self, message }
+        TransactionSend { transaction: self, message: Outgoing::new(destination.into()) }
     }
 
     /// Acknowledges a message in the transaction.
@@ -40,7 +35,7 @@ impl Transaction {
     ///
     /// [`Error::ConnectionLost`]: the session of the message or of the transaction has ended.
     pub async fn ack(&self, message: &Message) -> Result<(), Error> {
-        self.settle(Settle::Ack, message).await
+        message.settle(&self.claim.shared, Settle::Ack, Some(self.claim.key)).await
     }
 
     /// Refuses a message in the transaction.
@@ -49,7 +44,20 @@ impl Transaction {
     ///
     /// Those of [`Transaction::ack`].
     pub async fn nack(&self, message: &Message) -> Result<(), Error> {
-        self.settle(Settle::Nack, message).await
+        self.nack_with(message, &[]).await
+    }
+
+    /// [`Transaction::nack`] with headers, like [`Message::nack_with`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Transaction::ack`].
+    pub async fn nack_with(
+        &self,
+        message: &Message,
+        headers: &[(&str, &str)],
+    ) -> Result<(), Error> {
+        message.settle(&self.claim.shared, Settle::Nack(owned(headers)), Some(self.claim.key)).await
     }
 
     /// Commits the transaction. Done when the broker has confirmed it.
@@ -58,31 +66,16 @@ impl Transaction {
     ///
     /// # Errors
     ///
-    /// [`Error::Rejected`] and [`Error::ConnectionLost`]. After the latter it is not known whether it took effect.
-    pub async fn commit(mut self) -> Result<(), Error> {
-        self.has_ended = true;
-        let key = self.key;
-        self.shared.call(|reply| Command::Commit { key, reply }).await?
-    }
-
-    async fn settle(&self, settle: Settle, message: &Message) -> Result<(), Error> {
-        let Some(token) = message.token() else { return Ok(()) };
-        let transaction = Some(self.key);
-        self.shared.call(|reply| Command::Settle { settle, token, transaction, reply }).await?
-    }
-}
-
-impl Drop for Transaction {
-    fn drop(&mut self) {
-        if !self.has_ended {
-            self.shared.command(Command::Abort { key: self.key });
-        }
+    /// [`Error::Rejected`]. After [`Error::ConnectionLost`] and [`Error::TimedOut`] it is not known whether it
+    /// took effect.
+    pub async fn commit(self) -> Result<(), Error> {
+        Ok(self.claim.shared.call(Action::Commit { transaction: self.claim.key }).await?)
     }
 }
 
 impl fmt::Debug for Transaction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Transaction").field("key", &self.key).finish_non_exhaustive()
+        f.debug_struct("Transaction").field("key", &self.claim.key).finish_non_exhaustive()
     }
 }
 
@@ -90,7 +83,7 @@ impl fmt::Debug for Transaction {
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
-    message: OwnedSend,
+    message: Outgoing,
 }
 
 impl TransactionSend<'_> {
@@ -106,10 +99,11 @@ impl TransactionSend<'_> {
         self
     }
 
-    async fn send(self) -> Result<(), Error> {
-        let (key, message) = (self.transaction.key, self.message);
-        let call = |reply| Command::SendInTransaction { key, message, reply };
-        self.transaction.shared.call(call).await?
+    /// Whether the client writes `content-length`. With [`ContentLength::Omit`] ActiveMQ and Artemis make a
+    /// JMS `TextMessage`, and a body with a NUL is refused.
+    pub fn content_length(mut self, content_length: ContentLength) -> Self {
+        self.message.content_length = content_length;
+        self
     }
 }
 
@@ -118,7 +112,9 @@ impl<'a> IntoFuture for TransactionSend<'a> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.send())
+        let Claim { shared, key } = &self.transaction.claim;
+        let action = Action::SendInTransaction { message: self.message, transaction: *key };
+        Box::pin(async { Ok(shared.call(action).await?) })
     }
 }
 

@@ -1,234 +1,164 @@
-//! The task that drives a client: it connects, runs sessions, and reconnects.
+//! The task that drives a client: it connects, runs sessions, and waits between attempts.
 
+// | question                                              | file      |
+// |-------------------------------------------------------|-----------|
+// | When does the client try again, or give up?           | this one  |
+// | What does the task wait for?                          | pump      |
+// | What does a command or a frame of the broker do?      | session   |
+// | Which frame does a call become?                       | requests  |
+// | Which calls have no result, and in which order?       | ledger    |
+// | What became of a request when its session ended?      | fate      |
+// | Who gets a message, and when does reading stop?       | inboxes   |
+// | Which request does a reply belong to?                 | replies   |
+// | What does the application learn about the connection? | reporter  |
+// | How are TCP, TLS and WebSocket opened?                | transport |
+//
+// Each file imports only from files below it in this table.
+
+mod fate;
+mod inboxes;
+mod ledger;
+mod pump;
+mod replies;
+mod reporter;
 mod requests;
 mod session;
-mod socket;
+mod transport;
 
-use core::future::Future;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use core::future::poll_fn;
+use core::sync::atomic::AtomicU64;
+use core::time::Duration;
+use std::io::ErrorKind;
 use std::sync::Arc;
 
-use stomp_proto::client::{AckToken, ReceiptId, SubscriptionHandle, Transaction};
-use stomp_proto::{CloseReason, RequestError, Stats};
-use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot, watch};
+use stomp_proto::CloseReason;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
+use self::pump::Pump;
+use self::reporter::{First, Reporter};
+use self::session::Session;
 use crate::address::Address;
-use crate::client::{OwnedSend, OwnedSubscribe};
+use crate::command::Shared;
 use crate::config::Config;
-use crate::error::{ConnectError, Error, SendError};
-use crate::events::ConnectionEvent;
-use crate::message::Settle;
-use crate::subscription::Sink;
+use crate::error::{ConnectError, explain};
 
-type Session = stomp_proto::Client<Instant>;
-type Reply<T> = oneshot::Sender<Result<T, Error>>;
-/// Tells `Client::start` how the first attempt ended.
-type First = oneshot::Sender<Result<(), ConnectError>>;
+/// The time to write the `close_notify` of TLS or the Close of WebSocket.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a handle asks the driver to do.
-pub(crate) enum Command {
-    Send {
-        message: OwnedSend,
-        has_receipt: bool,
-        permit: OwnedSemaphorePermit,
-        reply: oneshot::Sender<Result<(), SendError>>,
-    },
-    Subscribe {
-        request: OwnedSubscribe,
-        sink: Sink,
-        reply: Reply<SubscriptionHandle>,
-    },
-    Unsubscribe {
-        handle: SubscriptionHandle,
-    },
-    Settle {
-        settle: Settle,
-        token: AckToken,
-        /// The key of the transaction that contains it.
-        transaction: Option<u64>,
-        reply: Reply<()>,
-    },
-    Begin {
-        reply: Reply<u64>,
-    },
-    SendInTransaction {
-        key: u64,
-        message: OwnedSend,
-        reply: Reply<()>,
-    },
-    Commit {
-        key: u64,
-        reply: Reply<()>,
-    },
-    Abort {
-        key: u64,
-    },
-    Stats {
-        reply: oneshot::Sender<Stats>,
-    },
-}
-
-/// A message that is sent, or waits to be sent again.
-struct Sending {
-    message: OwnedSend,
-    /// Given back when the sender has its answer.
-    _permit: OwnedSemaphorePermit,
-    reply: oneshot::Sender<Result<(), SendError>>,
-}
-
-/// A request whose receipt has not come.
-enum Pending {
-    Send(Sending),
-    Subscribe { handle: SubscriptionHandle, reply: Reply<SubscriptionHandle> },
-    Commit { reply: Reply<()> },
-}
-
-/// How a session, or an attempt to begin one, has ended.
-enum End {
-    /// The client has disconnected, as it was told.
-    Left,
-    /// There was no session.
-    Failed(ConnectError),
-    /// The session has ended.
-    Lost(CloseReason),
-}
-
-struct Driver {
-    config: Config,
-    commands: mpsc::UnboundedReceiver<Command>,
-    leaving: watch::Receiver<bool>,
-    events: broadcast::Sender<ConnectionEvent>,
-    first: Option<First>,
-    /// Set from the first attempt on. It keeps its subscriptions from session to session.
-    client: Option<Session>,
-    /// In the order in which they were sent.
-    pending: BTreeMap<ReceiptId, Pending>,
-    /// To be sent when the session has room.
-    resend: VecDeque<Sending>,
-    sinks: HashMap<SubscriptionHandle, Sink>,
-    /// Subscriptions that the broker has refused. The next session does not renew them.
-    refused: Vec<SubscriptionHandle>,
-    transactions: HashMap<u64, Transaction>,
-    last_key: u64,
-}
-
-pub(crate) async fn run(
-    config: Config,
-    commands: mpsc::UnboundedReceiver<Command>,
-    leaving: watch::Receiver<bool>,
-    events: broadcast::Sender<ConnectionEvent>,
-    first: First,
-) {
-    let driver = Driver {
-        config,
+/// Spawns the task. Returns what the handles need to reach it.
+pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
+    let (commands, receiver) = mpsc::unbounded_channel();
+    let (reporter, readers) = (Reporter::new(first), Arc::new(Notify::new()));
+    let shared = Shared {
         commands,
-        leaving,
-        events,
-        first: Some(first),
-        client: None,
-        pending: BTreeMap::new(),
-        resend: VecDeque::new(),
-        sinks: HashMap::new(),
-        refused: Vec::new(),
-        transactions: HashMap::new(),
-        last_key: 0,
+        events: reporter.events.clone(),
+        state: reporter.state.subscribe(),
+        readers: Arc::clone(&readers),
+        timeout: config.receipt_timeout,
+        last_key: AtomicU64::new(0),
     };
-    driver.run().await;
+    let pump = Pump::new(Session::new(&config, reporter), receiver, readers);
+    tokio::spawn(run(pump, config));
+    Arc::new(shared)
 }
 
-impl Driver {
-    async fn run(mut self) {
-        let addresses = self.config.addresses.clone();
-        // Attempts that have failed in a row, and short sessions that have ended with ERROR.
-        let (mut failed, mut refused) = (0, 0);
-        for address in addresses.iter().cycle() {
-            let start = Instant::now();
-            match self.attempt(address).await {
-                End::Left => break,
-                End::Lost(reason) => {
-                    // A broker that answers each session with ERROR is asked less and less often.
-                    let is_short = start.elapsed() < self.config.backoff.longest;
-                    let is_refused = is_short && matches!(reason, CloseReason::Error { .. });
-                    (failed, refused) = (0, if is_refused { refused + 1 } else { 0 });
-                    info!(broker = %address, %reason, "session ended");
-                    self.tell(ConnectionEvent::Disconnected { reason: reason.to_string() });
+async fn run(mut pump: Pump, config: Config) {
+    let addresses = u32::try_from(config.addresses.len()).unwrap_or(u32::MAX);
+    // Attempts that have failed in a row, and waits since the last session that was of use.
+    let (mut failed, mut waits) = (0_u32, 0_u32);
+    let mut had_session = false;
+    for address in config.addresses.iter().cycle() {
+        pump.session.reporter.address = address.to_string();
+        let result = attempt(&mut pump, &config, address).await;
+        if pump.session.is_leaving() {
+            return;
+        }
+        failed = if result.is_ok() { 0 } else { failed.saturating_add(1) };
+        had_session |= result.is_ok();
+        let has_tried_all = had_session || failed >= addresses;
+        let gives_up = has_tried_all && config.backoff.is_exhausted(failed, addresses);
+        match result {
+            Ok(Ended { was_useful: true }) => waits = 0,
+            Ok(Ended { was_useful: false }) => {}
+            Err(error) => {
+                let goes_on = config.waits_for_broker && !gives_up && can_pass(&error);
+                let reporter = &mut pump.session.reporter;
+                if let Some(first) = reporter.first.take_if(|_| has_tried_all && !goes_on) {
+                    return drop(first.send(Err(error)));
                 }
-                End::Failed(error) => {
-                    failed += 1;
-                    warn!(broker = %address, %error, attempt = failed, "cannot connect");
-                    let is_last = usize::try_from(failed).is_ok_and(|it| it >= addresses.len());
-                    if let Some(first) = self.first.take_if(|_| is_last) {
-                        let _: Result<(), _> = first.send(Err(error));
-                        break;
-                    }
-                    let error = Arc::new(error);
-                    self.tell(ConnectionEvent::ConnectFailed { attempt: failed, error });
-                }
+                reporter.attempt_failed(failed, error);
             }
-            if self.config.backoff.is_exhausted(failed) {
-                warn!(attempts = failed, "giving up");
-                break;
-            }
-            let wait = self.config.backoff.wait(failed.max(refused).max(1));
+        }
+        if gives_up {
+            return warn!(attempts = failed, "giving up");
+        }
+        if failed % addresses == 0 {
+            waits = waits.saturating_add(1);
+            let wait = config.backoff.wait(waits);
             debug!(?wait, "reconnecting");
-            if self.unless_leaving(sleep(wait)).await.is_none() {
-                break;
+            pump.during(sleep(wait)).await;
+        }
+    }
+}
+
+/// There was a session.
+struct Ended {
+    /// It has brought a receipt or a message, or it has lasted long.
+    was_useful: bool,
+}
+
+/// Connects once, and runs the session to its end.
+async fn attempt(
+    pump: &mut Pump,
+    config: &Config,
+    address: &Address,
+) -> Result<Ended, ConnectError> {
+    let unreachable = |error| ConnectError::Io(explain(address, error));
+    let open = timeout(config.connect_timeout, async {
+        let session = config.session(address).await?;
+        let transport = transport::open(address, config).await.map_err(unreachable)?;
+        Ok((session.subprotocol(transport.subprotocol()), transport))
+    });
+    let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
+    let (session, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
+    let start = Instant::now();
+    pump.session.begin(session, start).map_err(ConnectError::Config)?;
+
+    let (reason, io) = pump.run(&mut *transport).await;
+    let result = match (&pump.session.live, reason, io) {
+        (Some(live), reason, io) => {
+            let was_useful = live.was_useful || start.elapsed() >= config.backoff.longest;
+            // Before the calls get their errors, so that their callers find the cause in the state.
+            if reason != CloseReason::Disconnected {
+                pump.session.reporter.session_failed(&reason, io);
             }
+            pump.session.end(&reason);
+            Ok(Ended { was_useful })
         }
-        self.tell(ConnectionEvent::Closed);
+        (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
+        (None, CloseReason::Lost, Some(io)) => Err(unreachable(io)),
+        (None, reason, _) => Err(ConnectError::Refused(reason)),
+    };
+    let close = timeout(CLOSE_TIMEOUT, poll_fn(|context| transport.poll_close(context)));
+    if pump.session.is_leaving() {
+        drop(close.await);
+    } else {
+        pump.during(close).await;
     }
+    result
+}
 
-    /// Connects once, and runs the session.
-    async fn attempt(&mut self, address: &Address) -> End {
-        let limit = self.config.connect_timeout;
-        let config = self.config.clone();
-        let open = timeout(limit, async {
-            let session = config.session(address).await?;
-            let socket = socket::open(address, &config).await.map_err(ConnectError::Io)?;
-            Ok((session, socket))
-        });
-        let opened = match self.unless_leaving(open).await {
-            None => return End::Left,
-            Some(Err(_)) => return End::Failed(ConnectError::TimedOut),
-            Some(Ok(Err(error))) => return End::Failed(error),
-            Some(Ok(Ok(opened))) => opened,
-        };
-        let (session, socket) = opened;
-        let now = Instant::now();
-        let begun = match &mut self.client {
-            Some(client) => client.reconnect(session, now).map(|_| {
-                for handle in self.refused.drain(..) {
-                    // An error: it has ended by itself.
-                    let _: Result<(), _> = client.unsubscribe(handle);
-                }
-            }),
-            None => match Session::new(session, now) {
-                Ok(client) => {
-                    self.client = Some(client);
-                    Ok(())
-                }
-                Err(error) => Err(RequestError::from(error)),
-            },
-        };
-        match begun {
-            Ok(()) => self.session(address, socket).await,
-            Err(error) => End::Failed(ConnectError::Config(error)),
-        }
-    }
-
-    /// What a future gives; `None` if the client is told to disconnect before.
-    async fn unless_leaving<F: Future>(&mut self, future: F) -> Option<F::Output> {
-        tokio::select! {
-            output = future => Some(output),
-            // An error: there is no handle any more.
-            _ = self.leaving.wait_for(|is_leaving| *is_leaving) => None,
-        }
-    }
-
-    fn tell(&self, event: ConnectionEvent) {
-        // There may be no receiver.
-        let _: Result<usize, _> = self.events.send(event);
+/// Whether a broker that is starting or stopping can cause this error.
+fn can_pass(error: &ConnectError) -> bool {
+    match error {
+        ConnectError::Io(error) => !matches!(
+            error.kind(),
+            ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied
+        ),
+        ConnectError::Refused(CloseReason::Error { frame, .. }) => fate::is_about_the_broker(frame),
+        ConnectError::Refused(CloseReason::Protocol(_)) | ConnectError::Config(_) => false,
+        _ => true,
     }
 }

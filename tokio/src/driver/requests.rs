@@ -1,149 +1,117 @@
-//! What handles ask for, as requests of the protocol.
+//! Turns a call into a frame of the session.
 
-use stomp_proto::RequestError;
-use stomp_proto::UsageError;
+use std::collections::BTreeMap;
+
 use stomp_proto::client::{
-    AckRequest, AckToken, EndTransaction, ReceiptId, SendRequest, SubscribeRequest,
-    SubscriptionHandle, Transaction,
+    AckRequest, EndTransaction, ReceiptId, SendRequest, SubscribeRequest, Transaction,
+    UnsubscribeRequest,
 };
+use stomp_proto::{RequestError, UsageError};
+use tokio::time::Instant;
 
-use super::{Command, Driver, Pending, Reply, Sending, Session};
-use crate::client::{OwnedSend, OwnedSubscribe};
-use crate::error::{Error, SendError};
-use crate::message::Settle;
-use crate::subscription::Sink;
+use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
+use crate::command::{Action, Call, Headers, Interest, Key, Outgoing, Settle};
 
-impl Driver {
-    /// Carries a command out, in a session that has room. An answer that nobody waits for is dropped.
-    pub(super) fn carry_out(&mut self, command: Command) {
-        let Some(client) = &mut self.client else { return };
-        match command {
-            Command::Send { message, has_receipt: true, permit, reply } => {
-                self.send(Sending { message, _permit: permit, reply });
+/// The sans-IO client.
+pub(super) type Protocol = stomp_proto::Client<Instant>;
+
+/// The parts of a session that a call changes.
+pub(super) struct Requests<'a> {
+    pub(super) protocol: &'a mut Protocol,
+    pub(super) inboxes: &'a mut Inboxes,
+    pub(super) transactions: &'a mut BTreeMap<Key, Transaction>,
+    /// Whether the broker opens a temporary queue by itself, and refuses a SUBSCRIBE to it.
+    pub(super) opens_temp_queues: bool,
+}
+
+type Queued = Result<Option<ReceiptId>, RequestError>;
+
+impl Requests<'_> {
+    /// Returns the receipt that the call waits for. What has ended with its session is [`UsageError::Stale`].
+    pub(super) fn queue(&mut self, call: &Call) -> Queued {
+        let transaction_of = |key| self.transactions.get(key).ok_or(UsageError::Stale);
+        match &call.action {
+            Action::Subscribe(interest) => return self.subscribe(call.key, interest),
+            Action::Unsubscribe { subscription, headers } => {
+                return self.unsubscribe(*subscription, headers);
             }
-            Command::Send { message, has_receipt: false, permit: _permit, reply } => {
-                let sent = client.send(&request(&message, None));
-                let _: Result<(), _> = reply.send(sent.map_err(SendError::Refused));
+            Action::Commit { transaction } => return self.commit(*transaction),
+            Action::Send { message, has_receipt: true, .. } => {
+                let receipt = self.protocol.next_receipt();
+                self.protocol.send(&send_request(message).receipt(receipt))?;
+                return Ok(Some(receipt));
             }
-            Command::Subscribe { request, sink, reply } => self.subscribe(&request, sink, reply),
-            Command::Unsubscribe { handle } => {
-                self.sinks.remove(&handle);
-                // An error: it has ended with its session.
-                let _: Result<(), _> = client.unsubscribe(handle);
+            Action::Send { message, .. } => self.protocol.send(&send_request(message))?,
+            Action::SendInTransaction { message, transaction } => {
+                self.protocol
+                    .send(&send_request(message).transaction(transaction_of(transaction)?))?;
             }
-            Command::Settle { settle, token, transaction: None, reply } => {
-                let settled = settle_one(client, settle, &token, None);
-                let _: Result<(), _> = reply.send(settled);
-            }
-            Command::Settle { settle, token, transaction: Some(key), reply } => {
-                let transaction = self.transactions.get(&key).ok_or(Error::ConnectionLost);
-                let settled =
-                    transaction.and_then(|it| settle_one(client, settle, &token, Some(it)));
-                let _: Result<(), _> = reply.send(settled);
-            }
-            Command::Begin { reply } => {
-                let begun = client.begin().map_err(Error::Refused).map(|transaction| {
-                    self.last_key += 1;
-                    self.transactions.insert(self.last_key, transaction);
-                    self.last_key
-                });
-                let _: Result<(), _> = reply.send(begun);
-            }
-            Command::SendInTransaction { key, message, reply } => {
-                let transaction = self.transactions.get(&key).ok_or(Error::ConnectionLost);
-                let sent = transaction.and_then(|transaction| {
-                    let request = request(&message, None).transaction(transaction);
-                    client.send(&request).map_err(Error::Refused)
-                });
-                let _: Result<(), _> = reply.send(sent);
-            }
-            Command::Commit { key, reply } => self.commit(key, reply),
-            Command::Abort { key } => {
-                if let Some(transaction) = self.transactions.remove(&key) {
-                    // An error: it has ended with its session.
-                    drop(client.abort(transaction));
+            Action::Settle { settle, token, transaction } => {
+                let mut request = AckRequest::new(token);
+                if let Some(key) = transaction {
+                    request = request.transaction(transaction_of(key)?);
+                }
+                match settle {
+                    Settle::Ack => self.protocol.ack(request)?,
+                    Settle::Nack(headers) => {
+                        self.protocol.nack(with(headers, request, AckRequest::header))?;
+                    }
                 }
             }
-            Command::Stats { reply } => drop(reply.send(client.stats())),
-        }
-    }
-
-    /// Sends the messages that wait for a session, as far as it has room.
-    pub(super) fn send_waiting(&mut self) {
-        while self.client.as_ref().is_some_and(Session::has_room) {
-            let Some(sending) = self.resend.pop_front() else { return };
-            self.send(sending);
-        }
-    }
-
-    fn send(&mut self, sending: Sending) {
-        let Some(client) = &mut self.client else { return };
-        let receipt = client.next_receipt();
-        let sent = client.send(&request(&sending.message, Some(receipt)));
-        match sent {
-            Ok(()) => drop(self.pending.insert(receipt, Pending::Send(sending))),
-            Err(error) if error.is_transient() => self.resend.push_front(sending),
-            Err(error) => drop(sending.reply.send(Err(SendError::Refused(error)))),
-        }
-    }
-
-    fn subscribe(&mut self, owned: &OwnedSubscribe, sink: Sink, reply: Reply<SubscriptionHandle>) {
-        let Some(client) = &mut self.client else { return };
-        let receipt = client.next_receipt();
-        let request = SubscribeRequest::new(&owned.destination).ack_mode(owned.ack_mode);
-        let request = request.receipt(receipt);
-        let request = owned
-            .headers
-            .iter()
-            .fold(request, |request, (name, value)| request.header(name, value));
-        match client.subscribe(&request) {
-            Ok(handle) => {
-                self.sinks.insert(handle, sink);
-                self.pending.insert(receipt, Pending::Subscribe { handle, reply });
+            Action::Begin { transaction } => {
+                self.transactions.insert(*transaction, self.protocol.begin()?);
             }
-            Err(error) => drop(reply.send(Err(Error::Refused(error)))),
+            Action::Flush { .. } => {}
         }
+        Ok(None)
     }
 
-    fn commit(&mut self, key: u64, reply: Reply<()>) {
-        let Some(client) = &mut self.client else { return };
-        let Some(transaction) = self.transactions.remove(&key) else {
-            return drop(reply.send(Err(Error::ConnectionLost)));
-        };
-        let receipt = client.next_receipt();
-        match client.commit(EndTransaction::new(transaction).receipt(receipt)) {
-            Ok(()) => drop(self.pending.insert(receipt, Pending::Commit { reply })),
-            Err(refused) => drop(reply.send(Err(Error::Refused(refused.error)))),
+    fn subscribe(&mut self, key: Key, interest: &Interest) -> Queued {
+        let Interest { destination, id, ack_mode, headers } = interest;
+        if self.opens_temp_queues && destination.starts_with(TEMP_QUEUE) {
+            if self.inboxes.key_of_id(destination).is_some() {
+                return Err(UsageError::DuplicateSubscription.into());
+            }
+            self.inboxes.listen(key, destination);
+            return Ok(None);
         }
+        let (number, free_id) = self.inboxes.free_id();
+        let (id, receipt) = (id.clone().unwrap_or(free_id), self.protocol.next_receipt());
+        let request =
+            SubscribeRequest::new(destination).id(&id).ack_mode(*ack_mode).receipt(receipt);
+        let handle = self.protocol.subscribe(&with(headers, request, SubscribeRequest::header))?;
+        self.inboxes.subscribed(key, handle, number, id);
+        Ok(Some(receipt))
+    }
+
+    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Queued {
+        let route = &self.inboxes.get(key).ok_or(UsageError::Stale)?.route;
+        let Route::Live(handle, id) = route else { return Ok(None) };
+        let receipt = self.protocol.next_receipt();
+        let request = UnsubscribeRequest::new(*handle).receipt(receipt);
+        self.protocol.unsubscribe(with(headers, request, UnsubscribeRequest::header))?;
+        self.inboxes.set_route(key, Route::Ending(id.clone()));
+        Ok(Some(receipt))
+    }
+
+    fn commit(&mut self, key: Key) -> Queued {
+        let transaction = self.transactions.remove(&key).ok_or(UsageError::Stale)?;
+        let receipt = self.protocol.next_receipt();
+        if let Err(refused) =
+            self.protocol.commit(EndTransaction::new(transaction).receipt(receipt))
+        {
+            self.transactions.insert(key, refused.value);
+            return Err(refused.error);
+        }
+        Ok(Some(receipt))
     }
 }
 
-fn request(message: &OwnedSend, receipt: Option<ReceiptId>) -> SendRequest<'_> {
+fn send_request(message: &Outgoing) -> SendRequest<'_> {
     let request = SendRequest::new(&message.destination).body(message.body.clone());
-    let headers = message.headers.iter();
-    let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-    match receipt {
-        Some(receipt) => request.receipt(receipt),
-        None => request,
-    }
+    with(&message.headers, request, SendRequest::header).content_length(message.content_length)
 }
 
-fn settle_one(
-    client: &mut Session,
-    settle: Settle,
-    token: &AckToken,
-    transaction: Option<&Transaction>,
-) -> Result<(), Error> {
-    let mut request = AckRequest::new(token);
-    if let Some(transaction) = transaction {
-        request = request.transaction(transaction);
-    }
-    let settled = match settle {
-        Settle::Ack => client.ack(request),
-        Settle::Nack => client.nack(request),
-    };
-    settled.map_err(|error| match error {
-        RequestError::Usage(UsageError::Stale) => Error::ConnectionLost,
-        error => Error::Refused(error),
-    })
+fn with<'a, R>(headers: &'a Headers, request: R, add: impl Fn(R, &'a str, &'a str) -> R) -> R {
+    headers.iter().fold(request, |request, (name, value)| add(request, name, value))
 }

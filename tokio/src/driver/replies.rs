@@ -1,0 +1,79 @@
+//! The requests that wait for a reply on the reply queue of the client.
+
+use std::collections::BTreeMap;
+
+use stomp_proto::{SharedStr, UsageError};
+use tokio::sync::oneshot;
+use tracing::warn;
+
+use crate::command::{Key, Outgoing};
+use crate::error::Error;
+use crate::inbox::Delivery;
+
+/// The key of the subscription to the reply queue. It is the lowest, so SUBSCRIBE goes before every request.
+pub(super) const REPLY_QUEUE: Key = 0;
+
+pub(super) struct Replies {
+    pub(super) queue: String,
+    /// The start of each `correlation-id`. A lasting queue can hold replies to an earlier process.
+    prefix: String,
+    waiting: BTreeMap<Key, oneshot::Sender<Result<Delivery, Error>>>,
+}
+
+impl Replies {
+    pub(super) fn new(queue: Option<String>) -> Self {
+        let prefix = format!("{:016x}-", fastrand::u64(..));
+        let queue = queue.unwrap_or_else(|| format!("/temp-queue/{prefix}replies"));
+        Self { queue, prefix, waiting: BTreeMap::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Adds the headers that lead the reply back.
+    pub(super) fn address(&self, key: Key, message: &mut Outgoing) -> Result<(), UsageError> {
+        let id = format!("{}{key}", self.prefix);
+        for (name, value) in [("reply-to", self.queue.clone()), ("correlation-id", id)] {
+            if message.headers.iter().any(|header| header.0 == name) {
+                return Err(UsageError::OwnedHeader(SharedStr::from(name)));
+            }
+            message.headers.push((name.to_owned(), value));
+        }
+        Ok(())
+    }
+
+    pub(super) fn add(&mut self, key: Key, reply: oneshot::Sender<Result<Delivery, Error>>) {
+        self.waiting.insert(key, reply);
+    }
+
+    pub(super) fn remove(&mut self, key: Key) {
+        self.waiting.remove(&key);
+    }
+
+    pub(super) fn deliver(&mut self, delivery: Delivery) {
+        let id = delivery.frame.header("correlation-id");
+        let key = id.and_then(|id| id.strip_prefix(&self.prefix)?.parse().ok());
+        let Some(key) = key else {
+            return warn!("dropped a reply without a correlation-id of this client");
+        };
+        self.answer(key, Ok(delivery));
+    }
+
+    /// Does nothing if no request waits under this key.
+    pub(super) fn answer(&mut self, key: Key, result: Result<Delivery, Error>) {
+        if let Some(reply) = self.waiting.remove(&key) {
+            drop(reply.send(result));
+        }
+    }
+
+    pub(super) fn fail(&mut self, error: &Error, mut fails: impl FnMut(Key) -> bool) {
+        for (key, reply) in core::mem::take(&mut self.waiting) {
+            if fails(key) {
+                drop(reply.send(Err(error.clone())));
+            } else {
+                self.add(key, reply);
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Tells the application about the connection: by the state, by events, and in the log.
+
+use std::io;
+use std::sync::Arc;
+
+use stomp_proto::{CloseReason, Version};
+use tokio::sync::{broadcast, oneshot, watch};
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use crate::error::{ConnectError, Failure};
+use crate::events::{ConnectionEvent, State, Status};
+
+/// How many events wait for a receiver that is slow.
+const EVENTS: usize = 64;
+
+/// Gives `Config::connect` its result.
+pub(crate) type First = oneshot::Sender<Result<(), ConnectError>>;
+
+pub(super) struct Reporter {
+    pub(super) state: watch::Sender<State>,
+    pub(super) events: broadcast::Sender<ConnectionEvent>,
+    pub(super) first: Option<First>,
+    /// The broker of the current attempt or session.
+    pub(super) address: String,
+}
+
+impl Reporter {
+    pub(super) fn new(first: Option<First>) -> Self {
+        let state = State {
+            status: Status::Connecting,
+            since: Instant::now(),
+            sessions: 0,
+            last_error: None,
+        };
+        let (state, events) = (watch::Sender::new(state), broadcast::Sender::new(EVENTS));
+        Self { state, events, first, address: String::new() }
+    }
+
+    pub(super) fn connected(&mut self, version: Version, sessions: u64) {
+        let address = self.address.clone();
+        debug!(broker = address, %version, "connected");
+        self.state.send_modify(|state| {
+            state.status = Status::Connected { address: address.clone(), version };
+            (state.since, state.sessions) = (Instant::now(), sessions);
+        });
+        drop(self.events.send(ConnectionEvent::Connected { address, version }));
+        if let Some(first) = self.first.take() {
+            drop(first.send(Ok(())));
+        }
+    }
+
+    pub(super) fn attempt_failed(&self, attempt: u32, error: ConnectError) {
+        let (address, error) = (self.address.clone(), Arc::new(error));
+        warn!(broker = address, %error, attempt, "cannot connect");
+        let failure = Failure::Connect { address, error: Arc::clone(&error) };
+        self.state.send_modify(|state| state.last_error = Some(failure));
+        drop(self.events.send(ConnectionEvent::ConnectFailed { attempt, error }));
+    }
+
+    pub(super) fn session_failed(&self, reason: &CloseReason, io: Option<io::Error>) {
+        let address = self.address.clone();
+        // After an ERROR, a broken pipe is its effect and not the cause.
+        let io = io.filter(|_| *reason == CloseReason::Lost);
+        let failure = Failure::Session { address, reason: reason.clone(), io: io.map(Arc::new) };
+        info!(%failure, "session ended");
+        self.state.send_modify(|state| {
+            (state.status, state.since) = (Status::Connecting, Instant::now());
+            state.last_error = Some(failure);
+        });
+        drop(self.events.send(ConnectionEvent::Disconnected { reason: reason.to_string() }));
+    }
+}
+
+/// The client ends, or its runtime does.
+impl Drop for Reporter {
+    fn drop(&mut self) {
+        self.state
+            .send_modify(|state| (state.status, state.since) = (Status::Closed, Instant::now()));
+        drop(self.events.send(ConnectionEvent::Closed));
+    }
+}

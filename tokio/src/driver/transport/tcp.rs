@@ -1,0 +1,80 @@
+//! Connects to the first IP address of a name that answers (RFC 8305).
+
+use core::future::Future;
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io;
+
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// How long an attempt runs alone (RFC 8305, section 5).
+const HEAD_START: Duration = Duration::from_millis(250);
+
+pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let socket = race(lookup_host((host, port)).await?.collect(), TcpStream::connect).await?;
+    // A request is often one small frame.
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+async fn race<S, F>(
+    mut addresses: Vec<SocketAddr>,
+    connect: impl Fn(SocketAddr) -> F,
+) -> io::Result<S>
+where
+    S: Send + 'static,
+    F: Future<Output = io::Result<S>> + Send + 'static,
+{
+    let mut attempts = JoinSet::new();
+    let mut error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut was_ipv6 = None;
+    loop {
+        if !addresses.is_empty() {
+            // IPv6 and IPv4 take turns (section 4).
+            let other = addresses.iter().position(|address| Some(address.is_ipv6()) != was_ipv6);
+            let address = addresses.remove(other.unwrap_or(0));
+            was_ipv6 = Some(address.is_ipv6());
+            attempts.spawn(connect(address));
+        }
+        tokio::select! {
+            biased;
+            ended = attempts.join_next() => match ended.transpose()? {
+                Some(Ok(socket)) => return Ok(socket),
+                Some(Err(last)) => error = last,
+                None => return Err(error),
+            },
+            () = sleep(HEAD_START), if !addresses.is_empty() => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Opens no socket. Port 1 is silent, port 2 refuses, and the others answer.
+    async fn connect(address: SocketAddr) -> io::Result<u16> {
+        match address.port() {
+            1 => core::future::pending().await,
+            2 => Err(io::ErrorKind::ConnectionRefused.into()),
+            port => Ok(port),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_address_costs_its_head_start_and_a_refusing_one_nothing() {
+        for (addresses, winner, ms) in [
+            ("[::1]:3 127.0.0.1:4", Ok(3), 0),
+            ("[::1]:1 [::1]:3 127.0.0.1:4", Ok(4), 250),
+            ("[::1]:2 [::1]:3", Ok(3), 0),
+            ("[::1]:2 127.0.0.1:2", Err(io::ErrorKind::ConnectionRefused), 0),
+        ] {
+            let start = tokio::time::Instant::now();
+            let addresses = addresses.split(' ').map(|it| it.parse().unwrap()).collect();
+            let result = race(addresses, connect).await.map_err(|error| error.kind());
+            assert_eq!((result, start.elapsed().as_millis()), (winner, ms));
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! TLS, by rustls.
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use tokio::sync::OnceCell;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
+
+use crate::config::{Config, Socket};
+use crate::error::explain;
+
+pub(super) async fn encrypt(
+    socket: Box<dyn Socket>,
+    name: &str,
+    config: &Config,
+) -> io::Result<Box<dyn Socket>> {
+    static PLATFORM: OnceCell<Arc<ClientConfig>> = OnceCell::const_new();
+    let read_platform = || async { tokio::task::spawn_blocking(platform).await? };
+    let tls = match &config.tls {
+        Some(tls) => tls,
+        None => PLATFORM.get_or_try_init(read_platform).await?,
+    };
+    let name = ServerName::try_from(name.to_owned()).map_err(invalid)?;
+    let error = match TlsConnector::from(Arc::clone(tls)).connect(name, socket).await {
+        Ok(socket) => return Ok(Box::new(socket)),
+        Err(error) => error,
+    };
+    let words = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidMessage(_)) => "no TLS at this port",
+        Some(_) => "TLS handshake failed",
+        None => "closed during the TLS handshake; perhaps there is no TLS at this port",
+    };
+    Err(explain(words, error))
+}
+
+/// Trusts the certificates that the platform trusts. It reads files, so it blocks.
+fn platform() -> io::Result<Arc<ClientConfig>> {
+    let provider = CryptoProvider::get_default().cloned();
+    #[cfg(feature = "tls")]
+    let provider = provider.or_else(|| Some(rustls::crypto::aws_lc_rs::default_provider().into()));
+    let provider = provider.ok_or_else(|| {
+        invalid("no TLS provider: call `CryptoProvider::install_default`, or use the feature `tls`")
+    })?;
+    let found = rustls_native_certs::load_native_certs();
+    let mut roots = RootCertStore::empty();
+    let (added, _) = roots.add_parsable_certificates(found.certs);
+    if let (0, Some(error)) = (added, found.errors.into_iter().next()) {
+        return Err(explain("cannot read the certificates of the platform", invalid(error)));
+    }
+    let builder = ClientConfig::builder_with_provider(provider);
+    let builder = builder.with_safe_default_protocol_versions().map_err(invalid)?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth().into())
+}
+
+fn invalid(error: impl Into<Box<dyn core::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, error)
+}
