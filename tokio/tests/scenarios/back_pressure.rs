@@ -1,0 +1,130 @@
+//! A full subscription stops the reading, and no other call.
+
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, SendError};
+use tokio::time::sleep;
+
+use crate::peer::{Peer, config, give_up, secs, settle, soon, start};
+
+const JOBS: usize = 500;
+
+fn job(number: usize) -> String {
+    format!("{number:1000}")
+}
+
+async fn backlog() -> (Broker, Client) {
+    let broker = Broker::new();
+    (0..JOBS).for_each(|number| broker.put("/queue/jobs", job(number)));
+    let client = broker.config().heart_beat(HeartBeat::every(secs(10))).connect().await.unwrap();
+    (broker, client)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_sends_results_gets_through_a_backlog_in_each_mode() {
+    for mode in [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual] {
+        let (_broker, client) = backlog().await;
+        let mut jobs = client.subscribe("/queue/jobs").ack_mode(mode).await.unwrap();
+        for number in 0..JOBS {
+            let message = soon(jobs.next()).await.unwrap();
+            assert_eq!(message.body(), &job(number));
+            soon(client.send("/queue/results")).await.unwrap();
+            soon(message.ack()).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_that_only_acknowledges_parks_nothing_and_keeps_its_session() {
+    let (_broker, client) = backlog().await;
+    let mut other = client.subscribe("/queue/other").await.unwrap();
+    give_up(other.next()).await;
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
+    let mut jobs = jobs.capacity(2).max_parked_len(0).await.unwrap();
+    sleep(secs(3600)).await;
+    assert_eq!(client.stats().await.unwrap().frames_received, 3 + 2);
+    for _ in 0..JOBS {
+        soon(jobs.next()).await.unwrap().ack().await.unwrap();
+        sleep(secs(1)).await;
+    }
+    assert_eq!((jobs.end_reason(), client.state().sessions), (None, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_the_limit_the_subscription_hands_out_what_it_has_and_says_why_it_ends() {
+    let (broker, client) = backlog().await;
+    let mut jobs = client.subscribe("/queue/jobs").capacity(2).max_parked_len(3000).await.unwrap();
+    soon(client.send("/queue/other")).await.unwrap();
+    for number in 0..2 + 3 {
+        assert_eq!(jobs.next().await.unwrap().body(), &job(number));
+    }
+    assert!(soon(jobs.next()).await.is_none());
+    assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 3000 }));
+    settle().await;
+    assert_eq!((broker.consumers("/queue/jobs"), client.state().sessions), (0, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_reader_gets_its_message_beside_a_reader_that_has_stopped() {
+    for (limit, waited, has_ended) in [(usize::MAX, 0, false), (50_000, 5, true)] {
+        let (broker, client) = backlog().await;
+        let mut other = client.subscribe("/queue/other").await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").max_parked_len(limit).await.unwrap();
+        settle().await;
+        broker.put("/queue/other", "stop");
+        let start = tokio::time::Instant::now();
+        assert_eq!(
+            tokio::time::timeout(secs(60), other.next()).await.unwrap().unwrap().body(),
+            "stop"
+        );
+        assert_eq!((start.elapsed().as_secs(), jobs.end_reason().is_some()), (waited, has_ended));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_loses_nothing_because_another_reader_waits() {
+    let (_broker, client) = backlog().await;
+    let mut other = client.subscribe("/queue/other").await.unwrap();
+    tokio::spawn(async move { other.next().await });
+    let mut jobs = client.subscribe("/queue/jobs").max_parked_len(50_000).await.unwrap();
+    for number in 0..JOBS {
+        assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
+        sleep(secs(4)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeouts_and_the_end_of_the_connection_pass_a_full_subscription() {
+    let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
+    let mut full = connection.grant(client.subscribe("/queue/a").capacity(1)).await;
+    connection.deliver("1", "a").await;
+    connection.deliver("1", "b").await;
+    assert_eq!(client.send("/queue/b").await, Err(SendError::TimedOut));
+    connection.deliver("1", "c").await;
+    drop(connection);
+    let _connection = soon(peer.accept()).await;
+    for body in ["a", "b", "c"] {
+        assert_eq!(soon(full.next()).await.unwrap().body(), body);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_broker_is_noticed_beside_a_full_subscription() {
+    let (config, mut peer) = Peer::behind(config().heart_beat(HeartBeat::every(secs(1))));
+    let client = config.connect_in_background();
+    let mut connection = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
+    let _full = connection.grant(client.subscribe("/queue/a").capacity(1)).await;
+    connection.deliver("1", "a").await;
+    connection.deliver("1", "b").await;
+    peer.accept().await;
+    assert!(client.state().last_error.unwrap().to_string().contains("silent"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn prefetch_leaves_the_backlog_with_the_broker() {
+    let (broker, client) = backlog().await;
+    let mut jobs =
+        client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(3).await.unwrap();
+    jobs.next().await.unwrap().ack().await.unwrap();
+    settle().await;
+    assert_eq!(broker.waiting("/queue/jobs"), JOBS - 4);
+}

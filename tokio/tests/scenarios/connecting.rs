@@ -1,0 +1,157 @@
+//! CONNECT, the attempts, and what the application learns about them.
+
+use core::error::Error as _;
+use core::future::ready;
+use core::sync::atomic::{AtomicU32, Ordering};
+use core::time::Duration;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use stomp_tokio::proto::HeartBeatTiming;
+use stomp_tokio::proto::client::Leniency;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{Backoff, Config, ConnectError, HeartBeat, SendError, State, Status};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::peer::{Peer, config, header, secs, settle, soon, start};
+
+#[tokio::test(start_paused = true)]
+async fn each_address_is_tried_and_max_attempts_counts_the_attempts() {
+    for (max, hosts) in [(0, "abc"), (1, "abcabc"), (4, "abcabca")] {
+        let (broker, tried) = (Broker::new(), Arc::new(Mutex::new(String::new())));
+        let [a, b, c] = ["stomp://a", "stomp://b", "stomp://c"].map(|url| url.parse().unwrap());
+        let backoff = Backoff { max_attempts: Some(max), ..Backoff::default() };
+        let (third, log) = (broker.clone(), Arc::clone(&tried));
+        let connect = Config::new(a).or(b).or(c).backoff(backoff).connect_with(move |address| {
+            let mut log = log.lock().unwrap();
+            log.push_str(address.host());
+            ready(if log.len() == 3 { Ok(third.open()) } else { Err(io::Error::other("down")) })
+        });
+        let client = connect.await.unwrap();
+        broker.cut();
+        sleep(secs(60)).await;
+        assert_eq!((client.state().status, &**tried.lock().unwrap()), (Status::Closed, hosts));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waits_grow_after_useless_sessions_and_start_anew_after_a_receipt() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    for doublings in 0..8 {
+        drop(connection);
+        let start = Instant::now();
+        connection = peer.accept().await;
+        assert!(start.elapsed().as_millis() >= 50 << doublings);
+    }
+    tokio::join!(soon(client.send("/a")), connection.confirm()).0.unwrap();
+    connection.write("ERROR\nmessage:no\n\n\0").await;
+    soon(peer.accept()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_recommended_client_waits_for_its_broker_beats_and_limits_its_calls() {
+    let (config, mut peer) = Peer::behind(Config::recommended("stomp://a".parse().unwrap()));
+    let (client, connection) = tokio::join!(config.clone().connect(), async {
+        drop(peer.stream().await);
+        peer.answer("ERROR\nmessage:broker is shutting down\n\n\0").await;
+        peer.accept().await
+    });
+    assert_eq!(header(&connection.connect, "heart-beat"), Some("10000,10000"));
+    let (client, start) = (client.unwrap(), Instant::now());
+    assert_eq!((client.send("/a").await, start.elapsed()), (Err(SendError::TimedOut), secs(30)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_login_ends_the_wait_with_the_words_of_the_broker_and_no_credential() {
+    let (config, mut peer) =
+        Peer::behind(Config::recommended("stomp://al:hush@a".parse().unwrap()));
+    let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
+    let error = tokio::join!(soon(config.connect()), answer).0.unwrap_err();
+    assert!(error.to_string().contains("Access refused") && error.source().is_some(), "{error}");
+    assert!(!format!("{error} {error:?}").contains("hush"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreachable_broker_is_named_and_the_cause_is_the_source() {
+    let (config, _) = Peer::behind(config());
+    let error = config.connect().await.unwrap_err();
+    assert_eq!(error.to_string(), "cannot reach the broker: broker.test:61613: connection refused");
+    let cause: &io::Error = error.source().unwrap().downcast_ref().unwrap();
+    assert_eq!(cause.kind(), io::ErrorKind::ConnectionRefused);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_state_says_whether_since_when_and_why_not() {
+    let (config, mut peer) = Peer::behind(config());
+    let client = config.connect_in_background();
+    let mut watch = client.watch();
+    sleep(secs(3)).await;
+    assert_eq!(client.state().status, Status::Connecting);
+    let connection = peer.accept().await;
+    let state = soon(watch.wait_for(State::is_connected)).await.unwrap().clone();
+    assert_eq!(
+        (state.since, state.sessions, state.last_error.is_none()),
+        (Instant::now(), 1, true)
+    );
+    sleep(secs(3)).await;
+    drop((connection, peer));
+    sleep(secs(7)).await;
+    let state = client.state();
+    assert_eq!((state.status, state.since.elapsed()), (Status::Connecting, secs(7)));
+    assert!(state.last_error.unwrap().to_string().ends_with("connection refused"));
+    drop(client);
+    soon(watch.wait_for(|state| state.status == Status::Closed)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn headers_of_connect_are_asked_for_at_each_attempt() {
+    let count = AtomicU32::new(0);
+    let config = config().headers_from(move || match count.fetch_add(1, Ordering::Relaxed) {
+        1 => ready(Err("vault is sealed".to_owned())),
+        number => ready(Ok(vec![("token".to_owned(), number.to_string())])),
+    });
+    let (client, mut peer, connection) = start(config).await;
+    assert_eq!(header(&connection.connect, "token"), Some("0"));
+    drop(connection);
+    assert_eq!(header(&peer.accept().await.connect, "token"), Some("2"));
+    assert!(client.state().last_error.unwrap().to_string().ends_with("vault is sealed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_settings_of_the_protocol_take_effect() {
+    let (_client, _, connection) = start(config().header("k", "a\\b").escape_connect()).await;
+    assert_eq!(header(&connection.connect, "k"), Some("a\\\\b"));
+
+    let (old, mut peer) = Peer::behind(config().without_host());
+    let (client, connection) = tokio::join!(old.connect(), peer.answer("CONNECTED\n\n\0"));
+    assert_eq!((client.is_ok(), header(&connection.connect, "host")), (true, None));
+
+    let (strict, mut peer) = Peer::behind(config().leniency(Leniency::STRICT));
+    let answer = peer.answer("CONNECTED\nversion:1.2\nheart-beat:x\n\n\0");
+    assert!(matches!(tokio::join!(strict.connect(), answer).0, Err(ConnectError::Refused(_))));
+
+    let timing = HeartBeatTiming { timeout_intervals: 20, ..HeartBeatTiming::default() };
+    let (patient, mut peer) =
+        Peer::behind(config().heart_beat(HeartBeat::every(secs(1))).heart_beat_timing(timing));
+    let client = patient.connect_in_background();
+    let _silent = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
+    sleep(secs(19)).await;
+    assert!(client.state().is_connected());
+    timeout(secs(5), peer.accept()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_largest_value_of_a_setting_means_no_limit() {
+    let (broker, most) = (Broker::new(), Duration::MAX);
+    let config =
+        broker.config().connect_timeout(most).receipt_timeout(most).max_pending(usize::MAX);
+    let backoff = Backoff { first: most, longest: most, max_attempts: Some(u32::MAX) };
+    let client =
+        config.backoff(backoff).heart_beat(HeartBeat::every(most)).connect().await.unwrap();
+    let mut jobs = client.subscribe("/a").capacity(usize::MAX).await.unwrap();
+    client.send("/a").expires(most).await.unwrap();
+    assert!(jobs.next().await.is_some());
+    broker.cut();
+    settle().await;
+    assert_eq!(client.state().status, Status::Connecting);
+}

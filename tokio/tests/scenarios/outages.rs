@@ -1,0 +1,143 @@
+//! Every call gets its answer while there is no connection, or while the broker hangs.
+
+use core::future::IntoFuture;
+
+use futures_util::FutureExt;
+use stomp_tokio::proto::Limits;
+use stomp_tokio::{AckMode, EndReason, Error, Resend, SendError, Status};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, sleep};
+
+use crate::peer::{config, give_up, header, secs, settle, soon, start};
+
+fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_lost_for_certain_is_said_at_once() {
+    let (client, peer, mut connection) = start(config()).await;
+    let mut jobs = connection.grant(client.subscribe("/queue/a").ack_mode(AckMode::Client)).await;
+    connection.deliver("1", "a").await;
+    let (job, transaction) = (jobs.next().await.unwrap(), client.begin().await.unwrap());
+    assert!(!job.is_stale());
+    drop((peer, connection));
+    settle().await;
+    assert!(job.is_stale());
+    assert_eq!(soon(job.ack()).await, Err(Error::ConnectionLost));
+    assert_eq!(soon(transaction.send("/queue/a")).await, Err(Error::ConnectionLost));
+    assert_eq!(soon(transaction.commit()).await, Err(Error::ConnectionLost));
+    assert_eq!(soon(jobs.unsubscribe()).await, Err(Error::ConnectionLost));
+    assert_eq!(soon(client.stats()).await.unwrap().frames_received, 3);
+    soon(client.disconnect()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timeout_counts_from_the_call_and_what_has_timed_out_is_never_sent() {
+    let (client, mut peer, _) = start(config().receipt_timeout(secs(2)).max_pending(1)).await;
+    settle().await;
+    let start = Instant::now();
+    let (first, held, subscribed, begun) = tokio::join!(
+        client.send("/a").into_future(),
+        client.send("/a").into_future(),
+        client.subscribe("/a").into_future(),
+        client.begin()
+    );
+    assert_eq!((first, held), (Err(SendError::TimedOut), Err(SendError::TimedOut)));
+    assert_eq!((subscribed.unwrap_err(), begun.unwrap_err()), (Error::TimedOut, Error::TimedOut));
+    assert_eq!(start.elapsed(), secs(2));
+    assert_eq!(peer.accept().await.frame().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_send_is_sent_unless_it_has_expired_or_was_beyond_max_pending() {
+    let (client, mut peer, _) = start(config().max_pending(2)).await;
+    settle().await;
+    assert_eq!(client.send("/awaited").expires(secs(1)).await, Err(SendError::Expired));
+    give_up(client.send("/expired").expires(secs(4))).await;
+    give_up(client.send("/sent")).await;
+    give_up(client.send("/held")).await;
+    sleep(secs(2)).await;
+    let mut connection = peer.accept().await;
+    assert_eq!(header(&connection.confirm().await, "destination"), Some("/sent"));
+    assert_eq!(connection.frame().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_was_written_is_never_called_not_sent() {
+    let (client, peer, connection) = start(config().resend(Resend::AtLeastOnce)).await;
+    let mut expiring = client.send("/a").expires(secs(1)).start().await;
+    let lasting = client.send("/a").start().await;
+    sleep(secs(2)).await;
+    give_up(&mut expiring).await;
+    drop((peer, connection));
+    assert_eq!(soon(expiring).await, Err(SendError::Unknown { received: false }));
+    let (unwritten, ()) = tokio::join!(soon(client.send("/a")), client.disconnect());
+    assert_eq!(lasting.await, Err(SendError::Unknown { received: false }));
+    assert_eq!(unwritten, Err(SendError::Closed));
+}
+
+#[test]
+fn calls_that_were_given_up_during_an_outage_keep_no_memory() {
+    let runtime = runtime();
+    let (client, ..) = runtime.block_on(start(config().max_pending(1).receipt_timeout(secs(3600))));
+    let change = allocation_counter::measure(|| {
+        runtime.block_on(async {
+            for _ in 0..2000 {
+                let calls = async {
+                    tokio::join!(
+                        client.send("/a").into_future(),
+                        client.subscribe("/a").into_future(),
+                        client.request("/a", "").into_future(),
+                        client.begin(),
+                        client.flush(),
+                        client.stats(),
+                    )
+                };
+                settle().await;
+                give_up(calls).await;
+            }
+            settle().await;
+        });
+    });
+    assert!(change.bytes_current < 32 << 10, "{change:?}");
+}
+
+#[test]
+fn the_end_of_the_runtime_answers_all_that_wait() {
+    let (client, _connection, mut jobs, receipt) = runtime().block_on(async {
+        let (client, _, mut connection) = start(config()).await;
+        let jobs = connection.grant(client.subscribe("/a")).await;
+        let receipt = client.send("/a").start().await;
+        (client, connection, jobs, receipt)
+    });
+    assert_eq!(receipt.now_or_never(), Some(Err(SendError::Unknown { received: false })));
+    assert!(jobs.next().now_or_never().unwrap().is_none());
+    assert_eq!(
+        (jobs.end_reason(), client.state().status),
+        (Some(EndReason::Closed), Status::Closed)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
+    let limits = Limits { max_outbox_len: 100, ..Limits::CLIENT };
+    let (client, _peer, _connection) = start(config().limits(limits)).await;
+    client.send("/a").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
+    let start = Instant::now();
+    let (sent, ()) = tokio::join!(client.send("/a").into_future(), client.disconnect());
+    assert_eq!((sent, start.elapsed()), (Err(SendError::Closed), secs(60)));
+    assert!(client.state().last_error.unwrap().to_string().contains("in time"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_whose_receipts_never_come_is_replaced_at_their_limit() {
+    let limits = Limits { max_pending_receipts: 3, ..Limits::CLIENT };
+    let (client, mut peer, _connection) =
+        start(config().limits(limits).receipt_timeout(secs(1))).await;
+    for _ in 0..3 {
+        assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
+    }
+    let serve = async { peer.accept().await.confirm().await };
+    assert_eq!(tokio::join!(soon(client.send("/a")), serve).0, Ok(()));
+}

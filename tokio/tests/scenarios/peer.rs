@@ -1,0 +1,110 @@
+//! A broker whose part the test plays, frame by frame.
+
+use core::future::{IntoFuture, ready};
+use core::time::Duration;
+
+use stomp_tokio::{Client, Config, Subscribe, Subscription};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+/// When it is dropped, connections are refused.
+pub(crate) struct Peer(mpsc::UnboundedReceiver<DuplexStream>);
+
+pub(crate) struct Connection {
+    stream: BufReader<DuplexStream>,
+    pub(crate) connect: String,
+}
+
+pub(crate) const fn secs(secs: u64) -> Duration {
+    Duration::from_secs(secs)
+}
+
+/// Lets all tasks do what they can.
+pub(crate) async fn settle() {
+    sleep(Duration::from_millis(5)).await;
+}
+
+/// Fails the test if a call does not end within a second.
+pub(crate) async fn soon<T>(call: impl IntoFuture<Output = T>) -> T {
+    timeout(secs(1), call.into_future()).await.unwrap()
+}
+
+/// Fails the test if a call ends within a second. Then the call is dropped.
+pub(crate) async fn give_up(call: impl IntoFuture) {
+    assert!(timeout(secs(1), call.into_future()).await.is_err());
+}
+
+pub(crate) fn config() -> Config {
+    Config::new("stomp://broker.test".parse().unwrap())
+}
+
+pub(crate) async fn start(config: Config) -> (Client, Peer, Connection) {
+    let (config, mut peer) = Peer::behind(config);
+    let (client, connection) = tokio::join!(config.connect(), peer.accept());
+    (client.unwrap(), peer, connection)
+}
+
+pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
+    frame.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+impl Peer {
+    pub(crate) fn behind(config: Config) -> (Config, Self) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let config = config.connector(move |_| {
+            let (ours, theirs) = tokio::io::duplex(4096);
+            let refused = |_| std::io::ErrorKind::ConnectionRefused.into();
+            ready(sender.send(ours).map(|()| theirs).map_err(refused))
+        });
+        (config, Self(receiver))
+    }
+
+    pub(crate) async fn stream(&mut self) -> DuplexStream {
+        timeout(secs(60), self.0.recv()).await.unwrap().unwrap()
+    }
+
+    pub(crate) async fn answer(&mut self, answer: &str) -> Connection {
+        let stream = BufReader::new(self.stream().await);
+        let mut connection = Connection { stream, connect: String::new() };
+        connection.connect = connection.frame().await;
+        connection.write(answer).await;
+        connection
+    }
+
+    pub(crate) async fn accept(&mut self) -> Connection {
+        self.answer("CONNECTED\nversion:1.2\n\n\0").await
+    }
+}
+
+impl Connection {
+    pub(crate) async fn write(&mut self, text: &str) {
+        self.stream.write_all(text.as_bytes()).await.unwrap();
+    }
+
+    /// The next frame without its NUL; empty if none comes within a second.
+    pub(crate) async fn frame(&mut self) -> String {
+        let mut frame = Vec::new();
+        drop(timeout(secs(1), self.stream.read_until(0, &mut frame)).await);
+        String::from_utf8(frame).unwrap().trim_start().trim_end_matches('\0').to_owned()
+    }
+
+    /// The next frame, which gets its receipt.
+    pub(crate) async fn confirm(&mut self) -> String {
+        let frame = self.frame().await;
+        if let Some(receipt) = header(&frame, "receipt") {
+            self.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+        }
+        frame
+    }
+
+    pub(crate) async fn grant(&mut self, subscribe: Subscribe<'_>) -> Subscription {
+        tokio::join!(soon(subscribe), self.confirm()).0.unwrap()
+    }
+
+    pub(crate) async fn deliver(&mut self, id: &str, body: &str) {
+        let head =
+            format!("subscription:{id}\nmessage-id:{body}\nack:{body}\ndestination:/queue/a");
+        self.write(&format!("MESSAGE\n{head}\n\n{body}\0")).await;
+    }
+}

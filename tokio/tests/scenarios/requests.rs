@@ -1,0 +1,85 @@
+//! Requests with a reply, and temporary queues.
+
+use stomp_tokio::Error;
+use stomp_tokio::testing::Broker;
+use tokio::time::Instant;
+
+use crate::peer::{Peer, config, header, secs, settle, soon};
+
+const RABBITMQ: &str = "CONNECTED\nversion:1.2\nserver:RabbitMQ/4.2.5\n\n\0";
+
+#[tokio::test(start_paused = true)]
+async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dropped() {
+    let broker = Broker::new();
+    let client = broker.config().connect().await.unwrap();
+    let mut service = client.subscribe("/service").await.unwrap();
+    for _ in 0..2 {
+        let start = Instant::now();
+        let late = client.request("/service", "late").timeout(secs(3)).await;
+        assert_eq!((late.unwrap_err(), start.elapsed()), (Error::TimedOut, secs(3)));
+        let ask = |body| soon(client.request("/service", body));
+        let (a, b, ()) = tokio::join!(ask("a"), ask("b"), async {
+            let [late, a, b] = [service.next().await, service.next().await, service.next().await];
+            for request in [late, b, a].map(Option::unwrap) {
+                request.reply().unwrap().body(request.body().to_ascii_uppercase()).await.unwrap();
+            }
+        });
+        assert_eq!([a.unwrap().body(), b.unwrap().body()], ["A", "B"]);
+        broker.cut();
+        settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_can_get_no_reply_fails_at_once() {
+    let broker = Broker::new();
+    broker.refuse("/refused");
+    let rejected = Error::Rejected { message: "access_refused".to_owned() };
+    let client = broker.config().connect().await.unwrap();
+    let owned = soon(client.request("/a", "").header("reply-to", "/b")).await;
+    assert!(matches!(owned, Err(Error::Refused(_))));
+    let (lost, ()) = tokio::join!(soon(client.request("/a", "")), async {
+        settle().await;
+        broker.cut();
+    });
+    assert_eq!(lost.unwrap_err(), Error::ConnectionLost);
+    assert_eq!(soon(client.request("/refused", "")).await.unwrap_err(), rejected);
+    let client = broker.config().reply_queue("/refused").connect().await.unwrap();
+    assert_eq!(soon(client.request("/a", "")).await.unwrap_err(), rejected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rabbitmq_gets_no_subscribe_for_the_reply_queue() {
+    let (config, mut peer) = Peer::behind(config());
+    let client = config.connect_in_background();
+    for _ in 0..2 {
+        let (reply, ()) = tokio::join!(soon(client.request("/a", "ping")), async {
+            let mut connection = peer.answer(RABBITMQ).await;
+            let frame = connection.confirm().await;
+            let [queue, id] = ["reply-to", "correlation-id"].map(|it| header(&frame, it).unwrap());
+            connection.deliver(&format!("{queue}\ncorrelation-id:{id}"), "pong").await;
+        });
+        assert_eq!(reply.unwrap().body(), "pong");
+        settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replies_to_a_temporary_queue_arrive_also_if_they_come_before_subscribe() {
+    let (config, mut peer) = Peer::behind(config());
+    let client = config.connect_in_background();
+    let mut connection = peer.answer(RABBITMQ).await;
+    connection.deliver("/temp-queue/mine", "pushed out").await;
+    for _ in 0..5 {
+        connection.deliver("/temp-queue/other", &"x".repeat(100_000)).await;
+    }
+    connection.deliver("/temp-queue/mine", "early").await;
+    settle().await;
+    let mut replies = soon(client.subscribe("/temp-queue/mine")).await.unwrap();
+    connection.deliver("/temp-queue/mine", "late").await;
+    for body in ["early", "late"] {
+        assert_eq!(soon(replies.next()).await.unwrap().body(), body);
+    }
+    drop(replies);
+    assert_eq!(connection.frame().await, "");
+}

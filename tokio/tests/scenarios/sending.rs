@@ -1,0 +1,154 @@
+//! The order of messages, and what their senders are told.
+
+use core::future::IntoFuture;
+
+use futures_util::future::try_join_all;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use stomp_tokio::proto::Limits;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{ContentLength, Error, Resend, SendError};
+
+use crate::peer::{config, give_up, header, settle, soon, start};
+
+const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
+
+#[tokio::test(start_paused = true)]
+async fn messages_that_are_awaited_together_keep_their_order() {
+    for max_pending in [1, 50, usize::MAX] {
+        let broker = Broker::new();
+        let client = broker.config().max_pending(max_pending).connect().await.unwrap();
+        let send = |number: u32| {
+            let send = client.send("/queue/a").body(number.to_string());
+            if number % 7 == 0 { send.no_receipt() } else { send }.into_future()
+        };
+        try_join_all((0..500).map(send)).await.unwrap();
+        stream::iter(500..1000).map(send).buffered(200).try_collect::<()>().await.unwrap();
+        let bodies: Vec<_> = broker.received().iter().map(|frame| frame.body().clone()).collect();
+        assert_eq!(bodies, (0..1000).map(|number| number.to_string()).collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_that_are_sent_again_keep_their_order() {
+    let limits = Limits { max_outbox_len: 5000, ..Limits::CLIENT };
+    let (client, mut peer, mut connection) =
+        start(config().resend(Resend::AtLeastOnce).limits(limits)).await;
+    let send = |number: u32| client.send(number.to_string()).body(vec![b'x'; 2000]).into_future();
+    let (results, ()) = tokio::join!(try_join_all((0..20).map(send)), async {
+        for count in [20, 1] {
+            for _ in 0..count {
+                connection.frame().await;
+            }
+            drop(connection);
+            connection = peer.accept().await;
+        }
+        for number in 0..20 {
+            assert_eq!(
+                header(&connection.confirm().await, "destination").unwrap(),
+                number.to_string()
+            );
+        }
+    });
+    results.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_stops_in_order_has_rejected_nothing() {
+    for (resend, result) in [(Resend::Never, UNKNOWN), (Resend::AtLeastOnce, Ok(()))] {
+        let (client, mut peer, mut connection) = start(config().resend(resend)).await;
+        let receipt = client.send("/a").start().await;
+        connection.frame().await;
+        connection.write("ERROR\nmessage:broker is shutting down\n\n\0").await;
+        peer.accept().await.confirm().await;
+        assert_eq!(soon(receipt).await, result);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_can_be_about_a_frame_without_receipt_until_a_later_one_is_confirmed() {
+    for is_confirmed in [false, true] {
+        let (client, _peer, mut connection) = start(config()).await;
+        client.send("/a").no_receipt().await.unwrap();
+        connection.frame().await;
+        if is_confirmed {
+            tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap();
+        }
+        let receipt = client.send("/c").start().await;
+        connection.frame().await;
+        connection.write("ERROR\nmessage:no\n\n\0").await;
+        assert_eq!(soon(receipt).await == UNKNOWN, !is_confirmed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_error_is_read_although_the_write_has_failed() {
+    let (client, _peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
+    let receipt = client.send("/a").body(vec![b'x'; 1 << 20]).start().await;
+    settle().await;
+    connection
+        .write("ERROR\nmessage:too large\nreceipt-id:1\n\nat most 1 KiB\nat Broker.java\0")
+        .await;
+    drop(connection);
+    let error = soon(receipt).await.unwrap_err().to_string();
+    assert_eq!(error, r#"broker refused the message: "too large": "at most 1 KiB""#);
+    let last = client.state().last_error.unwrap().to_string();
+    assert!(last.starts_with("broker.test:61613: ") && last.contains("at most 1 KiB"), "{last}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_ends_each_session_is_given_up_and_the_next_one_is_sent() {
+    let (client, mut peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
+    let (poison, next) = (client.send("/poison").start().await, client.send("/next").start().await);
+    while header(&connection.frame().await, "destination") == Some("/poison") {
+        assert!(client.state().sessions <= 10);
+        drop(connection);
+        connection = peer.accept().await;
+    }
+    drop(connection);
+    peer.accept().await.confirm().await;
+    assert_eq!((soon(poison).await, soon(next).await), (UNKNOWN, Ok(())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_waits_only_at_max_pending_and_flush_waits_for_the_receipts() {
+    let (client, _peer, mut connection) = start(config().max_pending(2)).await;
+    let first = soon(client.send("/1").start()).await;
+    drop(soon(client.send("/2").start()).await);
+    give_up(client.send("/3").start()).await;
+    connection.confirm().await;
+    soon(first).await.unwrap();
+    give_up(client.flush()).await;
+    assert_eq!(header(&connection.confirm().await, "destination"), Some("/2"));
+    soon(client.flush()).await.unwrap();
+    assert_eq!(connection.frame().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn flush_waits_until_a_message_without_receipt_is_written_and_reports_its_loss_once() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let large = || client.send("/a").body(vec![b'x'; 10_000]).no_receipt();
+    large().await.unwrap();
+    give_up(client.flush()).await;
+    tokio::join!(soon(client.flush()), connection.frame()).0.unwrap();
+    large().await.unwrap();
+    drop(connection);
+    assert_eq!(soon(client.flush()).await, Err(Error::ConnectionLost));
+    assert_eq!(soon(client.flush()).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn content_length_can_be_left_out_unless_the_body_has_a_nul() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let text = |body| client.send("/a").body(body).content_length(ContentLength::Omit).no_receipt();
+    assert!(matches!(text("a\0b").await, Err(SendError::Refused(_))));
+    text("text").await.unwrap();
+    assert_eq!(connection.frame().await, "SEND\ndestination:/a\n\ntext");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_begin_that_is_given_up_is_aborted() {
+    let (client, _peer, mut connection) = start(config()).await;
+    assert!(client.begin().now_or_never().is_none());
+    assert_eq!(connection.frame().await, "BEGIN\ntransaction:1\n\n");
+    assert_eq!(connection.frame().await, "ABORT\ntransaction:1\n\n");
+}
