@@ -16,12 +16,13 @@ use std::sync::mpsc;
 use std::thread;
 
 use broker::threads::{Thread, in_time, join};
-use broker::{Broker, FORBIDDEN, Outcome, PASSCODE, Seen};
+use broker::{FORBIDDEN, Outcome, PASSCODE};
 use bytes::Bytes;
 use client::driver;
 use stomp_proto::frame::Header;
 use stomp_proto::server::Delivery;
 use stomp_proto::{CloseReason, Frame};
+use stomp_test::broker_app::BrokerApp;
 use stomp_test::peer::{self, Leave, Point};
 
 const QUEUE: &str = "/queue/a";
@@ -38,7 +39,7 @@ fn the_tour_shows_both_wires() -> Outcome<()> {
 fn send_ends_when_the_message_is_confirmed() -> Outcome<()> {
     in_time(|| {
         for versions in ["1.0", "1.0,1.1", "1.2", "1.2,1.1,1.0"] {
-            let (address, broker) = serve(Broker::default())?;
+            let (address, broker) = serve(broker::empty())?;
             let args = ["--versions", versions, &address, "send", QUEUE, "héllo"];
             assert_eq!(client(&args, b"not this"), silent(0));
             assert_eq!(sent(broker)?, [(QUEUE.into(), "héllo".into())]);
@@ -50,7 +51,7 @@ fn send_ends_when_the_message_is_confirmed() -> Outcome<()> {
 #[test]
 fn send_takes_its_body_from_standard_input() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker::default())?;
+        let (address, broker) = serve(broker::empty())?;
         assert_eq!(client(&[&address, "send", QUEUE], b"a\0\xff\n"), silent(0));
         assert_eq!(sent(broker)?, [(QUEUE.into(), Bytes::from_static(b"a\0\xff\n"))]);
         Ok(())
@@ -75,10 +76,10 @@ fn connect_says_what_the_command_line_does() -> Outcome<()> {
 
 /// The headers of the CONNECT that these options make.
 fn connect(options: &[&str], passcode: Option<&str>) -> Outcome<String> {
-    let (address, broker) = serve(Broker::default())?;
+    let (address, broker) = serve(broker::empty())?;
     let args = [options, &[&address, "send", QUEUE, ""]].concat();
     assert_eq!(client_in(passcode, &args, b""), silent(0), "{options:?}");
-    let connect = join(broker)?.connect.ok_or("no CONNECT")?;
+    let connect = join(broker)?.client.ok_or("no CONNECT")?.into_frame();
     let headers = connect.headers().iter();
     let headers: Vec<_> =
         headers.map(|header| format!("{}:{}", header.name(), header.value())).collect();
@@ -100,11 +101,12 @@ fn subscribe_acknowledges_in_the_form_of_version_and_mode() -> Outcome<()> {
                 assert_eq!((status, shown.lines().count(), &*complaint), (0, 2, ""), "{args:?}");
                 let seen = join(broker)?;
                 assert_eq!(seen.closed, Some(CloseReason::Disconnected));
-                let acks = seen.acks.iter().map(|(ack, settled)| (names(ack), *settled));
+                let acks =
+                    seen.log.settled.iter().map(|(ack, settled)| (names(ack), settled.len()));
                 let acks: Vec<_> = acks.collect();
                 let (acknowledged, open) = if mode == "auto" { (0, 0) } else { (2, 1) };
                 assert_eq!(acks, vec![(named_by.to_owned(), 1); acknowledged], "{args:?}");
-                assert_eq!(seen.open, open, "{args:?}");
+                assert_eq!(seen.log.returned.len(), open, "{args:?}");
             }
         }
         Ok(())
@@ -114,7 +116,7 @@ fn subscribe_acknowledges_in_the_form_of_version_and_mode() -> Outcome<()> {
 #[test]
 fn machines_get_an_object_a_line() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker { stock: vec![odd()], ..Broker::default() })?;
+        let (address, broker) = serve(holding(&odd(), 1))?;
         let args = [&*address, "subscribe", QUEUE, "--json", "--ack", "client", "--count", "1"];
         let line = concat!(
             r#"{"headers":[["subscription","1"],["message-id","m-1"],["ack","t-1"],"#,
@@ -123,7 +125,7 @@ fn machines_get_an_object_a_line() -> Outcome<()> {
             "\n"
         );
         assert_eq!(client(&args, b""), (0, line.into(), String::new()));
-        assert_eq!(join(broker)?.open, 0);
+        assert_eq!(join(broker)?.log.returned.len(), 0);
         Ok(())
     })
 }
@@ -131,7 +133,7 @@ fn machines_get_an_object_a_line() -> Outcome<()> {
 #[test]
 fn people_get_headers_and_text() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker { stock: vec![odd()], ..Broker::default() })?;
+        let (address, broker) = serve(holding(&odd(), 1))?;
         let args = ["--versions", "1.1", &*address, "subscribe", QUEUE, "--count", "1"];
         let shown = r#"
 MESSAGE
@@ -164,7 +166,7 @@ fn what_was_not_printed_is_not_acknowledged() -> Outcome<()> {
             let end = client_to(&mut Broken(kind), None, &args, b"");
             assert_eq!(end, (status, complaint.into()));
             let seen = join(broker)?;
-            assert_eq!((seen.acks.len(), seen.open), (0, 2));
+            assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (0, 2));
         }
         Ok(())
     })
@@ -173,7 +175,7 @@ fn what_was_not_printed_is_not_acknowledged() -> Outcome<()> {
 #[test]
 fn an_error_is_one_line_whatever_is_in_it() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker::default())?;
+        let (address, broker) = serve(broker::empty())?;
         let complaint = r#"broker reported "access refused": not for you:\nleave"#;
         assert_eq!(client(&[&address, "send", FORBIDDEN, "x"], b""), failed(1, complaint));
         assert_eq!(
@@ -181,7 +183,7 @@ fn an_error_is_one_line_whatever_is_in_it() -> Outcome<()> {
             Some(CloseReason::Failed { message: "access refused".into() })
         );
 
-        let (address, broker) = serve(Broker::default())?;
+        let (address, broker) = serve(broker::empty())?;
         let args = ["--login", "alice", "--passcode", "wrong", &*address, "subscribe", QUEUE];
         assert_eq!(client(&args, b""), failed(1, r#"broker reported "access refused""#));
         assert_eq!(
@@ -350,7 +352,7 @@ fn what_is_wrong_with_the_arguments_is_said_without_a_broker() -> Outcome<()> {
 #[test]
 fn a_body_may_start_with_a_dash() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker::default())?;
+        let (address, broker) = serve(broker::empty())?;
         assert_eq!(client(&[&address, "send", QUEUE, "--", "-5"], b""), silent(0));
         assert_eq!(sent(broker)?, [(QUEUE.into(), "-5".into())]);
         Ok(())
@@ -512,7 +514,7 @@ fn a_command_line_that_makes_no_sense_is_one_line() {
 #[test]
 fn what_the_session_refuses_is_the_command_line() -> Outcome<()> {
     in_time(|| {
-        let (address, broker) = serve(Broker::default())?;
+        let (address, broker) = serve(broker::empty())?;
         let args = ["--versions", "1.0", &*address, "send", "/queue/a\n", "x"];
         let complaint = r#"header "destination" of SEND cannot be written on STOMP 1.0"#;
         assert_eq!(client(&args, b""), failed(2, complaint));
@@ -561,10 +563,10 @@ fn failed(status: u8, complaint: &str) -> (u8, String, String) {
 }
 
 /// The address of a broker that serves one client.
-fn serve(broker: Broker) -> Outcome<(String, Thread<Seen>)> {
+fn serve(broker: BrokerApp) -> Outcome<(String, Thread<BrokerApp>)> {
     let listener = listen()?;
     let address = listener.local_addr()?.to_string();
-    let serve = move || broker.serve(listener.accept()?.0);
+    let serve = move || broker::serve(broker, listener.accept()?.0);
     Ok((address, thread::spawn(serve)))
 }
 
@@ -597,13 +599,19 @@ fn listen() -> io::Result<TcpListener> {
     TcpListener::bind("127.0.0.1:0")
 }
 
-fn sent(broker: Thread<Seen>) -> Outcome<Vec<(String, Bytes)>> {
-    Ok(join(broker)?.sent)
+fn sent(broker: Thread<BrokerApp>) -> Outcome<Vec<(String, Bytes)>> {
+    Ok(broker::sent(&join(broker)?))
 }
 
-/// A broker with that many messages for each subscription.
-fn stocked(count: usize) -> Broker {
-    Broker { stock: vec![Delivery::builder(QUEUE).body("x").build(); count], ..Broker::default() }
+/// A broker with that many messages in `QUEUE`.
+fn stocked(count: usize) -> BrokerApp {
+    holding(&Delivery::builder(QUEUE).body("x").build(), count)
+}
+
+fn holding(message: &Delivery, count: usize) -> BrokerApp {
+    let mut broker = broker::empty();
+    (0..count).for_each(|_| broker.publish(QUEUE, message.clone()));
+    broker
 }
 
 /// A message that takes some care to print.

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Instant;
 
 use broker::threads::{Thread, in_time, join};
-use broker::{Broker, FORBIDDEN, Outcome, Seen, patient};
+use broker::{FORBIDDEN, Outcome, patient};
 use bytes::Bytes;
 use driver::Driver;
 use stomp_proto::client::{
@@ -21,6 +21,8 @@ use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::{
     Client, ClientConfig, CloseReason, Io, ProtocolError, Server, ServerConfig, Session,
 };
+use stomp_test::broker_app::BrokerApp;
+use stomp_test::words;
 
 const QUEUE: &str = "/queue/a";
 
@@ -31,7 +33,7 @@ const MEGABYTES: u8 = 48;
 #[test]
 fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
     in_time(|| {
-        let (socket, broker) = connect(Broker::default())?;
+        let (socket, broker) = connect()?;
         let mut driver = Driver::new(client()?, socket)?;
         let mut received = 0;
         while let Some(event) = driver.next_event() {
@@ -52,7 +54,7 @@ fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
             }
         }
         let seen = join(broker)?;
-        assert_eq!((received, seen.sent.len()), (MEGABYTES, MEGABYTES.into()));
+        assert_eq!((received, seen.log.sent.len()), (MEGABYTES, MEGABYTES.into()));
         assert_eq!(seen.closed, Some(CloseReason::Disconnected));
         Ok(())
     })
@@ -61,7 +63,7 @@ fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
 #[test]
 fn the_receipt_of_disconnect_comes_behind_all_that_was_to_be_written() -> Outcome<()> {
     in_time(|| {
-        let (socket, broker) = connect(Broker::default())?;
+        let (socket, broker) = connect()?;
         let mut driver = Driver::new(client()?, socket)?;
         let mut received = 0;
         while let Some(event) = driver.next_event() {
@@ -92,11 +94,11 @@ fn a_full_outbox_holds_nothing_up_for_good() -> Outcome<()> {
             let config =
                 ServerConfig::new().limits(stomp_proto::Limits { max_outbox_len: 0, ..patient() });
             let mut driver = Driver::new(Server::new(config, Instant::now()), far)?;
-            let mut broker = Broker::default();
+            let mut broker = broker::empty();
             while let Some(event) = driver.next_event() {
-                broker.handle(event, driver.session())?;
+                broker::handle(&mut broker, event, driver.session());
             }
-            Ok(broker.seen)
+            Ok(broker)
         });
         near.write_all(
             b"CONNECT\naccept-version:1.2\nhost:h\n\n\0\
@@ -119,10 +121,13 @@ fn a_full_outbox_holds_nothing_up_for_good() -> Outcome<()> {
 fn a_session_is_the_same_in_single_bytes() -> Outcome<()> {
     in_time(|| {
         let (mut near, mut far) = sockets()?;
-        let broker = thread::spawn(move || -> Outcome<Seen> {
-            let mut broker = Broker::default();
-            trickle(&mut broker::server(), &mut far, |event, server| broker.handle(event, server))?;
-            Ok(broker.seen)
+        let broker = thread::spawn(move || -> Outcome<BrokerApp> {
+            let mut broker = broker::empty();
+            trickle(&mut broker::server(), &mut far, |event, server| {
+                broker::handle(&mut broker, event, server);
+                Ok(())
+            })?;
+            Ok(broker)
         });
         let mut told = Vec::new();
         trickle(&mut client()?, &mut near, |event, client| {
@@ -132,17 +137,18 @@ fn a_session_is_the_same_in_single_bytes() -> Outcome<()> {
         assert_eq!(
             told,
             [
-                "connected on 1.2",
-                "message a\\x00\\n\\xff",
-                "receipt 1",
-                "receipt 2",
-                "disconnected"
+                "CONNECTED 1.2",
+                "MESSAGE a\\x00\\n\\xff",
+                "RECEIPT 1",
+                "RECEIPT 2",
+                "CLOSED Disconnected"
             ]
         );
         let seen = join(broker)?;
-        let sent: Vec<_> = seen.sent.iter().map(|(to, body)| (&**to, &body[..])).collect();
+        let sent = broker::sent(&seen);
+        let sent: Vec<_> = sent.iter().map(|(to, body)| (&**to, &body[..])).collect();
         assert_eq!(sent, [(QUEUE, &b"a\0\n\xff"[..]), ("/queue/b", b"answer")]);
-        assert_eq!((seen.acks.len(), seen.open), (1, 0));
+        assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (1, 0));
         Ok(())
     })
 }
@@ -172,14 +178,7 @@ fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
 }
 
 fn tell(event: &Event) -> String {
-    match event {
-        Event::Connected(connected) => format!("connected on {}", connected.version()),
-        Event::Message(message) => format!("message {}", message.body().escape_ascii()),
-        Event::Receipt(receipt) => format!("receipt {receipt}"),
-        Event::ReceiptOverdue(receipt) => format!("receipt {receipt} is overdue"),
-        Event::UnknownReceipt(receipt) => format!("unknown receipt {receipt}"),
-        Event::Closed(reason) => reason.to_string(),
-    }
+    words::client_event(event, |message| message.body().escape_ascii().to_string())
 }
 
 /// STOMP 1.2, "Connection Lingering": a socket that is closed with input unread takes back what was
@@ -187,7 +186,7 @@ fn tell(event: &Event) -> String {
 #[test]
 fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> {
     in_time(|| {
-        let (mut socket, broker) = connect(Broker::default())?;
+        let (mut socket, broker) = connect()?;
         socket.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0BOGUS\n\n\0")?;
         for number in 0..MEGABYTES {
             socket.write_all(&megabyte(number))?;
@@ -210,7 +209,7 @@ fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> 
 #[test]
 fn an_error_reaches_a_client_that_has_much_to_write() -> Outcome<()> {
     in_time(|| {
-        let (socket, broker) = connect(Broker::default())?;
+        let (socket, broker) = connect()?;
         let mut driver = Driver::new(client()?, socket)?;
         let receipt = driver.session().next_receipt();
         let mut closed = None;
@@ -249,7 +248,7 @@ fn a_broker_that_is_gone_is_a_lost_connection() -> Outcome<()> {
         let told: Vec<_> = told.iter().map(tell).collect();
         // It left CONNECT unread.
         assert_eq!(join(broker)?, 1);
-        assert_eq!(told, ["connection was lost"]);
+        assert_eq!(told, ["CLOSED Lost"]);
         assert!(driver.error().is_some());
         Ok(())
     })
@@ -294,8 +293,8 @@ fn the_last_words_of_a_broker_that_is_gone_are_heard() -> Outcome<()> {
             }
         }
         join(broker)?;
-        let error = "broker reported \"enough\"";
-        assert_eq!(told, ["connected on 1.2", "receipt 1", error]);
+        let error = "CLOSED by ERROR: enough";
+        assert_eq!(told, ["CONNECTED 1.2", "RECEIPT 1", error]);
         assert!(driver.error().is_some(), "it was writing that failed");
         Ok(())
     })
@@ -341,9 +340,9 @@ fn megabyte(number: u8) -> Bytes {
 }
 
 /// A socket to a broker, which has a thread of its own.
-fn connect(broker: Broker) -> Outcome<(TcpStream, Thread<Seen>)> {
+fn connect() -> Outcome<(TcpStream, Thread<BrokerApp>)> {
     let (near, far) = sockets()?;
-    Ok((near, thread::spawn(move || broker.serve(far))))
+    Ok((near, thread::spawn(move || broker::serve(broker::empty(), far))))
 }
 
 /// Both ends of a connection.

@@ -110,7 +110,7 @@ fn nothing_is_acknowledged_in_auto_mode() {
     for setup in Setup::all() {
         let pair = setup.delivered(AckMode::Auto, ["1", "2"]);
         assert_eq!(pair.app.message("1").token(), None);
-        assert_eq!(pair.broker.acked, [1, 2]);
+        assert_eq!(pair.broker.log.acked, [1, 2]);
         assert_eq!(told_until_eof(pair), ["CLOSED Eof []"]);
     }
 }
@@ -188,7 +188,7 @@ fn a_second_acknowledgement_is_ignored_or_an_error_and_never_settles_twice() {
                 assert_eq!(pair.broker.events(), ["ACK #0 [1, 2]", closed]);
                 assert_eq!(pair.app.events(), ["CLOSED by ERROR about 1: unknown ack id"]);
             }
-            assert_eq!(pair.broker.acked, [1, 2]);
+            assert_eq!(pair.broker.log.acked, [1, 2]);
         }
     }
 }
@@ -221,7 +221,7 @@ fn an_acknowledgement_carries_headers_and_asks_for_a_receipt() {
         pair.client.nack(request).unwrap();
         pair.drive();
         assert_eq!(pair.up.take_written(), "NACK\nid:a1-0\nrequeue:no\\cw\nreceipt:1\n\n\0");
-        assert_eq!(pair.broker.nacked, [1]);
+        assert_eq!(pair.broker.log.nacked, [1]);
         assert_eq!(pair.app.events(), ["RECEIPT 1"]);
     }
 }

@@ -124,7 +124,7 @@ fn a_client_that_stops_reading_is_waited_for() {
         pair.app.events_per_turn = usize::MAX;
         pair.drive();
         assert_eq!(pair.app.events(), ["MESSAGE #0 1000 bytes"; 200]);
-        assert_eq!(pair.broker.acked.len(), 200);
+        assert_eq!(pair.broker.log.acked.len(), 200);
     }
 }
 

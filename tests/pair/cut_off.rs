@@ -8,6 +8,7 @@ use bytes::Bytes;
 use stomp_proto::client::{AckMode, AckRequest, SendRequest};
 use stomp_proto::{CloseReason, HeartBeat, RequestError, Version};
 use stomp_test::broker_app::{Answers, BrokerApp};
+use stomp_test::model::What;
 use stomp_test::ms;
 use stomp_test::pair::{Other, Pair, Setup};
 use stomp_test::pipe::{Chunking, Cut};
@@ -16,7 +17,6 @@ use stomp_test::rng::Rng;
 use crate::model::endings::{Answer, Asked};
 use crate::model::operations::Operation;
 use crate::model::player::{Player, Stage};
-use crate::model::reference::What;
 
 /// All that a client and a broker have to say to each other, whatever becomes of the session in the
 /// meantime.
@@ -122,9 +122,11 @@ fn check(player: &mut Player) {
 /// Whether what was asked for has happened, if that can be told by what the broker has.
 fn is_done(asked: &Asked, all: &[Asked], broker: &BrokerApp) -> Option<bool> {
     Some(match &asked.what {
-        What::Send { body, transaction: None } => broker.sent.contains(&Bytes::from(body.clone())),
+        What::Send { body, transaction: None } => {
+            broker.log.sent.contains(&Bytes::from(body.clone()))
+        }
         What::Settle { nack, transaction: None, .. } => {
-            let done = if *nack { &broker.nacked } else { &broker.acked };
+            let done = if *nack { &broker.log.nacked } else { &broker.log.acked };
             done.contains(&asked.settles?)
         }
         What::Commit(number) => {
@@ -149,8 +151,8 @@ fn alone(asked: &Asked) -> Asked {
 
 /// Each message that was delivered was consumed, refused or given back, for each time that it was.
 fn assert_settled_once(broker: &BrokerApp, cuts: &str) {
-    let mut settled = [&broker.acked[..], &broker.nacked, &broker.returned].concat();
-    let mut delivered = broker.delivered.clone();
+    let mut settled = [&broker.log.acked[..], &broker.log.nacked, &broker.log.returned].concat();
+    let mut delivered = broker.log.delivered.clone();
     settled.sort_unstable();
     delivered.sort_unstable();
     assert_eq!(settled, delivered, "{cuts}");
@@ -191,11 +193,11 @@ fn go_on(player: &mut Player) {
     pair.drive();
     assert_eq!(pair.app.closed, Some(CloseReason::Disconnected));
     let broker = &pair.broker;
-    let mut settled = [&broker.acked[..], &broker.nacked].concat();
+    let mut settled = [&broker.log.acked[..], &broker.log.nacked].concat();
     settled.sort_unstable();
     assert!(settled.into_iter().eq(1..=broker.message_count()), "each once, and none is left");
     assert_settled_once(broker, "at last");
-    let count = |body: &Bytes| broker.sent.iter().filter(|sent| *sent == body).count();
+    let count = |body: &Bytes| broker.log.sent.iter().filter(|sent| *sent == body).count();
     assert!(owed.iter().all(|body| matches!(count(body), 1 | 2)), "none is lost");
     assert!(once.iter().all(|body| count(body) == 1), "none is lost, none is there twice");
 }
@@ -239,11 +241,11 @@ fn lengths(setup: &Setup, answers: Answers) -> [[usize; 2]; 2] {
     let mut player = hold(setup, answers, [None; 2], NONE);
     check(&mut player);
     let Pair { broker, up, down, .. } = &player.pair;
-    assert_eq!(broker.acked, [12, 4, 5, 9, 6, 7, 15]);
-    assert_eq!(broker.nacked, [8]);
+    assert_eq!(broker.log.acked, [12, 4, 5, 9, 6, 7, 15]);
+    assert_eq!(broker.log.nacked, [8]);
     // 10 was acknowledged in the transaction that was left open, 16 is of the subscription that ended.
-    assert_eq!(broker.returned, [10, 11, 14, 16, 17]);
-    assert_eq!(broker.sent.len(), 4);
+    assert_eq!(broker.log.returned, [10, 11, 14, 16, 17]);
+    assert_eq!(broker.log.sent.len(), 4);
     let said = [up, down].map(|wire| String::from_utf8_lossy(wire.record()).into_owned());
     for (said, commands) in said.iter().zip(COMMANDS) {
         for command in commands {

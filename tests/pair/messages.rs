@@ -113,7 +113,7 @@ fn what_a_version_cannot_carry_is_refused_to_the_client_and_dropped_by_the_broke
             carried,
             "the rest left nothing"
         );
-        assert_eq!(pair.broker.dropped_headers, ODD.len() - carried, "{version}");
+        assert_eq!(pair.broker.log.dropped_headers, ODD.len() - carried, "{version}");
         assert_eq!(pair.app.message("x").headers().len(), 4 + carried);
     }
 }

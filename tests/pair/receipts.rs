@@ -85,8 +85,7 @@ fn they_come_in_the_order_of_the_answers() {
             (1, vec![(1, received)]),
             (0, vec![]),
         ] {
-            let owed = pair.broker.pending.remove(place).unwrap();
-            pair.broker.confirm_this(&mut pair.server, owed);
+            assert!(pair.broker.try_confirm(&mut pair.server, place));
             pair.drive();
             let left: Vec<_> =
                 left.into_iter().map(|(place, state): (usize, _)| (sent[place], state)).collect();
@@ -183,7 +182,7 @@ fn an_error_fails_one_and_leaves_the_others_unconfirmed() {
         let sent = [(); 3].map(|()| send(&mut pair));
         pair.drive();
         pair.broker.pending.swap(0, 1);
-        pair.broker.fail(&mut pair.server, "no");
+        pair.broker.fail(&mut pair.server, &stomp_proto::server::ErrorResponse::new("no"));
         pair.drive();
         assert_eq!(pair.app.events(), ["CLOSED by ERROR about 2: no"]);
         assert_eq!(unconfirmed(&pair), [(sent[0], Sent::Received), (sent[2], Sent::Written)]);

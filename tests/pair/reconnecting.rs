@@ -53,7 +53,7 @@ fn subscriptions_are_made_again_before_anything_else_is_asked_for() {
             pair.ack("to b");
             pair.drive();
         }
-        assert_eq!(pair.broker.acked, [2, 1, 4, 3, 6, 5]);
+        assert_eq!(pair.broker.log.acked, [2, 1, 4, 3, 6, 5]);
     }
 }
 
@@ -78,8 +78,8 @@ fn what_was_open_is_delivered_again_and_settled_once() {
         pair.ack("5");
         pair.drive();
         assert_eq!(pair.broker.events().last().unwrap(), "ACK #0 [3, 4, 5]");
-        assert_eq!(pair.broker.acked, [1, 2, 3, 4, 5]);
-        assert_eq!(pair.broker.returned, [3, 4]);
+        assert_eq!(pair.broker.log.acked, [1, 2, 3, 4, 5]);
+        assert_eq!(pair.broker.log.returned, [3, 4]);
     }
 }
 

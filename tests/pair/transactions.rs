@@ -114,7 +114,7 @@ fn an_open_transaction_ends_with_the_session_and_without_effect() {
             pair.drive();
             let told: Vec<_> = told.iter().map(|it| it.replace("OFFSET", &offset)).collect();
             assert_eq!(pair.broker.events(), told);
-            assert_eq!((pair.broker.waiting("/out"), &*pair.broker.acked), (vec![], &[][..]));
+            assert_eq!((pair.broker.waiting("/out"), &*pair.broker.log.acked), (vec![], &[][..]));
         }
     }
 }

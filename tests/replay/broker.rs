@@ -3,15 +3,12 @@
 use core::time::Duration;
 
 use stomp_proto::frame::{Role, name};
-use stomp_proto::server::{
-    ConnectFrame, ConnectResponder, ConnectResponse, Delivery, ErrorResponse, Event,
-    SubscribeFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
-};
+use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
 use stomp_proto::{
     CloseReason, Command, Frame, HeartBeat, HeartBeatIntervals, RequestError, Server, ServerConfig,
     UsageError,
 };
-
+use stomp_test::broker_app::{BrokerApp, Log};
 use stomp_test::words;
 
 use crate::drive::{Application, Record, drive};
@@ -23,10 +20,7 @@ type Session = Server<Duration, u64>;
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) record: Record,
-    /// The frames that the events were made of, those of a transaction behind its COMMIT.
-    pub(crate) frames: Vec<Frame>,
-    /// Every ACK and NACK with the deliveries that it settles.
-    pub(crate) settled: Vec<(Frame, Vec<u64>)>,
+    pub(crate) log: Log,
     /// Recorded messages that the session would not take, before it ended.
     pub(crate) undelivered: Vec<(u64, RequestError)>,
     pub(crate) agreement: HeartBeatIntervals,
@@ -45,77 +39,52 @@ pub(crate) fn replay(recording: &Recording) -> Outcome {
 /// The same in reads of so many bytes at the most.
 pub(crate) fn replay_in(recording: &Recording, most: usize) -> Outcome {
     let server = Session::new(ServerConfig::default(), Duration::ZERO);
-    let mut broker = Broker {
-        answer: recording.answer(),
-        subscriptions: Vec::new(),
-        delivered: 0,
-        outcome: Outcome::default(),
-    };
+    let answer = recording.answer();
+    let mut accept = ConnectResponse::new(header(answer, name::SESSION).unwrap_or_default());
+    if let Some(server) = answer.header(name::SERVER) {
+        accept = accept.server(server);
+    }
+    if let Some(heart_beat) = answer.header(name::HEART_BEAT) {
+        accept = accept.heart_beat(HeartBeat::parse(&heart_beat).expect("two numbers"));
+    }
+    let mut app = BrokerApp::new(accept);
+    app.relays = false;
+    let mut broker = Broker { app, answer, delivered: 0, outcome: Outcome::default() };
     let record = drive(recording, Role::Client, most, server, &mut broker);
-    Outcome { record, ..broker.outcome }
+    Outcome { record, log: broker.app.log, closed: broker.app.closed, ..broker.outcome }
 }
 
 struct Broker<'a> {
+    app: BrokerApp,
     /// What the recorded broker answered CONNECT with.
     answer: &'a Frame,
-    /// In the order in which they came.
-    subscriptions: Vec<Subscription>,
     delivered: u64,
     outcome: Outcome,
 }
 
-struct Subscription {
-    handle: SubscriptionId,
-    /// The id that the client gave.
-    id: Option<String>,
-    destination: String,
-}
-
 impl Application<Session> for Broker<'_> {
     fn handle(&mut self, server: &mut Session, event: Event<u64>, _: Duration) -> String {
-        assert_eq!(self.outcome.closed, None, "nothing comes after the end");
-        if let Event::Subscribe { frame, .. } = &event {
-            self.subscribe(frame);
+        let mut line = words::server_event(&event, &mut |subscription| {
+            let id = match &event {
+                Event::Subscribe { frame, .. } => header(frame.as_frame(), name::ID),
+                _ => self.app.subscribers[self.app.index(subscription)].id.clone(),
+            };
+            id.unwrap_or_else(|| "without-id".to_owned())
+        });
+        self.app.take(server, event);
+        if let Some(frame) = self.app.client.take() {
+            let host = frame.host().map(|host| format!(" host={host}")).unwrap_or_default();
+            line = format!("{line}{host} heart-beat={}", frame.heart_beat());
+            if self.answer.command() == Command::Error {
+                let message = header(self.answer, name::MESSAGE).unwrap_or_default();
+                self.app.fail(server, &ErrorResponse::new(message));
+            } else {
+                self.app.confirm(server);
+                self.outcome.agreement = server.heart_beat();
+            }
+        } else if self.app.closed.is_none() {
+            self.app.confirm(server);
         }
-        let line = words::server_event(&event, &mut |subscription| self.name(subscription));
-        let responder = match event {
-            Event::Connect { frame, responder } => {
-                let host = frame.host().map(|host| format!(" host={host}")).unwrap_or_default();
-                let line = format!("{line}{host} heart-beat={}", frame.heart_beat());
-                self.connect(server, &frame, responder);
-                return line;
-            }
-            Event::Closed { reason, .. } => {
-                self.outcome.closed = Some(reason);
-                return line;
-            }
-            Event::Send { frame, responder } => {
-                self.note(frame.as_frame());
-                responder
-            }
-            Event::Subscribe { frame, responder } => {
-                self.note(frame.as_frame());
-                responder
-            }
-            Event::Unsubscribe { frame, responder } => {
-                self.note(frame.as_frame());
-                responder
-            }
-            Event::Ack { frame, deliveries, responder }
-            | Event::Nack { frame, deliveries, responder } => {
-                self.settle(frame.as_frame(), &deliveries);
-                responder
-            }
-            Event::Commit { transaction, operations, responder } => {
-                self.commit(&transaction, operations);
-                responder
-            }
-            Event::Disconnect { frame, responder } => {
-                self.note(frame.as_frame());
-                responder
-            }
-        };
-        server.confirm(responder);
         line
     }
 
@@ -123,7 +92,7 @@ impl Application<Session> for Broker<'_> {
     fn act(&mut self, server: &mut Session, frames: &[Frame], _: Duration) {
         for message in frames.iter().filter(|frame| frame.command() == Command::Message) {
             self.delivered += 1;
-            if self.outcome.closed.is_none() {
+            if self.app.closed.is_none() {
                 if let Err(error) = self.deliver(server, message) {
                     self.outcome.undelivered.push((self.delivered, error));
                 }
@@ -133,65 +102,7 @@ impl Application<Session> for Broker<'_> {
 }
 
 impl Broker<'_> {
-    /// Accepts the client, or refuses it, as the recorded broker did.
-    fn connect(&mut self, server: &mut Session, frame: &ConnectFrame, responder: ConnectResponder) {
-        let answer = self.answer;
-        if answer.command() == Command::Error {
-            let failure = ErrorResponse::new(header(answer, name::MESSAGE).unwrap_or_default());
-            server.fail(responder, &failure);
-        } else {
-            let mut accept =
-                ConnectResponse::new(header(answer, name::SESSION).unwrap_or_default());
-            if let Some(server) = answer.header(name::SERVER) {
-                accept = accept.server(server);
-            }
-            if let Some(heart_beat) = answer.header(name::HEART_BEAT) {
-                accept = accept.heart_beat(HeartBeat::parse(&heart_beat).expect("two numbers"));
-            }
-            server.accept(responder, &accept).expect("accepted");
-            self.outcome.agreement = server.heart_beat();
-        }
-        self.note(frame.as_frame());
-    }
-
-    fn subscribe(&mut self, frame: &SubscribeFrame) {
-        let id = header(frame.as_frame(), name::ID);
-        let (handle, destination) = (frame.subscription(), frame.destination().into_owned());
-        self.subscriptions.push(Subscription { handle, id, destination });
-    }
-
-    fn commit(&mut self, transaction: &str, operations: Vec<TransactionOperation<u64>>) {
-        let frame = Frame::builder(Command::Commit).header(name::TRANSACTION, transaction);
-        self.outcome.frames.push(frame.build());
-        for operation in operations {
-            match operation {
-                TransactionOperation::Send(frame) => self.note(frame.as_frame()),
-                TransactionOperation::Ack { frame, deliveries }
-                | TransactionOperation::Nack { frame, deliveries } => {
-                    self.settle(frame.as_frame(), &deliveries);
-                }
-            }
-        }
-    }
-
-    fn settle(&mut self, frame: &Frame, deliveries: &[UnackedDelivery<u64>]) {
-        self.note(frame);
-        self.outcome.settled.push((frame.clone(), words::values(deliveries)));
-    }
-
-    /// Keeps the frame of an event.
-    fn note(&mut self, frame: &Frame) {
-        self.outcome.frames.push(frame.clone());
-    }
-
-    /// The id that the client gave a subscription.
-    fn name(&self, handle: SubscriptionId) -> String {
-        let mut known = self.subscriptions.iter();
-        let subscription = known.find(|it| it.handle == handle).expect("a known subscription");
-        subscription.id.clone().unwrap_or_else(|| "without-id".to_owned())
-    }
-
-    fn deliver(&self, server: &mut Session, message: &Frame) -> Result<(), RequestError> {
+    fn deliver(&mut self, server: &mut Session, message: &Frame) -> Result<(), RequestError> {
         let receiver = self.receiver(message).ok_or(UsageError::UnknownSubscription)?;
         let destination = header(message, name::DESTINATION).unwrap_or_default();
         let mut delivery = Delivery::builder(destination).body(message.body().clone());
@@ -202,19 +113,16 @@ impl Broker<'_> {
                 name => delivery.header(name, header.value()),
             };
         }
-        let delivered = server.deliver(receiver, &delivery.build(), self.delivered);
-        delivered.map(|_| ()).map_err(|refused| refused.error)
+        self.app.deliver(server, receiver, &delivery.build(), self.delivered)
     }
 
     /// The newest subscription of the id that a MESSAGE names or, on 1.0, of its destination.
-    fn receiver(&self, message: &Frame) -> Option<SubscriptionId> {
+    fn receiver(&self, message: &Frame) -> Option<usize> {
         let id = message.header(name::SUBSCRIPTION);
         let destination = message.header(name::DESTINATION).unwrap_or_default();
-        let mut subscriptions = self.subscriptions.iter().rev();
-        let receiver = subscriptions.find(|it| match &id {
+        self.app.subscribers.iter().rposition(|it| match &id {
             Some(id) => it.id.as_deref() == Some(id),
             None => it.destination == destination,
-        });
-        receiver.map(|receiver| receiver.handle)
+        })
     }
 }

@@ -74,7 +74,7 @@ fn a_server_ends_nearly_no_session_of_a_recorded_client() {
 #[test]
 fn what_a_client_asks_for_shows_up_in_events() {
     for_all(|recording, outcome| {
-        assert_told(recording, &outcome.frames, &events_of(recording));
+        assert_told(recording, &outcome.log.frames, &events_of(recording));
     });
 }
 
@@ -93,7 +93,7 @@ fn what_a_client_asks_a_receipt_for_gets_one() {
 fn what_a_client_acknowledges_is_what_it_was_sent() {
     let (mut count, mut cumulative) = (0, Vec::new());
     for_all(|recording, outcome| {
-        for (frame, deliveries) in &outcome.settled {
+        for (frame, deliveries) in &outcome.log.settled {
             let (ours, theirs) = match recording.version.expect("connected") {
                 Version::V1_0 | Version::V1_1 => (name::MESSAGE_ID, name::MESSAGE_ID),
                 Version::V1_2 => (name::ID, name::ACK),

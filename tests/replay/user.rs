@@ -11,7 +11,7 @@ use stomp_proto::{
     Client, ClientConfig, CloseReason, Command, EmptyAcceptVersion, Frame, HeartBeat,
     HeartBeatIntervals, RequestError, Version, VersionSet,
 };
-
+use stomp_test::client_app::ClientApp;
 use stomp_test::words;
 
 use crate::drive::{Application, Record, drive};
@@ -88,13 +88,14 @@ pub(crate) fn replay(recording: &Recording) -> Outcome {
 /// The same to a client that is set up like that, in reads of so many bytes at the most.
 pub(crate) fn replay_with(recording: &Recording, config: ClientConfig, most: usize) -> Outcome {
     let client = Client::new(config, Duration::ZERO).expect("a client");
-    let mut user =
-        User { waiting: Vec::new(), subscriptions: Vec::new(), outcome: Outcome::default() };
+    let mut user = User::default();
     let record = drive(recording, Role::Server, most, client, &mut user);
-    Outcome { record, ..user.outcome }
+    Outcome { record, frames: user.app.frames, closed: user.app.closed, ..user.outcome }
 }
 
+#[derive(Default)]
 struct User {
+    app: ClientApp,
     /// What the recorded client sent before it saw CONNECTED. This one has to wait for it.
     waiting: Vec<Frame>,
     /// In the order in which they came.
@@ -104,22 +105,17 @@ struct User {
 
 impl Application<Session> for User {
     fn handle(&mut self, client: &mut Session, event: Event, now: Duration) -> String {
-        assert_eq!(self.outcome.closed, None, "nothing comes after the end");
         let mut line = words::client_event(&event, |message| self.name(message));
-        match event {
-            Event::Connected(connected) => {
-                self.outcome.agreement = connected.heart_beat();
-                self.outcome.frames.push(connected.as_frame().clone());
-                let waiting = core::mem::take(&mut self.waiting);
-                self.act(client, &waiting, now);
-                let server = connected.server().map(|server| format!(" server={server}"));
-                line.extend(server);
-            }
-            Event::Message(message) => self.receive(message),
-            Event::Receipt(receipt) => self.receipt(&receipt.to_string()),
-            Event::UnknownReceipt(receipt_id) => self.receipt(&receipt_id),
-            Event::ReceiptOverdue(receipt) => panic!("{receipt} has no deadline"),
-            Event::Closed(reason) => self.close(reason),
+        self.app.take(event);
+        if let Some(connected) = self.app.connected.take() {
+            self.outcome.agreement = connected.heart_beat();
+            let waiting = core::mem::take(&mut self.waiting);
+            self.act(client, &waiting, now);
+            line.extend(connected.server().map(|server| format!(" server={server}")));
+        }
+        if let Some(message) = self.app.messages.pop() {
+            let subscription = self.subscription_of(&message).cloned();
+            self.outcome.received.push(Received { message, subscription });
         }
         line
     }
@@ -161,24 +157,6 @@ impl User {
         };
         let by_client = if message.token().is_some() { " to-acknowledge" } else { "" };
         format!("{of}{by_client} {}", words::body(message.body()))
-    }
-
-    fn receive(&mut self, message: Message) {
-        let subscription = self.subscription_of(&message).cloned();
-        self.outcome.frames.push(message.as_frame().clone());
-        self.outcome.received.push(Received { message, subscription });
-    }
-
-    fn receipt(&mut self, receipt_id: &str) {
-        let frame = Frame::builder(Command::Receipt).header(name::RECEIPT_ID, receipt_id);
-        self.outcome.frames.push(frame.build());
-    }
-
-    fn close(&mut self, reason: CloseReason) {
-        if let CloseReason::Error { frame, .. } = &reason {
-            self.outcome.frames.push((**frame).clone());
-        }
-        self.outcome.closed = Some(reason);
     }
 
     fn subscribe(&mut self, client: &mut Session, frame: &Frame) -> Result<(), RequestError> {

@@ -6,11 +6,9 @@ use core::time::Duration;
 use bytes::Buf;
 use proptest::prelude::*;
 use stomp_proto::codec::{Decoder, DecoderConfig, Item};
-use stomp_proto::server::{
-    ConnectResponder, ConnectResponse, Delivery, ErrorResponse, Event, Responder, SubscriptionId,
-    TransactionOperation, UnackedDelivery,
-};
+use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse};
 use stomp_proto::{Command, HeartBeat, Io, Role, Server, ServerConfig, Version};
+use stomp_test::broker_app::{BrokerApp, Pending};
 use stomp_test::driver::Driver;
 use stomp_test::server_end::limited;
 use stomp_test::{PRESETS, ms};
@@ -19,7 +17,6 @@ use stomp_test::{PRESETS, ms};
 enum Step {
     Feed(String),
     Poll,
-    Accept,
     /// Confirms the reply at that place among those that are owed.
     Confirm(usize),
     Fail,
@@ -48,89 +45,45 @@ struct Observer {
     driver: Driver,
     version: Version,
     now: Duration,
-    connects: Vec<ConnectResponder>,
-    responders: Vec<Responder>,
-    subscriptions: Vec<SubscriptionId>,
+    app: BrokerApp,
     delivered: u64,
-    /// What the ledger has to give back some day.
-    open: BTreeSet<u64>,
     wire: Decoder,
     messages: Vec<BTreeMap<String, String>>,
     answered: BTreeSet<String>,
     last: Option<Command>,
     receipts: u32,
-    is_over: bool,
 }
 
 impl Observer {
     fn new(config: ServerConfig, version: Version) -> Self {
+        let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };
+        let mut app = BrokerApp::new(ConnectResponse::new("s").heart_beat(heart_beat));
+        app.relays = false;
         Self {
             server: Server::new(config, ms(0)),
             driver: Driver::NEW,
             version,
             now: ms(0),
-            connects: Vec::new(),
-            responders: Vec::new(),
-            subscriptions: Vec::new(),
+            app,
             delivered: 0,
-            open: BTreeSet::new(),
             wire: Decoder::new(DecoderConfig::default()),
             messages: Vec::new(),
             answered: BTreeSet::new(),
             last: None,
             receipts: 0,
-            is_over: false,
         }
-    }
-
-    fn come_back(&mut self, entries: &[UnackedDelivery<u64>]) {
-        for entry in entries {
-            assert!(self.open.remove(&entry.value), "{entry:?} came back, but was not open");
-        }
-        assert!(entries.is_sorted_by_key(|entry| entry.tag), "{entries:?}");
     }
 
     fn poll(&mut self) {
         let Some(event) = self.server.poll_event(self.now) else { return self.check_wait() };
-        assert!(!self.is_over, "after the last event: {event:?}");
-        match event {
-            Event::Connect { responder, .. } => return self.connects.push(responder),
-            Event::Send { responder, .. }
-            | Event::Unsubscribe { responder, .. }
-            | Event::Disconnect { responder, .. } => self.responders.push(responder),
-            Event::Subscribe { frame, responder } => {
-                self.subscriptions.push(frame.subscription());
-                self.responders.push(responder);
-            }
-            Event::Ack { deliveries, responder, .. }
-            | Event::Nack { deliveries, responder, .. } => {
-                assert!(!deliveries.is_empty());
-                self.come_back(&deliveries);
-                self.responders.push(responder);
-            }
-            Event::Commit { operations, responder, .. } => {
-                for operation in operations {
-                    if let TransactionOperation::Ack { deliveries, .. }
-                    | TransactionOperation::Nack { deliveries, .. } = operation
-                    {
-                        self.come_back(&deliveries);
-                    }
-                }
-                self.responders.push(responder);
-            }
-            Event::Closed { open, .. } => {
-                self.come_back(&open);
-                assert!(self.open.is_empty(), "never came back: {:?}", self.open);
-                self.is_over = true;
-            }
-        }
-        assert_eq!(self.server.unacknowledged(), self.open.len());
+        self.app.take(&mut self.server, event);
     }
 
     /// A session without events names something to wait for, unless the application owes an answer.
     fn check_wait(&mut self) {
         let _ = self.driver.io(&mut self.server, self.now);
-        assert!(!self.connects.is_empty() || self.driver.can_wait(), "{:?}", self.server);
+        let is_owed = matches!(self.app.pending.front(), Some(Pending::Connect(_)));
+        assert!(is_owed || self.driver.can_wait(), "{:?}", self.server);
     }
 
     fn drain(&mut self, count: usize) {
@@ -186,8 +139,7 @@ impl Observer {
     }
 
     fn deliver(&mut self, subscription: usize, message_id: Option<u8>, large: bool) {
-        let known = self.subscriptions.get(subscription % self.subscriptions.len().max(1));
-        let Some(subscription) = known else { return };
+        let Some(index) = subscription.checked_rem(self.app.subscribers.len()) else { return };
         let mut delivery = Delivery::builder("/q").header("k", "a\rb:c");
         if let Some(id) = message_id {
             // Of the kind that the session draws itself.
@@ -197,44 +149,24 @@ impl Observer {
         }
         let delivery = delivery.body(if large { "x".repeat(3000) } else { String::new() });
         self.delivered += 1;
-        let value = self.delivered;
-        match self.server.deliver(*subscription, &delivery.build(), value) {
-            Ok(delivered) => match delivered.settled {
-                Some(settled) => assert_eq!(settled, value),
-                None => assert!(self.open.insert(value)),
-            },
-            Err(refused) => assert_eq!(refused.value, value),
-        }
+        let _ = self.app.deliver(&mut self.server, index, &delivery.build(), self.delivered);
     }
 
     fn step(&mut self, step: &Step) {
         match step {
             Step::Feed(frame) => self.feed(frame),
             Step::Poll => self.poll(),
-            Step::Accept => {
-                let Some(responder) = self.connects.pop() else { return };
-                let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };
-                let accept = ConnectResponse::new("s").heart_beat(heart_beat);
-                let _ = self.server.accept(responder, &accept);
-            }
             Step::Confirm(at) => {
-                if self.responders.is_empty() {
-                    return;
-                }
-                let responder = self.responders.swap_remove(at % self.responders.len());
-                self.server.confirm(responder);
+                let Some(place) = at.checked_rem(self.app.pending.len()) else { return };
+                self.app.try_confirm(&mut self.server, place);
             }
-            Step::Fail => {
-                self.server.fail(self.responders.pop(), &ErrorResponse::new("a:b\nc"));
-            }
+            Step::Fail => self.app.fail(&mut self.server, &ErrorResponse::new("a:b\nc")),
             Step::Deliver { subscription, message_id, large } => {
                 self.deliver(*subscription, *message_id, *large);
             }
             Step::Release(at) => {
-                let known = self.subscriptions.get(at % self.subscriptions.len().max(1));
-                let Some(subscription) = known else { return };
-                let released = self.server.release(*subscription);
-                self.come_back(&released);
+                let Some(index) = at.checked_rem(self.app.subscribers.len()) else { return };
+                self.app.release(&mut self.server, index);
             }
             Step::Settle { message, nack, transaction } => {
                 self.settle(*message, *nack, *transaction);
@@ -260,10 +192,10 @@ impl Observer {
     fn end(mut self) {
         self.drain(usize::MAX);
         self.server.handle_lost();
-        while !self.is_over {
-            let owed = self.responders.len() + self.connects.len();
+        while self.app.closed.is_none() {
+            let owed = self.app.pending.len();
             self.poll();
-            assert!(self.is_over || self.responders.len() + self.connects.len() > owed);
+            assert!(self.app.closed.is_some() || self.app.pending.len() > owed);
         }
         assert!(self.server.poll_event(self.now).is_none());
         assert_eq!(self.driver.io(&mut self.server, self.now), Io::Finished);
@@ -292,7 +224,6 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(move |bytes| feed(bytes.to_owned())),
         10 => Just(Step::Poll),
         4 => Just(Step::Io),
-        1 => Just(Step::Accept),
         8 => (0..4usize).prop_map(Step::Confirm),
         8 => (0..4usize, prop::option::of(0..32u8), prop::bool::weighted(0.1)).prop_map(
             |(subscription, message_id, large)| Step::Deliver { subscription, message_id, large }
@@ -329,7 +260,7 @@ proptest! {
             let beats = "heart-beat:1000,1000\n";
             observer.feed(&format!("CONNECT\naccept-version:{version}\nhost:h\n{beats}\n\0"));
             observer.step(&Step::Poll);
-            observer.step(&Step::Accept);
+            observer.step(&Step::Confirm(0));
         }
         for (number, step) in steps.iter().enumerate() {
             observer.step(step);

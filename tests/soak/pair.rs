@@ -11,7 +11,7 @@ use stomp_test::pipe::{Chunking, Cut, Pipe};
 use stomp_test::rng::Rng;
 
 use crate::app::ClientApp;
-use crate::broker::Broker;
+use crate::broker::{Broker, Counts};
 use crate::plan::Plan;
 use crate::{Client, Server};
 
@@ -93,7 +93,7 @@ impl Pair {
             self.happen(now);
         }
         while self.turn_of_client(now) | self.turn_of_server(now) {}
-        let is_over = self.app.closed.is_some() && self.broker.closed.is_some();
+        let is_over = self.app.closed.is_some() && self.broker.app.closed.is_some();
         if is_over && self.reconnect_at.is_none() {
             self.ended += 1;
             self.reconnect_at = Some(now + Duration::from_millis(1 + self.rng.below(5000)));
@@ -127,17 +127,17 @@ impl Pair {
     }
 
     fn turn_of_server(&mut self, now: Duration) -> bool {
-        let was_closed = self.broker.closed.is_some();
+        let was_closed = self.broker.app.closed.is_some();
         let Self { server, server_driver, broker, up, down, .. } = self;
         let is_busy = turn(server, server_driver, broker, up, down, now);
-        for number in self.broker.latest.drain(..) {
+        for number in self.broker.count() {
             assert!(self.app.has_settled(number), "nobody settled {number}");
         }
-        if core::mem::take(&mut self.broker.has_accepted) {
+        if self.broker.app.client.take().is_some() {
             let interval = self.server.heart_beat().outgoing;
             self.down.pace = interval.map(|interval| Pace::new(interval, now));
         }
-        if let Some(reason) = self.broker.closed.as_ref().filter(|_| !was_closed) {
+        if let Some(reason) = self.broker.app.closed.as_ref().filter(|_| !was_closed) {
             if *reason == CloseReason::PeerSilent {
                 let interval = self.server.heart_beat().incoming;
                 check_silence(&self.up, interval, self.is_silenced, now);
@@ -231,7 +231,7 @@ impl Pair {
         self.server = Server::new(server_config(&self.plan), now);
         (self.client_driver, self.server_driver) = (Driver::NEW, Driver::NEW);
         [self.up, self.down] = pipes(&self.plan, &mut self.rng);
-        self.broker.start_session();
+        self.broker.app.start_session();
         (self.app.closed, self.reconnect_at, self.is_silenced) = (None, None, false);
     }
 
@@ -254,7 +254,7 @@ impl Pair {
         }
         self.broker.rest();
         let [sent, received, settled] = self.app.rest();
-        let Broker { taken, again, delivered, acked, nacked, .. } = self.broker;
+        let Counts { taken, again, delivered, acked, nacked, .. } = self.broker.counts;
         assert_eq!(sent + again, taken, "{:?}", self.plan);
         assert_eq!(settled, acked + nacked, "{:?}", self.plan);
         assert!(received <= delivered && (self.ended > 0 || received == delivered));

@@ -80,17 +80,17 @@ impl World {
     /// What can happen has happened.
     pub(crate) fn check_that_it_was_a_day(&self) {
         let sum = |count: fn(&Pair) -> u64| self.pairs.iter().map(count).sum::<u64>();
-        let taken = sum(|pair| pair.broker.taken);
+        let taken = sum(|pair| pair.broker.counts.taken);
         assert!(taken > 10 * self.pairs.len() as u64, "{taken} messages");
         for (count, what) in [
             (sum(|pair| pair.ended), "sessions that ended"),
             (sum(|pair| pair.silence_ends), "ends because the peer was silent"),
-            (sum(|pair| pair.broker.settled_at_once), "messages of the mode auto"),
-            (sum(|pair| pair.broker.acked), "messages with ACK"),
-            (sum(|pair| pair.broker.nacked), "messages with NACK"),
-            (sum(|pair| pair.broker.returned), "messages that were returned"),
-            (sum(|pair| pair.broker.again), "messages that were sent again"),
-            (sum(|pair| pair.broker.was_full), "times that a client did not read"),
+            (sum(|pair| pair.broker.counts.settled_at_once), "messages of the mode auto"),
+            (sum(|pair| pair.broker.counts.acked), "messages with ACK"),
+            (sum(|pair| pair.broker.counts.nacked), "messages with NACK"),
+            (sum(|pair| pair.broker.counts.returned), "messages that were returned"),
+            (sum(|pair| pair.broker.counts.again), "messages that were sent again"),
+            (sum(|pair| pair.broker.counts.was_full), "times that a client did not read"),
         ] {
             assert!(count > self.pairs.len() as u64 / 20, "{count} {what}");
         }

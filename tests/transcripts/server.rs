@@ -1,15 +1,15 @@
 //! The server of a transcript.
 
-use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use serde_json::{Value, json};
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{
-    ConnectFrame, ConnectResponder, ConnectResponse, Delivery, Dialect, ErrorResponse, Event,
-    Responder, SendFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
+    ConnectFrame, ConnectResponse, Delivery, Dialect, ErrorResponse, Event, SendFrame,
+    SubscriptionId, TransactionOperation, UnackedDelivery,
 };
-use stomp_proto::{HeartBeat, Server, ServerConfig, Version};
+use stomp_proto::{Command, Server, ServerConfig, Version};
+use stomp_test::broker_app::BrokerApp;
 
 use crate::client::{header_map, heart_beat};
 use crate::played::End;
@@ -19,15 +19,9 @@ use crate::transcript::{headers, text};
 pub(crate) struct ServerEnd {
     /// The value of a delivery is its place in `messages`.
     server: Server<Duration, u64>,
-    session: String,
-    heart_beat: HeartBeat,
-    connect: Option<ConnectResponder>,
-    responders: VecDeque<Responder>,
-    /// With the id that the client gave each; in the order of their SUBSCRIBE.
-    subscriptions: Vec<(Option<String>, SubscriptionId)>,
+    app: BrokerApp,
     /// The message-ids of all deliveries.
     messages: Vec<String>,
-    last_send: Option<SendFrame>,
 }
 
 impl ServerEnd {
@@ -42,33 +36,11 @@ impl ServerEnd {
         if let Some(versions) = versions(end) {
             config = config.versions(versions);
         }
-        Self {
-            server: Server::new(config.subprotocol(subprotocol), Duration::ZERO),
-            session: text(end, "session").expect("a session").to_owned(),
-            heart_beat: heart_beat(end),
-            connect: None,
-            responders: VecDeque::new(),
-            subscriptions: Vec::new(),
-            messages: Vec::new(),
-            last_send: None,
-        }
-    }
-
-    fn accept(&mut self) -> bool {
-        let responder = self.connect.take().expect("a CONNECT that waits");
-        let response = ConnectResponse::new(&self.session).heart_beat(self.heart_beat);
-        self.server.accept(responder, &response).is_ok()
-    }
-
-    fn fail(&mut self, message: &Value) -> bool {
-        let error = ErrorResponse::new(message.as_str().expect("a message"));
-        if let Some(responder) = self.connect.take() {
-            self.server.fail(responder, &error);
-        } else {
-            let responder = self.responders.pop_front().expect("a request that waits");
-            self.server.fail(responder, &error);
-        }
-        true
+        let accept = ConnectResponse::new(text(end, "session").expect("a session"));
+        let mut app = BrokerApp::new(accept.heart_beat(heart_beat(end)));
+        app.relays = false;
+        let server = Server::new(config.subprotocol(subprotocol), Duration::ZERO);
+        Self { server, app, messages: Vec::new() }
     }
 
     fn deliver(&mut self, argument: &Value) -> bool {
@@ -86,16 +58,17 @@ impl ServerEnd {
     }
 
     fn relay(&mut self, argument: &Value) -> bool {
-        let frame = self.last_send.take().expect("a SEND");
-        self.deliver_to(argument, &Delivery::relay(&frame).build(), "relayed")
+        let frame = self.app.log.frames.iter().rfind(|it| it.command() == Command::Send);
+        let delivery = Delivery::relay_frame(frame.expect("a SEND")).build();
+        self.deliver_to(argument, &delivery, "relayed")
     }
 
     fn deliver_to(&mut self, argument: &Value, delivery: &Delivery, message_id: &str) -> bool {
         let id = text(argument, "subscription");
-        let subscription = self.subscriptions.iter().find(|it| it.0.as_deref() == id);
-        let subscription = subscription.expect("a subscription").1;
+        let index = self.app.subscribers.iter().position(|it| it.id.as_deref() == id);
         self.messages.push(message_id.to_owned());
-        self.server.deliver(subscription, delivery, self.messages.len() as u64).is_ok()
+        let number = self.messages.len() as u64;
+        self.app.deliver(&mut self.server, index.expect("a subscription"), delivery, number).is_ok()
     }
 
     fn connect(frame: &ConnectFrame) -> Value {
@@ -129,8 +102,7 @@ impl ServerEnd {
     }
 
     fn id(&self, subscription: SubscriptionId) -> Option<&str> {
-        let known = self.subscriptions.iter().find(|it| it.1 == subscription);
-        known.expect("a known subscription").0.as_deref()
+        self.app.subscribers[self.app.index(subscription)].id.as_deref()
     }
 }
 
@@ -142,61 +114,42 @@ impl End for ServerEnd {
     }
 
     fn tell(&mut self, event: Event<u64>) -> Value {
-        let (event, responder) = match event {
-            Event::Connect { frame, responder } => {
-                self.connect = Some(responder);
-                return Self::connect(&frame);
+        let told = match &event {
+            Event::Connect { frame, .. } => Self::connect(frame),
+            Event::Send { frame, .. } => json!({ "send": send(frame) }),
+            Event::Subscribe { frame, .. } => json!({ "subscribe": {
+                "id": frame.as_frame().header("id"),
+                "destination": frame.destination(),
+                "ack": frame.ack_mode().as_str(),
+            }}),
+            Event::Unsubscribe { frame, .. } => {
+                json!({ "unsubscribe": { "id": self.id(frame.subscription()) } })
             }
-            Event::Closed { reason, open } => {
-                let open = self.ids(&open);
-                return json!({ "closed": {
-                    "because": because(&reason), "unacknowledged": open,
-                }});
+            Event::Ack { frame, deliveries, .. } => {
+                json!({ "ack": self.settled(frame.subscription(), deliveries) })
             }
-            Event::Send { frame, responder } => {
-                let event = json!({ "send": send(&frame) });
-                self.last_send = Some(frame);
-                (event, responder)
+            Event::Nack { frame, deliveries, .. } => {
+                json!({ "nack": self.settled(frame.subscription(), deliveries) })
             }
-            Event::Subscribe { frame, responder } => {
-                let id = frame.as_frame().header("id").map(String::from);
-                let event = json!({ "subscribe": {
-                    "id": id,
-                    "destination": frame.destination(),
-                    "ack": frame.ack_mode().as_str(),
-                }});
-                self.subscriptions.push((id, frame.subscription()));
-                (event, responder)
-            }
-            Event::Unsubscribe { frame, responder } => {
-                (json!({ "unsubscribe": { "id": self.id(frame.subscription()) } }), responder)
-            }
-            Event::Ack { frame, deliveries, responder } => {
-                (json!({ "ack": self.settled(frame.subscription(), &deliveries) }), responder)
-            }
-            Event::Nack { frame, deliveries, responder } => {
-                (json!({ "nack": self.settled(frame.subscription(), &deliveries) }), responder)
-            }
-            Event::Commit { transaction, operations, responder } => {
+            Event::Commit { transaction, operations, .. } => {
                 let operations: Vec<_> = operations.iter().map(|it| self.operation(it)).collect();
-                let transaction = &*transaction;
-                let event =
-                    json!({ "commit": { "transaction": transaction, "operations": operations } });
-                (event, responder)
+                json!({ "commit": { "transaction": &**transaction, "operations": operations } })
             }
-            Event::Disconnect { responder, .. } => (json!({ "disconnect": {} }), responder),
+            Event::Disconnect { .. } => json!({ "disconnect": {} }),
+            Event::Closed { reason, open } => json!({ "closed": {
+                "because": because(reason), "unacknowledged": self.ids(open),
+            }}),
         };
-        self.responders.push_back(responder);
-        event
+        self.app.take(&mut self.server, event);
+        told
     }
 
     fn act(&mut self, what: &str, argument: &Value, _: Duration) -> bool {
         match what {
-            "accept" => self.accept(),
-            "fail" => self.fail(argument),
-            "confirm" => {
-                let responder = self.responders.pop_front().expect("a request that waits");
-                self.server.confirm(responder);
+            "accept" | "confirm" => self.app.try_confirm(&mut self.server, 0),
+            "fail" => {
+                let error = ErrorResponse::new(argument.as_str().expect("a message"));
+                self.app.fail(&mut self.server, &error);
                 true
             }
             "deliver" => self.deliver(argument),

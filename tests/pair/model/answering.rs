@@ -33,9 +33,8 @@ impl Player {
             delivery = delivery.ack_id(id);
         }
         self.pair.broker.publish("/nowhere", delivery.build());
-        let subscription = self.pair.broker.subscription(of);
         let Pair { broker, server, .. } = &mut self.pair;
-        let delivered = broker.deliver_to(server, subscription, number);
+        let delivered = broker.deliver_to(server, of, number);
         let expected = if self.server == Stage::Connected {
             self.reference.deliver(of, number, message_id, ack_id).map_err(RequestError::from)
         } else {
@@ -52,8 +51,7 @@ impl Player {
         if self.server == Stage::Closed {
             return;
         }
-        let owed = self.pair.broker.pending.remove(place).expect("as many as are owed here");
-        self.pair.broker.confirm_this(&mut self.pair.server, owed);
+        assert!(self.pair.broker.try_confirm(&mut self.pair.server, place));
         if let Some((receipt, effect)) = self.pending.remove(place) {
             self.apply(receipt, effect);
         }
@@ -62,9 +60,7 @@ impl Player {
 
     pub(super) fn release(&mut self, of: usize) {
         let Some(of) = of.checked_rem(self.reference.subscriptions.len()) else { return };
-        let subscription = self.pair.broker.subscription(of);
-        let released = self.pair.server.release(subscription).into_iter();
-        let released: Vec<_> = released.map(|entry| entry.value).collect();
+        let released = self.pair.broker.release(&mut self.pair.server, of);
         let expected =
             if self.server == Stage::Closed { Vec::new() } else { self.reference.release(of) };
         assert_eq!(released, expected);

@@ -6,11 +6,11 @@ use stomp_proto::client::{
     UnsubscribeRequest,
 };
 use stomp_proto::{RequestError, UsageError};
+use stomp_test::model::What;
 
 use super::endings::{Answer, Asked};
 use super::operations::{MODES, NAMES};
-use super::player::{Player, Subscribed, Token, Usage};
-use super::reference::{Request, What};
+use super::player::{Player, Request, Subscribed, Token, Usage};
 
 impl Player {
     /// Notes a request, or checks why it was refused.

@@ -170,8 +170,7 @@ fn apply(pair: &mut Pair, log: &mut Log, step: &Step) {
         Step::Answer(answers) => pair.broker.answers = answers,
         Step::Confirm(place) => {
             if let Some(place) = place.checked_rem(pair.broker.pending.len()) {
-                let owed = pair.broker.pending.remove(place).unwrap();
-                pair.broker.try_confirm(&mut pair.server, owed);
+                pair.broker.try_confirm(&mut pair.server, place);
             }
         }
         Step::Fail => {
@@ -241,9 +240,9 @@ pub(crate) fn run((setup, steps): Case) {
     log.take(&mut pair);
     log.check();
     let broker = &pair.broker;
-    let settled = [&broker.acked, &broker.nacked, &broker.returned];
+    let settled = [&broker.log.acked, &broker.log.nacked, &broker.log.returned];
     let mut settled: Vec<u64> = settled.into_iter().flatten().copied().collect();
-    let mut delivered = broker.delivered.clone();
+    let mut delivered = broker.log.delivered.clone();
     settled.sort_unstable();
     delivered.sort_unstable();
     assert_eq!(settled, delivered);

@@ -2,11 +2,11 @@
 //! then.
 
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
+use stomp_test::model::What;
 use stomp_test::ms;
 use stomp_test::pipe::Pipe;
 
 use super::player::{Player, Stage};
-use super::reference::What;
 
 /// A request of the client's that was taken.
 #[derive(Clone, Debug)]

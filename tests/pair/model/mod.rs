@@ -6,7 +6,6 @@ pub(crate) mod chaos;
 pub(crate) mod endings;
 pub(crate) mod operations;
 pub(crate) mod player;
-pub(crate) mod reference;
 mod silence;
 mod texts;
 

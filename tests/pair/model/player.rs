@@ -7,12 +7,21 @@ use bytes::Buf;
 use stomp_proto::client::{AckMode, AckToken, Message, ReceiptId, SubscriptionHandle, Transaction};
 use stomp_proto::server::Dialect;
 use stomp_test::broker_app::Answers;
+use stomp_test::model::{Ids, Model, Outcome, What};
 use stomp_test::pair::{Pair, Setup};
 use stomp_test::{V1_0, ms};
 
 use super::endings::Asked;
 use super::operations::{NAMES, Operation};
-use super::reference::{Ids, Outcome, ReferenceModel, Request, What};
+
+/// A request of the client, under way.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) what: What,
+    pub(super) receipt: Option<ReceiptId>,
+    /// The bytes that the client has written when it is whole.
+    pub(super) end: usize,
+}
 
 /// An event that the client has to get.
 #[derive(Clone, Debug)]
@@ -72,7 +81,7 @@ pub(crate) enum Stage {
 
 pub(crate) struct Player {
     pub(crate) pair: Pair,
-    pub(super) reference: ReferenceModel,
+    pub(super) reference: Model,
     /// Under way to the server.
     pub(super) requests: VecDeque<Request>,
     /// Requests that the application has not answered.
@@ -100,7 +109,7 @@ pub(crate) struct Player {
 
 impl Player {
     pub(crate) fn new((setup, answers): (Setup, Answers)) -> Self {
-        let reference = ReferenceModel::new(setup.version, setup.dialect);
+        let reference = Model::new(setup.version, setup.dialect);
         let mut pair = setup.connected();
         pair.broker.answers = answers;
         Self {
@@ -219,6 +228,7 @@ impl Player {
         let place = self.reference.subscriptions.len();
         match self.reference.process(&request.what) {
             Outcome::Silent => self.apply(request.receipt, Effect::Nothing),
+            Outcome::Malformed => panic!("a client wrote {request:?}"),
             Outcome::Fault(reason, message) => {
                 let about = request.receipt.map(|receipt| format!(" about {receipt}"));
                 let about = about.unwrap_or_default();

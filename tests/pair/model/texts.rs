@@ -76,7 +76,7 @@ proptest! {
         let mut received = words::headers(message.headers());
         received.retain(|(name, _)| !OWNED.contains(&&**name));
         prop_assert_eq!(received, sent);
-        prop_assert_eq!(pair.broker.dropped_headers, 0);
+        prop_assert_eq!(pair.broker.log.dropped_headers, 0);
     }
 
     #[test]
@@ -95,17 +95,16 @@ proptest! {
         for (name, value) in &headers {
             delivery = delivery.header(name, value);
         }
-        let subscription = pair.broker.subscription(0);
-        let Ok(delivered) = pair.server.deliver(subscription, &delivery.build(), 1) else {
+        if pair.broker.deliver(&mut pair.server, 0, &delivery.build(), 1).is_err() {
             return Ok(());
-        };
+        }
         pair.drive();
         let message = pair.app.messages.first().expect("delivered");
         prop_assert_eq!(message.destination(), destination);
         prop_assert_eq!(message.message_id(), &*id);
         let mut received = words::headers(message.headers());
         received.retain(|(name, _)| !OWNED.contains(&&**name));
-        prop_assert_eq!(received.len() + delivered.dropped_headers, headers.len());
+        prop_assert_eq!(received.len() + pair.broker.log.dropped_headers, headers.len());
         let mut left = headers.iter();
         prop_assert!(received.iter().all(|it| left.any(|given| given == it)), "in their order");
         // And its ids, whatever they are, come back.
@@ -192,8 +191,7 @@ proptest! {
         let is_1_0 = version == V1_0;
         let padded = login.trim_start_matches([' ', '\t']);
         prop_assert_eq!(client.login().unwrap(), if is_1_0 { padded } else { &login });
-        let owed = pair.broker.pending.pop_front().unwrap();
-        if pair.broker.try_confirm(&mut pair.server, owed) {
+        if pair.broker.try_confirm(&mut pair.server, 0) {
             pair.drive();
             prop_assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
             let connected = pair.app.connected.take().unwrap();

@@ -1,19 +1,23 @@
 //! The application behind a server: a broker in memory, with a queue for each destination.
+//!
+//! Wherever it runs, it checks that each delivery comes back exactly once: settled, released, or at the end.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
 use bytes::Bytes;
+use stomp_proto::frame::name;
 use stomp_proto::server::{
-    ConnectFrame, ConnectResponder, ConnectResponse, Delivered, Delivery, ErrorResponse, Event,
-    Responder, SendFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
+    ConnectFrame, ConnectResponder, ConnectResponse, Delivery, ErrorResponse, Event, Responder,
+    SubscriptionId, TransactionOperation, UnackedDelivery,
 };
-use stomp_proto::{RequestError, Server};
+use stomp_proto::{CloseReason, Command, Frame, Instant, RequestError};
 
 use crate::driver::Application;
-use crate::words::{self, values};
+use crate::words;
 
-type ServerEnd = Server<Duration, u64>;
+/// The value of a delivery is the number of its message.
+type Server<I> = stomp_proto::Server<I, u64>;
 
 /// When and how requests are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +39,36 @@ pub enum Pending {
 }
 
 #[derive(Debug)]
-struct Subscriber {
-    subscription: SubscriptionId,
-    destination: String,
+pub struct Subscriber {
+    pub subscription: SubscriptionId,
+    /// The `id` that the client gave.
+    pub id: Option<String>,
+    pub destination: String,
     is_confirmed: bool,
-    has_ended: bool,
+    pub has_ended: bool,
+}
+
+/// What has happened, in its order. The broker only writes it, so a test may empty it.
+#[derive(Debug, Default)]
+pub struct Log {
+    /// The frames of all events; those of a transaction stand behind its COMMIT.
+    pub frames: Vec<Frame>,
+    /// The body of each SEND.
+    pub sent: Vec<Bytes>,
+    /// Each ACK and NACK, with the messages that it settled.
+    pub settled: Vec<(Frame, Vec<u64>)>,
+    /// Messages, as often as they were delivered.
+    pub delivered: Vec<u64>,
+    /// Messages that were acknowledged, or delivered in the mode `auto`.
+    pub acked: Vec<u64>,
+    pub nacked: Vec<u64>,
+    /// Messages that were released, or open at the end.
+    pub returned: Vec<u64>,
+    /// How many headers of deliveries the version could not carry.
+    pub dropped_headers: usize,
+    /// How often the session had no room for a delivery.
+    pub was_full: u64,
+    told: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -48,6 +77,8 @@ pub struct BrokerApp {
     pub answers: Answers,
     /// Whether it takes no events.
     pub is_paused: bool,
+    /// Whether the message of a SEND goes to the queue of its destination.
+    pub relays: bool,
     /// Whether UNSUBSCRIBE returns the open deliveries to the queue.
     pub returns_on_unsubscribe: bool,
     /// The CONNECT of this session.
@@ -55,23 +86,16 @@ pub struct BrokerApp {
     /// The requests that wait for an answer, oldest first.
     pub pending: VecDeque<Pending>,
     /// Of this session, in the order of their SUBSCRIBE; `#0` is the first.
-    subscribers: Vec<Subscriber>,
+    pub subscribers: Vec<Subscriber>,
+    pub closed: Option<CloseReason>,
+    pub log: Log,
+    published: u64,
+    /// By number, the published messages that are not settled, with their destinations.
+    messages: BTreeMap<u64, (String, Delivery)>,
     /// By destination, the messages that wait for a subscriber.
     queues: BTreeMap<String, VecDeque<u64>>,
-    /// All messages, numbered from 1 on.
-    messages: Vec<(String, Delivery)>,
-    /// The bodies of those that clients sent.
-    pub sent: Vec<Bytes>,
-    /// Those that were delivered, as often as they were.
-    pub delivered: Vec<u64>,
-    /// Those that were acknowledged, refused with NACK, and returned to their queue.
-    pub acked: Vec<u64>,
-    pub nacked: Vec<u64>,
-    pub returned: Vec<u64>,
-    /// How many headers of deliveries the version could not carry.
-    pub dropped_headers: usize,
-    is_closed: bool,
-    told: Vec<String>,
+    /// The messages that the session has to give back.
+    open: BTreeSet<u64>,
 }
 
 impl BrokerApp {
@@ -80,58 +104,30 @@ impl BrokerApp {
             accept,
             answers: Answers::AtOnce,
             is_paused: false,
+            relays: true,
             returns_on_unsubscribe: false,
             client: None,
             pending: VecDeque::new(),
             subscribers: Vec::new(),
+            closed: None,
+            log: Log::default(),
+            published: 0,
+            messages: BTreeMap::new(),
             queues: BTreeMap::new(),
-            messages: Vec::new(),
-            sent: Vec::new(),
-            delivered: Vec::new(),
-            acked: Vec::new(),
-            nacked: Vec::new(),
-            returned: Vec::new(),
-            dropped_headers: 0,
-            is_closed: false,
-            told: Vec::new(),
+            open: BTreeSet::new(),
         }
     }
 
     /// The events since the last call, in words.
     pub fn events(&mut self) -> Vec<String> {
-        core::mem::take(&mut self.told)
+        core::mem::take(&mut self.log.told)
     }
 
     pub fn start_session(&mut self) {
         self.pending.clear();
         self.subscribers.clear();
-        self.is_closed = false;
-    }
-
-    /// Adds a message to a queue; its number.
-    pub fn publish(&mut self, destination: &str, delivery: Delivery) -> u64 {
-        self.messages.push((destination.to_owned(), delivery));
-        let number = self.message_count();
-        self.queues.entry(destination.to_owned()).or_default().push_back(number);
-        number
-    }
-
-    /// Adds messages that have only a body.
-    pub fn publish_all<const N: usize>(&mut self, destination: &str, bodies: [&str; N]) {
-        for body in bodies {
-            let delivery = Delivery::builder(destination).body(body.to_owned()).build();
-            self.publish(destination, delivery);
-        }
-    }
-
-    /// How many messages there were. Each has a number up to that.
-    pub fn message_count(&self) -> u64 {
-        self.messages.len() as u64
-    }
-
-    /// The messages that wait for a subscriber.
-    pub fn waiting(&self, destination: &str) -> Vec<u64> {
-        self.queues.get(destination).into_iter().flatten().copied().collect()
+        self.open.clear();
+        self.closed = None;
     }
 
     /// The id that the server gave a subscription.
@@ -139,19 +135,114 @@ impl BrokerApp {
         self.subscribers[index].subscription
     }
 
+    /// The index of the subscriber, also of one whose SUBSCRIBE is the next event.
+    pub fn index(&self, subscription: SubscriptionId) -> usize {
+        let index = self.subscribers.iter().position(|it| it.subscription == subscription);
+        index.unwrap_or(self.subscribers.len())
+    }
+
+    // ---- requests
+
+    /// Does what an event asks for. The request is then the last of `pending`.
+    pub fn take<I: Instant>(&mut self, server: &mut Server<I>, event: Event<u64>) {
+        assert_eq!(self.closed, None, "{event:?} after the last event");
+        let pending = match event {
+            Event::Connect { frame, responder } => {
+                self.log.frames.push(frame.as_frame().clone());
+                self.client = Some(frame);
+                Pending::Connect(responder)
+            }
+            Event::Subscribe { frame, responder } => {
+                self.log.frames.push(frame.as_frame().clone());
+                self.subscribers.push(Subscriber {
+                    subscription: frame.subscription(),
+                    id: frame.as_frame().header(name::ID).map(String::from),
+                    destination: frame.destination().into_owned(),
+                    is_confirmed: false,
+                    has_ended: false,
+                });
+                Pending::Subscribe(responder, self.subscribers.len() - 1)
+            }
+            Event::Unsubscribe { frame, responder } => {
+                self.log.frames.push(frame.as_frame().clone());
+                let index = self.index(frame.subscription());
+                self.subscribers[index].has_ended = true;
+                if self.returns_on_unsubscribe {
+                    self.release(server, index);
+                }
+                Pending::Other(responder)
+            }
+            Event::Send { frame, responder } => {
+                self.carry_out(TransactionOperation::Send(frame));
+                Pending::Other(responder)
+            }
+            Event::Ack { frame, deliveries, responder } => {
+                assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
+                self.carry_out(TransactionOperation::Ack { frame, deliveries });
+                Pending::Other(responder)
+            }
+            Event::Nack { frame, deliveries, responder } => {
+                assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
+                self.carry_out(TransactionOperation::Nack { frame, deliveries });
+                Pending::Other(responder)
+            }
+            Event::Commit { transaction, operations, responder } => {
+                let commit = Frame::builder(Command::Commit);
+                self.log.frames.push(commit.header(name::TRANSACTION, &transaction).build());
+                for operation in operations {
+                    self.carry_out(operation);
+                }
+                Pending::Other(responder)
+            }
+            Event::Disconnect { frame, responder } => {
+                self.log.frames.push(frame.as_frame().clone());
+                Pending::Other(responder)
+            }
+            Event::Closed { reason, open } => {
+                self.closed = Some(reason);
+                self.return_to_queue(&open);
+                assert!(self.open.is_empty(), "never came back: {:?}", self.open);
+                assert_eq!(server.unacknowledged(), 0);
+                return;
+            }
+        };
+        assert_eq!(server.unacknowledged(), self.open.len());
+        self.pending.push_back(pending);
+    }
+
+    fn carry_out(&mut self, operation: TransactionOperation<u64>) {
+        let (frame, deliveries, list) = match operation {
+            TransactionOperation::Send(frame) => {
+                if self.relays {
+                    self.publish(&frame.destination(), Delivery::relay(&frame).build());
+                }
+                self.log.sent.push(frame.body().clone());
+                return self.log.frames.push(frame.into_frame());
+            }
+            TransactionOperation::Ack { frame, deliveries } => {
+                (frame, deliveries, &mut self.log.acked)
+            }
+            TransactionOperation::Nack { frame, deliveries } => {
+                (frame, deliveries, &mut self.log.nacked)
+            }
+        };
+        list.extend(words::values(&deliveries));
+        let numbers = self.come_back(&deliveries);
+        for number in &numbers {
+            self.messages.remove(number);
+        }
+        self.log.frames.push(frame.as_frame().clone());
+        self.log.settled.push((frame.into_frame(), numbers));
+    }
+
     /// Confirms the oldest request that waits.
-    pub fn confirm(&mut self, server: &mut ServerEnd) {
-        let pending = self.pending.pop_front().expect("a request that waits");
-        self.confirm_this(server, pending);
+    pub fn confirm<I: Instant>(&mut self, server: &mut Server<I>) {
+        assert!(self.try_confirm(server, 0), "refused");
     }
 
-    pub fn confirm_this(&mut self, server: &mut ServerEnd, pending: Pending) {
-        assert!(self.try_confirm(server, pending), "refused");
-    }
-
-    /// `false`: CONNECTED cannot carry what the broker puts into it.
-    pub fn try_confirm(&mut self, server: &mut ServerEnd, pending: Pending) -> bool {
-        match pending {
+    /// Confirms the request at that place. `false`: CONNECTED cannot carry what `accept` has.
+    pub fn try_confirm<I: Instant>(&mut self, server: &mut Server<I>, place: usize) -> bool {
+        match self.pending.remove(place).expect("a request that waits") {
             Pending::Connect(responder) => return server.accept(responder, &self.accept).is_ok(),
             Pending::Subscribe(responder, index) => {
                 server.confirm(responder);
@@ -162,113 +253,131 @@ impl BrokerApp {
         true
     }
 
-    /// Answers the oldest request that waits with ERROR.
-    pub fn fail(&mut self, server: &mut ServerEnd, message: &str) {
-        let error = ErrorResponse::new(message);
-        match self.pending.pop_front().expect("a request that waits") {
-            Pending::Connect(responder) => server.fail(responder, &error),
-            Pending::Subscribe(responder, _) | Pending::Other(responder) => {
-                server.fail(responder, &error);
+    /// Ends the session with ERROR, which answers the oldest request if one waits.
+    pub fn fail<I: Instant>(&mut self, server: &mut Server<I>, error: &ErrorResponse) {
+        match self.pending.pop_front() {
+            Some(Pending::Connect(responder)) => server.fail(responder, error),
+            Some(Pending::Subscribe(it, _) | Pending::Other(it)) => server.fail(it, error),
+            None => server.fail(None::<Responder>, error),
+        }
+    }
+
+    // ---- messages
+
+    /// Adds a message to a queue. Messages are numbered from 1 on.
+    pub fn publish(&mut self, destination: &str, delivery: Delivery) {
+        self.published += 1;
+        self.messages.insert(self.published, (destination.to_owned(), delivery));
+        self.queues.entry(destination.to_owned()).or_default().push_back(self.published);
+    }
+
+    /// Adds messages that have only a body.
+    pub fn publish_all<const N: usize>(&mut self, destination: &str, bodies: [&str; N]) {
+        for body in bodies {
+            self.publish(destination, Delivery::builder(destination).body(body.to_owned()).build());
+        }
+    }
+
+    /// How many messages were published.
+    pub fn message_count(&self) -> u64 {
+        self.published
+    }
+
+    /// The messages that wait for a subscriber.
+    pub fn waiting(&self, destination: &str) -> Vec<u64> {
+        self.queues.get(destination).into_iter().flatten().copied().collect()
+    }
+
+    /// Delivers what waits, to the subscribers of each queue in turn, while the session has room.
+    pub fn deliver_waiting<I: Instant>(&mut self, server: &mut Server<I>) {
+        for destination in self.queues.keys().cloned().collect::<Vec<_>>() {
+            let is_ready = |index: &usize| {
+                let it = &self.subscribers[*index];
+                it.is_confirmed && !it.has_ended && it.destination == destination
+            };
+            let ready: Vec<_> = (0..self.subscribers.len()).filter(is_ready).collect();
+            while let Some(&number) = self.queues.get(&destination).and_then(VecDeque::front) {
+                let turn = usize::try_from(number).expect("small").checked_rem(ready.len());
+                let Some(turn) = turn else { break };
+                match self.deliver_to(server, ready[turn], number) {
+                    Ok(()) => {}
+                    Err(RequestError::Full(_) | RequestError::Ended) => break,
+                    Err(error) => panic!("message {number}: {error}"),
+                }
             }
         }
     }
 
-    /// Delivers a message that waits to one subscription.
-    pub fn deliver_to(
+    /// Delivers a message that waits to one subscriber.
+    pub fn deliver_to<I: Instant>(
         &mut self,
-        server: &mut ServerEnd,
-        subscription: SubscriptionId,
+        server: &mut Server<I>,
+        index: usize,
         number: u64,
     ) -> Result<(), RequestError> {
-        let index = usize::try_from(number - 1).expect("small");
-        let (destination, delivery) = &self.messages[index];
-        match server.deliver(subscription, delivery, number) {
-            Ok(Delivered { settled, dropped_headers, .. }) => {
-                let queue = self.queues.get_mut(destination).expect("the queue of the message");
-                queue.retain(|waiting| *waiting != number);
-                self.delivered.push(number);
-                self.acked.extend(settled);
-                self.dropped_headers += dropped_headers;
-                Ok(())
-            }
-            Err(refused) => {
-                assert_eq!(refused.value, number);
-                Err(refused.error)
-            }
+        let (destination, delivery) = self.messages[&number].clone();
+        self.deliver(server, index, &delivery, number)?;
+        let queue = self.queues.get_mut(&destination).expect("the queue of the message");
+        queue.retain(|waiting| *waiting != number);
+        if queue.is_empty() {
+            self.queues.remove(&destination);
         }
+        Ok(())
     }
 
-    fn answer(&mut self, server: &mut ServerEnd, pending: Pending) {
-        let answers = self.answers;
-        self.pending.push_back(pending);
-        match answers {
-            Answers::AtOnce => self.confirm(server),
-            Answers::Later => {}
-            Answers::Failing(message) => self.fail(server, message),
+    /// Delivers a message that need not be in a queue.
+    pub fn deliver<I: Instant>(
+        &mut self,
+        server: &mut Server<I>,
+        index: usize,
+        delivery: &Delivery,
+        number: u64,
+    ) -> Result<(), RequestError> {
+        let delivered = server.deliver(self.subscription(index), delivery, number);
+        let delivered = delivered.map_err(|refused| {
+            assert_eq!(refused.value, number);
+            self.log.was_full += u64::from(matches!(refused.error, RequestError::Full(_)));
+            refused.error
+        })?;
+        self.log.delivered.push(number);
+        self.log.dropped_headers += delivered.dropped_headers;
+        if let Some(settled) = delivered.settled {
+            assert_eq!(settled, number);
+            self.messages.remove(&number);
+            self.log.acked.push(number);
+        } else {
+            assert!(self.open.insert(number), "{number} is open twice");
         }
+        Ok(())
     }
 
-    /// Queues the message of a SEND.
-    fn receive(&mut self, frame: &SendFrame) {
-        self.sent.push(frame.body().clone());
-        self.publish(&frame.destination(), Delivery::relay(frame).build());
+    /// Takes the open deliveries of a subscriber back.
+    pub fn release<I: Instant>(&mut self, server: &mut Server<I>, index: usize) -> Vec<u64> {
+        self.return_to_queue(&server.release(self.subscription(index)))
     }
 
     /// Returns messages to the front of their queues, for the next subscriber.
-    fn return_to_queue(&mut self, open: Vec<UnackedDelivery<u64>>) {
-        self.returned.extend(values(&open));
-        for UnackedDelivery { value, .. } in open.into_iter().rev() {
-            let index = usize::try_from(value - 1).expect("small");
-            let destination = self.messages[index].0.clone();
-            self.queues.entry(destination).or_default().push_front(value);
-        }
-    }
-
-    /// Delivers one message of a queue, to each of its subscribers in turn. `false`: not now.
-    fn deliver_one(&mut self, server: &mut ServerEnd, destination: &str) -> bool {
-        let Some(&number) = self.queues[destination].front() else { return false };
-        let is_ready =
-            |it: &&Subscriber| it.is_confirmed && !it.has_ended && it.destination == destination;
-        let ready: Vec<_> = self.subscribers.iter().filter(is_ready).collect();
-        let Some(turn) = number.checked_rem(ready.len() as u64) else { return false };
-        let subscription = ready[usize::try_from(turn).expect("small")].subscription;
-        let delivered = self.deliver_to(server, subscription, number);
-        let is_expected =
-            |it: &RequestError| matches!(it, RequestError::Full(_) | RequestError::Ended);
-        assert!(delivered.as_ref().err().is_none_or(is_expected), "{delivered:?}");
-        delivered.is_ok()
-    }
-
-    fn carry_out(&mut self, operation: TransactionOperation<u64>) {
-        match operation {
-            TransactionOperation::Send(frame) => self.receive(&frame),
-            TransactionOperation::Ack { deliveries, .. } => self.acked.extend(values(&deliveries)),
-            TransactionOperation::Nack { deliveries, .. } => {
-                self.nacked.extend(values(&deliveries));
+    fn return_to_queue(&mut self, open: &[UnackedDelivery<u64>]) -> Vec<u64> {
+        let numbers = self.come_back(open);
+        for number in numbers.iter().rev() {
+            if let Some((destination, _)) = self.messages.get(number) {
+                self.queues.entry(destination.clone()).or_default().push_front(*number);
             }
         }
+        self.log.returned.extend(&numbers);
+        numbers
     }
 
-    fn index(&self, subscription: SubscriptionId) -> usize {
-        let index = self.subscribers.iter().position(|it| it.subscription == subscription);
-        index.expect("a subscription of this session")
-    }
-
-    /// The event in words. A new subscriber is added before.
-    fn words(&mut self, event: &Event<u64>) -> String {
-        if let Event::Subscribe { frame, .. } = event {
-            self.subscribers.push(Subscriber {
-                subscription: frame.subscription(),
-                destination: frame.destination().into_owned(),
-                is_confirmed: false,
-                has_ended: false,
-            });
+    fn come_back(&mut self, deliveries: &[UnackedDelivery<u64>]) -> Vec<u64> {
+        assert!(deliveries.is_sorted_by_key(|it| it.tag), "{deliveries:?}");
+        for delivery in deliveries {
+            assert!(self.open.remove(&delivery.value), "{delivery:?} came back, but was not open");
         }
-        words::server_event(event, &mut |subscription| format!("#{}", self.index(subscription)))
+        words::values(deliveries)
     }
 }
 
-impl Application<ServerEnd> for BrokerApp {
+impl Application<Server<Duration>> for BrokerApp {
     fn takes_events(&self) -> bool {
         !self.is_paused
     }
@@ -277,58 +386,19 @@ impl Application<ServerEnd> for BrokerApp {
         !self.pending.is_empty()
     }
 
-    fn handle(&mut self, server: &mut ServerEnd, event: Event<u64>, _: Duration) {
-        assert!(!self.is_closed, "{event:?} after the last event");
-        let words = self.words(&event);
-        self.told.push(words::without_position(&words));
-        let pending = match event {
-            Event::Connect { frame, responder } => {
-                self.client = Some(frame);
-                Pending::Connect(responder)
-            }
-            Event::Send { frame, responder } => {
-                self.receive(&frame);
-                Pending::Other(responder)
-            }
-            Event::Subscribe { responder, .. } => {
-                Pending::Subscribe(responder, self.subscribers.len() - 1)
-            }
-            Event::Unsubscribe { frame, responder } => {
-                let index = self.index(frame.subscription());
-                self.subscribers[index].has_ended = true;
-                if self.returns_on_unsubscribe {
-                    let open = server.release(frame.subscription());
-                    self.return_to_queue(open);
-                }
-                Pending::Other(responder)
-            }
-            Event::Ack { deliveries, responder, .. } => {
-                self.acked.extend(values(&deliveries));
-                Pending::Other(responder)
-            }
-            Event::Nack { deliveries, responder, .. } => {
-                self.nacked.extend(values(&deliveries));
-                Pending::Other(responder)
-            }
-            Event::Commit { operations, responder, .. } => {
-                for operation in operations {
-                    self.carry_out(operation);
-                }
-                Pending::Other(responder)
-            }
-            Event::Disconnect { responder, .. } => Pending::Other(responder),
-            Event::Closed { open, .. } => {
-                self.is_closed = true;
-                return self.return_to_queue(open);
-            }
-        };
-        self.answer(server, pending);
+    fn handle(&mut self, server: &mut Server<Duration>, event: Event<u64>, _: Duration) {
+        let told = words::server_event(&event, &mut |it| format!("#{}", self.index(it)));
+        self.log.told.push(words::without_position(&told));
+        self.take(server, event);
+        match self.answers {
+            _ if self.closed.is_some() => {}
+            Answers::AtOnce => self.confirm(server),
+            Answers::Later => {}
+            Answers::Failing(message) => self.fail(server, &ErrorResponse::new(message)),
+        }
     }
 
-    fn resume(&mut self, server: &mut ServerEnd) {
-        self.queues.retain(|_, waiting| !waiting.is_empty());
-        for destination in self.queues.keys().cloned().collect::<Vec<_>>() {
-            while self.deliver_one(server, &destination) {}
-        }
+    fn resume(&mut self, server: &mut Server<Duration>) {
+        self.deliver_waiting(server);
     }
 }

@@ -3,7 +3,8 @@
 use core::time::Duration;
 
 use stomp_proto::client::{AckToken, Connected, Event, Message, SubscriptionHandle};
-use stomp_proto::{Client, CloseReason};
+use stomp_proto::frame::name;
+use stomp_proto::{Client, CloseReason, Command, Frame};
 
 use crate::driver::Application;
 use crate::words;
@@ -18,6 +19,8 @@ pub struct ClientApp {
     pub connected: Option<Connected>,
     pub messages: Vec<Message>,
     pub closed: Option<CloseReason>,
+    /// The frames of all events; of a RECEIPT only its id.
+    pub frames: Vec<Frame>,
     told: Vec<String>,
 }
 
@@ -30,6 +33,7 @@ impl Default for ClientApp {
             connected: None,
             messages: Vec::new(),
             closed: None,
+            frames: Vec::new(),
             told: Vec::new(),
         }
     }
@@ -48,6 +52,31 @@ impl ClientApp {
     pub fn start_session(&mut self) {
         self.closed = None;
         self.connected = None;
+    }
+
+    /// Keeps what an event says.
+    pub fn take(&mut self, event: Event) {
+        assert_eq!(self.closed, None, "{event:?} after the last event");
+        let receipt = |id: &str| Frame::builder(Command::Receipt).header(name::RECEIPT_ID, id);
+        match event {
+            Event::Connected(connected) => {
+                self.frames.push(connected.as_frame().clone());
+                self.connected = Some(connected);
+            }
+            Event::Message(message) => {
+                self.frames.push(message.as_frame().clone());
+                self.messages.push(message);
+            }
+            Event::Receipt(id) => self.frames.push(receipt(&id.to_string()).build()),
+            Event::UnknownReceipt(id) => self.frames.push(receipt(&id).build()),
+            Event::ReceiptOverdue(id) => panic!("{id} has no deadline"),
+            Event::Closed(reason) => {
+                if let CloseReason::Error { frame, .. } = &reason {
+                    self.frames.push((**frame).clone());
+                }
+                self.closed = Some(reason);
+            }
+        }
     }
 
     /// The last message with that body.
@@ -78,17 +107,11 @@ impl Application<Client<Duration>> for ClientApp {
     }
 
     fn handle(&mut self, _: &mut Client<Duration>, event: Event, _: Duration) {
-        assert_eq!(self.closed, None, "{event:?} after the last event");
         self.taken += 1;
         let words = words::client_event(&event, |message| {
             format!("{} {}", self.name(message.subscription()), words::body(message.body()))
         });
         self.told.push(words::without_position(&words));
-        match event {
-            Event::Message(message) => self.messages.push(message),
-            Event::Closed(reason) => self.closed = Some(reason),
-            Event::Connected(connected) => self.connected = Some(connected),
-            Event::Receipt(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
-        }
+        self.take(event);
     }
 }

@@ -7,8 +7,9 @@
 //! | `driver` | the driver loop, and what must hold of each answer of a session | all below, `replay`, fuzz targets |
 //! | `pipe`, `pace` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
 //! | `words` | events and ends as lines of text | all below, `replay` |
-//! | `client_end`, `server_end` | one end alone, moved by hand | `client`, `server`, `transcripts` |
-//! | `client_app`, `broker_app` | applications that record what they are told | `pair`, fuzz target `pair` |
+//! | `client_end`, `server_end` | one end alone, moved call by call | `client`, `server`, `every_order` |
+//! | `client_app`, `broker_app` | the client and the broker of the tests | `pair`, `soak`, `replay`, `transcripts`, `loopback`, `examples` |
+//! | `model` | what a server does with deliveries, on plain lists | `pair`, `every_order` |
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
 //! | `peer` | a scripted peer on a real socket | `drive`, `examples`, `programs` |
@@ -22,6 +23,7 @@ pub mod client_end;
 pub mod decoding;
 pub mod driver;
 pub mod expect;
+pub mod model;
 pub mod naive;
 pub mod pace;
 pub mod pair;

@@ -265,10 +265,16 @@ impl ServerEnd {
 
     /// Keeps what the application needs of an event; the event in words.
     pub fn note(&mut self, event: Event<u64>) -> String {
+        let words = server_event(&event, &mut |subscription| self.number(subscription));
+        self.keep(event);
+        words
+    }
+
+    /// Keeps what the application needs of an event.
+    pub fn keep(&mut self, event: Event<u64>) {
         if let Event::Subscribe { frame, .. } = &event {
             self.subscriptions.push(frame.subscription());
         }
-        let words = server_event(&event, &mut |subscription| self.number(subscription));
         match event {
             Event::Connect { responder, .. } => self.connect = Some(responder),
             Event::Closed { reason: CloseReason::Protocol(error), .. } => {
@@ -283,12 +289,12 @@ impl ServerEnd {
             | Event::Commit { responder, .. }
             | Event::Disconnect { responder, .. } => self.responders.push(responder),
         }
-        words
     }
 
+    /// A subscription that is not known yet gets the next number.
     fn number(&self, subscription: SubscriptionId) -> String {
         let number = self.subscriptions.iter().position(|known| *known == subscription);
-        format!("#{}", number.expect("a subscription that was told of"))
+        format!("#{}", number.unwrap_or(self.subscriptions.len()))
     }
 }
 

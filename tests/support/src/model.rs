@@ -1,21 +1,14 @@
-//! What a server does with each request, told of plain lists that are searched from end to end.
+//! What a server does with each request, as rules over plain lists. It shares no code with the crate.
 
-use stomp_proto::client::{AckMode, ReceiptId};
+use stomp_proto::client::AckMode;
 use stomp_proto::server::{AckInAuto, Dialect};
 use stomp_proto::{Command, UsageError, Version};
-use stomp_test::{V1_0, V1_1, V1_2};
 
-/// A request of the client, under way.
-#[derive(Clone, Debug)]
-pub(super) struct Request {
-    pub(super) what: What,
-    pub(super) receipt: Option<ReceiptId>,
-    /// The bytes that the client has written when it is whole.
-    pub(super) end: usize,
-}
+use crate::{V1_0, V1_1, V1_2};
 
+/// What a client asks for.
 #[derive(Clone, Debug)]
-pub(crate) enum What {
+pub enum What {
     Send { body: String, transaction: Option<u64> },
     Subscribe { name: String, destination: String, mode: AckMode },
     Unsubscribe { name: String },
@@ -27,7 +20,7 @@ pub(crate) enum What {
 }
 
 impl What {
-    pub(super) fn command(&self) -> Command {
+    pub fn command(&self) -> Command {
         match self {
             Self::Send { .. } => Command::Send,
             Self::Subscribe { .. } => Command::Subscribe,
@@ -42,7 +35,7 @@ impl What {
     }
 
     /// The transaction that it is done in.
-    pub(crate) fn transaction(&self) -> Option<u64> {
+    pub fn transaction(&self) -> Option<u64> {
         match self {
             Self::Send { transaction, .. } | Self::Settle { transaction, .. } => *transaction,
             _ => None,
@@ -52,27 +45,29 @@ impl What {
 
 /// What a MESSAGE says about itself; empty what it does not say.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ids {
-    pub(super) subscription: String,
-    pub(super) message_id: String,
-    pub(super) ack: String,
+pub struct Ids {
+    pub subscription: String,
+    pub message_id: String,
+    pub ack: String,
 }
 
 /// What a request does.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub enum Outcome {
     /// The application gets an event, and answers.
     Told(String),
     /// The session answers it by itself.
     Silent,
     /// The session ends: its reason, and what the ERROR says.
     Fault(&'static str, &'static str),
+    /// The session ends because of a request that a `Client` never writes.
+    Malformed,
 }
 
 const UNKNOWN: Outcome = Outcome::Fault("UnknownDelivery", "unknown ack id");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+pub enum State {
     Open,
     /// A transaction settles it.
     Held,
@@ -92,12 +87,12 @@ struct Made {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Subscription {
-    pub(super) name: String,
-    pub(super) destination: String,
-    pub(super) mode: AckMode,
-    pub(super) is_confirmed: bool,
-    pub(super) has_ended: bool,
+pub struct Subscription {
+    pub name: String,
+    pub destination: String,
+    pub mode: AckMode,
+    pub is_confirmed: bool,
+    pub has_ended: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -107,22 +102,24 @@ enum Held {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct ReferenceModel {
-    pub(super) version: Version,
-    pub(super) dialect: Dialect,
-    pub(super) subscriptions: Vec<Subscription>,
+pub struct Model {
+    pub version: Version,
+    pub dialect: Dialect,
+    pub subscriptions: Vec<Subscription>,
     /// In the order in which they were made.
     made: Vec<Made>,
+    /// The numbers of the deliveries that were settled or released, in that order.
+    pub gone: Vec<u64>,
     transactions: Vec<(u64, Vec<Held>)>,
 }
 
-impl ReferenceModel {
-    pub(super) fn new(version: Version, dialect: Dialect) -> Self {
+impl Model {
+    pub fn new(version: Version, dialect: Dialect) -> Self {
         let (subscriptions, made, transactions) = (Vec::new(), Vec::new(), Vec::new());
-        Self { version, dialect, subscriptions, made, transactions }
+        Self { version, dialect, subscriptions, made, gone: Vec::new(), transactions }
     }
 
-    pub(super) fn process(&mut self, what: &What) -> Outcome {
+    pub fn process(&mut self, what: &What) -> Outcome {
         match what {
             What::Send { body, transaction: None } => told(format!("SEND /sent {body:?}")),
             What::Send { body, transaction: Some(transaction) } => {
@@ -131,11 +128,17 @@ impl ReferenceModel {
             What::Subscribe { name, destination, mode } => self.subscribe(name, destination, *mode),
             What::Unsubscribe { name } => {
                 let is_it = |it: &Subscription| !it.has_ended && it.name == *name;
-                let place = self.subscriptions.iter().position(is_it).expect("a live one");
+                let Some(place) = self.subscriptions.iter().position(is_it) else {
+                    // STOMP does not say what a second UNSUBSCRIBE is.
+                    let is_lenient = self.dialect == Dialect::LENIENT;
+                    return if is_lenient { Outcome::Silent } else { Outcome::Malformed };
+                };
                 self.subscriptions[place].has_ended = true;
                 told(format!("UNSUBSCRIBE #{place}"))
             }
             What::Settle { nack, ids, transaction } => self.settle(*nack, ids, *transaction),
+            What::Begin(it) if self.has_transaction(*it) => Outcome::Malformed,
+            What::Commit(it) | What::Abort(it) if !self.has_transaction(*it) => Outcome::Malformed,
             What::Begin(transaction) => {
                 self.transactions.push((*transaction, Vec::new()));
                 Outcome::Silent
@@ -157,16 +160,25 @@ impl ReferenceModel {
         }
     }
 
-    pub(super) fn allows_name(&self, name: &str) -> bool {
+    pub fn has_transaction(&self, transaction: u64) -> bool {
+        self.transactions.iter().any(|open| open.0 == transaction)
+    }
+
+    /// The numbers of the deliveries in that state, oldest first.
+    pub fn deliveries(&self, state: State) -> impl Iterator<Item = u64> {
+        self.made.iter().filter(move |made| made.state == state).map(|made| made.number)
+    }
+
+    pub fn allows_name(&self, name: &str) -> bool {
         !name.is_empty() || self.version == V1_0 || self.dialect != Dialect::KUBEMQ
     }
 
-    pub(super) fn allows_mode(&self, mode: AckMode) -> bool {
+    pub fn allows_mode(&self, mode: AckMode) -> bool {
         let is_known = mode != AckMode::ClientIndividual || self.version != V1_0;
         is_known || self.dialect != Dialect::SPEC
     }
 
-    pub(super) fn allows_nack(&self) -> bool {
+    pub fn allows_nack(&self) -> bool {
         self.version != V1_0 || self.dialect != Dialect::SPEC
     }
 
@@ -179,6 +191,9 @@ impl ReferenceModel {
             let reason = "NotInVersion { what: \"ack mode client-individual\", since: V1_1, \
                           version: V1_0 }";
             return Outcome::Fault(reason, "ack mode client-individual on STOMP 1.0");
+        }
+        if self.subscriptions.iter().any(|it| !it.has_ended && it.name == name) {
+            return Outcome::Malformed;
         }
         let place = self.subscriptions.len();
         self.subscriptions.push(Subscription {
@@ -198,7 +213,16 @@ impl ReferenceModel {
             let reason = "NotInVersion { what: \"NACK\", since: V1_1, version: V1_0 }";
             return Outcome::Fault(reason, "NACK on STOMP 1.0");
         }
-        let named = self.named(ids);
+        let mut named = self.named(self.version, ids);
+        if named.is_empty() && is_lenient {
+            // A wrong subscription on 1.1, or a message-id in the `id` of 1.2.
+            let id = if self.version == V1_2 { &ids.ack } else { &ids.message_id };
+            named = self.named(V1_0, &Ids { message_id: id.clone(), ..ids.clone() });
+        }
+        if named.is_empty() {
+            return Outcome::Malformed;
+        }
+        named.retain(|place| self.made[*place].state != State::Gone);
         let Some(&place) = named.iter().find(|place| self.made[**place].state == State::Open)
         else {
             // Made it was: the client got it. A transaction may settle it by now.
@@ -234,22 +258,21 @@ impl ReferenceModel {
         }
     }
 
-    /// The deliveries that are not settled and answer to these ids, the one that is meant first.
-    fn named(&self, ids: &Ids) -> Vec<usize> {
+    /// The deliveries that answer to these ids on a version, the one that is meant first.
+    fn named(&self, version: Version, ids: &Ids) -> Vec<usize> {
         let is_named = |place: &usize| {
             let made = &self.made[*place];
-            let is_meant = match self.version {
+            match version {
                 V1_0 => made.message_id.as_ref() == Some(&ids.message_id),
                 V1_1 => {
                     made.message_id.as_ref() == Some(&ids.message_id)
                         && self.subscriptions[made.of].name == ids.subscription
                 }
                 V1_2 => made.ack.as_ref() == Some(&ids.ack),
-            };
-            is_meant && made.state != State::Gone
+            }
         };
         let mut named: Vec<_> = (0..self.made.len()).filter(is_named).collect();
-        if self.version == V1_1 {
+        if version == V1_1 {
             // The live subscription of that name before those that ended, the newest first.
             let of = |place: &usize| self.made[*place].of;
             named.sort_by_key(|place| {
@@ -301,7 +324,7 @@ impl ReferenceModel {
     // ---- what the application does
 
     /// Makes a delivery, or says why not.
-    pub(super) fn deliver(
+    pub fn deliver(
         &mut self,
         of: usize,
         number: u64,
@@ -338,7 +361,7 @@ impl ReferenceModel {
     }
 
     /// The client has a message, and with it the ids that the session gave it.
-    pub(super) fn learn(&mut self, number: u64, ids: &Ids) {
+    pub fn learn(&mut self, number: u64, ids: &Ids) {
         if let Some(made) = self.made.iter_mut().find(|made| made.number == number) {
             made.message_id = Some(ids.message_id.clone());
             made.ack = Some(ids.ack.clone());
@@ -346,7 +369,7 @@ impl ReferenceModel {
     }
 
     /// Takes what is open of a subscription; if it has ended, also what transactions hold.
-    pub(super) fn release(&mut self, of: usize) -> Vec<u64> {
+    pub fn release(&mut self, of: usize) -> Vec<u64> {
         if self.subscriptions[of].has_ended {
             for (_, held) in &mut self.transactions {
                 held.retain(|it| !matches!(it, Held::Settle { of: its, .. } if *its == of));
@@ -362,7 +385,7 @@ impl ReferenceModel {
     }
 
     /// The session is over: all that is not settled, also by what was held.
-    pub(super) fn close(&self) -> Vec<u64> {
+    pub fn close(&self) -> Vec<u64> {
         let left = self.made.iter().filter(|made| made.state != State::Gone);
         left.map(|made| made.number).collect()
     }
@@ -372,6 +395,9 @@ impl ReferenceModel {
     }
 
     fn set(&mut self, places: &[usize], state: State) {
+        if state == State::Gone {
+            self.gone.extend(self.numbers(places));
+        }
         for place in places {
             self.made[*place].state = state;
         }

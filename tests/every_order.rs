@@ -1,0 +1,199 @@
+//! Every sequence of up to six operations that settle deliveries, against the model.
+//!
+//! Every sequence is played on a server of its own, whether another has led to the same state or not:
+//! what the server remembers may differ although the model does not.
+
+#![expect(clippy::expect_used, reason = "a test may panic where it sets things up")]
+
+use std::thread;
+
+use stomp_proto::server::{ConnectResponse, Delivery, Dialect};
+use stomp_proto::{AckMode, Version};
+use stomp_test::model::{Ids, Model, Outcome, State, What};
+use stomp_test::server_end::{ServerEnd, speaking};
+use stomp_test::{PRESETS, V1_0, V1_1, V1_2};
+
+/// How long sequences are, and how many there are. Without optimisation each takes ten times as long.
+const LENGTH: usize = if cfg!(debug_assertions) { 3 } else { 6 };
+const SEQUENCES: u64 = if cfg!(debug_assertions) { 12_434 } else { 4_544_298 };
+
+/// Subscription `#0` has the id `b` and the delivery 0. All later subscriptions have the id `a`.
+#[derive(Debug)]
+enum Operation {
+    /// What the client asks for, and its frame.
+    Request(What, String),
+    /// To the newest subscription.
+    Deliver(u64, Delivery),
+    /// Of the newest subscription.
+    Release,
+    EndOfStream,
+}
+
+/// requirements, T-008, T-011, SU-012 to SU-014
+#[test]
+fn every_sequence_of_operations_settles_what_the_model_says() {
+    let of_version = |version| {
+        let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
+        let settings = PRESETS.into_iter().flat_map(|dialect| modes.map(|mode| (dialect, mode)));
+        settings.map(|(dialect, mode)| explore(version, dialect, mode)).sum::<u64>()
+    };
+    let threads = Version::ALL.map(|version| thread::spawn(move || of_version(version)));
+    let counts = threads.map(|thread| thread.join().expect("no difference"));
+    assert_eq!(counts.iter().sum::<u64>(), SEQUENCES);
+}
+
+/// Plays all sequences of a setting; how many there are.
+fn explore(version: Version, dialect: Dialect, mode: AckMode) -> u64 {
+    let mut model = Model::new(version, dialect);
+    if !model.allows_mode(mode) {
+        return 0;
+    }
+    let mut path = vec![subscribe("b", AckMode::Client), deliver(0), subscribe("a", mode)];
+    for operation in &path {
+        predict(&mut model, operation);
+    }
+    go_on(&model, mode, &mut path, LENGTH)
+}
+
+/// Plays each sequence of at most `left` operations that can follow a path; how many there are.
+fn go_on(before: &Model, mode: AckMode, path: &mut Vec<Operation>, left: usize) -> u64 {
+    let mut count = 0;
+    for operation in operations(before, mode, path.len() as u64) {
+        let mut model = before.clone();
+        let expected = predict(&mut model, &operation);
+        let is_closed = expected.starts_with("CLOSED");
+        let open = if is_closed { 0 } else { model.close().len() };
+        let mut end = server_after(&model, path);
+        let told = play(&mut end, &operation);
+        path.push(operation);
+        assert_eq!((told, end.server.unacknowledged()), (expected, open), "{path:?} {before:?}");
+        count += 1;
+        if left > 1 && !is_closed {
+            count += go_on(&model, mode, path, left - 1);
+        }
+        path.pop();
+    }
+    count
+}
+
+/// All that can happen next, right or wrong. `number` is that of a new delivery.
+fn operations(model: &Model, mode: AckMode, number: u64) -> Vec<Operation> {
+    let mut all = vec![deliver(number), Operation::Release, Operation::EndOfStream];
+    all.extend(
+        [What::Begin(1), What::Commit(1), What::Abort(1)].map(|it| request(it, "transaction:1\n")),
+    );
+    all.push(request(What::Unsubscribe { name: "a".into() }, "id:a\n"));
+    all.push(subscribe("a", mode));
+
+    let of_a = |state| model.deliveries(state).filter(|number| *number != 0);
+    let mut open = of_a(State::Open);
+    let settled_last = model.gone.iter().copied().rfind(|number| *number != 0);
+    let (of_b, never_made) = (Some(0), Some(999));
+    let targets =
+        [open.next(), open.last(), settled_last, of_a(State::Held).last(), of_b, never_made];
+    for number in targets.into_iter().flatten() {
+        for nack in [false, true] {
+            all.push(settle(model.version, nack, number, None));
+            if model.has_transaction(1) {
+                all.push(settle(model.version, nack, number, Some(1)));
+            }
+        }
+    }
+    all
+}
+
+/// The delivery of `b` is named wrongly: on 1.1 with the subscription `a`, on 1.2 by its message-id.
+fn settle(version: Version, nack: bool, number: u64, transaction: Option<u64>) -> Operation {
+    let message_id = format!("m{number}");
+    let ack = if number == 0 { message_id.clone() } else { format!("t{number}") };
+    let mut lines = match version {
+        V1_0 => format!("message-id:{message_id}\n"),
+        V1_1 => format!("subscription:a\nmessage-id:{message_id}\n"),
+        V1_2 => format!("id:{ack}\n"),
+    };
+    lines.extend(transaction.map(|it| format!("transaction:{it}\n")));
+    let ids = Ids { subscription: "a".into(), message_id, ack };
+    request(What::Settle { nack, ids, transaction }, &lines)
+}
+
+fn subscribe(id: &str, mode: AckMode) -> Operation {
+    let what = What::Subscribe { name: id.into(), destination: "/q".into(), mode };
+    request(what, &format!("id:{id}\ndestination:/q\nack:{mode}\n"))
+}
+
+fn request(what: What, lines: &str) -> Operation {
+    let frame = format!("{}\n{lines}\n\0", what.command());
+    Operation::Request(what, frame)
+}
+
+fn deliver(number: u64) -> Operation {
+    let delivery = Delivery::builder("/q").message_id(&format!("m{number}"));
+    Operation::Deliver(number, delivery.ack_id(&format!("t{number}")).body("x").build())
+}
+
+/// What the model says that [`play`] returns.
+fn predict(model: &mut Model, operation: &Operation) -> String {
+    let newest = model.subscriptions.len().saturating_sub(1);
+    match operation {
+        Operation::Request(what, _) => match model.process(what) {
+            Outcome::Told(words) => words,
+            Outcome::Silent => String::new(),
+            Outcome::Fault(..) | Outcome::Malformed => {
+                format!("CLOSED Protocol {:?}", model.close())
+            }
+        },
+        Operation::Deliver(number, _) => {
+            let subscription = model.subscriptions.last_mut().expect("a subscription");
+            subscription.is_confirmed = true;
+            let settled = (subscription.mode == AckMode::Auto).then_some(number);
+            let (message_id, ack_id) = (format!("m{number}"), format!("t{number}"));
+            let delivered = model.deliver(newest, *number, Some(&message_id), Some(&ack_id));
+            format!("{:?}", delivered.map(|()| settled).map_err(|_| number))
+        }
+        Operation::Release => format!("{:?}", model.release(newest)),
+        Operation::EndOfStream => format!("CLOSED Eof {:?}", model.close()),
+    }
+}
+
+/// The events of an operation, or what the call returns.
+fn play(end: &mut ServerEnd, operation: &Operation) -> String {
+    let newest = end.subscriptions.len() - 1;
+    match operation {
+        Operation::Request(_, frame) => end.feed(frame),
+        Operation::Deliver(number, delivery) => {
+            let delivered = end.try_deliver(newest, delivery, *number);
+            return format!("{:?}", delivered.map(|it| it.settled).map_err(|it| it.value));
+        }
+        Operation::Release => return format!("{:?}", end.release(newest)),
+        Operation::EndOfStream => end.server.handle_eof(),
+    }
+    let told = end.events().join("\n");
+    // Which protocol error it is, `tests/server` checks.
+    match told.strip_prefix("CLOSED Protocol(").and_then(|rest| rest.rsplit_once(") ")) {
+        Some((_, open)) => format!("CLOSED Protocol {open}"),
+        None => told,
+    }
+}
+
+/// A server that has gone along a path. Nothing is put in words here: each step was compared before, and
+/// this is where the test spends its time.
+fn server_after(model: &Model, path: &[Operation]) -> ServerEnd {
+    let mut end = ServerEnd::new(speaking(model.dialect).versions(model.version));
+    end.feed("CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0");
+    end.events();
+    end.accept(&ConnectResponse::new("s"));
+    for operation in path {
+        let newest = end.subscriptions.len().saturating_sub(1);
+        match operation {
+            Operation::Request(_, frame) => end.feed(frame),
+            Operation::Deliver(number, it) => drop(end.try_deliver(newest, it, *number)),
+            Operation::Release => drop(end.release(newest)),
+            Operation::EndOfStream => end.server.handle_eof(),
+        }
+        while let Some(event) = end.event() {
+            end.keep(event);
+            end.confirm();
+        }
+    }
+    end
+}
