@@ -229,3 +229,15 @@ fn on_1_0_a_message_without_subscription_belongs_to_the_pattern_that_can_match_i
         assert_eq!((message.subscription(), message.token().is_some()), expected, "{destination}");
     }
 }
+
+#[test]
+fn a_session_that_was_idle_still_knows_its_subscriptions() {
+    let mut app = ClientEnd::connected(V1_2);
+    let subscription = app.subscribe("a", AckMode::Client);
+    // An idle session gives memory back.
+    for second in 1..=3 {
+        app.at(second * 1000);
+        assert!(app.event().is_none());
+    }
+    assert_eq!(app.message(message("a", "m")).subscription(), Some(subscription));
+}

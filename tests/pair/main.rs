@@ -11,15 +11,9 @@
 
 extern crate alloc;
 
-mod acknowledgements;
 mod back_pressure;
 mod cut_off;
-mod ending;
-mod handshake;
 mod heart_beats;
-mod messages;
 mod model;
-mod receipts;
-mod reconnecting;
 mod relaying;
-mod transactions;
+mod session;

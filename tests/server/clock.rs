@@ -39,3 +39,17 @@ fn a_session_works_at_the_end_of_its_clock() {
         assert_eq!(broker.server.poll_io(broker.now), Io::Finished);
     }
 }
+
+#[test]
+fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
+    let mut broker = ServerEnd::connected(stomp_test::V1_2);
+    broker.subscribe("a", "client");
+    broker.feed("BEGIN\ntransaction:t\n\n\0SEND\ndestination:/q\ntransaction:t\n\nx\0");
+    // An idle session gives memory back.
+    for second in 1..=4 {
+        broker.at(second * 1000);
+        assert!(broker.event().is_none());
+    }
+    broker.feed("COMMIT\ntransaction:t\n\n\0UNSUBSCRIBE\nid:a\n\n\0");
+    assert_eq!(broker.events(), ["COMMIT t: SEND /q \"x\"", "UNSUBSCRIBE #0"]);
+}
