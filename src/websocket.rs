@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(offer(VersionSet::EMPTY), "");
     }
 
-    /// requirements W-003, field case B116
+    /// requirements W-003
     #[test]
     fn the_server_chooses_the_highest_common_version_or_none() {
         let all = VersionSet::ALL;
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(select([" \tv12.stomp\t,,"], all), Some(Version::V1_2));
     }
 
-    /// requirements W-004, W-012, field case B116
+    /// requirements W-004, W-012
     #[test]
     fn an_answer_is_judged_by_what_was_offered() {
         let offered = VersionSet::of(&[Version::V1_1, Version::V1_2]);

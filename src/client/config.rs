@@ -344,7 +344,7 @@ mod tests {
 
     use super::*;
 
-    /// requirement C-009, field case B128
+    /// requirement C-009
     #[test]
     fn no_credential_is_shown() {
         let config = ClientConfig::new("h")

@@ -398,7 +398,7 @@ mod tests {
         Some(forms.into_iter().find(|it| token == token_of(it.clone())).unwrap())
     }
 
-    /// requirements, field case B80
+    /// requirements
     #[test]
     fn a_token_takes_the_form_of_the_version() {
         let all = [

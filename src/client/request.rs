@@ -555,7 +555,6 @@ mod tests {
 
     use super::*;
 
-    /// field case B128
     #[test]
     fn debug_shows_no_credential_and_no_body() {
         let request = SendRequest::new("/q")

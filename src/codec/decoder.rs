@@ -227,7 +227,7 @@ mod tests {
 
     use super::*;
 
-    /// requirement C-009, field case B128
+    /// requirement C-009
     #[test]
     fn debug_shows_no_credential() {
         let mut decoder = Decoder::new(DecoderConfig::default());

@@ -362,7 +362,7 @@ mod tests {
         }
     }
 
-    /// requirement C-009, field case B128
+    /// requirement C-009
     #[test]
     fn debug_shows_no_credential() {
         let frame = Frame::builder(Command::Connect)

@@ -311,7 +311,7 @@ mod tests {
         }
     }
 
-    /// requirement B-009, field cases B06 and B07
+    /// requirement B-009
     #[test]
     fn a_decimal_is_digits_and_nothing_else() {
         assert_eq!(decimal(b"0"), Some(0));

@@ -263,7 +263,7 @@ mod tests {
         }
     }
 
-    /// requirements HB-004 to HB-006, field case B68
+    /// requirements HB-004 to HB-006
     #[test]
     fn each_direction_takes_the_larger_number_or_none() {
         let agree = |ours: &str, theirs: &str| {

@@ -115,7 +115,6 @@ fn a_body_that_is_shared_costs_no_allocation() {
     assert_eq!(counted(|| (0..FRAMES).for_each(|_| deliver())), Count::NONE);
 }
 
-/// field case B77
 #[test]
 fn heart_beats_cost_no_allocation_in_either_direction() {
     let (mut client, mut now) = (client(), Duration::ZERO);

@@ -5,7 +5,7 @@ use stomp_proto::{CloseReason, Command, ProtocolError, RequestError, UsageError}
 use stomp_test::client_end::{ClientEnd, config, limited, message};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
 
-/// requirements A-001 to A-005, NK-001, NK-004, field cases B80, B82, B90
+/// requirements A-001 to A-005, NK-001, NK-004
 #[test]
 fn one_token_takes_the_form_of_the_version() {
     for (version, line) in
@@ -22,7 +22,7 @@ fn one_token_takes_the_form_of_the_version() {
     }
 }
 
-/// requirement B-021, field case B80
+/// requirement B-021
 #[test]
 fn an_ack_has_the_bytes_of_the_broker() {
     let bytes = "MESSAGE\nsubscription:s:1\\c\nmessage-id:ID\\cA:x\\\\\nack:ID\\cB:y\n\
@@ -51,7 +51,7 @@ fn on_1_0_an_ack_drops_blanks_before_message_id() {
     assert_eq!(app.written(), ["ACK\nmessage-id:7 \n\n\0"]);
 }
 
-/// requirements A-004, A-014, NK-005, field cases B90, B103
+/// requirements A-004, A-014, NK-005
 #[test]
 fn an_acknowledgement_may_have_a_transaction_headers_and_a_receipt() {
     let mut app = ClientEnd::connected(V1_1);
@@ -71,7 +71,7 @@ fn an_acknowledgement_may_have_a_transaction_headers_and_a_receipt() {
     );
 }
 
-/// requirement A-015, field case B83
+/// requirement A-015
 #[test]
 fn a_message_in_mode_auto_has_no_token() {
     for version in [V1_0, V1_1, V1_2] {
@@ -81,7 +81,7 @@ fn a_message_in_mode_auto_has_no_token() {
     }
 }
 
-/// requirement U-005, field case B86
+/// requirement U-005
 #[test]
 fn a_message_after_unsubscribe_can_be_acknowledged() {
     for (version, expected) in [

@@ -7,7 +7,7 @@ use stomp_proto::{CloseReason, HeartBeat, ProtocolError, RequestError};
 use stomp_test::client_end::{ClientEnd, config, limited, message};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms, receipt};
 
-/// requirements D-002, D-011, field case B126
+/// requirements D-002, D-011
 #[test]
 fn disconnect_asks_for_a_receipt_and_is_last() {
     for version in [V1_0, V1_1, V1_2] {
@@ -200,7 +200,7 @@ fn eof_behind_unread_frames_sets_no_deadline() {
     assert_eq!(app.events(), ["MESSAGE m", "CLOSED Eof"]);
 }
 
-/// requirements ER-002, ER-008, field case B124
+/// requirements ER-002, ER-008
 #[test]
 fn an_error_is_the_last_event() {
     for version in [V1_0, V1_1, V1_2] {
@@ -215,7 +215,6 @@ fn an_error_is_the_last_event() {
     }
 }
 
-/// field case B128
 #[test]
 fn an_error_needs_no_message_header() {
     let reason = ClientEnd::connected(V1_2).ends("ERROR\n\nboom\0");
@@ -226,7 +225,6 @@ fn an_error_needs_no_message_header() {
     assert_eq!(reason.to_string(), "broker reported \"a\\nb\"");
 }
 
-/// field case B57
 #[test]
 fn the_version_header_of_an_error_agrees_nothing() {
     let mut app = ClientEnd::connected(V1_1);
@@ -318,7 +316,7 @@ fn a_session_finishes_only_after_the_closed_event() {
     assert!(app.is_finished());
 }
 
-/// requirements C-017, ER-009, field case B125
+/// requirements C-017, ER-009
 #[test]
 fn a_lost_connection_is_reported_as_lost() {
     let mut app = ClientEnd::connected(V1_2);

@@ -36,7 +36,7 @@ fn connect_lists_what_is_offered_ascending_in_a_fixed_order() {
     assert_eq!(connect(two), "CONNECT\naccept-version:1.0,1.2\nhost:h\n\n\0");
 }
 
-/// requirements C-012, C-039, field case B61
+/// requirements C-012, C-039
 #[test]
 fn stomp_opens_a_session_of_any_version_on_request() {
     for versions in [&[V1_0][..], &[V1_2]] {
@@ -45,7 +45,6 @@ fn stomp_opens_a_session_of_any_version_on_request() {
     }
 }
 
-/// field case B40
 #[test]
 fn values_of_connect_are_escaped_on_request_only() {
     for (escape, passcode) in [(false, r"a\b:c"), (true, r"a\\b\cc")] {
@@ -60,7 +59,6 @@ fn values_of_connect_are_escaped_on_request_only() {
     }
 }
 
-/// field case B49
 #[test]
 fn a_header_that_connect_cannot_carry_is_refused() {
     let unrepresentable = |name: &str| {
@@ -114,7 +112,7 @@ fn connected_has_version_session_server_and_heart_beats() {
     assert_eq!(connected.into_frame().header("session").as_deref(), Some("s:1"));
 }
 
-/// requirement F-014, field case B41
+/// requirement F-014
 #[test]
 fn a_raw_colon_and_a_backslash_in_connected_are_data() {
     let mut app = ClientEnd::new(config());
@@ -124,7 +122,7 @@ fn a_raw_colon_and_a_backslash_in_connected_are_data() {
     assert_eq!(connected.session().as_deref(), Some("ID:host-1-2:3\\c"));
 }
 
-/// requirement C-024, field cases B54, B55
+/// requirement C-024
 #[test]
 fn connected_without_a_version_means_1_0() {
     assert_eq!(ClientEnd::new(config()).hears("CONNECTED\nsession:abc\n\n\0"), ["CONNECTED 1.0"]);
@@ -133,7 +131,7 @@ fn connected_without_a_version_means_1_0() {
     assert_eq!(reason, CloseReason::Protocol(error));
 }
 
-/// requirement C-025, field case B56
+/// requirement C-025
 #[test]
 fn a_version_that_was_not_offered_ends_the_session() {
     for version in ["1.1", "2.0", "", "1.2 ", " 1.2"] {
@@ -228,7 +226,6 @@ fn blanks_around_heart_beat_numbers_are_ignored() {
     }
 }
 
-/// field cases B63, B64
 #[test]
 fn line_ends_before_connected_are_skipped() {
     let mut app = ClientEnd::new(config());
@@ -258,7 +255,7 @@ fn bytes_behind_connected_follow_the_agreed_version() {
     }
 }
 
-/// requirement C-026, field case B43
+/// requirement C-026
 #[test]
 fn an_error_before_connected_follows_the_highest_offer() {
     let bytes = "ERROR\nversion:1.0,1.1,1.2\nmessage: bad\\c \\x\\r\\\n\ncontent\0";
@@ -275,7 +272,7 @@ fn an_error_before_connected_follows_the_highest_offer() {
     }
 }
 
-/// requirement C-035, field case B65
+/// requirement C-035
 #[test]
 fn dripping_bytes_do_not_extend_the_connect_timeout() {
     let mut app = ClientEnd::new(limited(|limits| limits.connect_timeout = ms(1000)));
@@ -316,7 +313,7 @@ fn bytes_of_another_protocol_end_the_session() {
     }
 }
 
-/// requirement C-009, field case B128
+/// requirement C-009
 #[test]
 fn credentials_are_never_shown() {
     let config = config().login("secret-login").passcode("secret-passcode");
@@ -373,7 +370,6 @@ fn what_is_shown_is_how_things_stand() {
     assert_eq!(shown(&app.message(message("1", "m"))), frame);
 }
 
-/// field case B59
 #[test]
 fn the_version_of_connected_sets_the_rules() {
     let mut app = ClientEnd::connected_with(offering(&[V1_0, V1_2]), V1_0);

@@ -28,7 +28,7 @@ fn intervals(app: &ClientEnd) -> (Option<u128>, Option<u128>) {
     (agreement.outgoing.map(millis), agreement.incoming.map(millis))
 }
 
-/// requirements HB-004 to HB-006, field cases B66, B68, B76
+/// requirements HB-004 to HB-006
 #[test]
 fn each_direction_takes_the_larger_number_or_none() {
     for (ours, theirs, expected) in [
@@ -116,7 +116,7 @@ fn several_missed_intervals_make_one_beat() {
     assert_eq!(app.written(), ["\n"]);
 }
 
-/// requirements HB-009 to HB-011, field cases B70, B71
+/// requirements HB-009 to HB-011
 #[test]
 fn silence_ends_after_two_intervals_and_half_a_second() {
     let mut app = agreed((0, 1000), (1000, 0));
@@ -151,7 +151,6 @@ fn bytes_found_after_the_silence_deadline_count() {
     assert_eq!(app.deadline(), Some(5000));
 }
 
-/// field case B71
 #[test]
 fn reading_delays_no_beat_and_writing_delays_no_silence() {
     let mut app = agreed((1000, 1000), (1000, 1000));
@@ -166,7 +165,6 @@ fn reading_delays_no_beat_and_writing_delays_no_silence() {
     assert_eq!(app.events(), ["CLOSED PeerSilent"], "2,500 after the byte at 700");
 }
 
-/// field case B72
 #[test]
 fn frames_replace_beats() {
     for (beats, expected) in [(HeartBeatPolicy::WhenIdle, 0), (HeartBeatPolicy::Always, 1)] {
@@ -180,7 +178,6 @@ fn frames_replace_beats() {
     }
 }
 
-/// field case B70
 #[test]
 fn how_early_and_how_late_can_be_configured() {
     let timing = HeartBeatTiming {
@@ -202,7 +199,6 @@ fn how_early_and_how_late_can_be_configured() {
 /// The only deadline is that of a beat or of silence, whether it is longer or shorter than the other
 /// timeouts.
 ///
-/// field case B78
 #[test]
 fn only_heart_beats_wake_a_connected_session() {
     for (interval, silence) in [(100, 700), (10_000, 20_500), (60_000, 120_500)] {
@@ -226,7 +222,7 @@ fn only_heart_beats_wake_a_connected_session() {
     }
 }
 
-/// requirements HB-008, HB-015, field case B75
+/// requirements HB-008, HB-015
 #[test]
 fn lf_and_crlf_are_beats_and_lf_is_sent() {
     let mut app = agreed((1000, 1000), (1000, 1000));
@@ -265,7 +261,6 @@ fn no_beat_goes_after_disconnect_but_silence_is_still_noticed() {
     assert_eq!(app.events(), ["CLOSED PeerSilent"]);
 }
 
-/// field case B74
 #[test]
 fn an_error_named_heart_beat_is_fatal() {
     let mut app = agreed((1000, 1000), (1000, 1000));

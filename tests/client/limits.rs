@@ -18,7 +18,7 @@ fn bounded(set: fn(&mut Limits), fits: &str, beyond: &str, kind: DecodeErrorKind
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected_with(limited(set), version);
         for _ in 0..10 {
-            assert_eq!(app.hears(fits), ["MESSAGE m"], "each frame has all of it, field case B11");
+            assert_eq!(app.hears(fits), ["MESSAGE m"], "each frame has all of it");
         }
         assert_eq!(defect(&mut app, beyond), kind, "{version}: {beyond:?}");
     }
@@ -26,7 +26,7 @@ fn bounded(set: fn(&mut Limits), fits: &str, beyond: &str, kind: DecodeErrorKind
 
 const HEAD: &str = "MESSAGE\nsubscription:0\nmessage-id:m\ndestination:/q\n";
 
-/// requirements L-001, L-002, field case B120
+/// requirements L-001, L-002
 #[test]
 fn a_head_is_bounded_before_it_is_whole() {
     let padded = |len: usize| format!("{HEAD}k:{}", "v".repeat(len - HEAD.len() - "k:\n\n".len()));
@@ -44,7 +44,7 @@ fn a_head_is_bounded_before_it_is_whole() {
     );
 }
 
-/// requirement B-010, field case B11
+/// requirement B-010
 #[test]
 fn a_body_is_bounded_by_content_length_and_by_bytes() {
     let counted = |len: usize| format!("{HEAD}content-length:{len}\n\n");
@@ -58,7 +58,6 @@ fn a_body_is_bounded_by_content_length_and_by_bytes() {
     }
 }
 
-/// field case B122
 #[test]
 fn before_connected_only_an_error_may_be_long() {
     let connected = |len: usize| {

@@ -48,7 +48,7 @@ fn a_message_without_a_required_header_ends_the_session() {
     }
 }
 
-/// requirement M-011, field case B83
+/// requirement M-011
 #[test]
 fn on_1_2_an_acknowledged_message_needs_ack() {
     let bytes = "MESSAGE\nsubscription:0\nmessage-id:42\ndestination:/q\n\nx\0";
@@ -138,7 +138,7 @@ fn on_1_0_the_destination_names_the_subscription() {
     assert_eq!(named.subscription(), Some(first), "the name comes first where there is one");
 }
 
-/// requirement H-001, field case B45
+/// requirement H-001
 #[test]
 fn on_1_0_a_backslash_is_data() {
     let mut app = ClientEnd::connected(V1_0);
@@ -159,7 +159,6 @@ fn a_malformed_header_is_kept_or_fatal_as_configured() {
     assert_eq!(error.kind, DecodeErrorKind::MissingColon);
 }
 
-/// field case B96
 #[test]
 fn a_message_may_come_before_the_subscribe_receipt() {
     let mut app = ClientEnd::connected(V1_2);

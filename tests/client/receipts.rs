@@ -30,7 +30,7 @@ fn owed(app: &ClientEnd) -> Vec<String> {
     app.client.unconfirmed().map(|it| it.receipt.to_string()).collect()
 }
 
-/// requirement RC-006, field case B95
+/// requirement RC-006
 #[test]
 fn receipts_are_matched_by_id_in_any_order() {
     for version in [V1_0, V1_1, V1_2] {
@@ -57,7 +57,7 @@ fn the_receipt_event_has_the_issued_id() {
     assert_eq!(drawn.to_string(), "1");
 }
 
-/// requirement RC-007, field cases B92, B97
+/// requirement RC-007
 #[test]
 fn a_receipt_without_a_request_is_unknown() {
     let mut app = ClientEnd::connected(V1_2);
@@ -71,7 +71,7 @@ fn a_receipt_without_a_request_is_unknown() {
     assert_eq!(app.event(), Some(Event::UnknownReceipt("a:b".into())), "unescaped");
 }
 
-/// requirement RC-009, field case B97
+/// requirement RC-009
 #[test]
 fn a_receipt_without_an_id_ends_the_session() {
     let missing = ProtocolError::MissingHeader { command: Command::Receipt, name: "receipt-id" };
@@ -263,7 +263,7 @@ fn a_receipt_of_a_partly_written_disconnect_is_unknown() {
     assert_eq!(app.hears(receipt("1")), ["CLOSED Disconnected"]);
 }
 
-/// requirements ER-005, ER-010, field case B93
+/// requirements ER-005, ER-010
 #[test]
 fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let mut app = ClientEnd::connected(V1_2);

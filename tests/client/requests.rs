@@ -31,7 +31,6 @@ fn a_send_is_written_in_a_fixed_order() {
     assert_eq!(app.written(), ["SEND\ndestination:/queue/a\n\n\0"]);
 }
 
-/// field case B51
 #[test]
 fn content_length_can_be_omitted_unless_the_body_has_nul() {
     let mut app = ClientEnd::connected(V1_2);
@@ -216,7 +215,7 @@ impl Requester {
     }
 }
 
-/// requirements H-013, H-014, field case B45
+/// requirements H-013, H-014
 #[test]
 fn a_header_that_the_version_cannot_carry_is_refused() {
     for (version, name, value) in [
@@ -330,7 +329,7 @@ fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
     assert_eq!(app.client.send_frame(&body), Err(UsageError::Encode(unexpected).into()));
     let length = Frame::builder(Command::Send).header("content-length", "5").body("x").build();
     let mismatch = EncodeError::ContentLengthMismatch { body_len: 1 };
-    assert_eq!(app.client.send_frame(&length), Err(UsageError::Encode(mismatch).into()), "B52");
+    assert_eq!(app.client.send_frame(&length), Err(UsageError::Encode(mismatch).into()));
     assert_eq!(app.written(), NOTHING);
 }
 

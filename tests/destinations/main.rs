@@ -1,4 +1,4 @@
-//! Destinations and plans: the vectors, the field cases, and the rules that they do not cover.
+//! Destinations and plans: the vectors, faults of real software, and the rules that they do not cover.
 
 #![expect(clippy::panic, clippy::unwrap_used, reason = "a vector that cannot be read is a failure")]
 
@@ -76,7 +76,6 @@ fn plan_vectors_hold() {
     }
 }
 
-/// field case B108
 #[test]
 fn a_destination_that_is_empty_or_missing_or_names_nothing_is_an_error() {
     for version in Version::ALL {
@@ -107,7 +106,6 @@ fn a_destination_that_is_empty_or_missing_or_names_nothing_is_an_error() {
     }
 }
 
-/// field case B109
 #[test]
 fn slashes_split_before_escapes_are_undone() {
     let queue = |name: &str| json!([declared(name), ["publish", "", name]]);
@@ -147,7 +145,6 @@ fn slashes_split_before_escapes_are_undone() {
     }
 }
 
-/// field case B109, on the way out
 #[test]
 fn a_message_names_its_queue_with_escapes_that_lead_back_to_it() {
     for name in ["a/b%c", "100%", "a%2Fb", "\u{e9}", "a b", "%"] {
@@ -157,7 +154,6 @@ fn a_message_names_its_queue_with_escapes_that_lead_back_to_it() {
     }
 }
 
-/// field case B111
 #[test]
 fn unsubscribe_acts_on_what_subscribe_recorded_and_on_nothing_that_it_names_itself() {
     const HOSTILE: [(&str, &str); 5] = [
@@ -187,7 +183,6 @@ fn unsubscribe_acts_on_what_subscribe_recorded_and_on_nothing_that_it_names_itse
     }
 }
 
-/// field case B111
 #[test]
 fn a_durable_subscription_is_found_again_and_stays_unless_unsubscribe_says_durable() {
     let headers = [("destination", "/topic/t"), ("id", "s1"), ("persistent", "true")];

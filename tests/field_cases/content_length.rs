@@ -1,4 +1,4 @@
-//! Field cases about `content-length`: how many bytes a body has.
+//! Faults of real STOMP software in `content-length`: how many bytes a body has.
 
 use stomp_proto::Version::{V1_0, V1_1, V1_2};
 use stomp_proto::codec::DecodeErrorKind::{
@@ -13,7 +13,6 @@ use stomp_test::expect::{ANY, either, failed, frame, keep, reject, waiting, whol
 /// The commands whose bodies `content-length` frames.
 const FRAMED: [Command; 3] = [Command::Send, Command::Message, Command::Error];
 
-/// field case B01
 #[test]
 fn a_nul_inside_a_counted_body_does_not_end_it() {
     for version in ANY {
@@ -28,7 +27,6 @@ fn a_nul_inside_a_counted_body_does_not_end_it() {
     }
 }
 
-/// field case B02
 #[test]
 fn the_nul_behind_a_counted_body_does_not_leak_into_the_next_command() {
     let message = |id, len, body: &[u8]| {
@@ -43,7 +41,6 @@ fn the_nul_behind_a_counted_body_does_not_leak_into_the_next_command() {
     }
 }
 
-/// field case B04
 #[test]
 fn no_nul_where_the_length_says_is_fatal_and_nothing_behind_is_delivered() {
     for version in ANY {
@@ -61,7 +58,6 @@ fn no_nul_where_the_length_says_is_fatal_and_nothing_behind_is_delivered() {
     }
 }
 
-/// field case B05
 #[test]
 fn a_length_beyond_what_was_sent_waits_and_the_end_of_the_stream_is_a_truncated_frame() {
     for version in ANY {
@@ -80,7 +76,6 @@ fn a_length_beyond_what_was_sent_waits_and_the_end_of_the_stream_is_a_truncated_
     }
 }
 
-/// field case B06
 #[test]
 fn a_negative_length_is_malformed_on_every_command() {
     for version in ANY {
@@ -95,7 +90,6 @@ fn a_negative_length_is_malformed_on_every_command() {
     }
 }
 
-/// field case B07
 #[test]
 fn a_length_is_digits_only_and_the_number_may_be_too_large() {
     const LINE: &str = "SEND\ndestination:/q\ncontent-length:";
@@ -133,7 +127,6 @@ fn a_length_is_digits_only_and_the_number_may_be_too_large() {
     }
 }
 
-/// field case B09
 #[test]
 fn a_length_copied_from_a_message_does_not_frame_a_command_without_body() {
     for version in ANY {
@@ -154,7 +147,6 @@ fn a_length_copied_from_a_message_does_not_frame_a_command_without_body() {
     }
 }
 
-/// field case B10
 #[test]
 fn the_nul_is_not_counted_and_a_peer_that_counts_it_is_not_guessed_at() {
     let headers = |len| [("content-length", len), ("message", "m")];
@@ -170,7 +162,6 @@ fn the_nul_is_not_counted_and_a_peer_that_counts_it_is_not_guessed_at() {
     }
 }
 
-/// field case B11
 #[test]
 fn limits_are_per_frame_and_not_per_connection() {
     let mut setup = Setup::default();
@@ -191,7 +182,6 @@ fn limits_are_per_frame_and_not_per_connection() {
     }
 }
 
-/// field case B27, the length twice
 #[test]
 fn of_two_lengths_that_differ_the_first_counts_or_both_are_fatal() {
     let first = "SEND\ncontent-length:3\ncontent-length:";

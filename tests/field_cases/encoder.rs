@@ -1,4 +1,4 @@
-//! Field cases about writing frames: what is escaped, what is refused, what length is announced.
+//! Faults of real STOMP software when writing frames: what is escaped, what is refused, what length is announced.
 
 use bytes::BytesMut;
 use stomp_proto::Version::{V1_0, V1_1, V1_2};
@@ -8,7 +8,6 @@ use stomp_proto::{Command, Frame, MalformedHeader, Version};
 use stomp_test::decoding::Setup;
 use stomp_test::expect::{either, frame, whole};
 
-/// field case B45
 #[test]
 fn on_1_0_nothing_is_escaped_and_what_would_need_it_is_refused() {
     let ack = Frame::builder(Command::Ack).header("message-id", "ID:host-1:2:1\\c").build();
@@ -30,7 +29,6 @@ fn on_1_0_nothing_is_escaped_and_what_would_need_it_is_refused() {
     }
 }
 
-/// field case B46
 #[test]
 fn one_encoder_serves_every_transport_by_the_version_alone() {
     let message = Frame::builder(Command::Message).header("k", "a:b\\c\nd").build();
@@ -41,7 +39,6 @@ fn one_encoder_serves_every_transport_by_the_version_alone() {
     assert_eq!(written(&message, V1_0), Ok("MESSAGE\nk:a:b\\c\n\n\0".into()));
 }
 
-/// field case B47
 #[test]
 fn header_names_are_escaped_too_and_never_empty() {
     let bytes = "MESSAGE\na\\cb\\n\\\\:v\n\n\0";
@@ -57,7 +54,6 @@ fn header_names_are_escaped_too_and_never_empty() {
     }
 }
 
-/// field case B48
 #[test]
 fn a_body_is_never_escaped() {
     let body = "foo\\cbar:\r\n\\";
@@ -72,7 +68,6 @@ fn a_body_is_never_escaped() {
     }
 }
 
-/// field case B49
 #[test]
 fn no_header_can_smuggle_in_another_line_or_frame() {
     for version in Version::ALL {
@@ -97,7 +92,6 @@ fn no_header_can_smuggle_in_another_line_or_frame() {
     }
 }
 
-/// field case B51
 #[test]
 fn the_length_is_announced_unless_it_is_to_be_left_out() {
     let send = |body| Frame::builder(Command::Send).header("destination", "/q").body(body).build();
@@ -119,7 +113,6 @@ fn the_length_is_announced_unless_it_is_to_be_left_out() {
     }
 }
 
-/// field case B52
 #[test]
 fn a_length_that_does_not_match_never_reaches_the_wire() {
     for version in Version::ALL {
@@ -138,7 +131,7 @@ fn a_length_that_does_not_match_never_reaches_the_wire() {
     }
 }
 
-/// field case B52, with field case B09: the headers of a MESSAGE copied into its ACK
+/// The case: the headers of a MESSAGE copied into its ACK
 #[test]
 fn a_length_without_a_body_never_reaches_the_wire_either() {
     for version in Version::ALL {

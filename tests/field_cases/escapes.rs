@@ -1,4 +1,4 @@
-//! Field cases about escapes: which there are, where they hold, how they are undone.
+//! Faults of real STOMP software in escapes: which there are, where they hold, how they are undone.
 
 use bytes::BytesMut;
 use stomp_proto::Version::{V1_0, V1_1, V1_2};
@@ -10,7 +10,6 @@ use stomp_test::expect::{ANY, either, failed, frame, frame_with_malformed, keep,
 
 const EXEMPT: [Command; 3] = [Command::Connect, Command::Stomp, Command::Connected];
 
-/// field case B35
 #[test]
 fn backslash_r_is_an_escape_on_1_2_only() {
     for command in Command::ALL.into_iter().filter(|command| !EXEMPT.contains(command)) {
@@ -32,7 +31,6 @@ fn backslash_r_is_an_escape_on_1_2_only() {
     }
 }
 
-/// field case B37
 #[test]
 fn a_peer_that_never_escapes_is_understood_until_it_writes_an_undefined_escape() {
     let bytes = b"SEND\ndestination:/topic/a:b\nk:C:\\temp\n\nx\0";
@@ -60,7 +58,6 @@ fn a_peer_that_never_escapes_is_understood_until_it_writes_an_undefined_escape()
     }
 }
 
-/// field case B39
 #[test]
 fn escapes_are_undone_in_one_pass_in_names_and_values() {
     for version in [V1_1, V1_2] {
@@ -82,7 +79,6 @@ fn escapes_are_undone_in_one_pass_in_names_and_values() {
     }
 }
 
-/// field case B40
 #[test]
 fn frames_that_open_a_session_know_no_escapes_in_any_version() {
     for command in EXEMPT {
@@ -101,7 +97,6 @@ fn frames_that_open_a_session_know_no_escapes_in_any_version() {
     }
 }
 
-/// field case B43
 #[test]
 fn an_error_before_login_is_read_literally_and_never_becomes_a_second_error() {
     for message in ["bad CONNECT\\c no such host", "bad \\x", "no\\", "a\\nb"] {

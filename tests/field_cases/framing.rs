@@ -1,4 +1,4 @@
-//! Field cases about framing: where a frame starts, what stands between frames, what has a body.
+//! Faults of real STOMP software in framing: where a frame starts, what stands between frames, what has a body.
 
 use bytes::BytesMut;
 use stomp_proto::Version::{V1_0, V1_1, V1_2};
@@ -32,7 +32,6 @@ fn a_buffer_that_has_become_shorter_is_read_from_its_start() {
     }
 }
 
-/// field case B12
 #[test]
 fn eols_behind_a_frame_are_taken_at_once_and_never_written() {
     for version in ANY {
@@ -51,7 +50,6 @@ fn eols_behind_a_frame_are_taken_at_once_and_never_written() {
     }
 }
 
-/// field case B14
 #[test]
 fn stray_nuls_between_frames_are_skipped_but_not_before_a_version_is_agreed() {
     let bytes = b"\0\0CONNECT\nhost:/\n\n\0";
@@ -67,7 +65,6 @@ fn stray_nuls_between_frames_are_skipped_but_not_before_a_version_is_agreed() {
     }
 }
 
-/// field case B15
 #[test]
 fn a_line_end_alone_in_a_read_is_part_of_the_frame_it_is_in() {
     let reads = ["MESSAGE", "\n", "a:1", "\n", "\n", "body", "\n", "\0", "\n"];
@@ -88,7 +85,6 @@ fn a_line_end_alone_in_a_read_is_part_of_the_frame_it_is_in() {
     }
 }
 
-/// field case B16
 #[test]
 fn a_heart_beat_alone_is_an_item_and_no_frame() {
     for version in ANY {
@@ -106,7 +102,6 @@ fn a_heart_beat_alone_is_an_item_and_no_frame() {
     }
 }
 
-/// field case B18
 #[test]
 fn crlf_is_taken_from_the_first_byte_on() {
     for command in [Command::Connect, Command::Stomp, Command::Connected] {
@@ -123,7 +118,6 @@ fn crlf_is_taken_from_the_first_byte_on() {
     }
 }
 
-/// field case B20, in a command
 #[test]
 fn a_carriage_return_inside_a_command_line_is_never_dropped() {
     for version in ANY {
@@ -138,7 +132,6 @@ fn a_carriage_return_inside_a_command_line_is_never_dropped() {
     }
 }
 
-/// field case B20, in a header
 #[test]
 fn a_carriage_return_inside_a_header_is_data_until_1_1_and_malformed_on_1_2() {
     for (line, value) in [("k:a\rb", "a\rb"), ("k:\ra", "\ra"), ("k:a\r\r", "a\r")] {
@@ -156,7 +149,6 @@ fn a_carriage_return_inside_a_header_is_data_until_1_1_and_malformed_on_1_2() {
     }
 }
 
-/// field case B28
 #[test]
 fn a_body_where_none_may_be_is_fatal_dropped_on_1_0_and_before_login_for_the_session_to_judge() {
     for command in Command::ALL.into_iter().filter(|command| !command.may_have_body()) {
@@ -173,7 +165,6 @@ fn a_body_where_none_may_be_is_fatal_dropped_on_1_0_and_before_login_for_the_ses
     }
 }
 
-/// field case B30
 #[test]
 fn commands_are_matched_byte_for_byte() {
     for version in ANY {
@@ -203,7 +194,6 @@ fn commands_are_matched_byte_for_byte() {
     }
 }
 
-/// field case B31
 #[test]
 fn another_protocol_is_told_by_its_first_impossible_byte() {
     let greetings: [(&[u8], u64); 14] = [
@@ -240,7 +230,6 @@ fn another_protocol_is_told_by_its_first_impossible_byte() {
     }
 }
 
-/// field case B32
 #[test]
 fn a_character_cut_by_a_read_stays_whole() {
     for version in ANY {
@@ -251,7 +240,6 @@ fn a_character_cut_by_a_read_stays_whole() {
     }
 }
 
-/// field case B34, the body
 #[test]
 fn a_body_is_bytes_whatever_they_are() {
     for version in ANY {

@@ -1,4 +1,4 @@
-//! Field cases about header lines: how one splits, what is malformed, which of two counts.
+//! Faults of real STOMP software in header lines: how one splits, what is malformed, which of two counts.
 
 use stomp_proto::Command;
 use stomp_proto::Version::{V1_0, V1_1, V1_2};
@@ -8,7 +8,6 @@ use stomp_proto::codec::{Item, Step};
 use stomp_test::decoding::Setup;
 use stomp_test::expect::{ANY, either, failed, frame, frame_with_malformed, keep, reject, whole};
 
-/// field case B19
 #[test]
 fn a_carriage_return_before_a_line_end_is_stripped_in_every_version() {
     for version in ANY {
@@ -26,7 +25,6 @@ fn a_carriage_return_before_a_line_end_is_stripped_in_every_version() {
     }
 }
 
-/// field case B22
 #[test]
 fn a_line_without_colon_is_never_skipped_or_glued_to_its_neighbour() {
     for version in ANY {
@@ -51,7 +49,6 @@ fn a_line_without_colon_is_never_skipped_or_glued_to_its_neighbour() {
     }
 }
 
-/// field case B23
 #[test]
 fn a_header_without_a_name_is_malformed() {
     for version in ANY {
@@ -65,7 +62,6 @@ fn a_header_without_a_name_is_malformed() {
     }
 }
 
-/// field case B24
 #[test]
 fn an_empty_value_is_a_value() {
     for version in ANY {
@@ -78,7 +74,6 @@ fn an_empty_value_is_a_value() {
     }
 }
 
-/// field case B25
 #[test]
 fn blanks_belong_to_names_and_values_save_before_a_value_on_1_0() {
     let bytes = b"ERROR\nmessage:malformed frame received\nmy key: \tpadded \t\n\n\0";
@@ -92,7 +87,6 @@ fn blanks_belong_to_names_and_values_save_before_a_value_on_1_0() {
     assert_eq!(either(V1_0, bytes), error("padded \t"));
 }
 
-/// field case B27
 #[test]
 fn of_repeated_headers_the_first_counts_and_all_are_kept_in_order() {
     let bytes =
@@ -122,7 +116,6 @@ fn of_repeated_headers_the_first_counts_and_all_are_kept_in_order() {
     }
 }
 
-/// field case B34, the headers
 #[test]
 fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
     let wrong: [(&[u8], u64); 7] = [
@@ -145,7 +138,6 @@ fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
     }
 }
 
-/// field case B41
 #[test]
 fn a_line_splits_at_its_first_colon() {
     for version in ANY {

@@ -1,4 +1,4 @@
-//! Field cases about limits: floods end early, honest peers fit in.
+//! Faults of real STOMP software in limits: floods end early, honest peers fit in.
 
 use core::iter::once;
 
@@ -14,7 +14,6 @@ use stomp_test::expect::{ANY, either, failed, frame, waiting, whole};
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
-/// field case B120
 #[test]
 fn a_flood_of_headers_ends_at_the_limit_whatever_they_are() {
     for version in ANY {
@@ -35,7 +34,6 @@ fn a_flood_of_headers_ends_at_the_limit_whatever_they_are() {
     }
 }
 
-/// field case B120, without line ends
 #[test]
 fn a_head_without_an_end_ends_at_the_limit() {
     for version in ANY {
@@ -62,7 +60,6 @@ fn a_head_without_an_end_ends_at_the_limit() {
     }
 }
 
-/// field case B122
 #[test]
 fn before_login_the_budget_is_smaller_however_it_is_spent() {
     let too_long = HeadTooLong { limit: 16 * KIB };
@@ -79,7 +76,6 @@ fn before_login_the_budget_is_smaller_however_it_is_spent() {
     assert_eq!(outcome(None, bytes.as_bytes()), whole([error]), "says why there is no login");
 }
 
-/// field case B122, after login
 #[test]
 fn once_a_version_is_set_the_budget_is_the_full_one() {
     for version in Version::ALL {
@@ -105,7 +101,6 @@ fn once_a_version_is_set_the_budget_is_the_full_one() {
     }
 }
 
-/// field case B123
 #[test]
 fn the_defaults_hold_what_honest_peers_send_and_can_be_changed() {
     for len in [4096, 15 * KIB] {

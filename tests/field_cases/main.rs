@@ -1,4 +1,4 @@
-//! What goes wrong in real STOMP software: a test for each field case of the codec and of WebSocket.
+//! What goes wrong in real STOMP software: a test for each known fault of the codec and of WebSocket.
 
 mod content_length;
 mod encoder;

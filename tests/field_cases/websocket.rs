@@ -1,4 +1,4 @@
-//! Field cases about WebSocket: messages are no frames, subprotocols are chosen with care.
+//! Faults of real STOMP software in WebSocket: messages are no frames, subprotocols are chosen with care.
 
 use core::time::Duration;
 
@@ -11,7 +11,6 @@ use stomp_test::decoding::Item::Eol;
 use stomp_test::decoding::Setup;
 use stomp_test::expect::{ANY, either, failed, frame, waiting, whole};
 
-/// field case B112
 #[test]
 fn one_message_can_hold_several_frames_and_one_frame_take_several_messages() {
     let bytes = b"MESSAGE\nmessage-id:21\ncontent-length:1\n\n0\0\n\
@@ -25,7 +24,6 @@ fn one_message_can_hold_several_frames_and_one_frame_take_several_messages() {
     }
 }
 
-/// field case B114
 #[test]
 fn text_and_binary_messages_can_mix_inside_a_frame() {
     for version in ANY {
@@ -38,7 +36,6 @@ fn text_and_binary_messages_can_mix_inside_a_frame() {
     }
 }
 
-/// field case B114, on the way out
 #[test]
 fn a_frame_goes_as_text_if_all_of_it_is_utf_8_and_as_binary_if_not() {
     let mut client = connected(HeartBeat::default());
@@ -55,7 +52,6 @@ fn a_frame_goes_as_text_if_all_of_it_is_utf_8_and_as_binary_if_not() {
     }
 }
 
-/// field case B115
 #[test]
 fn a_message_that_lost_its_nul_is_incomplete_and_is_not_mended() {
     for version in ANY {
@@ -66,7 +62,6 @@ fn a_message_that_lost_its_nul_is_incomplete_and_is_not_mended() {
     }
 }
 
-/// field case B116
 #[test]
 fn a_subprotocol_is_one_that_was_offered_the_best_both_speak_or_none() {
     let all = VersionSet::ALL;
@@ -99,7 +94,6 @@ fn a_subprotocol_is_one_that_was_offered_the_best_both_speak_or_none() {
     assert_eq!(verify(VersionSet::EMPTY, Some("mqtt")), Answer::Unsolicited(None));
 }
 
-/// field case B118
 #[test]
 fn the_wrappers_of_sockjs_are_no_stomp() {
     for version in ANY {
@@ -113,7 +107,6 @@ fn the_wrappers_of_sockjs_are_no_stomp() {
     }
 }
 
-/// field case B119
 #[test]
 fn a_beat_is_a_message_that_holds_a_line_end_and_messages_without_bytes_are_none() {
     let second = Duration::from_secs(1);

@@ -60,7 +60,7 @@ fn nack_covers_the_earlier_ones_that_are_still_open() {
     assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"), "requirement A-014");
 }
 
-/// requirements A-001 to A-003, field cases B81 and B82
+/// requirements A-001 to A-003
 #[test]
 fn each_version_requires_its_own_headers() {
     let subscription = r#"name: "subscription""#;
@@ -177,7 +177,7 @@ fn an_ack_of_auto_mode_is_none_that_is_open() {
     assert_eq!(broker.events(), ["ACK #1 [1, 3]"]);
 }
 
-/// requirement A-011, field case B82
+/// requirement A-011
 #[test]
 fn on_1_1_message_and_subscription_must_belong_together() {
     // LENIENT looks at the message-id alone.
@@ -227,7 +227,7 @@ fn on_1_0_the_oldest_delivery_of_that_id_is_meant() {
     assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
-/// requirement A-013, field case B80
+/// requirement A-013
 #[test]
 fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
     let mut broker = ServerEnd::connected_with(speaking(Dialect::SPEC), V1_2);

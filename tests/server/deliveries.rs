@@ -86,7 +86,7 @@ fn content_length_is_there_with_a_body_unless_left_out_on_request() {
     }
 }
 
-/// requirements S-005, S-008, M-006, M-009, field case B27
+/// requirements S-005, S-008, M-006, M-009
 #[test]
 fn a_relayed_send_keeps_all_headers_but_those_of_the_server() {
     let owned = "subscription:9\nmessage-id:9\nack:9\nreceipt:9\n";

@@ -36,7 +36,7 @@ fn written_at(broker: &mut ServerEnd, milliseconds: u64) -> Vec<String> {
     broker.written()
 }
 
-/// requirements HB-002 to HB-006, field case B68
+/// requirements HB-002 to HB-006
 #[test]
 fn each_direction_is_the_larger_wish_or_nothing() {
     for (theirs, ours, outgoing, incoming) in [
@@ -127,7 +127,7 @@ fn a_beat_never_lands_inside_a_frame() {
     }
 }
 
-/// requirement HB-012, field case B63
+/// requirement HB-012
 #[test]
 fn there_is_no_beat_before_connected() {
     let mut broker = ServerEnd::new(ServerConfig::default());
@@ -174,7 +174,6 @@ fn a_session_that_has_ended_waits_for_the_end_of_the_stream_only() {
     assert_eq!(broker.deadline(), Some(5000));
 }
 
-/// field case B72
 #[test]
 fn a_server_may_beat_in_every_interval() {
     let config = timing(|timing| timing.policy = HeartBeatPolicy::Always);
@@ -303,7 +302,7 @@ fn a_client_that_has_left_is_not_silent() {
     assert_eq!(broker.deadline(), None, "nothing to wake up for");
 }
 
-/// requirement HB-015, field case B66
+/// requirement HB-015
 #[test]
 fn beats_that_were_not_agreed_do_no_harm() {
     let mut broker = ServerEnd::connected(V1_2);

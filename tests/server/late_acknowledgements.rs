@@ -52,7 +52,7 @@ fn the_message_id_of_what_is_settled_is_no_late_ack() {
     }
 }
 
-/// requirement U-006: ACK after UNSUBSCRIBE; field case B86
+/// requirement U-006: ACK after UNSUBSCRIBE
 #[test]
 fn a_late_ack_settles_in_the_mode_of_its_delivery() {
     for version in [V1_0, V1_1, V1_2] {

@@ -67,7 +67,6 @@ fn default_limits_of_a_server_stay_small() {
     ends(|_| {}, &[], &counted((16 << 20) + 1), kind, "body too large");
 }
 
-/// field case B122
 #[test]
 fn before_login_the_budget_is_smaller() {
     let connect = |len: usize| {
@@ -163,7 +162,7 @@ fn open_deliveries_are_bounded_and_auto_ones_are_not() {
     assert_eq!(broker.server.unacknowledged(), 2);
 }
 
-/// requirement T-014, field case B104
+/// requirement T-014
 #[test]
 fn transactions_are_bounded_in_number_frames_and_bytes() {
     let begin = |name: usize| format!("BEGIN\ntransaction:t{name}\n\n\0");
@@ -209,7 +208,7 @@ fn acks_in_a_transaction_count_as_its_frames() {
     assert_eq!(broker.written(), [broker.refusal_for("r", "more than 1 frames in a transaction")]);
 }
 
-/// requirement F-030, field case B31
+/// requirement F-030
 #[test]
 fn another_protocol_is_told_at_its_first_bytes_and_gets_no_answer() {
     for (bytes, foreign) in [

@@ -5,7 +5,7 @@ use stomp_proto::server::Responder;
 use stomp_test::server_end::{ServerEnd, error_for};
 use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
-/// requirements B-020, RC-001, RC-002, RC-004, field case B92
+/// requirements B-020, RC-001, RC-002, RC-004
 #[test]
 fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
     for version in [V1_0, V1_1, V1_2] {
@@ -86,7 +86,7 @@ fn receipts_go_out_in_the_order_of_the_confirmations() {
     assert_eq!(broker.written(), [receipt("c"), receipt("b"), receipt("a")]);
 }
 
-/// requirements RC-005, ER-005, ER-007, field case B93
+/// requirements RC-005, ER-005, ER-007
 #[test]
 fn a_request_gets_a_receipt_or_an_error_and_nothing_comes_after_the_error() {
     let mut broker = ServerEnd::connected(V1_2);

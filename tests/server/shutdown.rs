@@ -11,7 +11,7 @@ fn failed() -> ServerEnd {
     broker
 }
 
-/// requirement ER-002, field cases B124 and B125
+/// requirement ER-002
 #[test]
 fn error_leaves_before_the_stream_is_ended() {
     let mut broker = failed();
@@ -224,7 +224,7 @@ fn what_is_shown_is_how_things_stand() {
     assert_eq!(format!("{accept:?}"), shown);
 }
 
-/// requirement C-009, field case B128
+/// requirement C-009
 #[test]
 fn no_credential_is_ever_shown() {
     let connect = "CONNECT\naccept-version:9\nlogin:u\npasscode:hush1\nAuthorization:hush2\n\n\0";

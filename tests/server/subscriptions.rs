@@ -174,7 +174,7 @@ fn a_broker_can_name_a_subscription_while_it_matters() {
     assert_eq!(broker.server.subscription_name(handle), None);
 }
 
-/// requirements SU-001, field case B108
+/// requirements SU-001
 #[test]
 fn a_subscription_has_a_destination() {
     for (line, name, place, why) in [

@@ -66,7 +66,7 @@ fn abort_drops_the_sends_and_gives_the_deliveries_back() {
     }
 }
 
-/// requirement T-011, field case B102
+/// requirement T-011
 #[test]
 fn what_a_transaction_settles_is_settled_by_nothing_else() {
     for version in [V1_0, V1_1, V1_2] {
@@ -154,7 +154,7 @@ fn an_aborted_settlement_of_an_ended_subscription_is_open_again() {
     assert_eq!(broker.events(), ["ACK #0 [1]"]);
 }
 
-/// requirements T-001, T-006, T-007, S-007, field case B100
+/// requirements T-001, T-006, T-007, S-007
 #[test]
 fn a_frame_names_a_transaction_that_is_open() {
     for version in [V1_0, V1_1, V1_2] {

@@ -1,13 +1,13 @@
-//! Field cases about limits and the end of a session.
+//! Faults of real STOMP software in limits and the end of a session.
 
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event, Responder, Server};
 use stomp_proto::{RequestError, ServerConfig};
 use stomp_test::server_end::{ServerEnd, refused};
 use stomp_test::{NOTHING, V1_2, ms, receipt};
 
-/// B120: header flood
+/// The case: header flood
 #[test]
-fn b120_a_flood_of_headers_ends_before_the_head_does() {
+fn a_flood_of_headers_ends_before_the_head_does() {
     let mut broker = ServerEnd::new(ServerConfig::default());
     broker.feed("CONNECT\n");
     for number in 1..=128 {
@@ -26,9 +26,9 @@ fn b120_a_flood_of_headers_ends_before_the_head_does() {
     assert_eq!(broker.written(), [broker.refusal("unknown command")]);
 }
 
-/// B122: smaller budget before login
+/// The case: smaller budget before login
 #[test]
-fn b122_a_client_without_login_cannot_fill_the_memory() {
+fn a_client_without_login_cannot_fill_the_memory() {
     let padding = "x-pad:aaaaaaaa\n";
     let mut broker = ServerEnd::new(ServerConfig::default());
     broker.feed("CONNECT\naccept-version:1.2\n");
@@ -46,9 +46,9 @@ fn b122_a_client_without_login_cannot_fill_the_memory() {
     assert!(told[0].contains("HeadTooLong { limit: 16384 }"), "{told:?}");
 }
 
-/// B123: defaults too small for honest peers
+/// The case: defaults too small for honest peers
 #[test]
-fn b123_a_token_fits_into_connect_and_megabytes_into_a_send() {
+fn a_token_fits_into_connect_and_megabytes_into_a_send() {
     let token = "a".repeat(12_000);
     let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
     let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
@@ -65,9 +65,9 @@ fn b123_a_token_fits_into_connect_and_megabytes_into_a_send() {
     assert_eq!(frame.headers().get("selector").as_deref(), Some(&*selector));
 }
 
-/// B124: ERROR without closing
+/// The case: ERROR without closing
 #[test]
-fn b124_error_is_the_last_frame() {
+fn error_is_the_last_frame() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("0", "auto");
     broker.server.fail(None::<Responder>, &ErrorResponse::new("x"));
@@ -78,9 +78,9 @@ fn b124_error_is_the_last_frame() {
     assert!(broker.has_closed_write());
 }
 
-/// B125: ERROR lost because the close came first
+/// The case: ERROR lost because the close came first
 #[test]
-fn b125_output_first_then_the_close() {
+fn output_first_then_the_close() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("not_found"));
     assert_eq!(broker.events(), ["CLOSED Failed: not_found []"]);
@@ -95,9 +95,9 @@ fn b125_output_first_then_the_close() {
     assert!(broker.is_finished());
 }
 
-/// B126: close without DISCONNECT, and work lost on DISCONNECT
+/// The case: close without DISCONNECT, and work lost on DISCONNECT
 #[test]
-fn b126_what_came_before_the_end_is_worked_on() {
+fn what_came_before_the_end_is_worked_on() {
     let sends = "SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0";
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(format!("{sends}DISCONNECT\nreceipt:77\n\n\0"));
@@ -116,9 +116,9 @@ fn b126_what_came_before_the_end_is_worked_on() {
     assert_eq!(broker.events(), ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED Eof []"]);
 }
 
-/// B128: ERROR without message header, or with secrets
+/// The case: ERROR without message header, or with secrets
 #[test]
-fn b128_an_error_has_a_message_and_no_secrets() {
+fn an_error_has_a_message_and_no_secrets() {
     for connect in [
         "CONNECT\naccept-version:7\npasscode:hush\nlogin:hush\n\n\0",
         "CONNECT\naccept-version:1.2\npasscode:hush\nlogin:hush\nheart-beat:hush\n\n\0",

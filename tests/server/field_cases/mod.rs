@@ -1,4 +1,4 @@
-//! What goes wrong in real STOMP software: one test for each field case that a server answers for,
+//! What goes wrong in real STOMP software: one test for each known fault that a server answers for,
 //! with the bytes of the case.
 
 mod bounds;

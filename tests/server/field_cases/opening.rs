@@ -1,4 +1,4 @@
-//! Field cases about CONNECT and heart-beats.
+//! Faults of real STOMP software in CONNECT and heart-beats.
 
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::{HeartBeat, ServerConfig, VersionSet};
@@ -21,9 +21,9 @@ fn beating(connect: &str, ours: HeartBeat) -> (ServerEnd, String) {
     (broker, connected)
 }
 
-/// B54: CONNECT without accept-version
+/// The case: CONNECT without accept-version
 #[test]
-fn b54_a_plain_1_0_client_is_let_in() {
+fn a_plain_1_0_client_is_let_in() {
     let mut broker = opened("CONNECT\nlogin:guest\npasscode:guest\n\n\0");
     assert_eq!(broker.events(), ["CONNECT 1.0"]);
     broker.accept(
@@ -47,9 +47,9 @@ fn b54_a_plain_1_0_client_is_let_in() {
     assert!(broker.has_closed_write());
 }
 
-/// B57: no common version
+/// The case: no common version
 #[test]
-fn b57_the_error_lists_the_versions_and_the_connection_ends() {
+fn the_error_lists_the_versions_and_the_connection_ends() {
     let mut broker = opened("CONNECT\naccept-version:2.0,2.1\nhost:/\n\n\0");
     assert_eq!(
         broker.events(),
@@ -61,9 +61,9 @@ fn b57_the_error_lists_the_versions_and_the_connection_ends() {
     assert!(broker.has_closed_write());
 }
 
-/// B59: misspelt negotiation header
+/// The case: misspelt negotiation header
 #[test]
-fn b59_what_is_not_accept_version_asks_for_nothing() {
+fn what_is_not_accept_version_asks_for_nothing() {
     for header in ["accepted-version", "version", "Accept-Version"] {
         let mut broker = opened(&format!("CONNECT\n{header}:1.2\nhost:/\n\n\0"));
         assert_eq!(broker.events(), ["CONNECT 1.0"]);
@@ -72,9 +72,9 @@ fn b59_what_is_not_accept_version_asks_for_nothing() {
     }
 }
 
-/// B61: STOMP command as alias of CONNECT
+/// The case: STOMP command as alias of CONNECT
 #[test]
-fn b61_stomp_is_handled_as_connect_is() {
+fn stomp_is_handled_as_connect_is() {
     let head = "accept-version:1.1,1.2\nhost:/\npasscode:a\\tb\n\n\0";
     let answers = ["CONNECT", "STOMP"].map(|command| {
         let mut broker = opened(&format!("{command}\n{head}"));
@@ -86,9 +86,9 @@ fn b61_stomp_is_handled_as_connect_is() {
     assert_eq!(answers[0], ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
 }
 
-/// B62: frame before CONNECT, or a second CONNECT
+/// The case: frame before CONNECT, or a second CONNECT
 #[test]
-fn b62_connect_comes_first_and_once() {
+fn connect_comes_first_and_once() {
     for (frame, command) in [
         ("SEND\ndestination:/queue/foo\n\nhello\0", "Send"),
         ("DISCONNECT\n\n\0", "Disconnect"),
@@ -111,9 +111,9 @@ fn b62_connect_comes_first_and_once() {
     assert_eq!(broker.events(), ["SEND /q \"x\""], "pipelined frames are fine");
 }
 
-/// B63: EOL before CONNECTED
+/// The case: EOL before CONNECTED
 #[test]
-fn b63_the_first_byte_of_the_server_is_that_of_connected() {
+fn the_first_byte_of_the_server_is_that_of_connected() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\nheart-beat:10,10\n\n\0";
     let mut broker = opened(connect);
     assert_eq!(broker.events(), ["CONNECT 1.2"]);
@@ -125,18 +125,18 @@ fn b63_the_first_byte_of_the_server_is_that_of_connected() {
     assert_eq!(broker.take(1), "C");
 }
 
-/// B64: session and server are optional; ours always sends `session`, `server` only on request
+/// The case: session and server are optional; ours always sends `session`, `server` only on request
 #[test]
-fn b64_the_name_of_the_server_can_be_hidden() {
+fn the_name_of_the_server_can_be_hidden() {
     let mut broker = opened("CONNECT\naccept-version:1.1\nhost:/\n\n\0");
     assert_eq!(broker.events(), ["CONNECT 1.1"]);
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.1\nsession:s\nheart-beat:0,0\n\n\0"]);
 }
 
-/// B65: silent or slow peer before CONNECT
+/// The case: silent or slow peer before CONNECT
 #[test]
-fn b65_the_time_for_connect_is_that_of_the_whole_frame() {
+fn the_time_for_connect_is_that_of_the_whole_frame() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
     let mut silent = opened("");
     silent.at(10_000);
@@ -161,9 +161,9 @@ fn b65_the_time_for_connect_is_that_of_the_whole_frame() {
     assert_eq!((busy.events(), busy.deadline()), (vec![], None));
 }
 
-/// B66: missing header means 0,0
+/// The case: missing header means 0,0
 #[test]
-fn b66_no_heart_beat_header_no_heart_beats() {
+fn no_heart_beat_header_no_heart_beats() {
     let ours = HeartBeat { outgoing: 1000, incoming: 1000 };
     let (mut broker, connected) = beating("CONNECT\naccept-version:1.2\nhost:/\n\n\0", ours);
     assert_eq!(connected, "CONNECTED\nversion:1.2\nsession:s\nheart-beat:1000,1000\n\n\0");
@@ -173,9 +173,9 @@ fn b66_no_heart_beat_header_no_heart_beats() {
     assert_eq!((broker.events(), broker.written(), broker.deadline()), (vec![], vec![], None));
 }
 
-/// B68: directions mixed up, or no maximum taken
+/// The case: directions mixed up, or no maximum taken
 #[test]
-fn b68_each_direction_has_its_own_numbers() {
+fn each_direction_has_its_own_numbers() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\nheart-beat:1000,5000\n\n\0";
     for (wants, incoming) in [(0, None), (3000, Some(ms(3000)))] {
         let (broker, connected) = beating(connect, HeartBeat { outgoing: 10_000, incoming: wants });
@@ -185,9 +185,9 @@ fn b68_each_direction_has_its_own_numbers() {
     }
 }
 
-/// B70: receiver without an error margin; sender too late
+/// The case: receiver without an error margin; sender too late
 #[test]
-fn b70_a_late_beat_is_forgiven_and_ours_are_early() {
+fn a_late_beat_is_forgiven_and_ours_are_early() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\nheart-beat:1000,1000\n\n\0";
     let (mut broker, _) = beating(connect, HeartBeat { outgoing: 1000, incoming: 1000 });
     for at in [1005, 2010, 4000, 6490] {
@@ -202,9 +202,9 @@ fn b70_a_late_beat_is_forgiven_and_ours_are_early() {
     assert_eq!((broker.now, broker.written()), (ms(750), vec!["\n".to_owned()]));
 }
 
-/// B71: what counts as activity
+/// The case: what counts as activity
 #[test]
-fn b71_half_a_frame_is_activity_and_the_clocks_are_two() {
+fn half_a_frame_is_activity_and_the_clocks_are_two() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\nheart-beat:1000,1000\n\n\0";
     let (mut broker, _) = beating(connect, HeartBeat { outgoing: 1000, incoming: 1000 });
     broker.feed("SEND\ndestination:/q\ncontent-length:100000\n\n");
@@ -223,9 +223,9 @@ fn b71_half_a_frame_is_activity_and_the_clocks_are_two() {
     assert_eq!(told, ["CLOSED PeerSilent []"], "12,000 + 2,500: what goes out is no answer");
 }
 
-/// B76: server rounds or clamps the interval
+/// The case: server rounds or clamps the interval
 #[test]
-fn b76_the_server_reckons_with_the_numbers_it_announced() {
+fn the_server_reckons_with_the_numbers_it_announced() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\nheart-beat:1999,1500\n\n\0";
     let (mut broker, connected) = beating(connect, HeartBeat { outgoing: 1000, incoming: 1000 });
     assert_eq!(connected, "CONNECTED\nversion:1.2\nsession:s\nheart-beat:1000,1000\n\n\0");

@@ -1,4 +1,4 @@
-//! Field cases about ACK and NACK.
+//! Faults of real STOMP software in ACK and NACK.
 
 use stomp_proto::RequestError;
 use stomp_proto::server::{Delivery, Dialect, Event};
@@ -11,9 +11,9 @@ fn named(message_id: &str, ack_id: &str) -> Delivery {
     Delivery::builder("/q").message_id(message_id).ack_id(ack_id).body("x").build()
 }
 
-/// B80: the 1.2 ACK id comes from MESSAGE.ack, not message-id
+/// The case: the 1.2 ACK id comes from MESSAGE.ack, not message-id
 #[test]
-fn b80_on_1_2_the_ack_header_is_what_counts() {
+fn on_1_2_the_ack_header_is_what_counts() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("s", "client");
     let message = broker.send(0, &named("ID:A", "ID:B"), 1);
@@ -35,9 +35,9 @@ fn b80_on_1_2_the_ack_header_is_what_counts() {
     }
 }
 
-/// B81: server reads or writes the wrong header
+/// The case: server reads or writes the wrong header
 #[test]
-fn b81_message_carries_ack_and_ack_carries_id() {
+fn message_carries_ack_and_ack_carries_id() {
     for command in ["ACK", "NACK"] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.subscribe("s", "client-individual");
@@ -58,9 +58,9 @@ fn b81_message_carries_ack_and_ack_carries_id() {
     }
 }
 
-/// B82: 1.1 needs subscription too; `Net::Stomp` leaves it out, see the dialects
+/// The case: 1.1 needs subscription too; `Net::Stomp` leaves it out, see the dialects
 #[test]
-fn b82_on_1_1_the_pair_is_needed() {
+fn on_1_1_the_pair_is_needed() {
     for (version, lines, told) in [
         (V1_1, "subscription:0\nmessage-id:7\n", "ACK #0 [1]"),
         (V1_1, "subscription:1\nmessage-id:7\n", "CLOSED Protocol(WrongSubscription(Ack)) [1]"),
@@ -79,9 +79,9 @@ fn b82_on_1_1_the_pair_is_needed() {
     }
 }
 
-/// B84: SUBSCRIBE without ack, or with an unknown mode
+/// The case: SUBSCRIBE without ack, or with an unknown mode
 #[test]
-fn b84_no_mode_is_auto_and_an_unknown_one_an_error() {
+fn no_mode_is_auto_and_an_unknown_one_an_error() {
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SUBSCRIBE\nid:0\ndestination:/q\n\n\0");
@@ -102,9 +102,9 @@ fn b84_no_mode_is_auto_and_an_unknown_one_an_error() {
     assert_eq!(lenient.events(), ["SUBSCRIBE #0 /q client-individual"]);
 }
 
-/// B86: ACK after UNSUBSCRIBE; id reused with another mode
+/// The case: ACK after UNSUBSCRIBE; id reused with another mode
 #[test]
-fn b86_a_late_ack_settles_what_was_delivered_then() {
+fn a_late_ack_settles_what_was_delivered_then() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("0", "client");
     broker.send(0, &named("m1", "older-delivery"), 1);
@@ -121,9 +121,9 @@ fn b86_a_late_ack_settles_what_was_delivered_then() {
     assert_eq!(broker.server.unacknowledged(), 1);
 }
 
-/// B88: auto mode loses messages on a dead connection
+/// The case: auto mode loses messages on a dead connection
 #[test]
-fn b88_nothing_is_consumed_on_a_transport_that_is_dead() {
+fn nothing_is_consumed_on_a_transport_that_is_dead() {
     for mode in ["auto", "client"] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.subscribe("0", mode);
@@ -137,9 +137,9 @@ fn b88_nothing_is_consumed_on_a_transport_that_is_dead() {
     }
 }
 
-/// B90: NACK on 1.0 and meaning of NACK
+/// The case: NACK on 1.0 and meaning of NACK
 #[test]
-fn b90_nack_is_unknown_on_1_0_and_its_consequence_the_applications() {
+fn nack_is_unknown_on_1_0_and_its_consequence_the_applications() {
     let mut strict = ServerEnd::connected_with(speaking(Dialect::SPEC), V1_0);
     strict.feed("NACK\nmessage-id:1\nreceipt:n\n\n\0");
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Field cases about receipts, transactions, subscription ids and destinations.
+//! Faults of real STOMP software in receipts, transactions, subscription ids and destinations.
 
 use stomp_proto::server::Delivery;
 use stomp_test::server_end::{ServerEnd, limited, refused};
@@ -6,9 +6,9 @@ use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
 
 use crate::errors::assert_refusal;
 
-/// B92: receipt-id emitted twice
+/// The case: receipt-id emitted twice
 #[test]
-fn b92_one_receipt_with_one_header() {
+fn one_receipt_with_one_header() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r1\n\n\0");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto"]);
@@ -16,9 +16,9 @@ fn b92_one_receipt_with_one_header() {
     assert_eq!(broker.written(), ["RECEIPT\nreceipt-id:r1\n\n\0"]);
 }
 
-/// B93: RECEIPT and ERROR for the same frame
+/// The case: RECEIPT and ERROR for the same frame
 #[test]
-fn b93_one_or_the_other() {
+fn a_request_gets_a_receipt_or_an_error_and_never_both() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("SEND\nreceipt:m-1\n\nno destination\0");
     let closed = r#"CLOSED Protocol(MissingHeader { command: Send, name: "destination" }) []"#;
@@ -27,9 +27,9 @@ fn b93_one_or_the_other() {
     assert!(broker.has_closed_write());
 }
 
-/// B96: first MESSAGE versus the SUBSCRIBE receipt
+/// The case: first MESSAGE versus the SUBSCRIBE receipt
 #[test]
-fn b96_the_receipt_comes_first() {
+fn the_receipt_comes_first() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:sub-r\n\n\0");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto"]);
@@ -42,9 +42,9 @@ fn b96_the_receipt_comes_first() {
     assert_eq!(broker.written(), ["RECEIPT\nreceipt-id:sub-r\n\n\0", message]);
 }
 
-/// B98: client call order under pipelining
+/// The case: client call order under pipelining
 #[test]
-fn b98_frames_of_one_read_are_worked_on_in_their_order() {
+fn frames_of_one_read_are_worked_on_in_their_order() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(
         "BEGIN\ntransaction:t\n\n\0SEND\ndestination:/q\ntransaction:t\n\nx\0\
@@ -56,9 +56,9 @@ fn b98_frames_of_one_read_are_worked_on_in_their_order() {
     assert_eq!(broker.written(), [receipt("c")]);
 }
 
-/// B100: unknown transaction
+/// The case: unknown transaction
 #[test]
-fn b100_a_frame_of_an_unknown_transaction_is_never_run_outside_it() {
+fn a_frame_of_an_unknown_transaction_is_never_run_outside_it() {
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SEND\ndestination:/q\ntransaction:nope\n\nx\0");
@@ -72,9 +72,9 @@ fn b100_a_frame_of_an_unknown_transaction_is_never_run_outside_it() {
     }
 }
 
-/// B102: double settlement on COMMIT; here the second one is ignored
+/// The case: double settlement on COMMIT; here the second one is ignored
 #[test]
-fn b102_a_delivery_is_settled_once_and_others_are_left_alone() {
+fn a_delivery_is_settled_once_and_others_are_left_alone() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("0", "client-individual");
     let named = |ack: &str| Delivery::builder("/q").ack_id(ack).body("x").build();
@@ -87,9 +87,9 @@ fn b102_a_delivery_is_settled_once_and_others_are_left_alone() {
     assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "settled by the first");
 }
 
-/// B104: unbounded transactions
+/// The case: unbounded transactions
 #[test]
-fn b104_a_transaction_does_not_grow_for_ever() {
+fn a_transaction_does_not_grow_for_ever() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("BEGIN\ntransaction:t\n\n\0");
     let send = "SEND\ndestination:/q\ntransaction:t\n\nx\0";
@@ -119,9 +119,9 @@ fn b104_a_transaction_does_not_grow_for_ever() {
     assert_eq!(broker.events(), [format!("CLOSED Protocol({limit}) []")], "their heads count too");
 }
 
-/// B106: subscription ids: missing, empty, duplicate
+/// The case: subscription ids: missing, empty, duplicate
 #[test]
-fn b106_ids_are_required_and_unique_from_1_1_on() {
+fn ids_are_required_and_unique_from_1_1_on() {
     for version in [V1_1, V1_2] {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SUBSCRIBE\ndestination:/q\n\n\0");
@@ -142,9 +142,9 @@ fn b106_ids_are_required_and_unique_from_1_1_on() {
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /a auto", "UNSUBSCRIBE #0"]);
 }
 
-/// B108: empty destination; one that the broker does not like is the application's matter
+/// The case: empty destination; one that the broker does not like is the application's matter
 #[test]
-fn b108_a_destination_is_not_empty() {
+fn a_destination_is_not_empty() {
     for (frame, message) in [
         ("SUBSCRIBE\nid:1\ndestination:\nreceipt:r\n\n\0", "invalid destination"),
         ("SEND\ndestination:\nreceipt:r\n\nx\0", "invalid destination"),
