@@ -54,6 +54,7 @@ pub struct SendRequest<'a> {
 
 impl<'a> SendRequest<'a> {
     /// A message without further headers and without a body.
+    #[inline]
     pub fn new(destination: &'a str) -> Self {
         Self {
             destination,
@@ -76,6 +77,7 @@ impl<'a> SendRequest<'a> {
 
     /// Adds a header after the others; not one that the request
     /// [owns](SendRequest#headers-that-a-request-owns).
+    #[inline]
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self
@@ -89,6 +91,7 @@ impl<'a> SendRequest<'a> {
     }
 
     /// Sets the body. A large one is shared, not copied.
+    #[inline]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
@@ -112,11 +115,13 @@ impl<'a> SendRequest<'a> {
         self
     }
 
+    #[inline]
     pub(super) fn has_destination(&self) -> bool {
         let relayed = self.relayed.and_then(|frame| frame.headers().find(name::DESTINATION));
         !self.destination.is_empty() || relayed.is_some_and(|it| !it.raw_value().is_empty())
     }
 
+    #[inline]
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         match self.relayed {
             None => head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?,
@@ -238,12 +243,12 @@ impl SubscribeRequest<'_> {
 
     /// The headers that the request does not own: those of a relayed frame, then those of the caller.
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-        const OWNED: [&str; 5] =
-            [name::ID, name::DESTINATION, name::ACK, name::RECEIPT, name::CONTENT_LENGTH];
         let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.kept_of(frame));
         let relayed = relayed.map(|header| (header.name(), header.value()));
         let added = self.headers.iter().map(|(name, value)| (name.into(), value.into()));
-        relayed.filter(|(name, _)| !OWNED.contains(&&**name)).chain(added)
+        relayed
+            .filter(|(name, _)| !name::is_owned(Command::Subscribe, name.as_bytes()))
+            .chain(added)
     }
 }
 
@@ -283,30 +288,13 @@ impl From<SubscriptionHandle> for UnsubscribeRequest<'_> {
 }
 
 /// Refuses a header that the request owns: the table of [`SendRequest`].
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
 pub(super) fn check_headers<'a>(
     command: Command,
     mut names: impl Iterator<Item = &'a str>,
 ) -> Result<(), UsageError> {
-    let owned: &[_] = match command {
-        Command::Connect | Command::Stomp => {
-            &[name::ACCEPT_VERSION, name::HOST, name::LOGIN, name::PASSCODE, name::HEART_BEAT]
-        }
-        Command::Send => &[name::DESTINATION, name::TRANSACTION],
-        Command::Subscribe => &[name::ID, name::DESTINATION, name::ACK],
-        Command::Unsubscribe => &[name::ID],
-        Command::Ack | Command::Nack => {
-            &[name::ID, name::SUBSCRIPTION, name::MESSAGE_ID, name::TRANSACTION]
-        }
-        Command::Commit | Command::Abort => &[name::TRANSACTION],
-        Command::Begin
-        | Command::Disconnect
-        | Command::Connected
-        | Command::Message
-        | Command::Receipt
-        | Command::Error => &[],
-    };
-    let by_all = [name::RECEIPT, name::CONTENT_LENGTH];
-    match names.find(|name| owned.contains(name) || by_all.contains(name)) {
+    match names.find(|name| name::is_owned(command, name.as_bytes())) {
         Some(name) => Err(UsageError::OwnedHeader(SharedStr::new(name))),
         None => Ok(()),
     }
@@ -496,6 +484,7 @@ pub(super) struct ExtraHeaders<'a> {
 }
 
 impl<'a> ExtraHeaders<'a> {
+    #[inline]
     pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
         self.all.push((name, value));
     }
@@ -524,6 +513,7 @@ impl<'a> ExtraHeaders<'a> {
     }
 
     /// Writes the headers and, behind them, `receipt`.
+    #[inline]
     pub(super) fn write_with_receipt(
         &self,
         head: &mut HeadWriter<'_>,

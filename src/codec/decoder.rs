@@ -28,8 +28,7 @@ use crate::version::Version;
 /// decoder.finish()
 /// # }
 /// ```
-///
-/// Invariant: `inbox` is the buffer that `scanner` has scanned, without the bytes that it has consumed.
+// Invariant: `inbox` is the buffer that `scanner` has scanned, without the bytes that it has consumed.
 pub struct Decoder {
     scanner: Scanner,
     inbox: BytesMut,

@@ -1,5 +1,7 @@
 //! The header names that the protocol texts define.
 
+use super::command::Command;
+
 /// `accept-version`, in CONNECT: the versions the client speaks.
 pub const ACCEPT_VERSION: &str = "accept-version";
 /// `ack`: in SUBSCRIBE the acknowledgement mode, in a 1.2 MESSAGE the id for its ACK.
@@ -65,12 +67,35 @@ pub(crate) const DEFINED: [&str; 20] = [
     VERSION,
 ];
 
-/// Whether a header of a SEND or MESSAGE belongs to its session, so that another session that passes the
-/// message on writes it itself.
+/// Whether a session decides about this header of a frame that it writes, so that the application cannot
+/// add it.
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
+pub(crate) fn is_owned(command: Command, name: &[u8]) -> bool {
+    let owned: &[&str] = match command {
+        Command::Connect | Command::Stomp => {
+            &[ACCEPT_VERSION, HOST, LOGIN, PASSCODE, HEART_BEAT, RECEIPT]
+        }
+        Command::Send => &[DESTINATION, TRANSACTION, RECEIPT],
+        Command::Subscribe => &[ID, DESTINATION, ACK, RECEIPT],
+        Command::Unsubscribe => &[ID, RECEIPT],
+        Command::Ack | Command::Nack => &[ID, SUBSCRIPTION, MESSAGE_ID, TRANSACTION, RECEIPT],
+        Command::Begin | Command::Commit | Command::Abort => &[TRANSACTION, RECEIPT],
+        Command::Disconnect => &[RECEIPT],
+        Command::Connected => &[VERSION, SESSION, SERVER, HEART_BEAT],
+        // Also those of the SEND that it comes from: they belong to the session of the sender.
+        Command::Message => &[SUBSCRIPTION, MESSAGE_ID, ACK, DESTINATION, TRANSACTION, RECEIPT],
+        Command::Receipt => &[RECEIPT_ID],
+        Command::Error => &[RECEIPT_ID, MESSAGE, CONTENT_TYPE],
+    };
+    // Also on a frame without a body: a peer may read a body of that length (STOMP 1.2, "Body").
+    name == CONTENT_LENGTH.as_bytes() || owned.iter().any(|owned| owned.as_bytes() == name)
+}
+
+/// Whether a header of a SEND or MESSAGE belongs to its session, so that a relay leaves it out.
+#[inline]
 pub(crate) fn is_of_session(name: &[u8]) -> bool {
-    const OF_SESSION: [&str; 7] =
-        [SUBSCRIPTION, MESSAGE_ID, ACK, DESTINATION, CONTENT_LENGTH, RECEIPT, TRANSACTION];
-    OF_SESSION.iter().any(|of_session| *of_session.as_bytes() == *name)
+    is_owned(Command::Message, name)
 }
 
 /// Whether a header is a credential, which `Debug` hides. Case, and blanks around the name, are ignored.
