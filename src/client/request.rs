@@ -124,7 +124,9 @@ impl<'a> SendRequest<'a> {
     #[inline]
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         match self.relayed {
-            None => head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?,
+            None => {
+                head.inlined_header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?
+            }
             Some(frame) => relay(frame, &self.headers, head)?,
         }
         if let Some(transaction) = self.transaction {
@@ -520,7 +522,7 @@ impl<'a> ExtraHeaders<'a> {
         receipt: Option<ReceiptId>,
     ) -> Result<(), EncodeError> {
         for (name, value) in self.iter() {
-            head.header(name.as_bytes(), value.as_bytes())?;
+            head.inlined_header(name.as_bytes(), value.as_bytes())?;
         }
         if let Some(receipt) = receipt {
             receipt.write(head);

@@ -158,7 +158,7 @@ impl<'a, B: Buffer> FrameWriter<'a, B> {
         if name == CONTENT_LENGTH {
             self.check_content_length(value)?;
         }
-        self.head.header(name, value)?;
+        self.head.inlined_header(name, value)?;
         self.head_len = head_len;
         Ok(())
     }
@@ -329,11 +329,26 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     }
 
     /// Writes a header line. If that fails, nothing is written.
-    #[inline]
     pub(crate) fn header(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
-        if self.would_lose_blanks(value) || !put_plain(name, value, self.out) {
+        self.inlined_header(name, value)
+    }
+
+    /// [`HeadWriter::header`] for the few places that every message passes.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "it saves a call, and the check of a constant name")]
+    pub(crate) fn inlined_header(&mut self, name: &[u8], value: &[u8]) -> Result<(), EncodeError> {
+        if name.is_empty()
+            || !needs_no_escape(name)
+            || !needs_no_escape(value)
+            || self.would_lose_blanks(value)
+        {
             return self.escaped_header(name, value);
         }
+        let out = &mut *self.out;
+        out.append_bytes(name);
+        out.append_bytes(b":");
+        out.append_bytes(value);
+        out.append_bytes(b"\n");
         Ok(())
     }
 
@@ -445,18 +460,6 @@ impl HeadWriter<'_> {
     pub(crate) fn is_same_in_every_version(header: Header<'_>) -> bool {
         is_plain(header.raw_name(), header.raw_value()) && !starts_with_blank(header.raw_value())
     }
-}
-
-/// Writes a header line that needs no escape, as nearly all do. Returns `false` for any other.
-fn put_plain(name: &[u8], value: &[u8], out: &mut impl Buffer) -> bool {
-    if name.is_empty() || !needs_no_escape(name) || !needs_no_escape(value) {
-        return false;
-    }
-    out.append_bytes(name);
-    out.append_bytes(b":");
-    out.append_bytes(value);
-    out.append_bytes(b"\n");
-    true
 }
 
 /// Whether a header has a name, and needs no escape in any version.
