@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use super::config::{ClientConfig, ConnectCommand, VersionMismatch};
 use super::request::check_headers;
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::escape::EscapeRules;
+use crate::frame::text::EscapeRules;
 use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
 use crate::session::{HeartBeat, ProtocolError, UsageError};
 use crate::version::{Version, VersionSet};

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use crate::codec::HeadWriter;
-use crate::frame::{Command, name, value};
+use crate::frame::{Command, name, text};
 use crate::session::connection::Connection;
 use crate::session::keep_alive::{KeepAlive, Timer};
 use crate::session::{
@@ -250,7 +250,7 @@ impl<I: Instant> ReceiptDeadlines<I> {
 pub(super) fn own_number(text: &[u8]) -> Option<u64> {
     match text {
         [b'0', ..] => None,
-        digits => value::decimal(digits),
+        digits => text::decimal(digits),
     }
 }
 

@@ -125,7 +125,7 @@ impl<'a> SendRequest<'a> {
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         match self.relayed {
             None => {
-                head.inlined_header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?
+                head.inlined_header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?;
             }
             Some(frame) => relay(frame, &self.headers, head)?,
         }

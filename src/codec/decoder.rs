@@ -156,7 +156,10 @@ impl Decoder {
     /// Skips line ends and finds the next frame. The caller has to take its bytes from the inbox next.
     #[inline]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
-        if self.scanner.skip_body(&self.inbox) {
+        // Every turn of a driver ends with a poll that finds nothing.
+        if (self.inbox.is_empty() && self.is_between_frames())
+            || self.scanner.skip_body(&self.inbox)
+        {
             return Ok(None);
         }
         loop {

@@ -246,7 +246,8 @@ impl Scanner {
     }
 
     /// Finds what is at the start of `buffer`, and counts it as consumed.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "each caller matches the result again")]
     pub(super) fn scan(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
         let found = self.step(buffer);
         match &found {

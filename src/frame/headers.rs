@@ -86,14 +86,17 @@ impl<'a> Headers<'a> {
     #[inline]
     pub(crate) fn positions<const N: usize>(self, names: [&str; N]) -> [u32; N] {
         let mut found = [Self::NOWHERE; N];
-        let mut position = u32::try_from(self.spans.len()).unwrap_or(Self::NOWHERE);
-        // From the last line to the first: the first entry counts and overwrites the later ones.
-        for span in self.spans.iter().rev() {
-            position -= 1;
+        let mut missing = N;
+        for (span, position) in self.spans.iter().zip(0..) {
             for (entry, name) in found.iter_mut().zip(names) {
-                if span.is_named(name, self.head) {
+                if *entry == Self::NOWHERE && span.is_named(name, self.head) {
                     *entry = position;
+                    missing -= 1;
+                    break;
                 }
+            }
+            if missing == 0 {
+                break;
             }
         }
         found

@@ -177,7 +177,8 @@ impl<I: Instant> Connection<I> {
 
     /// Finds the next frame; [`take_frame`](Self::take_frame) takes it. `None`: no whole frame has come. The
     /// error says how the session ends, and comes after all frames.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the result is large, and matched at once")]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, CloseReason> {
         let end = match self.inbox.find_frame() {
             Ok(Some(layout)) => return Ok(Some(layout)),

@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::{BufMut, BytesMut};
 
 use crate::codec::put_decimal;
-use crate::frame::value::BLANKS;
+use crate::version::BLANKS;
 
 /// What one end says about heart-beats in CONNECT or CONNECTED.
 ///
