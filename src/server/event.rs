@@ -7,8 +7,8 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use super::config::{AckScope, ConnectEscapes};
 use super::deliveries::UnackedDelivery;
-use super::dialect::{AckScope, ConnectEscapes};
 use super::subscriptions::SubscriptionId;
 use crate::frame::escape::EscapeRules;
 use crate::frame::{AckMode, Headers, SharedStr, name};

@@ -2,11 +2,11 @@
 
 use bytes::BytesMut;
 
+use super::config::HeartBeatOn1_0;
 use super::deliveries::Remembered;
-use super::dialect::HeartBeatOn1_0;
-use super::endpoint::Server;
 use super::event::{ConnectFrame, Event};
 use super::event::{ConnectResponder, ConnectResponse};
+use super::server::Server;
 use super::state::{Handshake, Phase};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{HeaderEncoding, SharedStr, name};

@@ -15,32 +15,32 @@
 mod config;
 mod deliveries;
 mod delivery;
-mod dialect;
-mod endpoint;
 mod error_frame;
 mod event;
 mod handshake;
 mod outgoing;
 mod recent;
 mod requests;
+#[expect(clippy::module_inception, reason = "the file is named after its type")]
+mod server;
 mod slots;
 mod state;
 mod subscriptions;
 mod transactions;
 
+pub use config::{
+    AckInAuto, AckScope, ConnectEscapes, Dialect, HeartBeatOn1_0, MissingIdOn1_0, SubscriptionOn1_0,
+};
 pub use config::{FrameEnd, ServerConfig};
 pub use deliveries::{DeliveryTag, UnackedDelivery};
 pub use delivery::{Delivery, DeliveryBuilder};
-pub use dialect::{
-    AckInAuto, AckScope, ConnectEscapes, Dialect, HeartBeatOn1_0, MissingIdOn1_0, SubscriptionOn1_0,
-};
-pub use endpoint::Server;
 pub use event::{
     AckFrame, ConnectFrame, DisconnectFrame, Event, SendFrame, SubscribeFrame,
     TransactionOperation, UnsubscribeFrame,
 };
 pub use event::{ConnectResponder, ConnectResponse, ErrorResponse, Responder};
 pub use outgoing::Delivered;
+pub use server::Server;
 pub use subscriptions::SubscriptionId;
 
 pub use crate::session::Tolerance;

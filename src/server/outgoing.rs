@@ -2,12 +2,12 @@
 
 use bytes::BytesMut;
 
+use super::config::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::deliveries::{ChosenIds, DeliveryTag, Receiver};
 use super::delivery::Delivery;
-use super::dialect::{AckInAuto, AckScope, SubscriptionOn1_0};
-use super::endpoint::Server;
 use super::error_frame::{self, ErrorFrame};
 use super::event::{Answers, ErrorResponse, Responder};
+use super::server::Server;
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use super::deliveries::{Lookup, Receiver, Search, UnackedDelivery};
-use super::endpoint::Server;
 use super::error_frame::ErrorFrame;
 use super::event::{
     AckFrame, Answers, DisconnectFrame, Event, Responder, SendFrame, SubscribeFrame,
     TransactionOperation, UnsubscribeFrame,
 };
+use super::server::Server;
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId, WireId};
 use super::transactions::HeldFrame;

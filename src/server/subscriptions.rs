@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::dialect::MissingIdOn1_0;
+use super::config::MissingIdOn1_0;
 use super::recent::{Fingerprint, Recent};
 use super::slots::{Index, Slots};
 use crate::frame::{AckMode, SharedStr};

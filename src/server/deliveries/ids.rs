@@ -5,7 +5,7 @@ use alloc::collections::btree_map::Entry;
 
 use super::Receiver;
 use crate::frame::{SharedStr, text};
-use crate::server::dialect::Dialect;
+use crate::server::config::Dialect;
 use crate::server::recent::{Fingerprint, Recent};
 use crate::server::slots::Index;
 use crate::version::Version;

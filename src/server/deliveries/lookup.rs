@@ -9,7 +9,7 @@
 
 use super::ids::{self, ChosenIdIndex};
 use super::{Deliveries, Hold, Open, Receiver};
-use crate::server::dialect::{AckInAuto, Dialect};
+use crate::server::config::{AckInAuto, Dialect};
 use crate::server::recent::Fingerprint;
 use crate::server::slots::Index;
 use crate::server::subscriptions::Subscriptions;

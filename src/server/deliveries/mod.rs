@@ -19,7 +19,7 @@ use self::ids::ChosenIdIndex;
 pub(super) use self::ids::{ChosenIds, MadeId, Remembered};
 pub(super) use self::lookup::{Lookup, Search};
 use self::tag_set::TagSet;
-use super::dialect::AckScope;
+use super::config::AckScope;
 use super::recent::Fingerprint;
 use super::slots::{Index, Slots};
 use super::subscriptions::SubscriptionId;

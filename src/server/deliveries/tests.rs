@@ -5,7 +5,7 @@ use alloc::format;
 use proptest::prelude::*;
 
 use super::*;
-use crate::server::dialect::Dialect;
+use crate::server::config::Dialect;
 
 fn receiver(index: Index, scope: AckScope) -> Receiver {
     let subscription = SubscriptionId::of_nobody(index.into(), index);

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 
+use super::config::Dialect;
 use super::config::{FrameEnd, ServerConfig};
 use super::deliveries::Deliveries;
-use super::dialect::Dialect;
 use super::error_frame::{ErrorFrame, unread_receipt};
 use super::event::Event;
 use super::state::{Phase, State};
