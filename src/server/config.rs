@@ -3,9 +3,8 @@
 use core::time::Duration;
 
 use crate::codec::Limits;
-use crate::session::Tolerance;
-use crate::version::{Version, VersionSet};
-use crate::{EmptyAcceptVersion, HeartBeatTiming};
+use crate::session::{HeartBeatTiming, Tolerance};
+use crate::version::{EmptyAcceptVersion, Version, VersionSet};
 
 /// The configuration of a [`Server`](super::Server): a builder.
 ///

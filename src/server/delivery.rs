@@ -6,8 +6,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::event::SendFrame;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
-use crate::frame::{FrameBuilder, Header, Headers, SharedStr, name};
-use crate::{Command, Frame, Version};
+use crate::frame::{Command, Frame, FrameBuilder, Header, Headers, SharedStr, name};
+use crate::version::Version;
 
 /// A message for subscribers.
 ///

@@ -5,14 +5,12 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{BufMut, BytesMut};
-
 use super::event::ErrorResponse;
 use crate::codec::DecodeErrorKind;
-use crate::frame::escape::EscapeRules;
-use crate::frame::value::{self, BLANKS};
-use crate::frame::{SharedStr, name};
-use crate::{Command, ProtocolError, Version, VersionSet};
+use crate::frame::text::EscapeRules;
+use crate::frame::{Command, SharedStr, name, text};
+use crate::session::ProtocolError;
+use crate::version::{BLANKS, Version, VersionSet};
 
 /// What an ERROR says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -127,10 +125,6 @@ impl ErrorFrame {
     }
 }
 
-pub(super) fn put_versions(versions: VersionSet, out: &mut BytesMut) {
-    out.put_slice(format!("{versions}").as_bytes());
-}
-
 fn decode_message(kind: DecodeErrorKind) -> &'static str {
     match kind {
         DecodeErrorKind::UnknownCommand => "unknown command",
@@ -156,7 +150,7 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
         line.strip_prefix(name::RECEIPT.as_bytes()).and_then(|line| line.strip_prefix(b":"))
     })?;
     let value = match version {
-        Some(Version::V1_0) => value::trim_leading_blanks(value),
+        Some(Version::V1_0) => text::trim_leading_blanks(value),
         _ => value,
     };
     // ERROR repeats these bytes.
@@ -204,9 +198,9 @@ mod tests {
             for &kind in kinds {
                 let position = Position::Body { byte: 1 };
                 let error = ProtocolError::Decode(DecodeError { kind, offset: 7, position });
-                let notice = ErrorFrame::of(&error).unwrap();
-                assert_eq!(notice.message, words, "{kind:?}");
-                assert_eq!(notice.explanation, error.to_string());
+                let answer = ErrorFrame::of(&error).unwrap();
+                assert_eq!(answer.message, words, "{kind:?}");
+                assert_eq!(answer.explanation, error.to_string());
             }
         }
     }
@@ -220,17 +214,15 @@ mod tests {
 
     #[test]
     fn a_version_header_lists_what_the_connection_can_speak() {
-        let notice = |available, subprotocol| {
+        let answer = |available, subprotocol| {
             let offered = VersionSet::EMPTY;
             let error = ProtocolError::NoCommonVersion { offered, available, subprotocol };
             ErrorFrame::of(&error).unwrap()
         };
-        let some = notice(VersionSet::of(&[Version::V1_0, Version::V1_2]), None);
+        let some = answer(VersionSet::of(&[Version::V1_0, Version::V1_2]), None);
         assert_eq!(some.explanation, "Supported versions are 1.0, 1.2\n");
-        let mut header = BytesMut::new();
-        put_versions(some.versions.unwrap(), &mut header);
-        assert_eq!(header, "1.0,1.2");
-        let none = notice(VersionSet::EMPTY, Some(Version::V1_1));
+        assert_eq!(some.versions.unwrap().to_string(), "1.0,1.2");
+        let none = answer(VersionSet::EMPTY, Some(Version::V1_1));
         assert_eq!(none.versions, None, "there are none to list");
     }
 
@@ -245,10 +237,10 @@ mod tests {
             ("\n", "", ""),
             ("\u{85}\u{e9}\u{20ac}", "\u{e9}\u{20ac}", "\u{e9}\u{20ac}"),
         ] {
-            let notice = ErrorFrame { message: message.into(), ..ErrorFrame::default() };
-            assert_eq!(notice.one_line(None), unsettled);
+            let answer = ErrorFrame { message: message.into(), ..ErrorFrame::default() };
+            assert_eq!(answer.one_line(None), unsettled);
             for version in Version::ALL {
-                assert_eq!(notice.one_line(Some(version)), settled);
+                assert_eq!(answer.one_line(Some(version)), settled);
             }
         }
     }

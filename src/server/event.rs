@@ -10,10 +10,10 @@ use bytes::Bytes;
 use super::config::{AckScope, ConnectEscapes};
 use super::deliveries::UnackedDelivery;
 use super::subscriptions::SubscriptionId;
-use crate::frame::escape::EscapeRules;
-use crate::frame::{AckMode, Headers, SharedStr, name};
-use crate::session::Owner;
-use crate::{CloseReason, Command, Frame, HeartBeat, Version};
+use crate::frame::text::EscapeRules;
+use crate::frame::{AckMode, Command, Frame, Headers, SharedStr, name};
+use crate::session::{CloseReason, HeartBeat, Owner};
+use crate::version::Version;
 
 /// An event of a server session. Every request comes with a responder that answers it.
 ///

@@ -4,16 +4,13 @@ use bytes::BytesMut;
 
 use super::config::HeartBeatOn1_0;
 use super::deliveries::Remembered;
-use super::event::{ConnectFrame, Event};
-use super::event::{ConnectResponder, ConnectResponse};
+use super::event::{ConnectFrame, ConnectResponder, ConnectResponse, Event};
 use super::server::Server;
 use super::state::{Handshake, Phase};
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::{HeaderEncoding, SharedStr, name};
-use crate::session::{Timer, Tolerance};
-use crate::{
-    Command, Frame, HeartBeat, Instant, ProtocolError, Refused, UsageError, Version, VersionSet,
-};
+use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
+use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Tolerance, UsageError};
+use crate::version::{Version, VersionSet};
 
 impl<I: Instant, T> Server<I, T> {
     /// Why the first frame is rejected before all of it has come: nothing but CONNECT is waited for.

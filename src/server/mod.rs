@@ -1,16 +1,19 @@
 //! The server's end of a session: it negotiates, validates and correlates; the application decides.
-//!
-//! | question | file |
-//! |---|---|
-//! | what a session is, how it is driven, how it ends | `endpoint` |
-//! | which frames are accepted when | `state`, `requests` |
-//! | CONNECT, CONNECTED, and what else a client begins with | `handshake` |
-//! | SEND, BEGIN, COMMIT, ABORT | `requests`, `transactions` |
-//! | SUBSCRIBE, UNSUBSCRIBE | `requests`, `subscriptions` |
-//! | ACK, NACK | `requests`, `deliveries` |
-//! | MESSAGE | `outgoing`, `delivery` |
-//! | RECEIPT | `outgoing`, `event` |
-//! | ERROR | `outgoing`, `error_frame` |
+
+// | question                                          | file                      |
+// |---------------------------------------------------|---------------------------|
+// | what a session is, how it is driven, how it ends  | `server`, `state`         |
+// | what can be set                                   | `config`                  |
+// | CONNECT and CONNECTED                             | `handshake`               |
+// | what each later frame does                        | `requests`                |
+// | what the application gets, and answers with       | `event`                   |
+// | how MESSAGE, RECEIPT and ERROR are queued         | `outgoing`                |
+// | what a MESSAGE and an ERROR say                   | `delivery`, `error_frame` |
+// | which subscriptions there are                     | `subscriptions`           |
+// | what waits for COMMIT                             | `transactions`            |
+// | which delivery an ACK names                       | `deliveries/lookup`       |
+// | what an ACK settles                               | `deliveries`              |
+// | how the tables keep little memory                 | `slots`, `recent`         |
 
 mod config;
 mod deliveries;
@@ -29,16 +32,15 @@ mod subscriptions;
 mod transactions;
 
 pub use config::{
-    AckInAuto, AckScope, ConnectEscapes, Dialect, HeartBeatOn1_0, MissingIdOn1_0, SubscriptionOn1_0,
+    AckInAuto, AckScope, ConnectEscapes, Dialect, FrameEnd, HeartBeatOn1_0, MissingIdOn1_0,
+    ServerConfig, SubscriptionOn1_0,
 };
-pub use config::{FrameEnd, ServerConfig};
 pub use deliveries::{DeliveryTag, UnackedDelivery};
 pub use delivery::{Delivery, DeliveryBuilder};
 pub use event::{
-    AckFrame, ConnectFrame, DisconnectFrame, Event, SendFrame, SubscribeFrame,
-    TransactionOperation, UnsubscribeFrame,
+    AckFrame, ConnectFrame, ConnectResponder, ConnectResponse, DisconnectFrame, ErrorResponse,
+    Event, Responder, SendFrame, SubscribeFrame, TransactionOperation, UnsubscribeFrame,
 };
-pub use event::{ConnectResponder, ConnectResponse, ErrorResponse, Responder};
 pub use outgoing::Delivered;
 pub use server::Server;
 pub use subscriptions::SubscriptionId;

@@ -1,22 +1,23 @@
 //! What a server queues: MESSAGE, RECEIPT and ERROR.
 
+use alloc::string::ToString;
+
 use bytes::BytesMut;
 
 use super::config::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::deliveries::{ChosenIds, DeliveryTag, Receiver};
 use super::delivery::Delivery;
-use super::error_frame::{self, ErrorFrame};
+use super::error_frame::ErrorFrame;
 use super::event::{Answers, ErrorResponse, Responder};
 use super::server::Server;
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::{AckMode, SharedStr, name};
-use crate::session::Owner;
-use crate::{
-    CloseReason, Command, Instant, LimitExceeded, LimitKind, Refused, RequestError, UsageError,
-    Version,
+use crate::frame::{AckMode, Command, SharedStr, name};
+use crate::session::{
+    CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, UsageError,
 };
+use crate::version::Version;
 
 /// A delivery that was queued.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +67,7 @@ impl<I: Instant, T> Server<I, T> {
         let receipt = responder.and_then(|responder| responder.receipt);
         let error = ErrorFrame::from(response.clone());
         let message = SharedStr::new(&error.one_line(self.state.announced_version()));
-        self.error(receipt.as_ref(), &error);
+        self.queue_error(receipt.as_ref(), &error);
         self.connection.close(CloseReason::Failed { message });
     }
 
@@ -89,11 +90,11 @@ impl<I: Instant, T> Server<I, T> {
     }
 
     /// Queues an ERROR.
-    pub(super) fn error(&mut self, receipt: Option<&SharedStr>, notice: &ErrorFrame) {
+    pub(super) fn queue_error(&mut self, receipt: Option<&SharedStr>, answer: &ErrorFrame) {
         self.connection.note_error();
         let version = self.state.announced_version();
-        let message = notice.one_line(version);
-        let body = notice.explanation.clone().into_bytes().into();
+        let message = answer.one_line(version);
+        let body = answer.explanation.clone().into_bytes().into();
         // Before CONNECTED nothing is escaped. A client of a later version may take a backslash for an escape
         // all the same.
         let may_misread = version.is_none() && self.version() != Some(Version::V1_0);
@@ -103,20 +104,20 @@ impl<I: Instant, T> Server<I, T> {
             if let Some(receipt) = receipt {
                 head.raw_header(name::RECEIPT_ID, receipt.as_bytes());
             }
-            if let Some(versions) = notice.versions {
-                head.line(name::VERSION, |out| error_frame::put_versions(versions, out));
+            if let Some(versions) = answer.versions {
+                head.raw_header(name::VERSION, versions.to_string().as_bytes());
             }
             head.header(name::MESSAGE.as_bytes(), message.as_bytes())?;
-            for (name, value) in &notice.headers {
+            for (name, value) in &answer.headers {
                 if may_misread && (name.contains('\\') || value.contains('\\')) {
                     continue;
                 }
                 // A header that cannot be written is left out. The rest is still useful.
                 let _: Result<(), EncodeError> = head.header(name.as_bytes(), value.as_bytes());
             }
-            if !notice.explanation.is_empty() {
+            if !answer.explanation.is_empty() {
                 head.raw_header(name::CONTENT_TYPE, b"text/plain");
-                head.decimal(name::CONTENT_LENGTH, notice.explanation.len() as u64);
+                head.decimal(name::CONTENT_LENGTH, answer.explanation.len() as u64);
             }
             head.finish();
             Ok(())

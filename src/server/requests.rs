@@ -86,7 +86,7 @@ impl<I: Instant, T> Server<I, T> {
             Err(error) => {
                 let number = self.connection.stats().frames_received;
                 if let Some(answer) = ErrorFrame::about(frame.command(), number, &error) {
-                    self.error(responder.receipt.as_ref(), &answer);
+                    self.queue_error(responder.receipt.as_ref(), &answer);
                 }
                 self.connection.close(CloseReason::Protocol(error));
                 None

@@ -5,8 +5,7 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 
-use super::config::Dialect;
-use super::config::{FrameEnd, ServerConfig};
+use super::config::{Dialect, FrameEnd, ServerConfig};
 use super::deliveries::Deliveries;
 use super::error_frame::{ErrorFrame, unread_receipt};
 use super::event::Event;
@@ -18,9 +17,11 @@ use crate::codec::{DecodeError, DecoderConfig, MalformedHeader};
 use crate::frame::{Role, SharedStr};
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
-use crate::session::{CloseReason, Identity, inherent_session_methods};
+use crate::session::{
+    CloseReason, HeartBeatIntervals, Identity, Instant, Io, Outbox, ProtocolError, Session, Stats,
+    inherent_session_methods,
+};
 use crate::version::{Version, VersionSet};
-use crate::{HeartBeatIntervals, Instant, Io, Outbox, ProtocolError, Session, Stats};
 
 /// The server's end of a session.
 ///
@@ -147,8 +148,8 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Ends the session because of what the client did. ERROR names the `receipt` of the frame.
     pub(super) fn reject(&mut self, error: ProtocolError, receipt: Option<&SharedStr>) {
-        if let Some(notice) = ErrorFrame::of(&error) {
-            self.error(receipt, &notice);
+        if let Some(answer) = ErrorFrame::of(&error) {
+            self.queue_error(receipt, &answer);
         }
         self.connection.close(CloseReason::Protocol(error));
     }
@@ -169,8 +170,8 @@ impl<I: Instant, T> Server<I, T> {
                 self.connection.close(CloseReason::Disconnected);
             }
             (reason, _) => {
-                if let Some(notice) = self.timeout_error(&reason) {
-                    self.error(None, &notice);
+                if let Some(answer) = self.timeout_error(&reason) {
+                    self.queue_error(None, &answer);
                 }
                 self.connection.close(reason);
             }
@@ -195,26 +196,6 @@ impl<I: Instant, T> Server<I, T> {
             }
             _ => None,
         }
-    }
-
-    /// Gives memory back when nothing has happened for a while.
-    fn release_idle_memory(&mut self) {
-        if self.connection.release_idle_memory() {
-            self.deliveries.shrink();
-            self.transactions.shrink();
-            self.subscriptions.shrink();
-        }
-    }
-
-    /// Whether CONNECT waits for its answer.
-    fn is_answering(&self) -> bool {
-        matches!(self.state.phase(), Phase::Answering(_)) && !self.connection.is_closed()
-    }
-
-    fn closed(&mut self, reason: CloseReason) -> Event<T> {
-        self.transactions = Transactions::new();
-        self.subscriptions = Subscriptions::new(self.identity.owner());
-        Event::Closed { reason, open: self.deliveries.drain() }
     }
 }
 
@@ -242,7 +223,10 @@ impl<I: Instant, T> Session for Server<I, T> {
         self.connection.begin_poll(now);
         loop {
             if self.connection.is_closed() {
-                return self.connection.take_close_reason().map(|reason| self.closed(reason));
+                let reason = self.connection.take_close_reason()?;
+                self.transactions = Transactions::new();
+                self.subscriptions = Subscriptions::new(self.identity.owner());
+                return Some(Event::Closed { reason, open: self.deliveries.drain() });
             }
             if matches!(self.state.phase(), Phase::Answering(_) | Phase::Disconnecting(_)) {
                 // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
@@ -266,7 +250,11 @@ impl<I: Instant, T> Session for Server<I, T> {
                 }
                 Ok(None) => {
                     let Some(error) = self.early_error() else {
-                        self.release_idle_memory();
+                        if self.connection.release_idle_memory() {
+                            self.deliveries.shrink();
+                            self.transactions.shrink();
+                            self.subscriptions.shrink();
+                        }
                         return None;
                     };
                     let receipt = self.unread_receipt();
@@ -281,9 +269,11 @@ impl<I: Instant, T> Session for Server<I, T> {
     fn poll_io(&mut self, now: I) -> Io<I> {
         self.connection.advance(now);
         self.connection.watch_writes(Duration::from_millis(self.write_timeout_ms.into()));
+        let is_answering =
+            matches!(self.state.phase(), Phase::Answering(_)) && !self.connection.is_closed();
         match self.connection.next_io() {
             // What is behind CONNECT is not read before the application has answered it.
-            Io::Wait { write, deadline, .. } if self.is_answering() => {
+            Io::Wait { write, deadline, .. } if is_answering => {
                 Io::Wait { read: false, write, deadline }
             }
             io => io,

@@ -2,7 +2,8 @@
 
 use core::fmt;
 
-use crate::{HeartBeat, Version};
+use crate::session::HeartBeat;
+use crate::version::Version;
 
 /// How far a session has come.
 ///

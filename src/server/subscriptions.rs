@@ -9,8 +9,8 @@ use super::config::MissingIdOn1_0;
 use super::recent::{Fingerprint, Recent};
 use super::slots::{Index, Slots};
 use crate::frame::{AckMode, SharedStr};
-use crate::session::Owner;
-use crate::{UsageError, Version};
+use crate::session::{Owner, UsageError};
+use crate::version::Version;
 
 /// Names a subscription of one session, live or ended. An id that the client uses again names another
 /// subscription.

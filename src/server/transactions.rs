@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::deliveries::Hold;
 use super::event::AckFrame;
 use crate::codec::Limits;
-use crate::frame::SharedStr;
-use crate::{Frame, LimitExceeded, LimitKind, ProtocolError};
+use crate::frame::{Frame, SharedStr};
+use crate::session::{LimitExceeded, LimitKind, ProtocolError};
 
 /// Invariant: `bytes` is the sum over all frames in `open`.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl Transactions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Command;
+    use crate::frame::Command;
 
     fn limits() -> Limits {
         Limits {
