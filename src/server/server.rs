@@ -25,6 +25,8 @@ use crate::version::{Version, VersionSet};
 
 /// The server's end of a session.
 ///
+/// `I` is the clock of the driver. With the feature `std` it is `std::time::Instant` unless you name another.
+///
 /// `T` is a value of the broker for each delivery. It comes back when the delivery is settled, or with
 /// [`Event::Closed`].
 ///
@@ -49,7 +51,11 @@ use crate::version::{Version, VersionSet};
 ///     Some(&b"CONNECTED\nversion:1.2\nsession:session-1\nheart-beat:0,0\n\n\0"[..])
 /// );
 /// ```
-pub struct Server<I, T> {
+pub struct Server<
+    #[cfg(feature = "std")] I = std::time::Instant,
+    #[cfg(not(feature = "std"))] I,
+    T = (),
+> {
     /// The versions that this connection can speak.
     pub(super) open_versions: VersionSet,
     /// The version of the WebSocket subprotocol.

@@ -53,3 +53,15 @@ fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
     broker.feed("COMMIT\ntransaction:t\n\n\0UNSUBSCRIBE\nid:a\n\n\0");
     assert_eq!(broker.events(), ["COMMIT t: SEND /q \"x\"", "UNSUBSCRIBE #0"]);
 }
+
+#[cfg(feature = "std")]
+#[test]
+fn a_server_without_parameters_runs_on_the_clock_of_std() {
+    struct Connection {
+        server: Server,
+    }
+    let now = std::time::Instant::now();
+    let mut connection = Connection { server: Server::new(ServerConfig::new(), now) };
+    let deadline = Some(now + stomp_proto::Limits::SERVER.connect_timeout);
+    assert_eq!(connection.server.poll_io(now), Io::Wait { read: true, write: false, deadline });
+}
