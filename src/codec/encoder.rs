@@ -457,8 +457,8 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
 impl HeadWriter<'_> {
     /// Whether a header is written in the same way in every version.
     #[inline]
-    pub(crate) fn is_same_in_every_version(header: Header<'_>) -> bool {
-        is_plain(header.raw_name(), header.raw_value()) && !starts_with_blank(header.raw_value())
+    pub(crate) fn is_same_in_every_version(name: &[u8], value: &[u8]) -> bool {
+        is_plain(name, value) && !starts_with_blank(value)
     }
 }
 

@@ -256,7 +256,7 @@ impl FrameBuilder {
         self.head.put_u8(b':');
         self.head.put_slice(value);
         let end = self.head.len();
-        // `Headers::literal_lines` and `into_lines` need it.
+        // `Headers::literal_lines` needs it.
         self.head.put_u8(b'\n');
         self.spans.push(Span::header(clamp(start), clamp(colon), clamp(end)));
     }
@@ -270,11 +270,6 @@ impl FrameBuilder {
     /// The headers so far.
     pub(crate) fn headers(&self) -> Headers<'_> {
         Headers::new(&self.head, &self.spans, HeaderEncoding::Literal)
-    }
-
-    /// The header lines with their line ends.
-    pub(crate) fn into_lines(self) -> BytesMut {
-        self.head
     }
 
     /// The frame.

@@ -43,11 +43,6 @@ impl<'a> Headers<'a> {
         self.head.len()
     }
 
-    /// Whether the head contains `byte`.
-    pub(crate) fn holds(self, byte: u8) -> bool {
-        memchr::memchr(byte, self.head).is_some()
-    }
-
     /// The value of the first header named `name`.
     #[must_use]
     pub fn get(self, name: &str) -> Option<Cow<'a, str>> {

@@ -1,12 +1,15 @@
 //! A message for subscribers: built once, delivered to any number of sessions.
 
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
 use core::fmt;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::event::SendFrame;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
-use crate::frame::{Command, Frame, FrameBuilder, Header, Headers, SharedStr, name};
+use crate::frame::text::EscapeRules;
+use crate::frame::{Command, Frame, Header, SharedStr, name};
 use crate::version::Version;
 
 /// A message for subscribers.
@@ -50,16 +53,31 @@ enum Tails {
 }
 
 /// Builds a [`Delivery`].
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[must_use]
 pub struct DeliveryBuilder {
-    /// The destination, then the headers of the application.
-    head: FrameBuilder,
+    /// A body that was copied, then the header lines with the escapes of 1.2, `destination` first.
+    buffer: Vec<u8>,
+    /// Whether every version writes the lines as they are.
+    is_plain: bool,
     message_id: Option<SharedStr>,
     ack_id: Option<SharedStr>,
     content_length: ContentLength,
-    body: Bytes,
+    body: Body,
 }
+
+#[derive(Clone)]
+enum Body {
+    Shared(Bytes),
+    /// That many bytes at the start of the buffer, so that head and body need one allocation.
+    Copied(usize),
+}
+
+/// Bytes reserved for `content-length` and the blank line.
+const END_LEN: usize = 32;
+
+/// Bytes reserved for headers that are not known yet.
+const HEADERS_LEN: usize = 128;
 
 /// Up to this length in bytes, a relayed body is copied, so that it does not keep the read buffer.
 const COPIED: usize = 64 << 10;
@@ -67,7 +85,10 @@ const COPIED: usize = 64 << 10;
 impl Delivery {
     /// Starts a message with that destination.
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
-        DeliveryBuilder::new(destination.as_ref().as_bytes(), 0)
+        let destination = destination.as_ref().as_bytes();
+        let mut builder = DeliveryBuilder::new(&[], destination.len() + HEADERS_LEN);
+        builder.push(name::DESTINATION.as_bytes(), destination);
+        builder
     }
 
     /// Starts with destination, body and headers of a SEND, without the headers that the server
@@ -75,6 +96,8 @@ impl Delivery {
     ///
     /// A body of up to 64 KiB is copied. Otherwise a message that waits in a queue would keep the whole
     /// read buffer.
+    ///
+    /// For a header that the sender must not decide, use [`DeliveryBuilder::set_header`].
     pub fn relay(send: &SendFrame) -> DeliveryBuilder {
         Self::relay_frame(send.as_frame())
     }
@@ -85,16 +108,18 @@ impl Delivery {
     ///
     /// A MESSAGE gets the `message-id` and `ack` of the new session, unless the caller sets others.
     pub fn relay_frame(frame: &Frame) -> DeliveryBuilder {
-        let headers = frame.headers();
+        let (headers, body) = (frame.headers(), frame.body());
+        let mut builder = if body.len() <= COPIED {
+            DeliveryBuilder::new(body, headers.bytes())
+        } else {
+            DeliveryBuilder::new(&[], headers.bytes()).body(body.clone())
+        };
         let destination = headers.find(name::DESTINATION).map(Header::value_bytes);
-        let mut builder = DeliveryBuilder::new(&destination.unwrap_or_default(), headers.bytes());
+        builder.push(name::DESTINATION.as_bytes(), &destination.unwrap_or_default());
         for header in headers.iter().filter(|header| !name::is_of_session(header.raw_name())) {
-            builder.head.push(&header.name_bytes(), &header.value_bytes());
+            builder.push(&header.name_bytes(), &header.value_bytes());
         }
-        builder.body(match frame.body() {
-            body if body.len() <= COPIED => Bytes::copy_from_slice(body),
-            body => body.clone(),
-        })
+        builder
     }
 
     /// The same message with another `ack` id for 1.2. Sessions share a message, but each delivery has an
@@ -116,17 +141,18 @@ impl Delivery {
 }
 
 impl DeliveryBuilder {
-    /// Reserves memory for that many bytes of headers.
-    fn new(destination: &[u8], bytes: usize) -> Self {
-        let mut head =
-            FrameBuilder::with_capacity(Command::Message, destination.len() + bytes + 64);
-        head.push(name::DESTINATION.as_bytes(), destination);
+    /// Copies the body, and reserves memory for that many bytes of headers.
+    #[inline]
+    fn new(body: &[u8], headers_len: usize) -> Self {
+        let mut buffer = Vec::with_capacity(body.len() + headers_len + END_LEN);
+        buffer.extend_from_slice(body);
         Self {
-            head,
+            buffer,
+            is_plain: true,
             message_id: None,
             ack_id: None,
             content_length: ContentLength::Automatic,
-            body: Bytes::new(),
+            body: Body::Copied(body.len()),
         }
     }
 
@@ -143,18 +169,48 @@ impl DeliveryBuilder {
     }
 
     /// Adds a header after the others, unless the server
-    /// [owns](Delivery#headers-that-the-server-owns) it.
+    /// [owns](Delivery#headers-that-the-server-owns) it. If a header is repeated, the first entry counts.
     pub fn header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
         if !name::is_of_session(name) {
-            self.head.push(name, value.as_ref().as_bytes());
+            self.push(name, value.as_ref().as_bytes());
         }
+        self
+    }
+
+    /// Like [`header`](Self::header), but removes all earlier headers of that name first.
+    ///
+    /// ```
+    /// use stomp_proto::server::{Delivery, SendFrame};
+    /// fn again(send: &SendFrame) -> Delivery {
+    ///     // The sender may have written `redelivered:false`.
+    ///     Delivery::relay(send).set_header("redelivered", "true").build()
+    /// }
+    /// ```
+    pub fn set_header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+        let name = name.as_ref().as_bytes();
+        if name::is_of_session(name) {
+            return self;
+        }
+        let mut start = self.lines_start();
+        while let Some(line) = self.buffer.get(start..).and_then(|rest| lines(rest).next()) {
+            let end = start + line.len();
+            if *unescape_line(line).0 == *name {
+                self.buffer.drain(start..end);
+            } else {
+                start = end;
+            }
+        }
+        self.push(name, value.as_ref().as_bytes());
         self
     }
 
     /// Sets the body.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
-        self.body = body.into();
+        if let Body::Copied(len @ 1..) = self.body {
+            self.buffer = self.buffer.split_off(len);
+        }
+        self.body = Body::Shared(body.into());
         self
     }
 
@@ -167,24 +223,85 @@ impl DeliveryBuilder {
     /// The message.
     #[must_use]
     pub fn build(self) -> Delivery {
-        let Self { head, message_id, ack_id, content_length, body } = self;
-        let omittable = !body.contains(&0);
-        let content_length = if omittable { content_length } else { ContentLength::Automatic };
-        let tails = if head.headers().iter().all(HeadWriter::is_same_in_every_version) {
-            let mut bytes = head.into_lines();
-            end_head(&mut bytes, &body, content_length);
-            Tails::Same(Tail { bytes: bytes.freeze(), dropped: 0 })
+        let start = self.lines_start();
+        let Self { mut buffer, is_plain, message_id, ack_id, content_length, body } = self;
+        let (copied, lines) = buffer.split_at_checked(start).unwrap_or_default();
+        let content = match &body {
+            Body::Shared(body) => body,
+            Body::Copied(_) => copied,
+        };
+        let has_length = !content.is_empty()
+            && (content_length == ContentLength::Automatic || content.contains(&0));
+        let length = has_length.then_some(content.len());
+        let (tails, copied) = if is_plain {
+            end_head(&mut buffer, length);
+            let mut bytes = Bytes::from(buffer);
+            let copied = bytes.split_to(start);
+            (Tails::Same(Tail { bytes, dropped: 0 }), copied)
         } else {
-            let tail = |version| write_tail(head.headers(), &body, content_length, version);
+            let tail = |version| write_tail(lines, length, version);
             let (v1_0, v1_2) = (tail(Version::V1_0), tail(Version::V1_2));
             // Only CR is written otherwise in 1.1, or not at all.
             let v1_1 = match &v1_2 {
-                Ok(same) if !head.headers().holds(b'\r') => Ok(same.clone()),
+                Ok(same) if EscapeRules::V1_1.first_undefined(lines).is_none() => Ok(same.clone()),
                 _ => tail(Version::V1_1),
             };
-            Tails::PerVersion([v1_0, v1_1, v1_2])
+            buffer.truncate(start);
+            (Tails::PerVersion([v1_0, v1_1, v1_2]), buffer.into_boxed_slice().into())
+        };
+        let body = match body {
+            Body::Shared(body) => body,
+            Body::Copied(_) => copied,
         };
         Delivery { message_id, ack_id, tails, body }
+    }
+
+    fn lines_start(&self) -> usize {
+        match self.body {
+            Body::Shared(_) => 0,
+            Body::Copied(len) => len,
+        }
+    }
+
+    #[inline]
+    fn push(&mut self, name: &[u8], value: &[u8]) {
+        let needed = name.len() + value.len() + END_LEN;
+        if self.buffer.capacity() - self.buffer.len() < needed {
+            // The room for lines is doubled, but not that of a body: messages wait in queues.
+            self.buffer.reserve_exact(needed + self.buffer.len() - self.lines_start());
+        }
+        if !HeadWriter::is_same_in_every_version(name, value) {
+            return self.push_escaped(name, value);
+        }
+        self.buffer.extend_from_slice(name);
+        self.buffer.push(b':');
+        self.buffer.extend_from_slice(value);
+        self.buffer.push(b'\n');
+    }
+
+    /// Keeps even what no version can carry: `build` counts it, or names it in an error.
+    #[cold]
+    fn push_escaped(&mut self, name: &[u8], value: &[u8]) {
+        self.is_plain = false;
+        for (text, end) in [(name, b':'), (value, b'\n')] {
+            for &byte in text {
+                match EscapeRules::V1_2.encode(byte) {
+                    Some(code) => self.buffer.extend_from_slice(&[b'\\', code]),
+                    None => self.buffer.push(byte),
+                }
+            }
+            self.buffer.push(end);
+        }
+    }
+}
+
+impl fmt::Debug for DeliveryBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Without the headers, because a relayed one can be a credential.
+        f.debug_struct("DeliveryBuilder")
+            .field("message_id", &self.message_id)
+            .field("ack_id", &self.ack_id)
+            .finish_non_exhaustive()
     }
 }
 
@@ -197,32 +314,48 @@ impl fmt::Debug for Delivery {
     }
 }
 
+/// The lines of a builder, each with its LF.
+fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+    core::iter::from_fn(move || {
+        let line;
+        (line, rest) = rest.split_at_checked(memchr::memchr(b'\n', rest)? + 1)?;
+        Some(line)
+    })
+}
+
+/// The name and the value in a line of a builder.
+fn unescape_line(line: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
+    let mut parts = line.strip_suffix(b"\n").unwrap_or(line).splitn(2, |byte| *byte == b':');
+    let mut next = || EscapeRules::V1_2.unescape(parts.next().unwrap_or_default());
+    (next(), next())
+}
+
 fn write_tail(
-    headers: Headers<'_>,
-    body: &[u8],
-    content_length: ContentLength,
+    escaped: &[u8],
+    length: Option<usize>,
     version: Version,
 ) -> Result<Tail, EncodeError> {
-    let mut bytes = BytesMut::with_capacity(headers.bytes() + 64);
+    let mut bytes = Vec::with_capacity(escaped.len() + END_LEN);
     let mut dropped = 0;
     let mut head = HeadWriter::resume(&mut bytes, Command::Message, version);
-    for (position, header) in headers.iter().enumerate() {
-        match head.entry(header) {
+    for (position, (name, value)) in lines(escaped).map(unescape_line).enumerate() {
+        match head.header(&name, &value) {
             Ok(()) => {}
             // The destination.
             Err(error) if position == 0 => return Err(error),
             Err(_) => dropped += 1,
         }
     }
-    end_head(&mut bytes, body, content_length);
-    Ok(Tail { bytes: bytes.freeze(), dropped })
+    end_head(&mut bytes, length);
+    Ok(Tail { bytes: bytes.into(), dropped })
 }
 
 /// Writes what is behind the headers, in every version alike.
-fn end_head(bytes: &mut BytesMut, body: &[u8], content_length: ContentLength) {
+fn end_head(bytes: &mut Vec<u8>, length: Option<usize>) {
     let mut head = HeadWriter::resume(bytes, Command::Message, Version::V1_2);
-    // It fails only where a NUL needs the header that is to be left out, which was seen to.
-    let _: Result<(), EncodeError> = head.content_length(body, content_length);
+    if let Some(length) = length {
+        head.decimal(name::CONTENT_LENGTH, length as u64);
+    }
     head.finish();
 }
 

@@ -268,3 +268,24 @@ fn a_delivery_may_cross_threads() {
     fn crosses<T: Clone + Send + Sync + 'static>(_: &T) {}
     crosses(&Delivery::builder("/q").build());
 }
+
+#[test]
+fn set_header_replaces_every_relayed_header_of_that_name() {
+    let head = "redelivered:false\ndestination:/q\nredelivered:no\nredelivered2:x\n";
+    for (name, line) in [("k", "k"), ("a:b", "a\\cb")] {
+        let relayed = Delivery::relay(&send(V1_2, &format!("{head}{line}:1\n"), "k:v\n"))
+            .set_header("redelivered", "true")
+            .set_header(name, "2")
+            .set_header("new", "n".repeat(300))
+            .set_header("destination", "/other");
+        for (builder, body) in [(relayed.clone(), "k:v\n"), (relayed.body("four"), "four")] {
+            let (mut broker, _) = ServerEnd::with_open(V1_2, "auto", 0);
+            let expected = format!(
+                "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\nredelivered2:x\n\
+                 redelivered:true\n{line}:2\nnew:{}\ncontent-length:4\n\n{body}\0",
+                "n".repeat(300)
+            );
+            assert_eq!(broker.send(0, &builder.build(), 1).0, expected);
+        }
+    }
+}
