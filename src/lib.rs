@@ -87,8 +87,8 @@ pub use codec::{Limits, MalformedHeader};
 pub use frame::{AckMode, Command, Frame, FrameRef, Headers, Role, SharedStr};
 pub use server::{Server, ServerConfig};
 pub use session::{
-    CloseReason, ForeignProtocol, HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming,
-    Instant, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame, ProtocolError, Refused,
-    RequestError, Session, Stats, UsageError,
+    CloseReason, ForeignProtocol, FramePiece, HeartBeat, HeartBeatIntervals, HeartBeatPolicy,
+    HeartBeatTiming, Instant, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame, ProtocolError,
+    Refused, RequestError, Session, Stats, UsageError,
 };
 pub use version::{EmptyAcceptVersion, ParseVersionError, Version, VersionSet};

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use stomp_proto::{
-    CloseReason, EmptyAcceptVersion, ForeignProtocol, HeartBeat, HeartBeatIntervals,
+    CloseReason, EmptyAcceptVersion, ForeignProtocol, FramePiece, HeartBeat, HeartBeatIntervals,
     HeartBeatPolicy, HeartBeatTiming, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame,
     ParseVersionError, ProtocolError, Refused, RequestError, UsageError, Version, VersionSet,
 };
@@ -41,7 +41,7 @@ public_types! {
     LimitExceeded,
     LimitKind,
     Outbox,
-    OutgoingFrame,
+    OutgoingFrame, FramePiece,
     ProtocolError,
     Refused<u64>,
     RequestError,

@@ -34,6 +34,8 @@ pub struct Delivery {
     pub(super) ack_id: Option<SharedStr>,
     tails: Tails,
     pub(super) body: Bytes,
+    /// Whether the body is UTF-8, as every head is: checked once for all WebSocket subscribers.
+    pub(super) is_text: bool,
 }
 
 /// The head of a MESSAGE from `destination` on, which is the same for every subscription.
@@ -253,7 +255,8 @@ impl DeliveryBuilder {
             Body::Shared(body) => body,
             Body::Copied(_) => copied,
         };
-        Delivery { message_id, ack_id, tails, body }
+        let is_text = body.is_ascii() || core::str::from_utf8(&body).is_ok();
+        Delivery { message_id, ack_id, tails, body, is_text }
     }
 
     fn lines_start(&self) -> usize {

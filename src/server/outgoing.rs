@@ -226,6 +226,7 @@ impl<I: Instant, T> Server<I, T> {
             Ok(())
         };
         self.connection.queue(head, &[&tail.bytes, &delivery.body])?;
+        self.connection.outbox.note_text(delivery.is_text);
         Ok(Queued { dropped_headers: tail.dropped, ack_id, receiver })
     }
 

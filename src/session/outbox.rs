@@ -8,7 +8,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The bytes that the driver writes to the peer, in order.
 ///
 /// It is a [`bytes::Buf`]: write its [`chunk`](Buf::chunk)s and [`advance`](Buf::advance) it by what was
-/// written. For a transport with messages (WebSocket), take whole frames with [`Outbox::next_frame`].
+/// written. For a transport with messages (WebSocket), take whole frames with [`Outbox::next_frame`], or
+/// their pieces with [`Outbox::next_piece`].
 ///
 /// ```
 /// use bytes::Buf;
@@ -27,8 +28,8 @@ pub struct Outbox {
     chunks: VecDeque<Bytes>,
     /// Heads and small bodies are appended here.
     tail: BytesMut,
-    /// Remaining length of each queued frame or heart-beat. They add up to `len`.
-    frames: VecDeque<usize>,
+    /// Each queued frame or heart-beat. Their lengths add up to `len`.
+    frames: VecDeque<Queued>,
     /// Whether the buffers have grown for more than [`BURST`] bytes.
     has_grown: bool,
     /// Whether a part of the first frame was handed out.
@@ -58,6 +59,27 @@ pub struct OutgoingFrame {
     pub bytes: Bytes,
     /// Whether they are valid UTF-8, so that they can be a text message.
     pub is_text: bool,
+}
+
+/// A piece of a frame or heart-beat: one fragment of a WebSocket message (RFC 6455, section 5.4).
+#[derive(Clone, PartialEq, Eq)]
+pub struct FramePiece {
+    /// Its bytes; never empty.
+    pub bytes: Bytes,
+    /// Whether the whole frame is valid UTF-8, so that it can be a text message.
+    pub is_text: bool,
+    /// Whether it begins the frame. Every other piece is a continuation.
+    pub is_first: bool,
+    /// Whether it ends the frame.
+    pub is_last: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Queued {
+    /// How many of its bytes remain.
+    len: usize,
+    /// Whether it is UTF-8. `None`: nobody has looked.
+    is_text: Option<bool>,
 }
 
 /// A body of this length or more is shared instead of copied.
@@ -92,12 +114,61 @@ impl Outbox {
 
     /// Takes the next frame or heart-beat whole; `None` if there is nothing to write.
     ///
-    /// If a part of it was already taken, the rest is returned.
+    /// If a part of it was already taken, the rest is returned. A body of 1 KiB or more is copied behind its
+    /// head; [`Outbox::next_piece`] avoids that.
     pub fn next_frame(&mut self) -> Option<OutgoingFrame> {
-        let len = *self.frames.front()?;
+        let Queued { len, is_text } = *self.frames.front()?;
+        // A rest can begin inside a character.
+        let is_text = is_text.filter(|_| !self.is_within_frame);
         let bytes = self.copy_to_bytes(len);
-        let is_text = core::str::from_utf8(&bytes).is_ok();
+        let is_text = is_text.unwrap_or_else(|| core::str::from_utf8(&bytes).is_ok());
         Some(OutgoingFrame { bytes, is_text })
+    }
+
+    /// Takes the next piece of a frame or heart-beat without a copy; `None` if there is nothing to write.
+    ///
+    /// A small frame is one piece. A body of 1 KiB or more is a piece of its own, which all sessions share
+    /// that deliver it. Send the pieces of a frame as the fragments of one WebSocket message.
+    ///
+    /// ```
+    /// use core::time::Duration;
+    /// use stomp_proto::{Client, ClientConfig, FramePiece};
+    /// # fn main() -> Result<(), stomp_proto::UsageError> {
+    /// let mut client = Client::new(ClientConfig::new("broker"), Duration::ZERO)?;
+    /// while let Some(FramePiece { bytes, is_text, is_first, is_last }) = client.outbox().next_piece() {
+    ///     let opcode = match (is_first, is_text) {
+    ///         (false, _) => "continuation",
+    ///         (true, true) => "text",
+    ///         (true, false) => "binary",
+    ///     };
+    ///     assert!(bytes.starts_with(b"CONNECT") && opcode == "text" && is_last);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn next_piece(&mut self) -> Option<FramePiece> {
+        let frame = self.frames.front_mut()?;
+        let (len, is_first) = (frame.len, !self.is_within_frame);
+        let is_text = *frame.is_text.get_or_insert_with(|| {
+            // Chunks end with a line or with a body, so no character spans two.
+            let chunks = self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.tail[..]]);
+            let mut pieces = chunks.scan(len, |rest, chunk| {
+                let piece = chunk.get(..*rest).unwrap_or(chunk);
+                *rest -= piece.len();
+                (!piece.is_empty()).then_some(piece)
+            });
+            pieces.all(|piece| core::str::from_utf8(piece).is_ok())
+        });
+        let bytes = self.copy_to_bytes(len.min(self.chunk().len()));
+        Some(FramePiece { is_last: bytes.len() == len, bytes, is_text, is_first })
+    }
+
+    /// Notes whether the frame that was queued last is UTF-8, so that its body is not read again.
+    #[inline]
+    pub(crate) fn note_text(&mut self, is_text: bool) {
+        if let Some(frame) = self.frames.back_mut() {
+            frame.is_text = Some(is_text);
+        }
     }
 
     /// Writes as much as the writer accepts in one call, many chunks at once. Returns the number of bytes, and
@@ -179,7 +250,7 @@ impl Outbox {
     /// Whether a heart-beat is queued last.
     pub(crate) fn ends_with_beat(&self) -> bool {
         // A remaining length of 1 with LF is a heart-beat, or the LF behind a frame, which serves as one.
-        self.frames.back() == Some(&1) && self.tail.last() == Some(&b'\n')
+        self.frames.back().is_some_and(|it| it.len == 1) && self.tail.last() == Some(&b'\n')
     }
 
     /// Drops everything, and gives the memory back.
@@ -194,7 +265,7 @@ impl Outbox {
     /// a part of that frame.
     pub(crate) fn discard_unwritten(&mut self) {
         let rest = match self.frames.front() {
-            Some(rest) if self.is_within_frame => *rest,
+            Some(frame) if self.is_within_frame => frame.len,
             _ => return self.discard(),
         };
         self.frames.truncate(1);
@@ -216,7 +287,7 @@ impl Outbox {
     }
 
     fn commit(&mut self, len: usize) {
-        self.frames.push_back(len);
+        self.frames.push_back(Queued { len, is_text: None });
         self.len += len;
         self.has_grown |= self.len > BURST;
         self.max_len = self.max_len.max(u32::try_from(self.len).unwrap_or(u32::MAX));
@@ -254,12 +325,12 @@ impl Outbox {
         self.written = self.written.saturating_add(count as u64);
         let mut count = count;
         while let Some(frame) = self.frames.front_mut() {
-            if count < *frame {
-                *frame -= count;
+            if count < frame.len {
+                frame.len -= count;
                 self.is_within_frame |= count > 0;
                 return;
             }
-            count -= *frame;
+            count -= frame.len;
             self.frames.pop_front();
             self.is_within_frame = false;
         }
@@ -307,6 +378,7 @@ impl Buf for Outbox {
         let len = len.min(self.len);
         let bytes = match self.chunks.front_mut() {
             Some(chunk) if len < chunk.len() => chunk.split_to(len),
+            Some(chunk) if len == chunk.len() => self.chunks.pop_front().unwrap_or_default(),
             None => self.tail.split_to(len).freeze(),
             Some(_) => {
                 let mut bytes = BytesMut::with_capacity(len);
@@ -328,6 +400,18 @@ impl fmt::Debug for OutgoingFrame {
         f.debug_struct("OutgoingFrame")
             .field("len", &self.bytes.len())
             .field("is_text", &self.is_text)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for FramePiece {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Without the bytes, as in `Outbox`.
+        f.debug_struct("FramePiece")
+            .field("len", &self.bytes.len())
+            .field("is_text", &self.is_text)
+            .field("is_first", &self.is_first)
+            .field("is_last", &self.is_last)
             .finish_non_exhaustive()
     }
 }
@@ -387,6 +471,39 @@ mod tests {
         assert_eq!(next(&mut outbox), None);
         assert_eq!((outbox.remaining(), outbox.written()), (0, outbox.end()));
         assert!(outbox.is_empty());
+    }
+
+    #[test]
+    fn pieces_end_with_their_frame_and_have_the_kind_of_all_of_it() {
+        let (mut outbox, _) = outbox();
+        put(&mut outbox, b"SEND\n\n", &alloc::vec![0xff; 2000].into());
+        let pieces = core::iter::from_fn(|| outbox.next_piece());
+        let pieces: Vec<_> =
+            pieces.map(|it| (it.bytes.len(), it.is_text, it.is_first, it.is_last)).collect();
+        let whole = |len, is_text| [(len, is_text, true, true)];
+        let three = |len, is_text| {
+            [(6, is_text, true, false), (len, is_text, false, false), (1, is_text, false, true)]
+        };
+        let expected = [
+            &whole(9, true)[..],
+            &three(3000, true),
+            &whole(1, true),
+            &whole(8, false),
+            &three(2000, false),
+        ];
+        assert_eq!(pieces, expected.concat());
+    }
+
+    #[test]
+    fn a_frame_whose_kind_was_noted_is_not_read_again_unless_only_its_rest_is_taken() {
+        let mut outbox = Outbox::new();
+        for _ in 0..3 {
+            put(&mut outbox, b"MESSAGE\n\n", &Bytes::from_static(b"hi"));
+            outbox.note_text(false);
+        }
+        assert!(!outbox.next_piece().unwrap().is_text && !outbox.next_frame().unwrap().is_text);
+        outbox.advance(1);
+        assert!(outbox.next_frame().unwrap().is_text);
     }
 
     #[test]
@@ -530,7 +647,7 @@ mod tests {
                 (left, left + rest.len() as u64),
                 "{taken}"
             );
-            assert_eq!(outbox.frames.iter().sum::<usize>(), rest.len(), "{taken}");
+            assert_eq!(outbox.frames.iter().map(|it| it.len).sum::<usize>(), rest.len(), "{taken}");
             outbox.discard_unwritten();
             assert_eq!(all(&mut outbox), rest, "{taken}");
             put(&mut outbox, b"ERROR\n\n", &Bytes::new());
@@ -622,7 +739,7 @@ mod tests {
                     _ => taken.extend(outbox.next_frame().into_iter().flat_map(|it| it.bytes)),
                 }
                 prop_assert_eq!(outbox.written(), taken.len() as u64);
-                let frames: usize = outbox.frames.iter().sum();
+                let frames: usize = outbox.frames.iter().map(|it| it.len).sum();
                 prop_assert_eq!(frames, outbox.remaining());
             }
             taken.extend(all(&mut outbox));

@@ -289,3 +289,22 @@ fn set_header_replaces_every_relayed_header_of_that_name() {
         }
     }
 }
+
+#[test]
+fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
+    for (two, is_text) in [(*b"ab", true), ([0xc3, 0xa9], true), ([0xa9, 0xc3], false)] {
+        let body = Bytes::from(two.repeat(1000));
+        let delivery = Delivery::builder("/q").body(body.clone()).build();
+        for version in Version::ALL {
+            let (mut broker, _) = ServerEnd::with_open(version, "auto", 0);
+            broker.try_deliver(0, &delivery, 1).unwrap();
+            let pieces: Vec<_> =
+                core::iter::from_fn(|| broker.server.outbox().next_piece()).collect();
+            let head =
+                "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:2000\n\n";
+            assert!(pieces.iter().map(|it| &it.bytes[..]).eq([head.as_bytes(), &body, b"\0"]));
+            assert_eq!(pieces[1].bytes.as_ptr(), body.as_ptr());
+            assert!(pieces.iter().all(|it| it.is_text == is_text));
+        }
+    }
+}
