@@ -1,5 +1,5 @@
-//! Sans-IO STOMP 1.0, 1.1 and 1.2: the frame codec and the client and server sessions, and nothing
-//! that touches a socket, a clock, a thread or a random number.
+//! Sans-IO STOMP 1.0, 1.1 and 1.2: the frame codec and the client and server sessions. They touch
+//! no socket, clock, thread or random number.
 //!
 //! Bytes and requests go in; frames to write, events to act on and the next deadline come out. Any
 //! runtime can drive it: an async one, blocking `std`, a WebSocket library, a test with a virtual
@@ -26,6 +26,8 @@
 //! * [`frame`]: what a frame is, and how to read one or make one.
 //! * [`websocket`]: the subprotocols `v10.stomp`, `v11.stomp` and `v12.stomp`.
 //! * [`destination`]: destinations as RabbitMQ reads them, turned into what a broker does.
+//! * `blocking`: the loop for a blocking TCP socket, ready to use, with the feature `std`.
+//! * [`testing`]: a client and a server in memory with a virtual clock, for tests of your own code.
 //!
 //! # The loop
 //!
@@ -56,7 +58,7 @@
 //!
 //! | feature | what it adds |
 //! |---|---|
-//! | `std` (default) | `Outbox::write_to`, and `chunks_vectored` of an outbox; the search for the end of a body asks the CPU at run time what it can do. Without it the crate needs `core` and `alloc` only. |
+//! | `std` (default) | The module `blocking`, `Outbox::write_to`, and `chunks_vectored` of an outbox; the search for the end of a body asks the CPU at run time what it can do. Without it the crate needs `core` and `alloc` only. |
 //! | `simd` | Heads are looked at sixteen bytes at a time instead of eight, by way of the crate `wide`: a small frame that comes whole takes 13 to 19 % fewer instructions on x86-64 (`benches/callgrind.py --simd`). Nothing else changes. |
 //! | `portable-atomic` | Shared buffers on targets that have no compare-and-swap, such as `thumbv6m-none-eabi`: their counters come from the crate `portable-atomic`, which the embedder tells how. Of no use elsewhere. |
 
@@ -68,6 +70,8 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
+#[cfg(feature = "std")]
+pub mod blocking;
 pub mod client;
 pub mod codec;
 pub mod destination;
@@ -77,6 +81,7 @@ pub mod frame;
 pub mod guide;
 pub mod server;
 mod session;
+pub mod testing;
 mod version;
 pub mod websocket;
 

@@ -142,8 +142,19 @@ public_types! {
     server::TransactionOperation<u64>,
     server::UnackedDelivery<u64>,
     server::UnsubscribeFrame,
+    stomp_proto::testing::Pair<Now>,
+    stomp_proto::testing::PairEvent,
     websocket::Answer,
 }
+
+/// These need `std`. A driver belongs to one thread at a time, so it is not `Sync`.
+const OF_BLOCKING: [&str; 2] = ["Driver", "Waker"];
+#[cfg(feature = "std")]
+const _: () = {
+    const fn check<T: Send + Unpin + Debug>() {}
+    check::<stomp_proto::blocking::Driver<client::Client>>();
+    check::<(stomp_proto::blocking::Waker, &stomp_proto::blocking::Waker)>();
+};
 
 /// A new type has to be added to the list.
 #[test]
@@ -156,6 +167,7 @@ fn the_list_names_every_public_type() {
         line.strip_prefix("pub struct ").or_else(|| line.strip_prefix("pub enum "))
     });
     let mut defined: Vec<_> = definitions.filter_map(name_of).collect();
+    listed.extend(OF_BLOCKING);
     listed.sort_unstable();
     defined.sort_unstable();
     assert_eq!(listed, defined);

@@ -18,7 +18,6 @@ use std::thread;
 use broker::threads::{Thread, in_time, join};
 use broker::{FORBIDDEN, Outcome, PASSCODE};
 use bytes::Bytes;
-use client::driver;
 use stomp_proto::frame::Header;
 use stomp_proto::server::Delivery;
 use stomp_proto::{CloseReason, Frame};

@@ -1,8 +1,6 @@
 //! Both ends over loopback TCP, on blocking sockets and real threads.
 
 mod broker;
-#[path = "../examples/client/driver.rs"]
-mod driver;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -13,7 +11,7 @@ use std::time::Instant;
 use broker::threads::{Thread, in_time, join};
 use broker::{FORBIDDEN, Outcome, patient};
 use bytes::Bytes;
-use driver::Driver;
+use stomp_proto::blocking::Driver;
 use stomp_proto::client::{
     AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest,
 };
@@ -81,6 +79,38 @@ fn the_receipt_of_disconnect_comes_behind_all_that_was_to_be_written() -> Outcom
             }
         }
         assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
+        Ok(())
+    })
+}
+
+/// The session has no deadline and the broker says nothing, so only the waker can end the wait.
+#[test]
+fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
+    in_time(|| {
+        let (socket, broker) = connect()?;
+        let mut driver = Driver::new(client()?, socket)?;
+        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        let ((to_loop, jobs), (tell, taken)) = (mpsc::channel(), mpsc::channel());
+        let waker = driver.waker();
+        thread::spawn(move || -> Option<()> {
+            loop {
+                to_loop.send("job").ok()?;
+                waker.wake();
+                taken.recv().ok()?;
+            }
+        });
+        for _ in 0..100 {
+            assert!(driver.complete_io());
+            driver.session().send(&SendRequest::new(QUEUE).body(jobs.try_recv()?))?;
+            while !driver.session().outbox().is_empty() {
+                assert!(driver.complete_io());
+            }
+            tell.send(())?;
+        }
+        // The reader waits in a read, and the broker still sees the end.
+        assert_eq!(driver.into_session().stats().frames_queued, 101);
+        let seen = join(broker)?;
+        assert_eq!((seen.log.sent.len(), seen.closed), (100, Some(CloseReason::Eof)));
         Ok(())
     })
 }

@@ -5,7 +5,6 @@
 //! cargo run --example client -- 127.0.0.1:61613 subscribe /queue/a --ack client --count 1
 //! ```
 
-pub(crate) mod driver;
 mod failure;
 mod options;
 mod print;
@@ -22,8 +21,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use stomp_proto::Client;
+use stomp_proto::blocking::Driver;
 
-use driver::Driver;
 use failure::Failure;
 use options::{Action, Options};
 

@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
+use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::{Client, CloseReason};
 
-use super::driver::Driver;
 use super::failure::{Failure, unless_closed};
 
 pub(crate) fn send(

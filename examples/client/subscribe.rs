@@ -3,10 +3,10 @@
 use std::io::{ErrorKind, Write};
 use std::time::Instant;
 
+use stomp_proto::blocking::Driver;
 use stomp_proto::client::{AckMode, Event, Message, SubscribeRequest};
 use stomp_proto::{Client, CloseReason};
 
-use super::driver::Driver;
 use super::failure::{Failure, unless_closed};
 use super::options::Subscribe;
 use super::print;

@@ -243,13 +243,12 @@ impl MessageMeta {
             return Self::of_incomplete(positions, headers, version, subscriptions, leniency);
         }
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
-        let receiver = match bytes(positions.subscription) {
-            Some(id) => subscriptions.by_id(&id),
-            None => {
-                let destination = bytes(positions.destination).unwrap_or_default();
-                let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
-                same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
-            }
+        let receiver = if let Some(id) = bytes(positions.subscription) {
+            subscriptions.by_id(&id)
+        } else {
+            let destination = bytes(positions.destination).unwrap_or_default();
+            let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
+            same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
         };
         let receiver = receiver.unwrap_or_default();
         let mut ack_version = receiver.is_by_client.then_some(version);

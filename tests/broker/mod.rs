@@ -1,4 +1,4 @@
-//! The broker of the tests on a real socket, with the driver of the example `client`.
+//! The broker of the tests on a real socket, with the blocking driver.
 
 pub(crate) mod threads;
 
@@ -8,12 +8,11 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 use bytes::Bytes;
+use stomp_proto::blocking::Driver;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{ConnectResponse, ErrorResponse, Event};
 use stomp_proto::{Command, HeartBeat, Server, ServerConfig};
 use stomp_test::broker_app::BrokerApp;
-
-use crate::driver::Driver;
 
 /// Where nobody may send to.
 pub(crate) const FORBIDDEN: &str = "/queue/forbidden";

@@ -15,6 +15,7 @@ mod closing;
 mod connecting;
 mod foreign;
 mod heart_beats;
+mod in_memory;
 mod leniencies;
 mod limits;
 mod messages;

@@ -4,8 +4,6 @@
 
 extern crate alloc;
 
-#[path = "../../../../examples/client/driver.rs"]
-mod driver;
 mod peer;
 mod story;
 

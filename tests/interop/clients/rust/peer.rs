@@ -4,13 +4,13 @@ use alloc::collections::VecDeque;
 use std::net::TcpStream;
 use std::time::Instant;
 
+use stomp_proto::blocking::Driver;
 use stomp_proto::client::{
     AckMode, AckRequest, Event, Message, ReceiptId, SendRequest, SubscribeRequest,
     SubscriptionHandle, UnsubscribeRequest,
 };
 use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat};
 
-use super::driver::Driver;
 use super::{Outcome, Setting};
 
 const BEAT: u32 = 1_000;

@@ -1,0 +1,81 @@
+//! The pair that the crate offers for its users' tests.
+
+use core::time::Duration;
+
+use stomp_proto::client::SendRequest;
+use stomp_proto::server::ConnectResponse;
+use stomp_proto::testing::{Pair, PairEvent};
+use stomp_proto::{HeartBeat, Server, ServerConfig, client, server};
+use stomp_test::client_end::config;
+use stomp_test::{NOTHING, ms};
+
+const BEATS: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
+
+/// Accepts and confirms everything until that time. The result is what happened, and when.
+fn run(pair: &mut Pair<Duration>, until: u64) -> Vec<String> {
+    let mut told = Vec::new();
+    while let Some(event) = pair.next_event(ms(until)) {
+        let mut tell = |what: &str| told.push(format!("{} {what}", pair.now.as_millis()));
+        match event {
+            PairEvent::Server(server::Event::Connect { responder, .. }) => {
+                pair.server
+                    .accept(responder, &ConnectResponse::new("s").heart_beat(BEATS))
+                    .unwrap();
+            }
+            PairEvent::Server(server::Event::Send { frame, .. }) => {
+                tell(&format!("{} bytes", frame.body().len()));
+            }
+            PairEvent::Server(server::Event::Disconnect { responder, .. }) => {
+                pair.server.confirm(responder);
+            }
+            PairEvent::Server(server::Event::Closed { reason, .. }) => {
+                tell(&format!("server {reason:?}"));
+            }
+            PairEvent::Client(client::Event::Connected(_)) => tell("connected"),
+            PairEvent::Client(client::Event::Closed(reason)) => tell(&format!("client {reason:?}")),
+            other => panic!("{other:?}"),
+        }
+    }
+    assert_eq!(pair.now, ms(until));
+    told
+}
+
+fn connected() -> Pair<Duration> {
+    let mut pair = Pair::new(config().heart_beat(BEATS), ServerConfig::new(), ms(0)).unwrap();
+    assert_eq!(run(&mut pair, 0), ["0 connected"]);
+    pair
+}
+
+#[test]
+fn heart_beats_keep_a_pair_alive_until_it_disconnects() {
+    let mut pair = connected();
+    assert_eq!(run(&mut pair, 75_000), NOTHING);
+    assert_eq!(pair.server.stats().line_ends_received, 100);
+    pair.client.send(&SendRequest::new("/q").body(vec![1; 100_000])).unwrap();
+    pair.client.disconnect(pair.now).unwrap();
+    let told = ["75000 100000 bytes", "75000 server Disconnected", "75000 client Disconnected"];
+    assert_eq!(run(&mut pair, 90_000), told);
+}
+
+#[test]
+fn a_short_stall_delays_bytes_and_a_long_one_is_silence() {
+    let mut pair = connected();
+    pair.client.send(&SendRequest::new("/q")).unwrap();
+    pair.is_stalled = true;
+    assert_eq!(run(&mut pair, 1000), NOTHING);
+    pair.is_stalled = false;
+    assert_eq!(run(&mut pair, 1000), ["1000 0 bytes"]);
+    pair.is_stalled = true;
+    assert_eq!(run(&mut pair, 60_000), ["3500 client PeerSilent", "3500 server PeerSilent"]);
+}
+
+#[test]
+fn a_pair_that_was_broken_at_one_end_connects_again() {
+    let mut pair = connected();
+    pair.server.handle_lost();
+    pair.client.send(&SendRequest::new("/q")).unwrap();
+    assert_eq!(run(&mut pair, 10), ["0 server Lost", "0 client Lost"]);
+    pair.client.reconnect(config(), pair.now).unwrap();
+    pair.server = Server::new(ServerConfig::new(), pair.now);
+    assert_eq!(run(&mut pair, 10), ["10 connected"]);
+}
