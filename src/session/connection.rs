@@ -27,9 +27,8 @@ pub(crate) struct Connection<I> {
     pub(crate) clock: KeepAlive<I>,
     peer: Role,
     transport: Transport,
-    /// The `heart-beat` of this end and of the peer.
-    ours: HeartBeat,
-    theirs: HeartBeat,
+    /// The intervals that were agreed.
+    heart_beat: HeartBeat,
     /// How many bytes were written at the last call of the driver.
     known_written: u64,
     frames_received: u64,
@@ -38,6 +37,8 @@ pub(crate) struct Connection<I> {
     activity: Activity,
     /// Whether an end or a deadline has made an event, of which the driver does not know yet.
     must_poll: bool,
+    /// Whether the last `poll_event` took a frame, so that more events can wait.
+    has_taken_frame: bool,
     /// In a box, because a session has none for most of its life.
     end: Option<Box<End>>,
 }
@@ -98,14 +99,14 @@ impl<I: Instant> Connection<I> {
             clock,
             peer,
             transport: Transport::Open,
-            ours: HeartBeat::NONE,
-            theirs: HeartBeat::NONE,
+            heart_beat: HeartBeat::NONE,
             known_written: 0,
             frames_received: 0,
             frames_queued: 0,
             errors: 0,
             activity: Activity::Working,
             must_poll: false,
+            has_taken_frame: false,
             end: None,
         }
     }
@@ -113,9 +114,9 @@ impl<I: Instant> Connection<I> {
     /// Ends the handshake: the next frames follow `version`, and heart-beats start with the next call.
     pub(crate) fn connected(&mut self, version: Version, ours: HeartBeat, theirs: HeartBeat) {
         self.inbox.decoder.set_version(version);
-        (self.ours, self.theirs) = (ours, theirs);
+        self.heart_beat = ours.negotiate(theirs);
         self.clock.stop(Timer::Answer);
-        self.clock.agree(ours.agree(theirs));
+        self.clock.agree(self.heart_beat.intervals());
         self.stop_dead_directions();
     }
 
@@ -124,7 +125,7 @@ impl<I: Instant> Connection<I> {
     }
 
     pub(crate) fn heart_beat_intervals(&self) -> HeartBeatIntervals {
-        self.ours.agree(self.theirs)
+        self.heart_beat.intervals()
     }
 
     /// How long the peer may be silent, and the interval of its heart-beats.
@@ -192,6 +193,7 @@ impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn take_frame(&mut self, layout: Layout) -> Frame {
         self.frames_received = self.frames_received.wrapping_add(1);
+        self.has_taken_frame = true;
         self.inbox.take_frame(layout)
     }
 
@@ -320,7 +322,7 @@ impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn begin_poll(&mut self, now: I) {
         self.advance(now);
-        self.must_poll = false;
+        (self.must_poll, self.has_taken_frame) = (false, false);
     }
 
     /// Makes the next `poll_io` say that there is an event.
@@ -367,6 +369,10 @@ impl<I: Instant> Connection<I> {
             }
         }
         let deadline = self.clock.tell(read);
+        if core::mem::take(&mut self.has_taken_frame) && self.end.is_none() {
+            // No input will wake a driver that takes one event a turn, and `Closed` is still to come.
+            self.must_poll |= !self.can_read() || self.timeout().is_some();
+        }
         // Only once, so that a driver whose application is busy does not spin.
         let must_poll = core::mem::take(&mut self.must_poll);
         Io::Wait {

@@ -80,10 +80,22 @@ impl HeartBeat {
     /// What an end that says `self` sends and expects, when the other one says `theirs`.
     #[must_use]
     pub fn agree(self, theirs: Self) -> HeartBeatIntervals {
-        HeartBeatIntervals {
+        self.negotiate(theirs).intervals()
+    }
+
+    /// The same in milliseconds.
+    pub(super) fn negotiate(self, theirs: Self) -> Self {
+        let interval =
+            |one: u32, other: u32| if one == 0 || other == 0 { 0 } else { one.max(other) };
+        Self {
             outgoing: interval(self.outgoing, theirs.incoming),
             incoming: interval(theirs.outgoing, self.incoming),
         }
+    }
+
+    pub(super) fn intervals(self) -> HeartBeatIntervals {
+        let interval = |ms: u32| (ms != 0).then(|| Duration::from_millis(ms.into()));
+        HeartBeatIntervals { outgoing: interval(self.outgoing), incoming: interval(self.incoming) }
     }
 }
 
@@ -169,11 +181,6 @@ impl HeartBeatTiming {
 const SHORTEST: Duration = Duration::from_millis(1);
 /// Of silence: several of the longest intervals that there are. Every clock can add it.
 const LONGEST: Duration = Duration::from_secs(400 * 24 * 3600);
-
-fn interval(outgoing: u32, incoming: u32) -> Option<Duration> {
-    let both = outgoing != 0 && incoming != 0;
-    both.then(|| Duration::from_millis(outgoing.max(incoming).into()))
-}
 
 fn milliseconds(number: &str) -> Option<u32> {
     if !number.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -525,3 +525,20 @@ fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
     encode(frame.as_frame_ref(), V1_2, ContentLength::Automatic, &mut out).unwrap();
     assert_eq!(out, "ERROR\nmessage:no\\c \\\\temp\ncontent-length:1\n\nx\0");
 }
+
+#[test]
+fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
+    let ends: [fn(&mut ClientEnd); 2] = [|app| app.client.handle_lost(), |app| app.at(5000)];
+    for end in ends {
+        let mut app = ClientEnd::connected(V1_2);
+        app.feed(message("0", "m").repeat(3));
+        app.disconnect();
+        end(&mut app);
+        for _ in 0..3 {
+            assert!(matches!(app.event(), Some(Event::Message(_))));
+            assert_eq!(app.deadline(), Some(app.now.as_millis()));
+            assert_ne!(app.deadline(), Some(app.now.as_millis()), "once for each event");
+        }
+        assert!(matches!(app.event(), Some(Event::Closed(_))));
+    }
+}
