@@ -282,7 +282,8 @@ impl Dialect {
         unrepresentable_header: Tolerance::Accept,
     };
 
-    /// The rules of the KubeMQ connector.
+    /// The rules of KubeMQ's STOMP connector, as one page of its documentation ("Protocol versions")
+    /// describes them. This preset was never tried against a KubeMQ.
     pub const KUBEMQ: Self = Self {
         empty_subscription_id: Tolerance::Refuse,
         heart_beat_on_1_0: HeartBeatOn1_0::Ignore,
