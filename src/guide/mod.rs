@@ -1,11 +1,14 @@
-//! The guide: programs that work, for four readers.
+//! The guide: programs that work, and what to do about errors.
 //!
 //! | you write | page |
 //! |---|---|
 //! | a client that sends, subscribes and acknowledges | [`client`] |
 //! | a broker, or a gateway to one | [`broker`] |
 //! | a client or server without `std`, in a loop that polls, with little memory | [`embedded`] |
-//! | the loop between a session and a socket: tokio, WebSocket | [`loops`] |
+//! | the loop between a session and a socket: blocking, tokio, WebSocket | [`loops`] |
+//! | a program in which other threads or tasks send | [`threads`] |
+//! | the code that handles errors | [`errors`] |
+//! | tests of your own code | [`testing`](crate::testing) |
 //!
 //! Each page can be read alone, and tests run its code. The first three pages open no socket: bytes go in
 //! and come out, so that you can see what is on the wire. [The loop](crate#the-loop) in the crate docs
@@ -37,3 +40,9 @@ pub mod embedded {}
 
 #[doc = include_str!("loops.md")]
 pub mod loops {}
+
+#[doc = include_str!("threads.md")]
+pub mod threads {}
+
+#[doc = include_str!("errors.md")]
+pub mod errors {}

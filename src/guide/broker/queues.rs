@@ -1,7 +1,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Buf;
+use stomp_proto::bytes::Buf;
 use stomp_proto::server::{
     ConnectResponse, Delivery, ErrorResponse, Event, SendFrame, ServerConfig, SubscriptionId,
     TransactionOperation, UnackedDelivery,

@@ -1,6 +1,6 @@
 use core::time::Duration;
 
-use bytes::Buf;
+use stomp_proto::bytes::Buf;
 use stomp_proto::client::{AckMode, AckRequest, Event, ReceiptId, SendRequest, SubscribeRequest};
 use stomp_proto::{Client, ClientConfig, CloseReason, Io, RequestError};
 

@@ -3,7 +3,7 @@
 use core::ops::Add;
 use core::time::Duration;
 
-use bytes::Buf;
+use stomp_proto::bytes::Buf;
 use stomp_proto::client::{Event, ReceiptId, SendRequest};
 use stomp_proto::codec::Limits;
 use stomp_proto::{

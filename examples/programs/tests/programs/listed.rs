@@ -5,9 +5,10 @@ use std::fs;
 use std::path::Path;
 
 /// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 2] = [
-    ("README.md", &["hello", "client"]),
-    ("src/guide/loops.md", &["server", "websocket", "codec"]),
+const PAGES: [(&str, &[&str]); 3] = [
+    ("README.md", &["hello"]),
+    ("src/guide/loops.md", &["client", "server", "websocket", "codec"]),
+    ("src/guide/threads.md", &["threads"]),
 ];
 
 /// The programs of the docs that deal with a connection, and the test that runs each of them.
@@ -59,7 +60,7 @@ fn programs_of_the_docs_are_run_by_tests() {
 /// All other code of the guide is a `main` that makes calls one after the other, without a connection.
 #[test]
 fn other_code_of_the_guide_has_no_connection() {
-    for page in ["client.md", "broker.md", "embedded/before.md", "embedded/after.md"] {
+    for page in ["client.md", "broker.md", "errors.md", "embedded/before.md", "embedded/after.md"] {
         for block in rust_blocks(&read(&format!("src/guide/{page}"))) {
             assert_eq!(block.matches("fn ").count(), 1, "a program in {page} that no test runs");
             assert!(block.contains("fn main()"), "{page}");

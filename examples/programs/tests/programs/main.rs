@@ -1,5 +1,4 @@
-//! Runs every program of the README and of the loops page of the guide through every way that a
-//! connection ends.
+//! Runs the programs of the README and of the pages `loops` and `threads` of the guide.
 
 mod process;
 
@@ -8,4 +7,5 @@ mod codec;
 mod hello;
 mod listed;
 mod server;
+mod threads;
 mod websocket;
