@@ -15,7 +15,7 @@ use stomp_test::{PRESETS, V1_0, V1_1, V1_2};
 
 /// How long sequences are, and how many there are. Without optimisation each takes ten times as long.
 const LENGTH: usize = if cfg!(debug_assertions) { 3 } else { 6 };
-const SEQUENCES: u64 = if cfg!(debug_assertions) { 12_434 } else { 4_544_298 };
+const SEQUENCES: u64 = if cfg!(debug_assertions) { 12_434 } else { 4_707_450 };
 
 /// Subscription `#0` has the id `b` and the delivery 0. All later subscriptions have the id `a`.
 #[derive(Debug)]
