@@ -239,4 +239,6 @@ fn a_session_that_was_idle_still_knows_its_subscriptions() {
         assert!(app.event().is_none());
     }
     assert_eq!(app.message(message("a", "m")).subscription(), Some(subscription));
+    app.client.unsubscribe(subscription).unwrap();
+    assert_eq!(app.written(), ["UNSUBSCRIBE\nid:a\n\n\0"]);
 }
