@@ -35,15 +35,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     });
 
     let (mut sent, mut confirmed, mut may_send) = (0, 0, false);
-    let mut result = Ok(());
+    let mut end = CloseReason::Lost;
     while driver.complete_io() {
         let client = driver.session();
         while let Some(event) = client.poll_event(Instant::now()) {
             match event {
                 Event::Connected(_) => may_send = true,
                 Event::Receipt(_) => confirmed += 1,
-                Event::Closed(CloseReason::Disconnected) => {}
-                Event::Closed(reason) => result = Err(reason.to_string().into()),
+                Event::Closed(reason) => end = reason,
                 Event::Message(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
             }
         }
@@ -67,5 +66,5 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     println!("{sent} sent, {confirmed} confirmed");
-    result
+    if end == CloseReason::Disconnected { Ok(()) } else { Err(end.to_string().into()) }
 }
