@@ -321,6 +321,9 @@ frame_access!(DisconnectFrame);
 ///
 /// Answer also if the client asked for no receipt: a subscription accepts deliveries only after its SUBSCRIBE
 /// was confirmed, and after a DISCONNECT that is not confirmed the session ends only with the connection.
+///
+/// A client that has ended its stream may still read. So [`Event::Closed`] waits for the answers to CONNECT and
+/// to requests with a `receipt`, at most for [`Limits::close_timeout`](crate::Limits::close_timeout).
 #[derive(Debug, PartialEq, Eq)]
 #[must_use = "a request that is neither confirmed nor failed is never answered"]
 pub struct Responder {

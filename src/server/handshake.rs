@@ -122,6 +122,9 @@ impl<I: Instant, T> Server<I, T> {
         self.connection.connected(version, response.heart_beat, theirs);
         self.deliveries.remembered = Remembered::new(&self.dialect, version);
         self.state.accepted(version);
+        if !self.connection.can_read() {
+            self.connection.require_poll();
+        }
         Ok(())
     }
 

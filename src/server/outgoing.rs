@@ -1,6 +1,7 @@
 //! What a server queues: MESSAGE, RECEIPT and ERROR.
 
 use alloc::string::ToString;
+use core::convert::Infallible;
 
 use bytes::BytesMut;
 
@@ -15,7 +16,7 @@ use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, SharedStr, name};
 use crate::session::{
-    CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, UsageError,
+    CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, Timer, UsageError,
 };
 use crate::version::Version;
 
@@ -43,7 +44,19 @@ impl<I: Instant, T> Server<I, T> {
         if !self.is_answerable(owner) {
             return;
         }
-        self.receipt(receipt.as_ref());
+        if let (Some(receipt), Some(version)) = (receipt, self.version()) {
+            let head = |out: &mut BytesMut| {
+                let mut head = HeadWriter::new(out, Command::Receipt, version);
+                head.raw_header(name::RECEIPT_ID, receipt.as_bytes());
+                head.finish();
+                Ok::<_, Infallible>(())
+            };
+            let Ok(()) = self.connection.queue(head, &[]);
+            self.pending_receipts = self.pending_receipts.saturating_sub(1);
+            if self.pending_receipts == 0 && !self.connection.can_read() {
+                self.connection.require_poll();
+            }
+        }
         match answers {
             Answers::Subscribe(subscription) => self.subscriptions.confirm(subscription),
             Answers::Disconnect => self.connection.close(CloseReason::Disconnected),
@@ -74,19 +87,6 @@ impl<I: Instant, T> Server<I, T> {
     /// Whether a responder of that session can be answered.
     pub(super) fn is_answerable(&self, owner: Owner) -> bool {
         owner == self.identity.owner() && !self.connection.is_closed()
-    }
-
-    /// Queues a RECEIPT if one was asked for, with the bytes that the client wrote.
-    fn receipt(&mut self, receipt: Option<&SharedStr>) {
-        let (Some(receipt), Some(version)) = (receipt, self.version()) else { return };
-        let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
-            let mut head = HeadWriter::new(out, Command::Receipt, version);
-            head.raw_header(name::RECEIPT_ID, receipt.as_bytes());
-            head.finish();
-            Ok(())
-        };
-        // It cannot fail, because the client has written the same value.
-        let _: Result<(), EncodeError> = self.connection.queue(head, &[]);
     }
 
     /// Queues an ERROR.
@@ -135,7 +135,8 @@ impl<I: Instant, T> Server<I, T> {
     /// `value` comes back.
     ///
     /// * [`RequestError::NotConnected`]: before CONNECTED.
-    /// * [`RequestError::Ended`]: after DISCONNECT was read, after the end, or if the transport is lost.
+    /// * [`RequestError::Ended`]: after DISCONNECT or the end of the stream was read, after the end of the
+    ///   session, or if the transport is lost.
     /// * [`RequestError::Full`]: the client does not read, or does not settle.
     /// * [`UsageError::UnknownSubscription`]: the subscription has ended, or is not confirmed yet.
     /// * [`UsageError::Stale`]: it is of another session.
@@ -235,6 +236,10 @@ impl<I: Instant, T> Server<I, T> {
         match self.state.phase() {
             // After the transport is lost, a message must not count as consumed, not even with `auto`.
             _ if self.connection.is_closed() || !self.connection.can_write() => {
+                Err(RequestError::Ended)
+            }
+            // The client has left, and the session only waits for the last answers.
+            Phase::Connected(_) if self.connection.clock.is_set(Timer::Answer) => {
                 Err(RequestError::Ended)
             }
             Phase::Connected(version) => Ok(version),

@@ -52,6 +52,7 @@ impl<I: Instant, T> Server<I, T> {
             }
         };
         let receipt = frame.headers().find(name::RECEIPT).map(|it| raw_text(it.raw_value()));
+        self.pending_receipts = self.pending_receipts.saturating_add(receipt.is_some().into());
         let mut responder =
             Responder { receipt, answers: Answers::Other, owner: self.identity.owner() };
         match outcome {

@@ -19,7 +19,7 @@ use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
     CloseReason, HeartBeatIntervals, Identity, Instant, Io, Outbox, ProtocolError, Session, Stats,
-    inherent_session_methods,
+    Timer, inherent_session_methods,
 };
 use crate::version::{Version, VersionSet};
 
@@ -62,6 +62,8 @@ pub struct Server<
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
     write_timeout_ms: u32,
+    /// How many requests that ask for a receipt are not answered yet.
+    pub(super) pending_receipts: u32,
     /// Every responder and subscription of this session carries its address.
     pub(super) identity: Identity,
     pub(super) connection: Connection<I>,
@@ -101,6 +103,7 @@ impl<I: Instant, T> Server<I, T> {
             subprotocol,
             dialect,
             write_timeout_ms,
+            pending_receipts: 0,
             identity,
             connection,
             state: State::new(),
@@ -184,6 +187,17 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
+    /// A client that has ended its stream may still read. Gives the application `close_timeout` for the
+    /// answers that the client waits for. `false`: there are none, or the time is over.
+    fn wait_for_answers(&mut self) -> bool {
+        if self.pending_receipts == 0 && !matches!(self.state.phase(), Phase::Answering(_)) {
+            return false;
+        }
+        let limit = self.connection.limits().close_timeout;
+        self.connection.clock.start(Timer::Answer, limit);
+        !self.connection.clock.is_overdue(Timer::Answer)
+    }
+
     /// The receipt that a frame asks for which could not be read, or not yet.
     fn unread_receipt(&mut self) -> Option<SharedStr> {
         let version = self.state.announced_version();
@@ -237,6 +251,9 @@ impl<I: Instant, T> Session for Server<I, T> {
             if matches!(self.state.phase(), Phase::Answering(_) | Phase::Disconnecting(_)) {
                 // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
                 let reason = self.connection.input_end()?;
+                if reason == CloseReason::Eof && self.wait_for_answers() {
+                    return None;
+                }
                 self.end(reason);
                 continue;
             }
@@ -266,6 +283,7 @@ impl<I: Instant, T> Session for Server<I, T> {
                     let receipt = self.unread_receipt();
                     self.reject(error, receipt.as_ref());
                 }
+                Err(CloseReason::Eof) if self.wait_for_answers() => return None,
                 Err(reason) => self.end(reason),
             }
         }

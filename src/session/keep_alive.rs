@@ -180,7 +180,7 @@ impl<I: Instant> KeepAlive<I> {
     }
 
     /// Starts a timer, unless it runs or is overdue.
-    pub(super) fn start(&mut self, timer: Timer, limit: Duration) {
+    pub(crate) fn start(&mut self, timer: Timer, limit: Duration) {
         if !self.is_set(timer) {
             self.set(timer, self.after(limit));
         }
@@ -220,7 +220,7 @@ impl<I: Instant> KeepAlive<I> {
     }
 
     #[inline]
-    pub(super) fn is_set(&self, timer: Timer) -> bool {
+    pub(crate) fn is_set(&self, timer: Timer) -> bool {
         !matches!(self.get(timer), Owed::Nothing)
     }
 

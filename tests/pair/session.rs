@@ -320,6 +320,10 @@ fn the_end_of_a_stream_means_what_the_stage_says() {
                 assert_eq!(pair.broker.events(), NOTHING, "it is not read before the answer");
                 continue;
             }
+            if stage == Stage::Disconnecting {
+                assert_eq!(pair.broker.events(), NOTHING, "the client may still read the answer");
+                pair.run_for(stomp_test::ms(5000));
+            }
             assert_eq!(pair.broker.events(), [format!("CLOSED {reason} []")], "{stage:?}");
             assert!(pair.server_driver.is_finished());
         }

@@ -249,3 +249,42 @@ fn no_credential_is_ever_shown() {
     assert!(server.poll_event(ms(0)).is_none());
     assert!(!format!("{server:?}").contains("hush"), "{server:?}");
 }
+
+#[test]
+fn a_client_that_has_ended_its_stream_gets_late_answers() {
+    let mut broker = ServerEnd::new(ServerConfig::new());
+    broker
+        .feed("CONNECT\naccept-version:1.2\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:1\n\n\0");
+    broker.feed("BEGIN\ntransaction:t\nreceipt:0\n\n\0SEND\ndestination:/q\nreceipt:2\n\nx\0");
+    broker.server.handle_eof();
+    assert_eq!(broker.events(), ["CONNECT 1.2"]);
+    broker.at(1000);
+    broker.accept(&ConnectResponse::new("s"));
+    assert_eq!(broker.deadline(), Some(1000), "the driver is told to poll");
+    assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", r#"SEND /q "x""#]);
+    broker.confirm();
+    assert_eq!(broker.events(), NOTHING);
+    let late = broker.try_deliver(0, &Delivery::builder("/q").build(), 1);
+    assert_eq!(refused(late, 1), RequestError::Ended, "it would count as consumed");
+    broker.confirm();
+    assert_eq!(broker.deadline(), Some(1000));
+    assert_eq!(broker.events(), ["CLOSED Eof []"]);
+    assert_eq!(broker.written()[1..], ["0", "1", "2"].map(receipt));
+}
+
+#[test]
+fn answers_behind_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
+    for (mut broker, frame, closed) in [
+        (ServerEnd::new(ServerConfig::new()), "CONNECT\n\n\0", "CLOSED Eof []"),
+        (ServerEnd::connected(V1_2), "SEND\ndestination:/q\nreceipt:r\n\n\0", "CLOSED Eof []"),
+        (ServerEnd::connected(V1_2), "DISCONNECT\nreceipt:r\n\n\0", "CLOSED Disconnected []"),
+    ] {
+        broker.feed(frame);
+        broker.server.handle_eof();
+        assert_eq!(broker.events().len(), 1);
+        assert_eq!(broker.deadline(), Some(5000));
+        broker.at(5000);
+        assert_eq!(broker.events(), [closed]);
+        assert_eq!(broker.written(), NOTHING);
+    }
+}

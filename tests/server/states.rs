@@ -196,6 +196,10 @@ fn the_end_of_the_stream_ends_every_state() {
     for state in STATES {
         let mut broker = state.broker();
         broker.server.handle_eof();
+        if matches!(state, State::Answering | State::Closing) {
+            assert_eq!(broker.events(), NOTHING, "{state:?}: the client waits for an answer");
+            broker.at(5000);
+        }
         let told = broker.events();
         match state {
             State::AwaitConnect | State::Answering => assert_eq!(told, ["CLOSED Eof []"]),

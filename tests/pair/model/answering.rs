@@ -35,7 +35,7 @@ impl Player {
         self.pair.broker.publish("/nowhere", delivery.build());
         let Pair { broker, server, .. } = &mut self.pair;
         let delivered = broker.deliver_to(server, of, number);
-        let expected = if self.server == Stage::Connected {
+        let expected = if self.server == Stage::Connected && !self.pair.up.has_ended() {
             self.reference.deliver(of, number, message_id, ack_id).map_err(RequestError::from)
         } else {
             Err(RequestError::Ended)

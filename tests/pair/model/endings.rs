@@ -6,7 +6,7 @@ use stomp_test::model::What;
 use stomp_test::ms;
 use stomp_test::pipe::Pipe;
 
-use super::player::{Player, Stage};
+use super::player::{Effect, Player, Stage};
 
 /// A request of the client's that was taken.
 #[derive(Clone, Debug)]
@@ -63,7 +63,15 @@ impl Player {
             assert!(self.pair.server.heart_beat().incoming.is_some(), "it was promised nothing");
             return Some("PeerSilent".to_owned());
         }
-        up.has_ended().then(|| Self::end_of_stream(up, self.server == Stage::Closing))
+        let reason =
+            up.has_ended().then(|| Self::end_of_stream(up, self.server == Stage::Closing))?;
+        // After a clean end the server waits a while for the answers that the client asked for.
+        let may_wait = matches!(&*reason, "Eof" | "Disconnected")
+            && self
+                .pending
+                .iter()
+                .any(|(receipt, effect)| receipt.is_some() || *effect == Effect::End);
+        (!may_wait || has_said("CLOSED")).then_some(reason)
     }
 
     /// The session of the client ends for what became of the connection.
