@@ -39,6 +39,17 @@ impl SharedStr {
         }
     }
 
+    /// Copies bytes that the decoder or the encoder has found to be UTF-8.
+    #[inline]
+    pub(crate) fn from_checked(text: &[u8]) -> Self {
+        let mut bytes = [0; Self::INLINE];
+        let (Some(short), Ok(len)) = (bytes.get_mut(..text.len()), u8::try_from(text.len())) else {
+            return Self::new(core::str::from_utf8(text).unwrap_or_default());
+        };
+        short.copy_from_slice(text);
+        Self(Repr::Inline { len, bytes })
+    }
+
     /// The text.
     #[must_use]
     pub fn as_str(&self) -> &str {

@@ -3,13 +3,15 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::event::SendFrame;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::text::EscapeRules;
 use crate::frame::{Command, Frame, Header, SharedStr, name};
+use crate::session::SHARE_FROM;
 use crate::version::Version;
 
 /// A message for subscribers.
@@ -32,7 +34,11 @@ use crate::version::Version;
 pub struct Delivery {
     pub(super) message_id: Option<SharedStr>,
     pub(super) ack_id: Option<SharedStr>,
+    /// A body that was copied, then the tails. It is not split, because that would cost an allocation.
+    pub(super) buffer: Bytes,
     tails: Tails,
+    /// The length of the body in a buffer below [`SHARE_FROM`]. Any other body is `body`.
+    copied_len: usize,
     pub(super) body: Bytes,
     /// Whether the body is UTF-8, as every head is: checked once for all WebSocket subscribers.
     pub(super) is_text: bool,
@@ -41,7 +47,8 @@ pub struct Delivery {
 /// The head of a MESSAGE from `destination` on, which is the same for every subscription.
 #[derive(Clone, Debug)]
 pub(super) struct Tail {
-    pub(super) bytes: Bytes,
+    /// Where it is in the buffer.
+    pub(super) range: Range<usize>,
     /// How many headers were left out because the version cannot carry them.
     pub(super) dropped: usize,
 }
@@ -50,8 +57,8 @@ pub(super) struct Tail {
 enum Tails {
     /// No header needs an escape: nearly always.
     Same(Tail),
-    /// For 1.0, 1.1 and 1.2.
-    PerVersion([Result<Tail, EncodeError>; 3]),
+    /// For 1.0, 1.1 and 1.2. `None`: the version cannot carry the destination.
+    PerVersion([Option<Tail>; 3]),
 }
 
 /// Builds a [`Delivery`].
@@ -86,6 +93,7 @@ const COPIED: usize = 64 << 10;
 
 impl Delivery {
     /// Starts a message with that destination.
+    #[inline]
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
         let destination = destination.as_ref().as_bytes();
         let mut builder = DeliveryBuilder::new(&[], destination.len() + HEADERS_LEN);
@@ -100,6 +108,7 @@ impl Delivery {
     /// read buffer.
     ///
     /// For a header that the sender must not decide, use [`DeliveryBuilder::set_header`].
+    #[inline]
     pub fn relay(send: &SendFrame) -> DeliveryBuilder {
         Self::relay_frame(send.as_frame())
     }
@@ -116,10 +125,12 @@ impl Delivery {
         } else {
             DeliveryBuilder::new(&[], headers.bytes()).body(body.clone())
         };
-        let destination = headers.find(name::DESTINATION).map(Header::value_bytes);
-        builder.push(name::DESTINATION.as_bytes(), &destination.unwrap_or_default());
+        match headers.find(name::DESTINATION) {
+            Some(destination) => builder.push_relayed(destination),
+            None => builder.push(name::DESTINATION.as_bytes(), b""),
+        }
         for header in headers.iter().filter(|header| !name::is_of_session(header.raw_name())) {
-            builder.push(&header.name_bytes(), &header.value_bytes());
+            builder.push_relayed(header);
         }
         builder
     }
@@ -138,7 +149,20 @@ impl Delivery {
             | (Tails::PerVersion([_, tail, _]), Version::V1_1)
             | (Tails::PerVersion([_, _, tail]), Version::V1_2) => tail,
         };
-        tail.as_ref().map_err(Clone::clone)
+        tail.as_ref().ok_or_else(|| EncodeError::Unrepresentable {
+            name: name::DESTINATION.into(),
+            command: Command::Message,
+            version,
+        })
+    }
+
+    /// Appends a short tail, and the body if that is in the buffer.
+    #[inline]
+    pub(super) fn copy_to(&self, tail: &Tail, out: &mut BytesMut) {
+        out.extend_from_slice(self.buffer.get(tail.range.clone()).unwrap_or_default());
+        if self.copied_len > 0 {
+            out.extend_from_slice(self.buffer.get(..self.copied_len).unwrap_or_default());
+        }
     }
 }
 
@@ -172,6 +196,7 @@ impl DeliveryBuilder {
 
     /// Adds a header after the others, unless the server
     /// [owns](Delivery#headers-that-the-server-owns) it. If a header is repeated, the first entry counts.
+    #[inline]
     pub fn header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
         if !name::is_of_session(name) {
@@ -208,6 +233,7 @@ impl DeliveryBuilder {
     }
 
     /// Sets the body.
+    #[inline]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         if let Body::Copied(len @ 1..) = self.body {
             self.buffer = self.buffer.split_off(len);
@@ -224,39 +250,33 @@ impl DeliveryBuilder {
 
     /// The message.
     #[must_use]
+    #[inline]
     pub fn build(self) -> Delivery {
         let start = self.lines_start();
         let Self { mut buffer, is_plain, message_id, ack_id, content_length, body } = self;
-        let (copied, lines) = buffer.split_at_checked(start).unwrap_or_default();
         let content = match &body {
             Body::Shared(body) => body,
-            Body::Copied(_) => copied,
+            Body::Copied(len) => buffer.get(..*len).unwrap_or_default(),
         };
         let has_length = !content.is_empty()
             && (content_length == ContentLength::Automatic || content.contains(&0));
         let length = has_length.then_some(content.len());
-        let (tails, copied) = if is_plain {
+        let is_text = content.is_ascii() || core::str::from_utf8(content).is_ok();
+        let tails = if is_plain {
             end_head(&mut buffer, length);
-            let mut bytes = Bytes::from(buffer);
-            let copied = bytes.split_to(start);
-            (Tails::Same(Tail { bytes, dropped: 0 }), copied)
+            Tails::Same(Tail { range: start..buffer.len(), dropped: 0 })
         } else {
-            let tail = |version| write_tail(lines, length, version);
-            let (v1_0, v1_2) = (tail(Version::V1_0), tail(Version::V1_2));
-            // Only CR is written otherwise in 1.1, or not at all.
-            let v1_1 = match &v1_2 {
-                Ok(same) if EscapeRules::V1_1.first_undefined(lines).is_none() => Ok(same.clone()),
-                _ => tail(Version::V1_1),
-            };
-            buffer.truncate(start);
-            (Tails::PerVersion([v1_0, v1_1, v1_2]), buffer.into_boxed_slice().into())
+            Tails::PerVersion(write_tails(&mut buffer, start, length))
         };
-        let body = match body {
-            Body::Shared(body) => body,
-            Body::Copied(_) => copied,
+        // `Bytes` takes a full vector without another allocation.
+        buffer.resize(buffer.capacity(), 0);
+        let buffer = Bytes::from(buffer.into_boxed_slice());
+        let (copied_len, body) = match body {
+            Body::Shared(body) => (0, body),
+            Body::Copied(len) if buffer.len() < SHARE_FROM => (len, Bytes::new()),
+            Body::Copied(len) => (0, buffer.slice(..len)),
         };
-        let is_text = body.is_ascii() || core::str::from_utf8(&body).is_ok();
-        Delivery { message_id, ack_id, tails, body, is_text }
+        Delivery { message_id, ack_id, buffer, tails, copied_len, body, is_text }
     }
 
     fn lines_start(&self) -> usize {
@@ -280,6 +300,20 @@ impl DeliveryBuilder {
         self.buffer.push(b':');
         self.buffer.extend_from_slice(value);
         self.buffer.push(b'\n');
+    }
+
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call would build the header in memory")]
+    fn push_relayed(&mut self, header: Header<'_>) {
+        match header.literal_line() {
+            Some(line)
+                if HeadWriter::is_same_in_every_version(header.raw_name(), header.raw_value()) =>
+            {
+                self.buffer.extend_from_slice(line);
+                self.buffer.push(b'\n');
+            }
+            _ => self.push(&header.name_bytes(), &header.value_bytes()),
+        }
     }
 
     /// Keeps even what no version can carry: `build` counts it, or names it in an error.
@@ -312,7 +346,7 @@ impl fmt::Debug for Delivery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Delivery")
             .field("message_id", &self.message_id)
-            .field("body_len", &self.body.len())
+            .field("body_len", &(self.copied_len + self.body.len()))
             .finish_non_exhaustive()
     }
 }
@@ -333,27 +367,30 @@ fn unescape_line(line: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
     (next(), next())
 }
 
-fn write_tail(
-    escaped: &[u8],
-    length: Option<usize>,
-    version: Version,
-) -> Result<Tail, EncodeError> {
-    let mut bytes = Vec::with_capacity(escaped.len() + END_LEN);
-    let mut dropped = 0;
-    let mut head = HeadWriter::resume(&mut bytes, Command::Message, version);
-    for (position, (name, value)) in lines(escaped).map(unescape_line).enumerate() {
-        match head.header(&name, &value) {
-            Ok(()) => {}
-            // The destination.
-            Err(error) if position == 0 => return Err(error),
-            Err(_) => dropped += 1,
-        }
-    }
-    end_head(&mut bytes, length);
-    Ok(Tail { bytes: bytes.into(), dropped })
+/// Replaces the lines of a builder, from `start` on, with the tails of 1.0, 1.1 and 1.2.
+#[cold]
+fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Option<Tail>; 3] {
+    let escaped = buffer.split_off(start);
+    // Only CR is written otherwise in 1.1 than in 1.2, or not at all.
+    let has_cr = EscapeRules::V1_1.first_undefined(&escaped).is_some();
+    buffer.reserve_exact((2 + usize::from(has_cr)) * (escaped.len() + END_LEN));
+    let mut write = |version| {
+        let start = buffer.len();
+        let mut head = HeadWriter::resume(buffer, Command::Message, version);
+        let mut written =
+            lines(&escaped).map(unescape_line).map(|(name, value)| head.header(&name, &value));
+        // The destination.
+        written.next()?.ok()?;
+        let dropped = written.filter(Result::is_err).count();
+        end_head(buffer, length);
+        Some(Tail { range: start..buffer.len(), dropped })
+    };
+    let v1_2 = write(Version::V1_2);
+    [write(Version::V1_0), if has_cr { write(Version::V1_1) } else { v1_2.clone() }, v1_2]
 }
 
 /// Writes what is behind the headers, in every version alike.
+#[inline]
 fn end_head(bytes: &mut Vec<u8>, length: Option<usize>) {
     let mut head = HeadWriter::resume(bytes, Command::Message, Version::V1_2);
     if let Some(length) = length {
@@ -371,18 +408,21 @@ mod tests {
     /// The tail of a version in words, and how many headers it lacks.
     fn tail(delivery: &Delivery, version: Version) -> (String, usize) {
         let tail = delivery.tail(version).unwrap();
-        (String::from_utf8(tail.bytes.to_vec()).unwrap(), tail.dropped)
+        (String::from_utf8(delivery.buffer[tail.range.clone()].to_vec()).unwrap(), tail.dropped)
     }
 
     #[test]
     fn what_needs_no_escape_is_written_once_for_all_versions() {
         let delivery =
             Delivery::builder("/q").header("k", "v w").header("k", "").body("hi").build();
-        let first = &delivery.tail(Version::V1_0).unwrap().bytes;
+        let first = &delivery.buffer.slice(delivery.tail(Version::V1_0).unwrap().range.clone());
         assert_eq!(*first, "destination:/q\nk:v w\nk:\ncontent-length:2\n\n");
         for version in Version::ALL {
             let clone = delivery.clone();
-            assert_eq!(clone.tail(version).unwrap().bytes.as_ptr(), first.as_ptr());
+            assert_eq!(
+                clone.buffer[clone.tail(version).unwrap().range.clone()].as_ptr(),
+                first.as_ptr()
+            );
             assert_eq!(clone.body.as_ptr(), delivery.body.as_ptr());
         }
     }
@@ -418,7 +458,7 @@ mod tests {
     #[test]
     fn what_needs_an_escape_is_written_once_for_both_versions_that_have_it() {
         let delivery = Delivery::builder("/q").header("k", "a:b\n").body("hi").build();
-        let bytes = |version| delivery.tail(version).unwrap().bytes.as_ptr();
+        let bytes = |version| delivery.tail(version).unwrap().range.clone();
         assert_eq!(bytes(Version::V1_1), bytes(Version::V1_2));
         assert_ne!(bytes(Version::V1_0), bytes(Version::V1_2));
     }

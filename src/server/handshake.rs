@@ -24,6 +24,7 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
+    #[cold]
     pub(super) fn connect(&mut self, mut frame: Frame) -> Result<Event<T>, ProtocolError> {
         let dialect = self.dialect;
         let theirs = VersionSet::accepted(

@@ -16,7 +16,8 @@ use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, SharedStr, name};
 use crate::session::{
-    CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, Timer, UsageError,
+    CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, SHARE_FROM,
+    Timer, UsageError,
 };
 use crate::version::Version;
 
@@ -202,13 +203,15 @@ impl<I: Instant, T> Server<I, T> {
                 return Err(UsageError::DuplicateMessageId.into());
             }
         }
-        if ack_id.is_some_and(|id| self.deliveries.with_ack_id(id).is_some()) {
+        if ack_id.is_some_and(|id| self.deliveries.with_ack_id(id.as_bytes()).is_some()) {
             return Err(UsageError::DuplicateAckId.into());
         }
         if (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack) {
             self.deliveries.skip_chosen_ids(is_auto);
         }
 
+        let long_tail =
+            (tail.range.len() >= SHARE_FROM).then(|| delivery.buffer.slice(tail.range.clone()));
         let made = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Message, version);
@@ -224,9 +227,16 @@ impl<I: Instant, T> Server<I, T> {
                 None if has_ack => head.raw_header(name::ACK, made.ack_id()),
                 None => {}
             }
+            if long_tail.is_none() {
+                delivery.copy_to(tail, out);
+            }
             Ok(())
         };
-        self.connection.queue(head, &[&tail.bytes, &delivery.body])?;
+        let shared: &[_] = match &long_tail {
+            Some(tail) => &[tail, &delivery.body],
+            None => &[&delivery.body],
+        };
+        self.connection.queue(head, shared)?;
         self.connection.outbox.note_text(delivery.is_text);
         Ok(Queued { dropped_headers: tail.dropped, ack_id, receiver })
     }

@@ -15,7 +15,7 @@ use super::server::Server;
 use super::state::Phase;
 use super::subscriptions::{Stage, SubscriptionId, WireId};
 use super::transactions::HeldFrame;
-use crate::codec::{HeadWriter, Layout};
+use crate::codec::HeadWriter;
 use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
 use crate::session::{
     CloseReason, Instant, LimitExceeded, LimitKind, ProtocolError, RequestError, UsageError,
@@ -23,9 +23,7 @@ use crate::session::{
 use crate::version::Version;
 
 /// What a request has done, and what its event needs apart from the frame.
-enum Accepted<T> {
-    /// The session answers it, and there is no event.
-    Silently,
+pub(super) enum Accepted<T> {
     Send,
     Subscribe(SubscriptionId, AckMode),
     Unsubscribe(SubscriptionId),
@@ -34,65 +32,79 @@ enum Accepted<T> {
     Disconnect,
 }
 
-type Outcome<T> = Result<Accepted<T>, ProtocolError>;
-
-impl<I: Instant, T> Server<I, T> {
-    /// Handles the next frame. `None`: the application need not know of it, or it ended the session.
-    pub(super) fn handle(&mut self, layout: Layout) -> Option<Event<T>> {
-        let frame = self.connection.take_frame(layout);
-        let outcome = match (self.state.phase(), frame.command()) {
-            (Phase::Connected(version), _) => self.request(&frame, version),
-            (Phase::AwaitConnect, Command::Connect | Command::Stomp) => {
-                // STOMP 1.2, "receipt": it may be added to any frame other than CONNECT.
-                return self.connect(frame).map_err(|error| self.reject(error, None)).ok();
-            }
-            (Phase::AwaitConnect, command) => Err(ProtocolError::NotConnected(command)),
-            (Phase::Answering(_) | Phase::Disconnecting(_), command) => {
-                Err(ProtocolError::UnexpectedFrame(command))
-            }
-        };
-        let receipt = frame.headers().find(name::RECEIPT).map(|it| raw_text(it.raw_value()));
-        self.pending_receipts = self.pending_receipts.saturating_add(receipt.is_some().into());
-        let mut responder =
-            Responder { receipt, answers: Answers::Other, owner: self.identity.owner() };
-        match outcome {
-            Ok(Accepted::Silently) => {
-                self.confirm(responder);
-                None
-            }
-            Ok(Accepted::Send) => Some(Event::Send { frame: SendFrame { frame }, responder }),
-            Ok(Accepted::Subscribe(subscription, ack_mode)) => {
+impl<T> Accepted<T> {
+    #[inline]
+    pub(super) fn into_event(self, frame: Frame, mut responder: Responder) -> Event<T> {
+        match self {
+            Self::Send => Event::Send { frame: SendFrame { frame }, responder },
+            Self::Subscribe(subscription, ack_mode) => {
                 responder.answers = Answers::Subscribe(subscription);
-                let frame = SubscribeFrame { frame, subscription, ack_mode };
-                Some(Event::Subscribe { frame, responder })
-            }
-            Ok(Accepted::Unsubscribe(subscription)) => Some(Event::Unsubscribe {
-                frame: UnsubscribeFrame { frame, subscription },
-                responder,
-            }),
-            Ok(Accepted::Acknowledge(Receiver { subscription, scope, .. }, deliveries)) => {
-                let frame = AckFrame { frame, subscription, scope };
-                match frame.frame.command() {
-                    Command::Ack => Some(Event::Ack { frame, deliveries, responder }),
-                    _ => Some(Event::Nack { frame, deliveries, responder }),
+                Event::Subscribe {
+                    frame: SubscribeFrame { frame, subscription, ack_mode },
+                    responder,
                 }
             }
-            Ok(Accepted::Commit(transaction, operations)) => {
-                Some(Event::Commit { transaction, operations, responder })
+            Self::Unsubscribe(subscription) => {
+                Event::Unsubscribe { frame: UnsubscribeFrame { frame, subscription }, responder }
             }
-            Ok(Accepted::Disconnect) => {
+            Self::Acknowledge(Receiver { subscription, scope, .. }, deliveries) => {
+                if frame.command() == Command::Ack {
+                    Event::Ack {
+                        frame: AckFrame { frame, subscription, scope },
+                        deliveries,
+                        responder,
+                    }
+                } else {
+                    Event::Nack {
+                        frame: AckFrame { frame, subscription, scope },
+                        deliveries,
+                        responder,
+                    }
+                }
+            }
+            Self::Commit(transaction, operations) => {
+                Event::Commit { transaction, operations, responder }
+            }
+            Self::Disconnect => {
                 responder.answers = Answers::Disconnect;
-                Some(Event::Disconnect { frame: DisconnectFrame { frame }, responder })
+                Event::Disconnect { frame: DisconnectFrame { frame }, responder }
             }
+        }
+    }
+}
+
+/// `None`: the session answers the request, and there is no event.
+type Outcome<T> = Result<Option<Accepted<T>>, ProtocolError>;
+
+impl<I: Instant, T> Server<I, T> {
+    /// Handles any frame but the first CONNECT. `None`: the application need not know of it, or it ended the
+    /// session.
+    #[inline]
+    pub(super) fn handle(&mut self, frame: &Frame) -> Option<(Accepted<T>, Responder)> {
+        let outcome = match self.state.phase() {
+            Phase::Connected(version) => self.request(frame, version),
+            Phase::AwaitConnect => Err(ProtocolError::NotConnected(frame.command())),
+            Phase::Answering(_) | Phase::Disconnecting(_) => {
+                Err(ProtocolError::UnexpectedFrame(frame.command()))
+            }
+        };
+        let receipt =
+            frame.headers().find(name::RECEIPT).map(|it| SharedStr::from_checked(it.raw_value()));
+        self.pending_receipts = self.pending_receipts.saturating_add(receipt.is_some().into());
+        let responder =
+            Responder { receipt, answers: Answers::Other, owner: self.identity.owner() };
+        match outcome {
+            Ok(Some(accepted)) => return Some((accepted, responder)),
+            Ok(None) => self.confirm(responder),
             Err(error) => {
                 let number = self.connection.stats().frames_received;
                 if let Some(answer) = ErrorFrame::about(frame.command(), number, &error) {
                     self.queue_error(responder.receipt.as_ref(), &answer);
                 }
                 self.connection.close(CloseReason::Protocol(error));
-                None
             }
         }
+        None
     }
 
     fn request(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
@@ -104,13 +116,13 @@ impl<I: Instant, T> Server<I, T> {
             Command::Begin => {
                 let transaction = SharedStr::new(&required(frame, name::TRANSACTION)?);
                 self.transactions.begin(transaction, self.connection.limits())?;
-                Ok(Accepted::Silently)
+                Ok(None)
             }
             Command::Commit => self.commit(frame),
             Command::Abort => {
                 let frames = self.transactions.end(&required(frame, name::TRANSACTION)?)?;
                 self.abort(frames);
-                Ok(Accepted::Silently)
+                Ok(None)
             }
             Command::Disconnect => {
                 // STOMP 1.2, "BEGIN": open transactions are aborted.
@@ -118,7 +130,7 @@ impl<I: Instant, T> Server<I, T> {
                 self.abort(frames);
                 self.state.disconnect_read(version);
                 self.connection.clock.ignore_silence();
-                Ok(Accepted::Disconnect)
+                Ok(Some(Accepted::Disconnect))
             }
             command @ (Command::Connect | Command::Stomp) => {
                 Err(ProtocolError::AlreadyConnected(command))
@@ -132,10 +144,12 @@ impl<I: Instant, T> Server<I, T> {
 
     fn send(&mut self, frame: &Frame) -> Outcome<T> {
         destination(frame)?;
-        let Some(transaction) = header(frame, name::TRANSACTION) else { return Ok(Accepted::Send) };
+        let Some(transaction) = header(frame, name::TRANSACTION) else {
+            return Ok(Some(Accepted::Send));
+        };
         self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
         self.transactions.hold(&transaction, HeldFrame::Send(frame.to_compact()));
-        Ok(Accepted::Silently)
+        Ok(None)
     }
 
     fn subscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
@@ -159,14 +173,17 @@ impl<I: Instant, T> Server<I, T> {
         }
         self.check_subscriptions().map_err(ProtocolError::LimitExceeded)?;
         let subscription = if let Some(id) = id {
-            let id = WireId { text: SharedStr::new(&id.value()), raw: raw_text(id.raw_value()) };
+            let id = WireId {
+                text: SharedStr::new(&id.value()),
+                raw: SharedStr::from_checked(id.raw_value()),
+            };
             let subscription = self.subscriptions.insert(id, destination, ack_mode, version);
             subscription.ok_or(ProtocolError::DuplicateSubscription)?
         } else {
             let missing = dialect.missing_id_on_1_0;
             self.subscriptions.insert_without_id(destination, ack_mode, missing)
         };
-        Ok(Accepted::Subscribe(subscription, ack_mode))
+        Ok(Some(Accepted::Subscribe(subscription, ack_mode)))
     }
 
     fn unsubscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
@@ -181,7 +198,7 @@ impl<I: Instant, T> Server<I, T> {
         };
         let subscription = match live {
             Some(subscription) => subscription,
-            None if has_ended => return Ok(Accepted::Silently),
+            None if has_ended => return Ok(None),
             None => return Err(ProtocolError::UnknownSubscription),
         };
         if self.dialect.unsubscribe_of_ended.accepts() {
@@ -189,7 +206,7 @@ impl<I: Instant, T> Server<I, T> {
         }
         all.end(subscription);
         self.forget_finished(subscription);
-        Ok(Accepted::Unsubscribe(subscription))
+        Ok(Some(Accepted::Unsubscribe(subscription)))
     }
 
     fn acknowledge(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
@@ -210,9 +227,9 @@ impl<I: Instant, T> Server<I, T> {
                 return Err(ProtocolError::UnknownTransaction);
             }
             Lookup::Open(named) => named,
-            Lookup::Consumed => return Ok(Accepted::Silently),
+            Lookup::Consumed => return Ok(None),
             Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
-                return Ok(Accepted::Silently);
+                return Ok(None);
             }
             Lookup::Settled | Lookup::Held | Lookup::Unknown => {
                 return Err(ProtocolError::UnknownDelivery);
@@ -222,14 +239,14 @@ impl<I: Instant, T> Server<I, T> {
             let (receiver, settled) =
                 self.deliveries.settle(named).ok_or(ProtocolError::UnknownDelivery)?;
             self.forget_finished(receiver.subscription);
-            return Ok(Accepted::Acknowledge(receiver, settled));
+            return Ok(Some(Accepted::Acknowledge(receiver, settled)));
         };
         self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
         let (Receiver { subscription, scope, .. }, hold) =
             self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
         let frame = AckFrame { frame: frame.to_compact(), subscription, scope };
         self.transactions.hold(&transaction, HeldFrame::Acknowledge(frame, hold));
-        Ok(Accepted::Silently)
+        Ok(None)
     }
 
     /// The delivery that an ACK or NACK names, by the headers of its version.
@@ -241,7 +258,8 @@ impl<I: Instant, T> Server<I, T> {
     ) -> Result<Lookup, ProtocolError> {
         let search = Search { deliveries: &self.deliveries, dialect: &self.dialect, transaction };
         if version == Version::V1_2 {
-            return Ok(search.by_ack_id(&required(frame, name::ID)?));
+            let id = frame.headers().find(name::ID).ok_or_else(|| missing(frame, name::ID))?;
+            return Ok(search.by_ack_id(&id.value_bytes()));
         }
         let message_id = required(frame, name::MESSAGE_ID)?;
         match (version, header(frame, name::SUBSCRIPTION)) {
@@ -274,7 +292,7 @@ impl<I: Instant, T> Server<I, T> {
                 }
             });
         }
-        Ok(Accepted::Commit(SharedStr::new(&transaction), operations))
+        Ok(Some(Accepted::Commit(SharedStr::new(&transaction), operations)))
     }
 
     fn abort(&mut self, frames: Vec<HeldFrame>) {
@@ -327,7 +345,7 @@ impl<I: Instant, T> Server<I, T> {
         let mut raw = BytesMut::new();
         let mut head = HeadWriter::resume(&mut raw, Command::Message, version);
         head.value(name::SUBSCRIPTION.as_bytes(), id.as_bytes())?;
-        let id = WireId { text: SharedStr::new(id), raw: raw_text(&raw) };
+        let id = WireId { text: SharedStr::new(id), raw: SharedStr::from_checked(&raw) };
         let destination = SharedStr::new("");
         let subscription = self.subscriptions.insert(id, destination, AckMode::Auto, version);
         let subscription = subscription.ok_or(UsageError::DuplicateSubscription)?;
@@ -358,10 +376,4 @@ fn destination(frame: &Frame) -> Result<Header<'_>, ProtocolError> {
 
 fn missing(frame: &Frame, name: &'static str) -> ProtocolError {
     ProtocolError::MissingHeader { command: frame.command(), name }
-}
-
-/// The value of a header as it is on the wire, for a frame that repeats it.
-fn raw_text(value: &[u8]) -> SharedStr {
-    // The decoder or the encoder has checked that it is UTF-8.
-    SharedStr::new(core::str::from_utf8(value).unwrap_or_default())
 }

@@ -14,7 +14,7 @@ use super::subscriptions::{SubscriptionId, Subscriptions};
 use super::transactions::Transactions;
 use crate::codec::DecodeErrorKind::Truncated;
 use crate::codec::{DecodeError, DecoderConfig, MalformedHeader};
-use crate::frame::{Role, SharedStr};
+use crate::frame::{Command, Role, SharedStr};
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
@@ -156,7 +156,7 @@ impl<I: Instant, T> Server<I, T> {
     }
 
     /// Ends the session because of what the client did. ERROR names the `receipt` of the frame.
-    pub(super) fn reject(&mut self, error: ProtocolError, receipt: Option<&SharedStr>) {
+    fn reject(&mut self, error: ProtocolError, receipt: Option<&SharedStr>) {
         if let Some(answer) = ErrorFrame::of(&error) {
             self.queue_error(receipt, &answer);
         }
@@ -266,9 +266,18 @@ impl<I: Instant, T> Session for Server<I, T> {
             }
             match self.connection.find_frame() {
                 Ok(Some(layout)) => {
-                    let event = self.handle(layout);
-                    if event.is_some() {
-                        return event;
+                    let frame = self.connection.take_frame(layout);
+                    if matches!(
+                        (self.state.phase(), frame.command()),
+                        (Phase::AwaitConnect, Command::Connect | Command::Stomp)
+                    ) {
+                        match self.connect(frame) {
+                            Ok(event) => return Some(event),
+                            // STOMP 1.2, "receipt": it may be added to any frame other than CONNECT.
+                            Err(error) => self.reject(error, None),
+                        }
+                    } else if let Some((accepted, responder)) = self.handle(&frame) {
+                        return Some(accepted.into_event(frame, responder));
                     }
                 }
                 Ok(None) => {

@@ -68,7 +68,11 @@ impl<T> Slots<T> {
     #[inline]
     pub(super) fn remove(&mut self, index: Index) -> Option<T> {
         let Values { slab, survivors } = self.0.as_deref_mut()?;
-        slab.try_remove(index as usize).or_else(|| survivors.remove(&index))
+        if slab.contains(index as usize) {
+            slab.try_remove(index as usize)
+        } else {
+            survivors.remove(&index)
+        }
     }
 
     /// Gives back the memory of a burst that is over. The removals that made the slab sparse pay for it.

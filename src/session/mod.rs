@@ -21,6 +21,7 @@ pub use foreign::ForeignProtocol;
 pub use heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
 pub use keep_alive::Instant;
 pub(crate) use keep_alive::Timer;
+pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};
 
 /// What a driver does with a session, be it a [`Client`](crate::Client) or a

@@ -83,7 +83,7 @@ struct Queued {
 }
 
 /// A body of this length or more is shared instead of copied.
-const SHARE_FROM: usize = 1024;
+pub(crate) const SHARE_FROM: usize = 1024;
 
 impl Outbox {
     pub(crate) fn new() -> Self {
@@ -231,12 +231,18 @@ impl Outbox {
         }
         let mut len = self.tail.len() - start;
         for bytes in shared {
-            self.put_shared(bytes);
+            match bytes.len() {
+                0 => {}
+                1..SHARE_FROM => self.tail.extend_from_slice(bytes),
+                _ => self.put_shared(bytes),
+            }
             len += bytes.len();
         }
-        let frame_end: &[u8] = if self.ends_with_eol { b"\0\n" } else { b"\0" };
-        self.tail.put_slice(frame_end);
-        self.commit(len + frame_end.len());
+        self.tail.extend_from_slice(b"\0");
+        if self.ends_with_eol {
+            self.tail.extend_from_slice(b"\n");
+        }
+        self.commit(len + 1 + usize::from(self.ends_with_eol));
         Ok(())
     }
 
@@ -294,10 +300,6 @@ impl Outbox {
     }
 
     fn put_shared(&mut self, bytes: &Bytes) {
-        if bytes.len() < SHARE_FROM {
-            self.tail.put_slice(bytes);
-            return;
-        }
         if !self.tail.is_empty() {
             let tail = self.tail.split().freeze();
             self.chunks.push_back(tail);

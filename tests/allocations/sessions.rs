@@ -90,7 +90,7 @@ fn a_relay_allocates_for_what_the_application_keeps_only() {
     let count = counted(|| (0..FRAMES).for_each(|_| relay()));
     assert_eq!(count.held, 0);
     assert_eq!(count.allocations, kept / (FRAMES + 1) * FRAMES, "its deliveries, and nothing else");
-    assert!(kept <= 2 * (FRAMES + 1), "{kept}");
+    assert!(kept <= FRAMES + 1, "{kept}");
 }
 
 #[test]

@@ -308,3 +308,24 @@ fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
         }
     }
 }
+
+/// Head and body are copied or shared by their length.
+#[test]
+fn a_relayed_message_is_whole_for_short_and_long_heads_and_bodies() {
+    let (mut broker, _) = ServerEnd::with_open(V1_2, "auto", 0);
+    for escape in ["", "\\c"] {
+        for value_len in [0, 500, 960, 1024] {
+            for len in [1, 900, 1023, 1024, 65_536, 65_537] {
+                let (head, body) = (
+                    format!("destination:/q\nk:{escape}{}\n", "v".repeat(value_len)),
+                    "x".repeat(len),
+                );
+                let delivery = Delivery::relay(&send(V1_2, &head, &body)).message_id("m").build();
+                let expected = format!(
+                    "MESSAGE\nsubscription:0\nmessage-id:m\n{head}content-length:{len}\n\n{body}\0"
+                );
+                assert!(broker.send(0, &delivery, 1).0 == expected, "{value_len} and {len} bytes");
+            }
+        }
+    }
+}

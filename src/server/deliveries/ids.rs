@@ -53,8 +53,8 @@ impl MadeId {
 }
 
 /// The number and the index in an `ack` id that a session made in a client mode.
-pub(super) fn parse_ack(id: &str) -> Option<(u64, Index)> {
-    parse(id.strip_prefix(char::from(ACK_PREFIX))?)
+pub(super) fn parse_ack(id: &[u8]) -> Option<(u64, Index)> {
+    parse(id.strip_prefix(&[ACK_PREFIX])?)
 }
 
 /// The number in an `ack` id that a session made in the mode `auto`.
@@ -66,8 +66,8 @@ pub(super) fn parse_consumed(id: &str) -> Option<u64> {
 }
 
 /// The number and the index in a `message-id` that a session made.
-pub(super) fn parse(id: &str) -> Option<(u64, Index)> {
-    let (tag, [b'-', index @ ..]) = number(id.as_bytes())? else { return None };
+pub(super) fn parse(id: &[u8]) -> Option<(u64, Index)> {
+    let (tag, [b'-', index @ ..]) = number(id)? else { return None };
     match number(index)? {
         (index, []) => Some((tag, Index::try_from(index).ok()?)),
         _ => None,
@@ -182,8 +182,8 @@ impl ChosenIdIndex {
         }
     }
 
-    pub(super) fn with_ack_id(&self, id: &str) -> Option<Index> {
-        self.by_ack_id.get(id).copied()
+    pub(super) fn with_ack_id(&self, id: &[u8]) -> Option<Index> {
+        self.by_ack_id.get(core::str::from_utf8(id).ok()?).copied()
     }
 
     /// The deliveries of a message, oldest first.
@@ -210,9 +210,8 @@ impl ChosenIdIndex {
     }
 
     pub(super) fn collides_with(&self, made: &MadeId) -> bool {
-        let text = |id| SharedStr::new(core::str::from_utf8(id).unwrap_or_default());
-        self.messages.contains_key(&text(made.message_id()))
-            || self.by_ack_id.contains_key(&text(made.ack_id()))
+        self.messages.contains_key(&SharedStr::from_checked(made.message_id()))
+            || self.by_ack_id.contains_key(&SharedStr::from_checked(made.ack_id()))
     }
 
     /// Gives back the node that each map keeps when nothing is unacknowledged.
@@ -236,7 +235,7 @@ mod tests {
         ] {
             let id = MadeId::new(tag, Some(index));
             assert_eq!(id.message_id(), text.as_bytes());
-            assert_eq!(parse(text), Some((tag, index)));
+            assert_eq!(parse(text.as_bytes()), Some((tag, index)));
         }
     }
 
@@ -259,7 +258,7 @@ mod tests {
             "c1-1",
             "18446744073709551616-0",
         ] {
-            assert_eq!(parse(text), None, "{text:?}");
+            assert_eq!(parse(text.as_bytes()), None, "{text:?}");
         }
         assert_eq!(
             (parse_consumed("c7"), parse_consumed("7"), parse_consumed("c07")),

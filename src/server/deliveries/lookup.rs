@@ -41,10 +41,11 @@ pub(in crate::server) struct Search<'a, T> {
 
 impl<T> Search<'_, T> {
     /// 1.2: the delivery whose `ack` is `id`.
-    pub(in crate::server) fn by_ack_id(&self, id: &str) -> Lookup {
+    pub(in crate::server) fn by_ack_id(&self, id: &[u8]) -> Lookup {
         if let Some(index) = self.deliveries.with_ack_id(id) {
             return self.state(index);
         }
+        let id = core::str::from_utf8(id).unwrap_or_default();
         if self.remembers(|it| it.ack_ids.contains(Fingerprint::of(id))) {
             return Lookup::Settled;
         }
@@ -56,7 +57,9 @@ impl<T> Search<'_, T> {
             ids::parse_consumed(id).filter(|_| self.dialect.ack_in_auto == AckInAuto::Written);
         match self.by_message_id_alone(id, tolerance) {
             Some(lookup) => lookup,
-            None if ids::parse_ack(id).is_some_and(|id| self.is_gone(id)) => Lookup::Settled,
+            None if ids::parse_ack(id.as_bytes()).is_some_and(|id| self.is_gone(id)) => {
+                Lookup::Settled
+            }
             None if consumed.is_some_and(|tag| self.was_delivered(tag)) => Lookup::Consumed,
             None if tolerance.accepts() => self.by_message_id(id),
             None => Lookup::Unknown,
@@ -147,7 +150,7 @@ impl<T> Search<'_, T> {
 
     /// What a `message-id` names if it names nothing that is unacknowledged.
     fn past_message(&self, message_id: &str) -> Lookup {
-        let is_settled = ids::parse(message_id).is_some_and(|id| self.is_gone(id))
+        let is_settled = ids::parse(message_id.as_bytes()).is_some_and(|id| self.is_gone(id))
             || self.remembers(|it| it.message_ids.contains(Fingerprint::of(message_id)));
         if is_settled { Lookup::Settled } else { Lookup::Unknown }
     }
@@ -168,7 +171,7 @@ impl<T> Search<'_, T> {
 
 impl<T> Deliveries<T> {
     /// The unacknowledged delivery with that `ack` id.
-    pub(in crate::server) fn with_ack_id(&self, id: &str) -> Option<Index> {
+    pub(in crate::server) fn with_ack_id(&self, id: &[u8]) -> Option<Index> {
         if let Some(index) = self.chosen.as_ref().and_then(|it| it.with_ack_id(id)) {
             return Some(index);
         }
@@ -192,7 +195,7 @@ impl<T> Deliveries<T> {
     }
 
     fn with_made_message_id(&self, id: &str) -> Option<Index> {
-        let (tag, index) = ids::parse(id)?;
+        let (tag, index) = ids::parse(id.as_bytes())?;
         let entry = self.entries.get(index)?;
         (entry.tag == tag && entry.ids.message_id.is_none()).then_some(index)
     }

@@ -355,7 +355,7 @@ impl List {
             Some(links) => links.previous = previous,
             None => self.last = previous,
         }
-        chain.next = next;
+        chain.next = next.filter(|_| tag < chain.last_tag);
         Some((tag, index))
     }
 }

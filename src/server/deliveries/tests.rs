@@ -25,13 +25,13 @@ fn a_made_id_is_open_settled_or_unknown() {
     deliveries.settle(open(1, 0));
     deliveries.insert(to, ChosenIds::default(), ());
     let search = search(&deliveries, None);
-    assert_eq!(search.by_ack_id("a1-0"), Lookup::Settled);
-    assert_eq!(search.by_ack_id("a2-1"), Lookup::Open(open(2, 1)));
-    assert_eq!(search.by_ack_id("a3-0"), Lookup::Open(open(3, 0)));
-    assert_eq!(search.by_ack_id("2-1"), Lookup::Misnamed);
+    assert_eq!(search.by_ack_id(b"a1-0"), Lookup::Settled);
+    assert_eq!(search.by_ack_id(b"a2-1"), Lookup::Open(open(2, 1)));
+    assert_eq!(search.by_ack_id(b"a3-0"), Lookup::Open(open(3, 0)));
+    assert_eq!(search.by_ack_id(b"2-1"), Lookup::Misnamed);
     for id in ["a4-0", "a0-0", "a2", "a+2-1", "a02-1", "a2-01", "a3-00", "a2-99999999999", "c1", ""]
     {
-        assert_eq!(search.by_ack_id(id), Lookup::Unknown, "{id}");
+        assert_eq!(search.by_ack_id(id.as_bytes()), Lookup::Unknown, "{id}");
     }
     assert_eq!(search.by_message_id("2-1"), Lookup::Open(open(2, 1)));
     assert_eq!(search.by_message_id("1-0"), Lookup::Settled);
@@ -45,8 +45,8 @@ fn a_chosen_id_replaces_the_made_one() {
     deliveries.insert(receiver(0, AckScope::Individual), ids, ());
     let (search, open) =
         (search(&deliveries, None), Lookup::Open(Open { tag: 1, index: 0, list: 0 }));
-    assert_eq!([search.by_message_id("1-0"), search.by_ack_id("a1-0")], [Lookup::Unknown; 2]);
-    assert_eq!([search.by_message_id("9-9"), search.by_ack_id("a9-9")], [open; 2]);
+    assert_eq!([search.by_message_id("1-0"), search.by_ack_id(b"a1-0")], [Lookup::Unknown; 2]);
+    assert_eq!([search.by_message_id("9-9"), search.by_ack_id(b"a9-9")], [open; 2]);
 }
 
 /// A delivery, and what holds it.
@@ -115,7 +115,7 @@ proptest! {
                     Some(_) => Lookup::Held,
                 };
                 let id = format!("a{}-{}", open.tag, open.index);
-                prop_assert_eq!(search(&all, Some(transaction)).by_ack_id(&id), expected);
+                prop_assert_eq!(search(&all, Some(transaction)).by_ack_id(id.as_bytes()), expected);
             }
             prop_assert_eq!(all.has_unacknowledged(to.subscription), rows.iter().any(|row| row.0.list == list));
             prop_assert_eq!(all.len(), rows.len());
