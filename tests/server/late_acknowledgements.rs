@@ -196,3 +196,18 @@ fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0"]);
     assert_eq!(broker.written(), [receipt("r")]);
 }
+
+#[test]
+fn an_ack_of_a_consumed_delivery_is_ignored_though_a_settled_one_had_its_id() {
+    for ack_by_message_id in [Tolerance::Accept, Tolerance::Refuse] {
+        let dialect = Dialect { ack_by_message_id, ..Dialect::KUBEMQ };
+        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
+        for (mode, told) in [("client", &["ACK #0 [1]"][..]), ("auto", &[])] {
+            broker.responders.clear();
+            let subscription = broker.subscribe(mode, mode);
+            let message = broker.send(subscription, &named("m").with_ack_id("t"), 1);
+            broker.ack(&message);
+            assert_eq!(broker.events(), told);
+        }
+    }
+}

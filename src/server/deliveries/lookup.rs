@@ -46,11 +46,11 @@ impl<T> Search<'_, T> {
             return self.state(index);
         }
         let id = core::str::from_utf8(id).unwrap_or_default();
-        if self.remembers(|it| it.ack_ids.contains(Fingerprint::of(id))) {
-            return Lookup::Settled;
-        }
         if self.remembers(|it| it.consumed.contains(Fingerprint::of(id))) {
             return Lookup::Consumed;
+        }
+        if self.remembers(|it| it.ack_ids.contains(Fingerprint::of(id))) {
+            return Lookup::Settled;
         }
         let tolerance = self.dialect.ack_by_message_id;
         let consumed =

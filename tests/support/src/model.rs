@@ -110,13 +110,23 @@ pub struct Model {
     made: Vec<Made>,
     /// The numbers of the deliveries that were settled or released, in that order.
     pub gone: Vec<u64>,
+    /// The chosen `ack` ids that were written in the mode `auto`.
+    consumed: Vec<String>,
     transactions: Vec<(u64, Vec<Held>)>,
 }
 
 impl Model {
     pub fn new(version: Version, dialect: Dialect) -> Self {
         let (subscriptions, made, transactions) = (Vec::new(), Vec::new(), Vec::new());
-        Self { version, dialect, subscriptions, made, gone: Vec::new(), transactions }
+        Self {
+            version,
+            dialect,
+            subscriptions,
+            made,
+            gone: Vec::new(),
+            consumed: Vec::new(),
+            transactions,
+        }
     }
 
     pub fn process(&mut self, what: &What) -> Outcome {
@@ -223,6 +233,9 @@ impl Model {
             return Outcome::Malformed;
         }
         named.retain(|place| self.made[*place].state != State::Gone);
+        if named.is_empty() && self.consumed.contains(&ids.ack) {
+            return Outcome::Silent;
+        }
         let Some(&place) = named.iter().find(|place| self.made[**place].state == State::Open)
         else {
             // Made it was: the client got it. A transaction may settle it by now.
@@ -340,6 +353,7 @@ impl Model {
             let is_written = self.dialect.ack_in_auto == AckInAuto::Written && ack_id.is_some();
             let mut there = self.made.iter().filter(|made| made.state != State::Gone);
             let is_taken = is_written && there.any(|made| made.ack.as_deref() == ack_id);
+            self.consumed.extend(ack_id.filter(|_| is_written && !is_taken).map(ToOwned::to_owned));
             return if is_taken { Err(UsageError::DuplicateAckId) } else { Ok(()) };
         }
         let mut there = self.made.iter().filter(|made| made.state != State::Gone);
