@@ -8,8 +8,8 @@ one frame costs, start-up left out. The counts do not depend on how busy the mac
 compiler: benches/baseline.json names the one that its counts were made with.
 
 --check compares with the baseline. It fails if a job costs 3 % more, and reports a job that costs 3 %
-less, so that the baseline can be lowered. It also fails if the table of README.md is not the baseline.
---update writes the counts into the baseline and into that table. --simd counts the jobs that decode,
+less, so that the baseline can be lowered. It also fails if the table of docs/performance.md is not the
+baseline. --update writes the counts into the baseline and into that table. --simd counts the jobs that decode,
 built with the feature `simd`; they have their own baseline.
 """
 
@@ -23,7 +23,7 @@ import subprocess
 import sys
 
 BASELINE = pathlib.Path("benches/baseline.json")
-README = pathlib.Path("README.md")
+PAGE = pathlib.Path("docs/performance.md")
 TOLERANCE = 0.03
 # A heart-beat comes every few seconds: its cost is shown, and has no budget.
 NO_BUDGET = ("session/beat-in", "session/beat-out")
@@ -129,12 +129,12 @@ def update(baseline, counts, simd):
         sys.exit(f"another compiler: count all jobs at once, {', '.join(missing)} too")
     baseline[section(simd)] = {job: kept[job] for job in jobs(simd)}
     BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
-    README.write_text(readme(baseline))
-    print(f"{BASELINE} and the table of {README} are written")
+    PAGE.write_text(page(baseline))
+    print(f"{BASELINE} and the table of {PAGE} are written")
 
 
-def readme(baseline):
-    """The README with the counts of the baseline in its table: | operation | `job` | count | with simd |."""
+def page(baseline):
+    """The page with the counts of the baseline in its table: | operation | `job` | count | with simd |."""
 
     def row(match):
         counts = [baseline.get(section(simd), {}).get(match[2]) for simd in (False, True)]
@@ -142,7 +142,7 @@ def readme(baseline):
         return f"{match[1]}`{match[2]}` | {cells[0]}| {cells[1]}|"
 
     pattern = r"^(\|[^|]*\| )`([a-z0-9/-]+)` \| [\d,]* ?\| [\d,]* ?\|$"
-    return re.sub(pattern, row, README.read_text(), flags=re.MULTILINE)
+    return re.sub(pattern, row, PAGE.read_text(), flags=re.MULTILINE)
 
 
 def check(baseline, counts, simd, whole):
@@ -152,8 +152,8 @@ def check(baseline, counts, simd, whole):
     faults = [f"{job} is not in the baseline" for job in counts if job not in known]
     if whole:
         faults += [f"{job} is in the baseline and no job" for job in known if job not in counts]
-    if README.read_text() != readme(baseline):
-        faults.append(f"the table of {README} is not {BASELINE}: --update writes it")
+    if PAGE.read_text() != page(baseline):
+        faults.append(f"the table of {PAGE} is not {BASELINE}: --update writes it")
     better = []
     for job, counted in counts.items():
         if job not in known or job in NO_BUDGET:
