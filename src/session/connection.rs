@@ -293,7 +293,8 @@ impl<I: Instant> Connection<I> {
 // The polls of the driver. `poll_io` is `advance`, then the timers of one end, then `next_io`.
 impl<I: Instant> Connection<I> {
     /// Tells the clock the time, and what was read and written since the last call. It judges nothing.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "every poll begins with it")]
     pub(crate) fn advance(&mut self, now: I) {
         let new_len = self.inbox.take_new_len();
         let has_written = self.outbox.written() != self.known_written;
