@@ -16,4 +16,3 @@ pub use frame::{Frame, FrameBuilder, FrameRef};
 pub use headers::{Header, Headers};
 pub(crate) use headers::{HeaderEncoding, MAX_HEAD_LEN, Span};
 pub use shared_str::SharedStr;
-pub(crate) use {text as escape, text as value};

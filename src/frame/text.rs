@@ -10,8 +10,6 @@ use memchr::memchr;
 use super::command::Command;
 use crate::version::Version;
 
-pub(crate) use crate::version::BLANKS;
-
 /// The escapes that are defined in the head of one frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EscapeRules {

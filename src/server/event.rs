@@ -460,8 +460,7 @@ impl ErrorResponse {
     /// backslash and the client may speak a later version.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let name = name.into();
-        let owned = [name::RECEIPT_ID, name::MESSAGE, name::CONTENT_TYPE, name::CONTENT_LENGTH];
-        if !owned.contains(&&*name) {
+        if !name::is_owned(Command::Error, name.as_bytes()) {
             self.headers.push((name, value.into()));
         }
         self

@@ -88,16 +88,10 @@ impl<I: Instant, T> Server<I, T> {
         handshake: Handshake,
         response: &ConnectResponse,
     ) -> Result<(), UsageError> {
-        let reserved = [
-            name::VERSION,
-            name::SESSION,
-            name::SERVER,
-            name::HEART_BEAT,
-            // CONNECTED has no body, and a peer may take it at its word (STOMP 1.2, "Body").
-            name::CONTENT_LENGTH,
-        ];
-        if let Some((name, _)) =
-            response.headers.iter().find(|(name, _)| reserved.contains(&&**name))
+        if let Some((name, _)) = response
+            .headers
+            .iter()
+            .find(|(name, _)| name::is_owned(Command::Connected, name.as_bytes()))
         {
             return Err(UsageError::OwnedHeader(SharedStr::new(name)));
         }
