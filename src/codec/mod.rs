@@ -9,6 +9,8 @@
 //! * No input panics.
 //! * All items before an error are returned first. After an error every call returns the same error.
 //!
+//! [`encode`] writes a frame that exists. [`FrameWriter`] writes one from its parts, into any [`Buffer`].
+//!
 //! Encoding guarantees: if the version cannot carry a frame, the error names the header and nothing is written.
 //! `content-length` is always correct.
 

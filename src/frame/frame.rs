@@ -27,7 +27,7 @@ pub struct Frame {
 impl Frame {
     /// Starts a new frame.
     pub fn builder(command: Command) -> FrameBuilder {
-        FrameBuilder::with_capacity(command, 0)
+        FrameBuilder { command, spans: Spans::new(), head: BytesMut::new(), body: Bytes::new() }
     }
 
     #[inline]
@@ -224,7 +224,7 @@ impl fmt::Debug for DebugBody<'_> {
 /// Builds a frame; see [`Frame::builder`].
 ///
 /// The builder accepts everything. [`encode`](crate::codec::encode) then refuses what the version cannot
-/// carry.
+/// carry. A frame that is only written needs no builder: see [`FrameWriter`](crate::codec::FrameWriter).
 // Invariant: `spans` are positions in `head`.
 #[derive(Clone)]
 #[must_use]
@@ -236,40 +236,28 @@ pub struct FrameBuilder {
 }
 
 impl FrameBuilder {
-    /// `bytes`: how many bytes of headers are expected.
-    pub(crate) fn with_capacity(command: Command, bytes: usize) -> Self {
-        let head = BytesMut::with_capacity(bytes);
-        Self { command, spans: Spans::new(), head, body: Bytes::new() }
-    }
-
     /// Adds a header after the others. If a header is repeated, the first entry counts.
     pub fn header(mut self, name: &str, value: &str) -> Self {
-        self.push(name.as_bytes(), value.as_bytes());
-        self
-    }
-
-    /// Adds a header. Name and value must be UTF-8.
-    pub(crate) fn push(&mut self, name: &[u8], value: &[u8]) {
+        // Enough for most heads, which would otherwise grow five times.
+        if self.head.is_empty() {
+            self.head.reserve(128);
+        }
         let start = self.head.len();
-        self.head.put_slice(name);
+        self.head.put_slice(name.as_bytes());
         let colon = self.head.len();
         self.head.put_u8(b':');
-        self.head.put_slice(value);
+        self.head.put_slice(value.as_bytes());
         let end = self.head.len();
         // `Headers::literal_lines` needs it.
         self.head.put_u8(b'\n');
         self.spans.push(Span::header(clamp(start), clamp(colon), clamp(end)));
+        self
     }
 
     /// Sets the body. `content-length` is added when the frame is encoded.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
-    }
-
-    /// The headers so far.
-    pub(crate) fn headers(&self) -> Headers<'_> {
-        Headers::new(&self.head, &self.spans, HeaderEncoding::Literal)
     }
 
     /// The frame.
@@ -287,7 +275,8 @@ impl FrameBuilder {
 
 impl fmt::Debug for FrameBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        FrameRef::new(self.command, self.headers(), &self.body).fmt(f)
+        let headers = Headers::new(&self.head, &self.spans, HeaderEncoding::Literal);
+        FrameRef::new(self.command, headers, &self.body).fmt(f)
     }
 }
 
