@@ -21,11 +21,13 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 
 import callgrind
 
 JOURNEYS = ["client/small/poll-event/one-a-read", "server/relay", "server/settle-one-of-1000"]
+UNOPTIMISED = ["--profile", "dev", "--config", "profile.dev.package.stomp-proto.debug=1"]
 # The share of a job from which --cost shows a function.
 SHOWN = 0.01
 
@@ -44,7 +46,7 @@ def main():
     callgrind.go_home()
     if unknown := set(options.jobs) - set(callgrind.jobs(simd=False)):
         parser.error(f"no such job: {', '.join(sorted(unknown))}")
-    binary = callgrind.build("instructions", [] if options.cost else ["--profile", "dev"])
+    binary = callgrind.build("instructions", [] if options.cost else UNOPTIMISED)
     for job in options.jobs:
         frames = callgrind.frames(job)
         more = profile(binary, job, 2 * frames)
@@ -96,6 +98,8 @@ def print_journey(job, costs, with_functions):
     files = collections.defaultdict(list)
     for file, name, _ in sorted(passed - {None}):
         files[file].append(name)
+    if not files:
+        sys.exit("no line of src/ was found: the build has no debug information")
     print(f"{job}: {len(files)} files, {sum(map(len, files.values()))} functions")
     for file, names in files.items():
         print(f"  {file:40} {len(names):3}", *(names if with_functions else []))
