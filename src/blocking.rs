@@ -46,8 +46,7 @@ use alloc::sync::Arc;
 use core::fmt;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
-use std::io::ErrorKind::{Interrupted, TimedOut, WouldBlock};
-use std::io::{self, Read};
+use std::io::{self, ErrorKind, Read};
 use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -60,6 +59,10 @@ const READ_LEN: usize = 64 << 10;
 
 /// How long a write may block. Two ends that both write for as long as it takes would wait for each other.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
+
+/// What a socket reports when its own timeout has passed. On Unix, `TimedOut` means a dead connection.
+const NOT_READY: ErrorKind =
+    if cfg!(windows) { ErrorKind::TimedOut } else { ErrorKind::WouldBlock };
 
 /// Drives a [`Client`](crate::Client) or a [`Server`](crate::Server) over a TCP socket.
 ///
@@ -213,8 +216,7 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     fn check<T>(&mut self, result: io::Result<T>, tell: fn(&mut S)) -> Option<T> {
         match result {
             Ok(value) => return Some(value),
-            // A write that timed out is the first on Unix and the second on Windows.
-            Err(error) if matches!(error.kind(), WouldBlock | TimedOut | Interrupted) => {}
+            Err(error) if matches!(error.kind(), NOT_READY | ErrorKind::Interrupted) => {}
             Err(error) => {
                 tell(&mut self.session);
                 self.error.get_or_insert(error);

@@ -33,7 +33,8 @@ use bytes::Buf;
 
 use crate::client::{self, Client, ClientConfig};
 use crate::server::{self, Server, ServerConfig};
-use crate::session::{Instant, Io, Session, UsageError};
+use crate::session::connection::Connection;
+use crate::session::{Instant, Io, UsageError};
 
 /// The two ends of one connection. Bytes take no time on it.
 ///
@@ -47,7 +48,7 @@ pub struct Pair<I, T = ()> {
     pub client: Client<I>,
     /// The server.
     pub server: Server<I, T>,
-    /// The virtual time. Move it forward to play a slow handler.
+    /// The virtual time. Moving it forward pauses both ends. To play one end that hangs, set `is_stalled`.
     pub now: I,
     /// While this is set, nothing gets from one end to the other, and neither end is told so.
     pub is_stalled: bool,
@@ -85,8 +86,9 @@ impl<I: Instant, T> Pair<I, T> {
             }
             let (client, server) = (self.client.poll_io(self.now), self.server.poll_io(self.now));
             if !self.is_stalled {
-                let up = carry(&mut self.client, client, &mut self.server, server);
-                let down = carry(&mut self.server, server, &mut self.client, client);
+                let (near, far) = (&mut self.client.connection, &mut self.server.connection);
+                let up = carry(near, client, far, server);
+                let down = carry(far, server, near, client);
                 if up || down {
                     continue;
                 }
@@ -105,21 +107,20 @@ impl<I: Instant, T> Pair<I, T> {
 }
 
 /// Does in one direction what two drivers and their sockets would do. `false`: there was nothing to do.
-fn carry<I: Copy>(
-    from: &mut impl Session,
+fn carry<I: Instant>(
+    from: &mut Connection<I>,
     writer: Io<I>,
-    to: &mut impl Session,
+    to: &mut Connection<I>,
     reader: Io<I>,
 ) -> bool {
     match (writer, reader) {
         (Io::Wait { write: true, .. }, Io::Wait { read: true, .. }) => {
-            let chunk = Buf::chunk(from.outbox());
-            let len = chunk.len();
-            to.receive(chunk);
-            from.outbox().advance(len);
+            to.receive(from.outbox.chunk());
+            from.outbox.advance(from.outbox.chunk().len());
         }
         (Io::Wait { write: true, .. }, Io::Finished) => from.handle_write_failed(),
-        (Io::CloseWrite, _) | (Io::Finished, Io::Wait { read: true, .. }) => to.handle_eof(),
+        // Not at `CloseWrite`, which is said once and can fall into a stall.
+        (_, Io::Wait { read: true, .. }) if from.is_closed() => to.handle_eof(),
         _ => return false,
     }
     true

@@ -37,7 +37,7 @@ use crate::version::Version;
 ///
 /// `I` is the clock of the driver. With the feature `std` it is `std::time::Instant` unless you name another.
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
-    pub(super) connection: Connection<I>,
+    pub(crate) connection: Connection<I>,
     pub(super) state: State,
     pub(super) offer: Offer,
     pub(super) leniency: Leniency,
@@ -49,7 +49,7 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) receipt_deadlines: Option<Box<ReceiptDeadlines<I>>>,
     pub(super) subscriptions: Subscriptions,
     pub(super) renewals: Renewals,
-    pub(super) harmless_errors: HarmlessErrors,
+    pub(super) harmless_errors: HarmlessErrors<I>,
     pub(super) notices: Notices,
     /// The number of the last transaction that was begun. It goes on from session to session.
     pub(super) last_transaction: u64,
@@ -84,7 +84,7 @@ impl<I: Instant> Client<I> {
             receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::boxed),
             subscriptions: Subscriptions::new(owner),
             renewals: Renewals::default(),
-            harmless_errors: HarmlessErrors::default(),
+            harmless_errors: HarmlessErrors::NONE,
             notices: Notices::default(),
             last_transaction: 0,
         })
@@ -125,7 +125,7 @@ impl<I: Instant> Client<I> {
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::boxed);
         self.subscriptions.reconnect();
         self.renewals.reconnect();
-        self.harmless_errors = HarmlessErrors::default();
+        self.harmless_errors = HarmlessErrors::NONE;
         Ok(unconfirmed)
     }
 

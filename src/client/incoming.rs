@@ -74,7 +74,7 @@ impl<I: Instant> Client<I> {
             (Command::Receipt, Some(_)) => self.handle_receipt(&frame),
             (Command::Error, _) => {
                 self.connection.note_error();
-                let notice = self.harmless_errors.accept(&frame, self.connection.stats());
+                let notice = self.harmless_errors.accept(&frame, &self.connection);
                 let Some(notice) = notice else { return Err(self.end_by_error(frame)) };
                 self.notices.push(notice);
                 Ok(None)
@@ -166,7 +166,7 @@ impl<I: Instant> Client<I> {
     /// The reason for which the session ends when no frame can follow.
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
-        let last_words = self.harmless_errors.take_last_words(self.connection.stats());
+        let last_words = self.harmless_errors.take_last_words(&self.connection);
         match (reason, last_words) {
             (CloseReason::Eof | CloseReason::Lost, Some(error)) => {
                 // It is about an UNSUBSCRIBE, which was queued behind all renewals.

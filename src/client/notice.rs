@@ -6,7 +6,8 @@ use core::num::NonZeroU64;
 
 use super::subscriptions::SubscriptionHandle;
 use crate::frame::{Frame, SharedStr, name};
-use crate::session::{Stats, explanation};
+use crate::session::connection::Connection;
+use crate::session::{Instant, explanation};
 
 /// How many notices wait at most.
 const MAX_NOTICES: usize = 64;
@@ -32,7 +33,9 @@ pub enum Notice {
     /// After an UNSUBSCRIBE the broker has sent an ERROR whose `message` is `Subscription not found` or
     /// `No subscription found`. The session goes on. RabbitMQ 4 sends one for each message that was under way.
     ///
-    /// If the stream ends next, this ERROR is the reason in [`Event::Closed`](super::Event::Closed).
+    /// If the stream ends next, within [`close_timeout`](crate::Limits::close_timeout), this ERROR is the reason
+    /// in [`Event::Closed`](super::Event::Closed). An ERROR with a `receipt-id` always ends the session. For an
+    /// UNSUBSCRIBE of an id that it never knew, RabbitMQ sends no RECEIPT.
     #[non_exhaustive]
     SubscriptionNotFound {
         /// The first line of the body of the ERROR, cut after 200 bytes.
@@ -66,34 +69,48 @@ impl Notices {
 ///
 /// Every other ERROR ends the session. A broker may keep the connection open after it, but never confirms the
 /// request that it is about (STOMP 1.2, "ERROR").
-#[derive(Default)]
-pub(super) struct HarmlessErrors {
+pub(super) struct HarmlessErrors<I> {
     /// How many bytes are written when the first UNSUBSCRIBE is.
     unsubscribed_at: Option<NonZeroU64>,
-    /// The last one, and what the session had counted with it.
-    last: Option<Box<(Frame, Stats)>>,
+    last: Option<Box<LastError<I>>>,
 }
 
-impl HarmlessErrors {
+struct LastError<I> {
+    frame: Frame,
+    /// How many frames the session had received with it.
+    frames_received: u64,
+    /// An end of the stream after this time has another cause.
+    until: Option<I>,
+}
+
+impl<I: Instant> HarmlessErrors<I> {
+    pub(super) const NONE: Self = Self { unsubscribed_at: None, last: None };
+
     pub(super) fn unsubscribe_queued(&mut self, end: u64) {
         self.unsubscribed_at = self.unsubscribed_at.or(NonZeroU64::new(end));
     }
 
     /// The notice for an ERROR, if it is harmless.
-    pub(super) fn accept(&mut self, error: &Frame, stats: Stats) -> Option<Notice> {
-        self.unsubscribed_at.filter(|end| end.get() <= stats.bytes_written)?;
+    pub(super) fn accept(&mut self, error: &Frame, connection: &Connection<I>) -> Option<Notice> {
+        self.unsubscribed_at.filter(|end| end.get() <= connection.outbox.written())?;
         let message = error.header(name::MESSAGE)?;
-        if !matches!(&*message, "Subscription not found" | "No subscription found") {
+        let is_echo = matches!(&*message, "Subscription not found" | "No subscription found");
+        // With a `receipt-id` it refuses a request, for whose answer the application waits.
+        if !is_echo || error.header(name::RECEIPT_ID).is_some() {
             return None;
         }
-        self.last = Some(Box::new((error.to_compact(), stats)));
+        self.last = Some(Box::new(LastError {
+            frame: error.to_compact(),
+            frames_received: connection.stats().frames_received,
+            until: connection.clock.after(connection.limits().close_timeout),
+        }));
         Some(Notice::SubscriptionNotFound { explanation: SharedStr::new(&explanation(error)) })
     }
 
-    /// The last one, if nothing has followed it but the line end that some brokers put behind each frame.
-    pub(super) fn take_last_words(&mut self, now: Stats) -> Option<Frame> {
-        let (error, then) = *self.last.take()?;
-        let line_ends = now.line_ends_received.wrapping_sub(then.line_ends_received);
-        (now.frames_received == then.frames_received && line_ends <= 1).then_some(error)
+    /// The last one, if it is recent and no frame has followed it.
+    pub(super) fn take_last_words(&mut self, connection: &Connection<I>) -> Option<Frame> {
+        let LastError { frame, frames_received, until } = *self.last.take()?;
+        let is_recent = until.is_none_or(|until| !connection.clock.has_passed(until));
+        (is_recent && frames_received == connection.stats().frames_received).then_some(frame)
     }
 }

@@ -54,7 +54,7 @@ impl<I: Instant> Client<I> {
     /// Queues SUBSCRIBE. Its messages are [`Event::Message`]; the first can come before the receipt.
     ///
     /// The `id` header is sent on 1.0 too, where it is optional, so that the broker can name it in the
-    /// messages.
+    /// messages. The call searches the last `max_subscriptions` ended subscriptions for the same `id`.
     ///
     /// # Errors
     ///

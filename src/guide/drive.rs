@@ -25,11 +25,15 @@ fn drive<S: Session<Instant = Instant>>(
         };
         match done.map_err(|error| error.kind()) {
             // Nothing could be read or written for now.
-            Ok(()) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+            Ok(()) | Err(NOT_READY | ErrorKind::Interrupted) => {}
             Err(_) => session.handle_lost(),
         }
     }
 }
+
+/// What a socket reports when its own timeout has passed. On Unix, `TimedOut` means a dead connection.
+const NOT_READY: ErrorKind =
+    if cfg!(windows) { ErrorKind::TimedOut } else { ErrorKind::WouldBlock };
 
 /// How long a blocked read or write may delay the other while there is something to write.
 const MOMENT: Duration = Duration::from_millis(5);
@@ -45,7 +49,7 @@ fn exchange(
         socket.set_write_timeout(Some(MOMENT))?;
         match session.outbox().write_to(socket).map_err(|error| error.kind()) {
             Ok(_) if wait.is_none_or(|wait| wait > 20 * MOMENT) => return Ok(()),
-            Ok(_) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+            Ok(_) | Err(NOT_READY | ErrorKind::Interrupted) => {}
             // The last words of the peer can still be read, an ERROR perhaps.
             Err(_) => session.handle_write_failed(),
         }

@@ -66,7 +66,7 @@ pub struct Server<
     pub(super) pending_receipts: u32,
     /// Every responder and subscription of this session carries its address.
     pub(super) identity: Identity,
-    pub(super) connection: Connection<I>,
+    pub(crate) connection: Connection<I>,
     pub(super) state: State,
     pub(super) subscriptions: Subscriptions,
     pub(super) deliveries: Deliveries<T>,

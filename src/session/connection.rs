@@ -201,7 +201,8 @@ impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {
         if self.clock.is_overdue(Timer::Answer) || self.clock.is_overdue(Timer::Progress) {
-            return Some(CloseReason::TimedOut);
+            // After a failed write, the peer may never have got the question.
+            return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
         }
         self.clock.is_overdue(Timer::Silence).then_some(CloseReason::PeerSilent)
     }

@@ -542,3 +542,13 @@ fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
         assert!(matches!(app.event(), Some(Event::Closed(_))));
     }
 }
+
+#[test]
+fn a_broker_is_not_blamed_for_a_disconnect_that_could_not_be_written() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.client.disconnect(app.now).unwrap();
+    app.client.handle_write_failed();
+    app.at(200);
+    app.at(5000);
+    assert_eq!(app.events(), ["CLOSED Lost"]);
+}

@@ -79,3 +79,13 @@ fn a_pair_that_was_broken_at_one_end_connects_again() {
     pair.server = Server::new(ServerConfig::new(), pair.now);
     assert_eq!(run(&mut pair, 10), ["10 connected"]);
 }
+
+#[test]
+fn the_end_of_a_stream_arrives_after_a_stall() {
+    let mut pair = connected();
+    pair.is_stalled = true;
+    pair.client.receive(b"BEGIN\n\n\0");
+    assert_eq!(run(&mut pair, 0), ["0 client Protocol(UnexpectedFrame(Begin))"]);
+    pair.is_stalled = false;
+    assert_eq!(run(&mut pair, 0), ["0 server Eof"]);
+}

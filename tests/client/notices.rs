@@ -117,9 +117,12 @@ fn without_an_unsubscribe_of_this_session_that_error_is_the_end() {
 #[test]
 fn that_error_is_the_reason_if_the_stream_ends_next() {
     let by_error = "CLOSED by ERROR: Subscription not found";
-    for (next, end) in [("", by_error), ("\n", "CLOSED Eof"), (&receipt("1"), "CLOSED Eof")] {
+    for (next, at, end) in
+        [("\n", 4999, by_error), ("", 5000, "CLOSED Eof"), (&receipt("1"), 0, "CLOSED Eof")]
+    {
         let mut app = unsubscribed();
         app.hears([NOT_FOUND, next].concat());
+        app.at(at);
         app.client.handle_eof();
         assert_eq!(app.events(), [end], "{next:?}");
     }
@@ -139,4 +142,10 @@ fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_renewal() {
     app.written();
     assert_eq!(app.hears(NOT_FOUND.repeat(1000)), NOTHING);
     assert_eq!(notices(&mut app), [&["SubscriptionHandle(1)"][..], &["no tag T_1"; 63]].concat());
+}
+
+#[test]
+fn that_error_is_the_end_if_it_refuses_a_request_that_waits_for_its_receipt() {
+    let told = unsubscribed().hears("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
+    assert_eq!(told, ["CLOSED by ERROR about 1: No subscription found"]);
 }
