@@ -59,7 +59,7 @@
 //! | feature | what it adds |
 //! |---|---|
 //! | `std` (default) | The module `blocking`, `Outbox::write_to`, and `chunks_vectored` of an outbox; the search for the end of a body asks the CPU at run time what it can do. Without it the crate needs `core` and `alloc` only. |
-//! | `simd` | Heads are looked at sixteen bytes at a time instead of eight, by way of the crate `wide`: a small frame that comes whole takes 13 to 19 % fewer instructions on x86-64 (`benches/callgrind.py --simd`). Nothing else changes. |
+//! | `simd` | Heads are looked at sixteen bytes at a time instead of eight, by way of the crate `wide`: a small frame that comes whole takes fewer instructions. `docs/performance.md` in the repository has the counts. Nothing else changes. |
 //! | `portable-atomic` | Shared buffers on targets that have no compare-and-swap, such as `thumbv6m-none-eabi`: their counters come from the crate `portable-atomic`, which the embedder tells how. Of no use elsewhere. |
 
 #![no_std]
