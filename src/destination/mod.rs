@@ -9,7 +9,8 @@
 //! * [`PlanError`] has the texts of RabbitMQ's ERROR.
 //!
 //! The module is independent of [`Client`](crate::Client) and [`Server`](crate::Server), and does no
-//! I/O. The reference is RabbitMQ 4.3.5.
+//! I/O. It follows the behaviour of RabbitMQ: error texts and the order of checks were observed on the
+//! wire (3.10.8 and 4.2.5) and compared with the sources of 4.3.5. No code comes from there.
 //!
 //! ```
 //! use stomp_proto::destination::{Action, Planner, PlannerConfig, Unnamed};

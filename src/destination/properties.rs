@@ -62,7 +62,7 @@ pub enum DeliveryMode {
 
 impl<'a> Properties<'a> {
     pub(super) fn current(headers: Headers<'a>) -> Result<Self, PlanError> {
-        let delivery_mode = match boolean(headers, PERSISTENT)? {
+        let delivery_mode = match boolean(headers, PERSISTENT) {
             Some(true) => DeliveryMode::Persistent,
             Some(false) | None => DeliveryMode::Transient,
         };
@@ -70,7 +70,7 @@ impl<'a> Properties<'a> {
             headers,
             names: &PROPERTIES,
             delivery_mode,
-            priority: number(headers, PRIORITY)?,
+            priority: number::<i64>(headers, PRIORITY)?.map(|it| it.to_le_bytes()[0]),
             timestamp: number(headers, TIMESTAMP)?,
             reply_to: headers.get(REPLY_TO),
         })
@@ -109,7 +109,7 @@ impl<'a> Properties<'a> {
         self.property(CONTENT_ENCODING)
     }
 
-    /// `priority`.
+    /// `priority`. Of a number outside 0 to 255 the lowest byte counts, as in RabbitMQ.
     #[must_use]
     pub fn priority(&self) -> Option<u8> {
         self.priority
@@ -188,16 +188,12 @@ impl fmt::Debug for Properties<'_> {
     }
 }
 
-/// A boolean, lower-case or with a capital as Python writes it.
-pub(super) fn boolean(headers: Headers<'_>, name: &'static str) -> Result<Option<bool>, PlanError> {
-    headers.get(name).map(|value| parse_boolean(&value, name)).transpose()
-}
-
-pub(super) fn parse_boolean(value: &str, name: &'static str) -> Result<bool, PlanError> {
-    match value {
-        "true" | "True" => Ok(true),
-        "false" | "False" => Ok(false),
-        _ => Err(PlanError::InvalidValue { name }),
+/// A boolean, lower-case or with a capital as Python writes it. RabbitMQ ignores any other value.
+pub(super) fn boolean(headers: Headers<'_>, name: &str) -> Option<bool> {
+    match &*headers.get(name)? {
+        "true" | "True" => Some(true),
+        "false" | "False" => Some(false),
+        _ => None,
     }
 }
 

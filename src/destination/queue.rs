@@ -9,7 +9,7 @@ use super::name::{
     AUTO_DELETE, DURABLE, EXCLUSIVE, PERSISTENT, X_PRIORITY, X_QUEUE_TYPE, X_STREAM_FILTER,
     X_STREAM_MATCH_UNFILTERED, X_STREAM_OFFSET,
 };
-use super::properties::{boolean, number, parse_boolean, parse_number};
+use super::properties::{boolean, number, parse_number};
 use crate::frame::{Headers, SharedStr};
 use crate::version::BLANKS;
 
@@ -71,8 +71,8 @@ impl Declaration {
         };
         let flags = QueueFlags {
             durable: Some(durable),
-            auto_delete: Some(boolean(headers, AUTO_DELETE)?.unwrap_or(auto_delete)),
-            exclusive: Some(boolean(headers, EXCLUSIVE)?.unwrap_or(exclusive)),
+            auto_delete: Some(boolean(headers, AUTO_DELETE).unwrap_or(auto_delete)),
+            exclusive: Some(boolean(headers, EXCLUSIVE).unwrap_or(exclusive)),
         };
         let arguments = arguments(headers)?;
         let flags = match queue_type(&arguments).unwrap_or(default_type) {
@@ -93,7 +93,7 @@ impl Declaration {
 
 /// Whether a SUBSCRIBE or UNSUBSCRIBE is of a durable subscription: `durable` or `persistent` is true.
 pub(super) fn is_durable(headers: Headers<'_>) -> bool {
-    [DURABLE, PERSISTENT].into_iter().any(|name| boolean(headers, name) == Ok(Some(true)))
+    [DURABLE, PERSISTENT].into_iter().any(|name| boolean(headers, name) == Some(true))
 }
 
 /// The arguments of a consumer.
@@ -106,7 +106,7 @@ pub(super) fn consumer_arguments(headers: Headers<'_>) -> Result<Arguments, Plan
         let values = value.split(',').map(SharedStr::new).collect();
         arguments.push((X_STREAM_FILTER, Argument::Texts(values)));
     }
-    if let Some(value) = boolean(headers, X_STREAM_MATCH_UNFILTERED)? {
+    if let Some(value) = boolean(headers, X_STREAM_MATCH_UNFILTERED) {
         arguments.push((X_STREAM_MATCH_UNFILTERED, Argument::Boolean(value)));
     }
     if let Some(value) = number(headers, X_PRIORITY)? {
@@ -136,6 +136,10 @@ const INTEGER_ARGUMENTS: [&str; 7] = [
 
 fn arguments(headers: Headers<'_>) -> Result<Arguments, PlanError> {
     let mut arguments = Vec::new();
+    // Every SEND to a queue comes here, and few have an argument.
+    if !headers.iter().any(|header| header.raw_name().starts_with(b"x-")) {
+        return Ok(arguments);
+    }
     for name in TEXT_ARGUMENTS {
         if let Some(value) = headers.get(name) {
             arguments.push((name, Argument::Text(SharedStr::new(value.trim_matches(BLANKS)))));
@@ -160,14 +164,14 @@ fn queue_type(arguments: &Arguments) -> Option<QueueType> {
     })
 }
 
-/// `durable` and `persistent` mean the same; the first in the frame counts.
+/// `durable` and `persistent` mean the same, and the later of the two counts. RabbitMQ declares no queue
+/// if its value is not a boolean.
 fn durable(headers: Headers<'_>) -> Result<Option<bool>, PlanError> {
-    let durable_name = |name: &str| [DURABLE, PERSISTENT].into_iter().find(|it| *it == name);
-    headers
-        .iter()
-        .find_map(|header| Some((header, durable_name(&header.name())?)))
-        .map(|(header, name)| parse_boolean(&header.value(), name))
-        .transpose()
+    let place = |name: &'static str| {
+        Some((headers.iter().position(|it| it.raw_name() == name.as_bytes())?, name))
+    };
+    let Some((_, name)) = place(DURABLE).max(place(PERSISTENT)) else { return Ok(None) };
+    boolean(headers, name).map(Some).ok_or(PlanError::InvalidValue { name })
 }
 
 fn stream_offset(value: &str) -> Result<Option<Argument>, PlanError> {
@@ -224,8 +228,10 @@ mod tests {
             (Purpose::Named, "durable:false\nauto-delete:false", [N, N, Y]),
             (Purpose::Named, "auto-delete:True", [Y, Y, N]),
             (Purpose::Named, "exclusive:true", [Y, N, Y]),
-            (Purpose::Named, "persistent:true\ndurable:false", [Y, N, N]),
-            (Purpose::Named, "durable:false\npersistent:true", [N, Y, Y]),
+            (Purpose::Named, "persistent:true\ndurable:false", [N, Y, Y]),
+            (Purpose::Named, "durable:false\npersistent:true", [Y, N, N]),
+            (Purpose::Named, "auto-delete:1\nexclusive:yes", [Y, N, N]),
+            (TOPIC, "auto-delete:0\nexclusive:no", [N, Y, Y]),
             (Purpose::Named, "durable:false\ndurable:true", [N, Y, Y]),
             (TOPIC, "", [N, Y, Y]),
             (TOPIC, "auto-delete:false\nexclusive:false", [N, N, N]),
@@ -315,6 +321,7 @@ mod tests {
             assert_eq!(arguments(&lines), [(X_STREAM_OFFSET, expected)]);
         }
         assert_eq!(arguments("x-stream-offset:1h"), [], "RabbitMQ ignores it");
+        assert_eq!(arguments("x-stream-match-unfiltered:maybe"), [], "and this");
         let others = "x-priority:-1\nx-stream-match-unfiltered:true\nx-stream-filter:a,b ,";
         let filter = ["a", "b ", ""].map(SharedStr::new).to_vec();
         let expected = [
@@ -332,7 +339,7 @@ mod tests {
             Declaration::read(frame.headers(), Purpose::Named, QueueType::Classic).map(|_| ())
         };
         let consumer = |lines: &str| consumer_arguments(frame(lines).headers()).map(|_| ());
-        for name in [DURABLE, PERSISTENT, AUTO_DELETE, EXCLUSIVE] {
+        for name in [DURABLE, PERSISTENT] {
             for value in ["", "yes", "TRUE", " true", "1"] {
                 let refused = declaration(&alloc::format!("{name}:{value}"));
                 assert_eq!(refused, Err(PlanError::InvalidValue { name }), "{value:?}");
@@ -348,7 +355,6 @@ mod tests {
             (X_STREAM_OFFSET, "offset="),
             (X_STREAM_OFFSET, "offset=first"),
             (X_STREAM_OFFSET, "timestamp=-1"),
-            (X_STREAM_MATCH_UNFILTERED, "maybe"),
             (X_PRIORITY, "high"),
         ] {
             let refused = consumer(&alloc::format!("{name}:{value}"));

@@ -57,7 +57,7 @@ fn a_subscribe_is_checked_in_the_order_of_rabbitmq() {
         ("durable", "true"),
         ("prefetch-count", "many"),
         ("ack", "never"),
-        ("exclusive", "perhaps"),
+        ("x-expires", "soon"),
         ("x-priority", "high"),
     ] {
         set(&mut headers, name, value);
@@ -77,7 +77,7 @@ fn a_subscribe_is_checked_in_the_order_of_rabbitmq() {
         (invalid("ack"), "ack", "client-individual"),
         (DestinationError::Blank.into(), "destination", temp),
         (PlanError::TempQueue { command, destination: temp.into() }, "destination", "/queue/a"),
-        (invalid("exclusive"), "exclusive", "false"),
+        (invalid("x-expires"), "x-expires", "1"),
         (invalid("id"), "id", "0"),
         (PlanError::Duplicate(ConsumerTag::of_id("0")), "id", "1"),
         (invalid("x-priority"), "x-priority", "-1"),
@@ -106,7 +106,7 @@ fn a_send_is_checked_in_the_order_of_rabbitmq() {
         ("message-id", "1"),
         ("persistent", "perhaps"),
         ("reply-to", "/nowhere"),
-        ("priority", "256"),
+        ("priority", "high"),
         ("timestamp", "now"),
     ]);
     let (command, temp) = (Command::Send, "/temp-queue/t");
