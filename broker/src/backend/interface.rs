@@ -1,5 +1,7 @@
 //! What the broker asks of its queues, and what it hears from them.
 
+use core::net::SocketAddr;
+
 use bytes::Bytes;
 use serde::Serialize;
 use stomp_proto::destination::{Action, ConsumerTag};
@@ -19,6 +21,19 @@ pub trait Backend: Clone + Send + Sync + 'static {
     ///
     /// There is none to be had; the connection is dropped.
     fn open(&self) -> impl Future<Output = std::io::Result<Self::Channel>> + Send;
+
+    /// Opens a channel for a client at that address. The broker calls this; by default it is
+    /// [`Backend::open`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Backend::open`].
+    fn open_for(
+        &self,
+        _peer: SocketAddr,
+    ) -> impl Future<Output = std::io::Result<Self::Channel>> + Send {
+        self.open()
+    }
 
     /// So many queues in the order of their names, from the one with that number on, counted from 0;
     /// `None`: somebody else has them, and tells of them.
@@ -70,11 +85,23 @@ pub trait Channel: Send + 'static {
     /// What is [`Submitted::UnderWay`] is followed by [`Notice::Done`] or [`Notice::Failed`].
     fn submit(&mut self, jobs: Vec<Job<'_, Self::Token>>) -> Submitted;
 
+    /// The client has said DISCONNECT, and gets its RECEIPT when this took effect. No job follows. By
+    /// default it waits for the jobs under way.
+    fn leave(&mut self) -> Submitted {
+        self.submit(Vec::new())
+    }
+
     /// Settles deliveries at once, without a notice.
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Self::Token>);
 
     /// What has happened next. A call that is given up loses nothing.
     fn next_notice(&mut self, wanted: Wanted) -> impl Future<Output = Notice<Self::Token>> + Send;
+
+    /// After [`Notice::Failed`]: whether the jobs under way may take effect all the same. The ERROR then
+    /// names no request, because its client would take that request for refused and repeat it.
+    fn is_outcome_unknown(&self) -> bool {
+        false
+    }
 
     /// Ends the channel: its consumers and its own queues go, and what was left open goes back.
     fn close(self, open: Vec<Self::Token>) -> impl Future<Output = ()> + Send;

@@ -184,8 +184,9 @@ impl<C: Channel> Gateway<C> {
                 None => self.confirm_oldest(server),
             },
             Notice::Failed(failure) => {
-                // Which of several it was cannot be told.
-                let responder = if self.owed.len() > 1 { None } else { self.owed.pop_front() };
+                // Of several requests nobody can tell which one it was.
+                let is_known = self.owed.len() == 1 && !self.channel.is_outcome_unknown();
+                let responder = if is_known { self.owed.pop_front() } else { None };
                 self.end(server, responder, &failure);
             }
             Notice::Message { consumer, delivery, token } => {

@@ -1,6 +1,6 @@
-//! What the planner refuses, as an ERROR: in the words of RabbitMQ where those say what was wrong.
+//! What the gateway refuses, as an ERROR: in the words of RabbitMQ where those say what was wrong.
 
-use stomp_proto::destination::PlanError;
+use stomp_proto::destination::{DestinationError, Kind, PlanError};
 use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
 
@@ -12,6 +12,13 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
             let explanation = format!("header {name} {}\n", defect(name));
             ErrorResponse::new(format!("invalid {name}")).explanation(explanation)
         }
+        PlanError::Destination(DestinationError::Invalid { kind, rest }) => {
+            let parts = if *kind == Kind::Exchange { 2 } else { 1 };
+            if rest.matches('/').count() <= parts {
+                return failure;
+            }
+            failure.explanation(error.body() + "Write a slash inside a name as %2F.\n")
+        }
         // Behind the letter is the id or, without one, the destination.
         PlanError::Cancelled(tag) => match tag.as_str().split_once('_') {
             Some((_, subscription)) => failure.header(name::SUBSCRIPTION, subscription),
@@ -21,10 +28,22 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
     }
 }
 
+pub(super) fn no_selectors() -> ErrorResponse {
+    ErrorResponse::new("selectors are not supported").explanation(
+        "there are no selectors: every message would be delivered, those too that 'selector' leaves out\n",
+    )
+}
+
+/// With `browser:true` a client of ActiveMQ looks into a queue and leaves the messages there.
+pub(super) fn no_browsing() -> ErrorResponse {
+    ErrorResponse::new("browsing is not supported")
+        .explanation("a subscription with 'browser:true' would consume the messages of the queue\n")
+}
+
 /// What is wrong with the value of a header, without the value: it may be anything.
 fn defect(name: &str) -> &'static str {
     match name {
-        "persistent" | "durable" | "auto-delete" | "exclusive" => "is neither true nor false",
+        "persistent" | "durable" => "is neither true nor false",
         "prefetch-count" | "priority" => "is not a whole number that fits",
         name::ACK => "is none of auto, client and client-individual",
         _ => "has a value that means nothing",

@@ -12,7 +12,7 @@ use stomp_proto::server::{
 };
 use tracing::{info, warn};
 
-use super::refusals::failure;
+use super::refusals::{failure, no_browsing, no_selectors};
 use super::{Gateway, Server, heart_beat};
 use crate::backend::{Channel, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
@@ -43,7 +43,8 @@ impl<C: Channel> Gateway<C> {
             // Behind all that is under way.
             Event::Disconnect { responder, .. } => {
                 self.is_leaving = true;
-                self.submit(server, Vec::new(), responder);
+                let submitted = self.channel.leave();
+                self.answer(server, submitted, responder);
             }
             Event::Closed { reason, open } => {
                 info!(session = self.session, %reason, open = open.len(), "closed");
@@ -62,7 +63,7 @@ impl<C: Channel> Gateway<C> {
         frame: &ConnectFrame,
         responder: ConnectResponder,
     ) {
-        info!(session = self.session, version = %frame.version(), "connecting");
+        info!(session = self.session, peer = %self.record.peer(), version = %frame.version(), "connecting");
         self.heart_beat = heart_beat::answer(frame.heart_beat(), self.heart_beat);
         self.user = frame.literal(name::LOGIN).as_deref().map(user);
         match self.channel.log_in(frame.host().as_deref(), logins(frame)) {
@@ -112,6 +113,9 @@ impl<C: Channel> Gateway<C> {
         let headers = frame.headers();
         if self.selectors == Selectors::Refused && has_selector(headers) {
             return self.fail(server, responder, no_selectors());
+        }
+        if headers.get("browser").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return self.fail(server, responder, no_browsing());
         }
         let id = match self.missing_id {
             MissingIdOn1_0::Numbered => server.subscription_name(frame.subscription()),
@@ -233,14 +237,19 @@ impl<C: Channel> Gateway<C> {
         self.subscriptions.insert(tag, subscription);
     }
 
-    /// Answers a request as soon as it took effect, and not before.
     fn submit(
         &mut self,
         server: &mut Server<C>,
         jobs: Vec<Job<'_, C::Token>>,
         responder: Responder,
     ) {
-        match self.channel.submit(jobs) {
+        let submitted = self.channel.submit(jobs);
+        self.answer(server, submitted, responder);
+    }
+
+    /// Answers a request as soon as it took effect, and not before.
+    fn answer(&mut self, server: &mut Server<C>, submitted: Submitted, responder: Responder) {
+        match submitted {
             Submitted::Done => server.confirm(responder),
             Submitted::Failed(failure) => self.fail(server, responder, failure),
             Submitted::UnderWay => self.owed.push_back(responder),
@@ -268,12 +277,6 @@ fn tokens<T>(entries: Vec<UnackedDelivery<T>>) -> Vec<T> {
 /// Whether a SUBSCRIBE asks for some of the messages only.
 fn has_selector(headers: Headers<'_>) -> bool {
     headers.get(name::SELECTOR).is_some_and(|selector| !selector.is_empty())
-}
-
-fn no_selectors() -> ErrorResponse {
-    ErrorResponse::new("selectors are not supported").explanation(
-        "there are no selectors: every message would be delivered, those too that 'selector' leaves out\n",
-    )
 }
 
 /// What becomes of a message that was not consumed: it goes back, unless NACK says otherwise.

@@ -70,13 +70,16 @@ fn code_of_failure(message: &str) -> CloseCode {
     match message {
         SHUTTING_DOWN => CloseCode::Away,
         // There is no room now, and may be later.
-        "queue is full" | "resource_error" | "too many sessions" => CloseCode::Again,
+        "queue is full" | "resource_error" | "too many sessions" | "broker is blocked" => {
+            CloseCode::Again
+        }
         // It is neither the client's fault nor its choice.
         "internal error"
         | "internal_error"
         | "broker error"
         | "broker is unavailable"
         | "broker does not answer"
+        | "commit is incomplete"
         | "not confirmed" => CloseCode::Error,
         // Whatever else is refused: a login, a destination, a header.
         _ => CloseCode::Policy,
@@ -161,6 +164,8 @@ mod tests {
             ("queue is full", 1013),
             ("resource_error", 1013),
             ("too many sessions", 1013),
+            ("broker is blocked", 1013),
+            ("commit is incomplete", 1011),
             ("internal error", 1011),
             ("broker is unavailable", 1011),
             ("broker does not answer", 1011),

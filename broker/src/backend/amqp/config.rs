@@ -2,27 +2,49 @@
 
 use alloc::sync::Arc;
 use core::fmt;
+use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 
 use lapin::uri::{AMQPScheme, AMQPUri};
-use stomp_proto::server::ErrorResponse;
 use tokio::time::timeout;
 
 use super::admission::{Admission, AmqpLimits};
-use super::login::connect;
+use super::failure::{Denial, is_access_refused};
+use super::login::{Connected, connect};
+use super::quorum::QuorumQueues;
+use crate::users::Login;
 
 /// Bytes in the name of a virtual host: AMQP writes its length in one byte.
 const MAX_VIRTUAL_HOST: usize = 255;
 /// How long what is under way may take when the session has ended.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A longer timeout is taken for this one, which every clock can add: a year.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 /// The queues of a RabbitMQ.
 #[derive(Clone)]
 pub struct Amqp {
-    pub(super) uri: AMQPUri,
+    uri: AMQPUri,
     host_header: HostHeader,
     pub(super) admission: Arc<Admission>,
+    allows_anonymous: bool,
+    allows_remote_guest: bool,
+    pub(super) request_timeout: Duration,
+    pub(super) consumer_timeout: Duration,
+    pub(super) quorum_queues: QuorumQueues,
+}
+
+/// Who wants to get in, from where, and where to.
+#[derive(Debug)]
+pub(super) struct Entry {
+    /// `None`: the program itself has opened the channel.
+    pub(super) peer: Option<SocketAddr>,
+    /// `host` of its CONNECT.
+    pub(super) host: Option<String>,
+    /// The readings of its CONNECT, in the order in which they are tried.
+    pub(super) logins: Vec<Login>,
 }
 
 /// What the header `host` of CONNECT means.
@@ -39,7 +61,7 @@ pub enum HostHeader {
 
 impl Amqp {
     /// The broker and virtual host that a URI names, `amqp://user:password@host:port/vhost`. Its user
-    /// is whom a client is taken for that does not log in.
+    /// stands for a client without login: see [`Amqp::allow_anonymous`].
     ///
     /// # Errors
     ///
@@ -53,7 +75,16 @@ impl Amqp {
         match uri.scheme {
             AMQPScheme::AMQP => {
                 let admission = Arc::new(Admission::new(AmqpLimits::default()));
-                Ok(Self { uri, host_header: HostHeader::default(), admission })
+                Ok(Self {
+                    uri,
+                    host_header: HostHeader::default(),
+                    admission,
+                    allows_anonymous: true,
+                    allows_remote_guest: false,
+                    request_timeout: Duration::from_secs(30),
+                    consumer_timeout: Duration::from_secs(30 * 60),
+                    quorum_queues: QuorumQueues::default(),
+                })
             }
             AMQPScheme::AMQPS => Err("AMQP over TLS is not built in".into()),
         }
@@ -73,34 +104,93 @@ impl Amqp {
         self
     }
 
+    /// Sets whether a client without login gets in, as the user of the URI. Default: it does. The program
+    /// `stomp-broker` turns that off unless it gets `--allow-anonymous`.
+    #[must_use]
+    pub fn allow_anonymous(mut self, is_allowed: bool) -> Self {
+        self.allows_anonymous = is_allowed;
+        self
+    }
+
+    /// Sets whether `guest` gets in from other addresses than loopback. Default: it does not. RabbitMQ has
+    /// that rule too, but it sees only the address of this broker.
+    #[must_use]
+    pub fn allow_remote_guest(mut self, is_allowed: bool) -> Self {
+        self.allows_remote_guest = is_allowed;
+        self
+    }
+
+    /// Sets how long a request waits for RabbitMQ. Then its session ends with an ERROR that has
+    /// `outcome:unknown`. Default: 30 s.
+    #[must_use]
+    pub fn request_timeout(mut self, timeout: Duration) -> Self {
+        self.request_timeout = timeout.min(MAX_TIMEOUT);
+        self
+    }
+
+    /// Tells the backend the `consumer_timeout` of the RabbitMQ, 1 s at least. A message that waits for a
+    /// paused subscriber in the mode `auto` is acknowledged within half of it. Default: 30 min, as there.
+    #[must_use]
+    pub fn consumer_timeout(mut self, timeout: Duration) -> Self {
+        self.consumer_timeout = timeout.clamp(Duration::from_secs(1), MAX_TIMEOUT);
+        self
+    }
+
     /// Whether the broker can be had: connects to it and leaves again.
     ///
     /// # Errors
     ///
     /// It cannot.
     pub async fn check(&self) -> io::Result<()> {
-        let connection = connect(&self.uri, &self.uri.vhost, None)
+        let connected = connect(&self.uri, &self.uri.vhost, None)
             .await
             .map_err(|error| self.unavailable(error))?;
-        let closed = timeout(CLOSE_TIMEOUT, connection.close(200, "checked".into())).await;
+        let closed =
+            timeout(CLOSE_TIMEOUT, connected.connection.close(200, "checked".into())).await;
         closed.map_err(|_| self.unavailable("it does not answer"))?.map_err(io::Error::other)
     }
 
-    /// The virtual host of a client that sends this `host`.
-    pub(super) fn virtual_host<'a>(
-        &'a self,
-        host: Option<&'a str>,
-    ) -> Result<&'a str, ErrorResponse> {
-        match (self.host_header, host) {
+    /// Opens the AMQP connection of a client.
+    pub(super) async fn log_in(&self, entry: Entry) -> Result<Connected, Denial> {
+        self.admit(&entry)?;
+        let host = entry.host.as_deref();
+        let virtual_host = match (self.host_header, host) {
             (HostHeader::Ignored, _) | (HostHeader::VirtualHost, None | Some("/")) => {
-                Ok(&self.uri.vhost)
+                &self.uri.vhost
             }
-            (HostHeader::VirtualHost, Some(host)) if host.len() <= MAX_VIRTUAL_HOST => Ok(host),
-            (HostHeader::VirtualHost, Some(_)) => {
-                let explanation = "name of a virtual host exceeds 255 bytes\n";
-                Err(ErrorResponse::new("Bad CONNECT").explanation(explanation))
+            (HostHeader::VirtualHost, Some(host)) if host.len() <= MAX_VIRTUAL_HOST => host,
+            (HostHeader::VirtualHost, Some(_)) => return Err(Denial::LongHost),
+        };
+        let mut logins = entry.logins.into_iter();
+        let mut connected = connect(&self.uri, virtual_host, logins.next()).await;
+        for login in logins {
+            // Only the name or the passcode may be right in another reading.
+            if !connected.as_ref().is_err_and(is_access_refused) {
+                break;
             }
+            connected = connect(&self.uri, virtual_host, Some(login)).await;
         }
+        connected.map_err(|error| Denial::of(&error, virtual_host))
+    }
+
+    /// The rules that RabbitMQ cannot apply, because it does not see the client.
+    fn admit(&self, Entry { peer, logins, .. }: &Entry) -> Result<(), Denial> {
+        let is_guest = match logins.as_slice() {
+            [] if !self.allows_anonymous => return Err(Denial::Anonymous),
+            [] => self.uri.authority.userinfo.username == "guest",
+            // SASL PLAIN parts its fields by NUL: RabbitMQ could read another name than we do.
+            logins
+                if logins.iter().any(|it| it.name.contains('\0') || it.passcode.contains('\0')) =>
+            {
+                return Err(Denial::Credentials);
+            }
+            logins => logins.iter().any(|login| login.name == "guest"),
+        };
+        let is_remote = peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback());
+        if is_guest && is_remote && !self.allows_remote_guest {
+            return Err(Denial::RemoteGuest);
+        }
+        Ok(())
     }
 
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {

@@ -1,25 +1,96 @@
-//! What went wrong with AMQP, in the words of an ERROR.
+//! What went wrong with AMQP, in the words of an ERROR and of the log.
+
+use core::fmt;
 
 use lapin::protocol::{AMQPErrorKind, AMQPHardError, AMQPSoftError};
 use lapin::{Error, ErrorKind};
 use stomp_proto::server::ErrorResponse;
-use tracing::info;
+use tracing::{info, warn};
 
-/// The connection to the broker is gone, and nobody knows why.
-pub(super) fn gone() -> ErrorResponse {
-    ErrorResponse::new("broker is unavailable")
+const UNAVAILABLE: &str = "broker is unavailable";
+const MAY_HAPPEN: &str = "requests without a RECEIPT may have been carried out, or may still be";
+
+/// Why a session ends.
+pub(super) enum Failure {
+    /// RabbitMQ has answered: no.
+    Refused(ErrorResponse),
+    /// It has not answered, so what is under way may take effect or not.
+    Unknown(ErrorResponse),
 }
 
-/// What RabbitMQ refused, as its STOMP plugin says it: `NOT_FOUND - no exchange 'x'` is the body of
-/// an ERROR `not_found`.
-pub(super) fn failure(error: &Error) -> ErrorResponse {
-    info!(%error, "AMQP");
-    let ErrorKind::ProtocolError(error) = error.kind() else { return gone() };
-    let text = error.get_message().as_str();
-    match text.split_once(" - ") {
-        Some((name, _)) => ErrorResponse::new(name.to_ascii_lowercase()).explanation(text),
-        None => ErrorResponse::new("broker error").explanation(text),
+impl Failure {
+    /// What RabbitMQ said, as its STOMP plugin says it: `NOT_FOUND - no exchange 'x'` is the body of an
+    /// ERROR `not_found`.
+    pub(super) fn of(error: &Error) -> Self {
+        info!(%error, "AMQP");
+        let ErrorKind::ProtocolError(error) = error.kind() else { return Self::gone() };
+        let text = error.get_message().as_str();
+        let name = text.split_once(" - ").map_or("broker error", |(name, _)| name);
+        let response = ErrorResponse::new(name.to_ascii_lowercase()).explanation(text);
+        // These two come at any time, and answer no request.
+        if text.starts_with("PRECONDITION_FAILED - delivery acknowledgement") {
+            warn!(
+                "RabbitMQ's consumer timeout has ended a session; for ack:auto see --consumer-timeout"
+            );
+            return Self::Unknown(response);
+        }
+        match error.kind() {
+            AMQPErrorKind::Hard(_) => Self::Unknown(response),
+            AMQPErrorKind::Soft(_) => Self::Refused(response),
+        }
     }
+
+    /// The connection to RabbitMQ is gone.
+    pub(super) fn gone() -> Self {
+        Self::Unknown(ErrorResponse::new(UNAVAILABLE).explanation(format!("{MAY_HAPPEN}\n")))
+    }
+
+    /// A request has waited too long. `alarm` is the reason of `connection.blocked`.
+    pub(super) fn overdue(alarm: Option<&str>) -> Self {
+        Self::Unknown(match alarm {
+            Some(alarm) => ErrorResponse::new("broker is blocked")
+                .explanation(format!("RabbitMQ blocks senders: {alarm}\n{MAY_HAPPEN}\n")),
+            None => {
+                ErrorResponse::new("broker does not answer").explanation(format!("{MAY_HAPPEN}\n"))
+            }
+        })
+    }
+
+    /// `basic.nack` for a message.
+    pub(super) fn not_confirmed() -> Self {
+        Self::Refused(ErrorResponse::new("not confirmed").explanation(
+            "a queue refused the message: it is full or not available\n\
+             if the destination leads to other queues too, they may have it\n",
+        ))
+    }
+
+    /// Queues have refused messages of a COMMIT. Its SENDs are numbered from 1.
+    pub(super) fn incomplete(published: &[usize], refused: &[usize]) -> Self {
+        let (published, refused) = (ranges(published), ranges(refused));
+        let explanation = format!(
+            "SENDs of the transaction that were published: {published}\n\
+             SENDs that a queue refused, because it is full or not available: {refused}\n\
+             no ACK and no NACK of the transaction was carried out\n"
+        );
+        let response = ErrorResponse::new("commit is incomplete").explanation(explanation);
+        Self::Refused(response.header("published", published).header("refused", refused))
+    }
+
+    /// The same failure, when something may have been done before it.
+    pub(super) fn midway(self) -> Self {
+        let (Self::Refused(response) | Self::Unknown(response)) = self;
+        Self::Unknown(response)
+    }
+}
+
+/// Ascending numbers as `1-3,5`, or `none`.
+fn ranges(numbers: &[usize]) -> String {
+    let runs = numbers.chunk_by(|one, next| one + 1 == *next).filter_map(|run| match run {
+        [] => None,
+        [only] => Some(only.to_string()),
+        [first, .., last] => Some(format!("{first}-{last}")),
+    });
+    runs.reduce(|all, run| all + "," + &run).unwrap_or_else(|| "none".into())
 }
 
 /// Whether RabbitMQ does not know such a user, or not with that password.
@@ -28,29 +99,73 @@ pub(super) fn is_access_refused(error: &Error) -> bool {
     *refusal.kind() == AMQPErrorKind::Soft(AMQPSoftError::ACCESSREFUSED)
 }
 
-/// A client is not let in.
+/// Why a client is not let in. `Display` is for the log.
 ///
-/// RabbitMQ's plugin names the user that it refuses. This does not: what a client has written in the
-/// place of its name may be its password, and an ERROR is often logged where a CONNECT is not.
-pub(super) fn refused(error: &Error, host: Option<&str>) -> ErrorResponse {
-    let ErrorKind::ProtocolError(refusal) = error.kind() else {
-        info!(%error, "AMQP");
-        return gone();
-    };
-    let failure = ErrorResponse::new("Bad CONNECT");
-    match refusal.kind() {
-        AMQPErrorKind::Hard(AMQPHardError::NOTALLOWED) => {
-            failure.explanation(not_allowed(refusal.get_message().as_str(), host))
+/// RabbitMQ's texts name the user, so they are not passed on: people type a password in the place of the
+/// name, and an ERROR is often logged where a CONNECT is not.
+pub(super) enum Denial {
+    Anonymous,
+    RemoteGuest,
+    Credentials,
+    LongHost,
+    MissingHost(String),
+    ClosedHost(String),
+    ConnectionLimit,
+    Unavailable(Error),
+}
+
+impl Denial {
+    pub(super) fn of(error: &Error, virtual_host: &str) -> Self {
+        let ErrorKind::ProtocolError(refusal) = error.kind() else {
+            return Self::Unavailable(error.clone());
+        };
+        let text = refusal.get_message().as_str();
+        match refusal.kind() {
+            AMQPErrorKind::Soft(_) => Self::Credentials,
+            AMQPErrorKind::Hard(AMQPHardError::NOTALLOWED) if text.ends_with(" is reached") => {
+                Self::ConnectionLimit
+            }
+            AMQPErrorKind::Hard(_) if text.starts_with("NOT_ALLOWED - vhost ") => {
+                Self::MissingHost(virtual_host.into())
+            }
+            AMQPErrorKind::Hard(_) => Self::ClosedHost(virtual_host.into()),
         }
-        AMQPErrorKind::Hard(_) | AMQPErrorKind::Soft(_) => failure.explanation("access refused\n"),
+    }
+
+    pub(super) fn response(&self) -> ErrorResponse {
+        let bad = ErrorResponse::new("Bad CONNECT");
+        match self {
+            Self::Anonymous => bad.explanation("login and passcode are required\n"),
+            Self::RemoteGuest => bad.explanation("guest may log in from loopback only\n"),
+            Self::Credentials => bad.explanation("access refused\n"),
+            Self::LongHost => bad.explanation("name of a virtual host exceeds 255 bytes\n"),
+            // Many clients show only `message`, and their users never chose a `host`.
+            Self::MissingHost(host) => {
+                ErrorResponse::new(format!("Bad CONNECT, virtual host '{host}' does not exist")).explanation(format!(
+                    "Virtual host '{host}' does not exist\n\
+                     the header 'host' names a virtual host, not a machine; '/' is the default one\n"
+                ))
+            }
+            Self::ClosedHost(host) => bad.explanation(format!("Virtual host '{host}' access denied\n")),
+            Self::ConnectionLimit => bad.explanation("connection limit of RabbitMQ is reached\n"),
+            Self::Unavailable(_) => ErrorResponse::new(UNAVAILABLE),
+        }
     }
 }
 
-/// Somebody is known, but not let into the virtual host. Whether there is one of that name is not told
-/// by the plugin either.
-fn not_allowed(text: &str, host: Option<&str>) -> String {
-    if text.ends_with(" is reached") {
-        return "connection limit of RabbitMQ is reached\n".into();
+impl fmt::Display for Denial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Anonymous => f.write_str("CONNECT has no login; see --allow-anonymous"),
+            Self::RemoteGuest => f.write_str("guest is not on loopback; see --allow-remote-guest"),
+            Self::Credentials => f.write_str("RabbitMQ does not accept this login and passcode"),
+            Self::LongHost => f.write_str("the header host exceeds 255 bytes; see --ignore-host"),
+            Self::MissingHost(host) => {
+                write!(f, "virtual host '{host}' does not exist; see --ignore-host")
+            }
+            Self::ClosedHost(host) => write!(f, "the user has no access to virtual host '{host}'"),
+            Self::ConnectionLimit => f.write_str("a connection limit of RabbitMQ is reached"),
+            Self::Unavailable(error) => write!(f, "RabbitMQ is not available: {error}"),
+        }
     }
-    format!("Virtual host '{}' access denied\n", host.unwrap_or("/"))
 }

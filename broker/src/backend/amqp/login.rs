@@ -21,6 +21,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of an AMQP frame: RabbitMQ's own bound.
 const FRAME_MAX: u32 = 131_072;
 
+/// An AMQP connection. Its socket is shut down when this is dropped.
+pub(super) struct Connected {
+    pub(super) connection: Connection,
+    pub(super) virtual_host: Arc<str>,
+    _guard: Guard,
+}
+
 /// Connects to a virtual host, as somebody or as the user of the URI.
 ///
 /// # Panics
@@ -30,7 +37,7 @@ pub(super) async fn connect(
     uri: &AMQPUri,
     virtual_host: &str,
     login: Option<Login>,
-) -> Result<Connection, Error> {
+) -> Result<Connected, Error> {
     let mut uri = uri.clone();
     virtual_host.clone_into(&mut uri.vhost);
     if let Some(Login { name, passcode }) = login {
@@ -41,8 +48,8 @@ pub(super) async fn connect(
     uri.query.frame_max.get_or_insert(FRAME_MAX);
     let properties =
         ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
-    let attempt = Attempt::default();
-    let socket = attempt.0.clone();
+    let guard = Guard::default();
+    let socket = guard.0.clone();
     let connection = Connection::connector(
         uri,
         default_runtime()?,
@@ -58,20 +65,19 @@ pub(super) async fn connect(
         properties,
     );
     let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(late)??;
-    attempt.succeed();
-    Ok(connection)
+    Ok(Connected { connection, virtual_host: virtual_host.into(), _guard: guard })
 }
 
 fn late(_: impl Sized) -> io::Error {
     ErrorKind::TimedOut.into()
 }
 
-/// A login that is under way. If it is given up, its socket is shut down.
+/// Shuts the socket down when it is dropped.
 ///
-/// A connection of lapin that is not answered while it logs in waits for ever: it keeps itself among
-/// what it waits for, and a thread and 8 MiB with it. It only ends with its socket.
+/// A connection of lapin that is blocked, or not answered while it logs in, waits for ever, and keeps a
+/// thread and 8 MiB. It only ends with its socket.
 #[derive(Default)]
-struct Attempt(Arc<Mutex<Socket>>);
+struct Guard(Arc<Mutex<Socket>>);
 
 #[derive(Default)]
 enum Socket {
@@ -91,22 +97,11 @@ impl Socket {
         *socket = Self::Open(stream);
         Ok(())
     }
-
-    fn take(socket: &Mutex<Self>) -> Self {
-        mem::replace(&mut lock(socket), Self::Done)
-    }
 }
 
-impl Attempt {
-    /// From now on the connection looks after itself.
-    fn succeed(self) {
-        Socket::take(&self.0);
-    }
-}
-
-impl Drop for Attempt {
+impl Drop for Guard {
     fn drop(&mut self) {
-        if let Socket::Open(stream) = Socket::take(&self.0) {
+        if let Socket::Open(stream) = mem::replace(&mut *lock(&self.0), Socket::Done) {
             // What is closed already need not be.
             let _ = stream.shutdown(Shutdown::Both);
         }

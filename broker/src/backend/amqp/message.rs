@@ -24,9 +24,9 @@ const PERSISTENT_MODE: u8 = 2;
 
 type With = fn(BasicProperties, ShortString) -> BasicProperties;
 
-/// A delivery of a RabbitMQ: its delivery tag.
+/// A delivery of a RabbitMQ: its delivery tag, or none if it was acknowledged already.
 #[derive(Clone, Copy, Debug)]
-pub struct Token(pub(super) u64);
+pub struct Token(pub(super) Option<u64>);
 
 /// A name or property as AMQP writes it.
 pub(super) fn short(text: &str) -> Result<ShortString, ErrorResponse> {
@@ -81,15 +81,14 @@ pub(super) fn properties(
 }
 
 /// What a subscriber hears of a message.
-pub(super) fn notice(consumer: ConsumerTag, delivered: Delivered) -> Notice<Token> {
-    let Delivered { delivery_tag, exchange, routing_key, redelivered, properties, data, .. } =
-        delivered;
+pub(super) fn notice(consumer: ConsumerTag, delivered: Delivered, token: Token) -> Notice<Token> {
+    let Delivered { exchange, routing_key, redelivered, properties, data, .. } = delivered;
     let (exchange, key) = (exchange.as_str(), routing_key.as_str());
     let spelling = spelling(&properties).filter(|spelling| leads_to(spelling, exchange, key));
     let destination = spelling.unwrap_or_else(|| message_destination(exchange, key).into());
     let start = Delivery::builder(destination).header(REDELIVERED, redelivered.to_string());
     let delivery = headers(start, &properties).body(data).build();
-    Notice::Message { consumer, delivery, token: Token(delivery_tag) }
+    Notice::Message { consumer, delivery, token }
 }
 
 fn headers(mut builder: DeliveryBuilder, properties: &BasicProperties) -> DeliveryBuilder {

@@ -9,34 +9,36 @@
 
 mod admission;
 mod config;
+mod consumers;
 mod failure;
+mod link;
 mod login;
 mod message;
+mod quorum;
 mod step;
 mod task;
 
-use alloc::collections::{BTreeMap, VecDeque};
-use core::fmt;
+use alloc::collections::VecDeque;
+use core::net::SocketAddr;
 use core::time::Duration;
+use core::{fmt, mem};
 use std::io;
 
-use futures_util::StreamExt;
-use stomp_proto::destination::ConsumerTag;
 use stomp_proto::server::ErrorResponse;
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
-use tokio_stream::StreamMap;
-use tracing::warn;
+use tracing::{field, info, warn};
 
+use self::config::{CLOSE_TIMEOUT, Entry};
+use self::consumers::Consumers;
+use self::failure::Failure;
+use self::message::Token;
+use self::step::{ConsumerNumber, Start, Step};
+use self::task::{Command, Told, work};
 use crate::backend::interface::{Backend, Channel, Job, Notice, Outcome, Submitted, Wanted};
 use crate::users::Login;
-use config::CLOSE_TIMEOUT;
-use failure::gone;
-use message::Token;
-use step::{ConsumerNumber, Start, Step};
-use task::{Command, Deliveries, Entry, Started, Told, work};
 
 pub use admission::AmqpLimits;
 pub use config::{Amqp, HostHeader};
@@ -45,9 +47,8 @@ pub use config::{Amqp, HostHeader};
 const MAX_UNDER_WAY: usize = 256;
 /// Bytes in them, of heads and arguments as well.
 const MAX_BYTES: usize = 1 << 20;
-/// How long a request may be under way: so long a RabbitMQ without memory, say, may keep a session that
-/// may be dead for long.
-const MAX_WAIT: Duration = Duration::from_secs(30);
+/// Rounds of [`Consumers::round`] in one consumer timeout. A message waits for two at most.
+const ROUNDS: u32 = 4;
 
 impl Backend for Amqp {
     type Channel = AmqpChannel;
@@ -55,36 +56,53 @@ impl Backend for Amqp {
     async fn open(&self) -> io::Result<AmqpChannel> {
         let (commands, to_do) = unbounded_channel();
         let (tell, told) = unbounded_channel();
-        let task = tokio::spawn(work(self.clone(), to_do, tell));
         Ok(AmqpChannel {
+            peer: None,
             commands,
             told,
-            task,
+            task: tokio::spawn(work(self.clone(), to_do, tell)),
+            state: State::Open,
             under_way: VecDeque::new(),
             bytes: 0,
+            request_timeout: self.request_timeout,
             last_number: 0,
-            numbers: BTreeMap::new(),
-            consumers: StreamMap::new(),
-            is_gone: false,
+            consumers: Consumers::default(),
+            last_round: Instant::now(),
+            round: self.consumer_timeout / ROUNDS,
         })
+    }
+
+    async fn open_for(&self, peer: SocketAddr) -> io::Result<AmqpChannel> {
+        Ok(AmqpChannel { peer: Some(peer), ..self.open().await? })
     }
 }
 
 /// What one session has of a RabbitMQ.
 pub struct AmqpChannel {
+    peer: Option<SocketAddr>,
     commands: UnboundedSender<Command>,
     told: UnboundedReceiver<Told>,
     task: JoinHandle<()>,
+    state: State,
     /// The requests under way, oldest first.
     under_way: VecDeque<UnderWay>,
     /// The bytes in all of them.
     bytes: usize,
+    request_timeout: Duration,
     last_number: ConsumerNumber,
-    /// The consumers that were started and not ended.
-    numbers: BTreeMap<ConsumerTag, ConsumerNumber>,
-    /// Their messages.
-    consumers: StreamMap<ConsumerNumber, Deliveries>,
-    is_gone: bool,
+    consumers: Consumers,
+    last_round: Instant,
+    round: Duration,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum State {
+    Open,
+    /// RabbitMQ has an alarm with this reason, and does not read.
+    Blocked(String),
+    Failed {
+        is_outcome_unknown: bool,
+    },
 }
 
 struct UnderWay {
@@ -95,8 +113,8 @@ struct UnderWay {
 impl fmt::Debug for AmqpChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AmqpChannel")
+            .field("state", &self.state)
             .field("under_way", &self.under_way.len())
-            .field("consumers", &self.numbers)
             .finish_non_exhaustive()
     }
 }
@@ -105,12 +123,14 @@ impl Channel for AmqpChannel {
     type Token = Token;
 
     fn is_ready(&self) -> bool {
-        self.under_way.len() < MAX_UNDER_WAY && self.bytes < MAX_BYTES
+        // During an alarm one request waits, and its timeout ends a session whose client may be gone.
+        let most = if matches!(self.state, State::Blocked(_)) { 1 } else { MAX_UNDER_WAY };
+        self.under_way.len() < most && self.bytes < MAX_BYTES
     }
 
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
         let host = host.map(str::to_owned);
-        self.start(Command::LogIn(Entry { host, logins }), 0)
+        self.start(Command::LogIn(Entry { peer: self.peer, host, logins }), 0)
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
@@ -124,29 +144,26 @@ impl Channel for AmqpChannel {
             Err(failure) => return Submitted::Failed(failure),
         };
         for step in &steps {
-            match step {
-                Step::Consume(Start { number, tag, .. }) => {
-                    self.numbers.insert(tag.clone(), *number);
-                }
-                // What it has brought already goes back from the task.
-                Step::Cancel { tag } => {
-                    if let Some(number) = self.numbers.remove(tag) {
-                        self.consumers.remove(&number);
-                    }
-                }
-                Step::Declare { .. }
-                | Step::Bind { .. }
-                | Step::Qos { .. }
-                | Step::Publish(_)
-                | Step::Delete { .. }
-                | Step::Settle { .. } => {}
+            if let Step::Consume(Start { number, tag, mode, .. }) = step {
+                self.consumers.ask(tag.clone(), *number, *mode);
+            } else if let Step::Cancel { tag } = step {
+                let unsent = self.consumers.end(tag);
+                self.settle(Outcome::Unsent, unsent);
+            } else if let Step::Settle { deliveries, .. } = step {
+                self.consumers.settle(deliveries);
             }
         }
         let bytes = steps.iter().map(Step::bytes).sum();
         self.start(Command::Perform(steps), bytes)
     }
 
+    fn leave(&mut self) -> Submitted {
+        let leftovers = mem::take(&mut self.consumers).into_leftovers();
+        self.start(Command::Leave(leftovers), 0)
+    }
+
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
+        self.consumers.settle(&deliveries);
         if !deliveries.is_empty() {
             // If the task is gone, so is the connection, and everything open has gone back.
             let _ = self.commands.send(Command::Settle(outcome, deliveries));
@@ -154,52 +171,42 @@ impl Channel for AmqpChannel {
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
-        loop {
-            let has_messages = wanted == Wanted::All && !self.consumers.is_empty();
-            let overdue = self.under_way.front().map(|oldest| oldest.since + MAX_WAIT);
+        while !matches!(self.state, State::Failed { .. }) {
+            let overdue = self.under_way.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
                 biased;
-                told = self.told.recv(), if !self.is_gone => match told {
-                    Some(Told::Done(started)) => {
-                        self.is_through();
-                        for Started { number, tag, deliveries } in started {
-                            if self.numbers.get(&tag) == Some(&number) {
-                                self.consumers.insert(number, deliveries);
-                            }
-                        }
-                        return Notice::Done;
+                told = self.told.recv() => {
+                    let told = told.unwrap_or_else(|| Told::Failed(Failure::gone()));
+                    if let Some(notice) = self.hear(told) {
+                        return notice;
                     }
-                    Some(Told::Failed(failure)) => {
-                        self.is_through();
-                        return Notice::Failed(failure);
-                    }
-                    None => {
-                        self.is_gone = true;
-                        return Notice::Failed(gone());
-                    }
-                },
-                Some((number, delivery)) = self.consumers.next(), if has_messages => {
-                    let Some(tag) = self.tag(number) else { continue };
-                    match delivery {
-                        Some(Ok(delivery)) => return message::notice(tag, delivery),
-                        // The task tells, behind all that took effect before.
-                        Some(Err(_)) => self.consumers.clear(),
-                        None => {
-                            self.numbers.remove(&tag);
-                            return Notice::Cancelled(tag);
-                        }
-                    }
+                }
+                notice = self.consumers.next(), if wanted == Wanted::All => return notice,
+                () = sleep_until(self.last_round + self.round), if wanted == Wanted::NoMessage => {
+                    self.last_round = Instant::now();
+                    let due = self.consumers.round();
+                    self.settle(Outcome::Consumed, due);
                 }
                 () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
-                    self.under_way.clear();
-                    return Notice::Failed(ErrorResponse::new("broker does not answer"));
+                    // What has not reached RabbitMQ yet never will.
+                    self.task.abort();
+                    let alarm = match &self.state {
+                        State::Blocked(reason) => Some(reason.as_str()),
+                        State::Open | State::Failed { .. } => None,
+                    };
+                    return Notice::Failed(self.fail(Failure::overdue(alarm)));
                 }
-                else => core::future::pending().await,
             }
         }
+        core::future::pending().await
     }
 
-    async fn close(self, _open: Vec<Token>) {
+    fn is_outcome_unknown(&self) -> bool {
+        self.state == State::Failed { is_outcome_unknown: true }
+    }
+
+    async fn close(mut self, _open: Vec<Token>) {
+        self.leave();
         let Self { commands, mut task, .. } = self;
         // What was taken on is carried out; what is open goes back with the connection.
         drop(commands);
@@ -212,22 +219,43 @@ impl Channel for AmqpChannel {
 
 impl AmqpChannel {
     fn start(&mut self, command: Command, bytes: usize) -> Submitted {
-        if self.commands.send(command).is_err() {
-            return Submitted::Failed(gone());
-        }
+        // If the task is gone, the next notice says why.
+        let _ = self.commands.send(command);
         self.under_way.push_back(UnderWay { since: Instant::now(), bytes });
         self.bytes += bytes;
         Submitted::UnderWay
     }
 
-    /// The oldest request under way is not any more.
-    fn is_through(&mut self) {
-        let bytes = self.under_way.pop_front().map(|oldest| oldest.bytes);
-        self.bytes = self.bytes.saturating_sub(bytes.unwrap_or_default());
+    fn hear(&mut self, told: Told) -> Option<Notice<Token>> {
+        let peer = self.peer.map(field::display);
+        match told {
+            Told::Done(started) => {
+                self.bytes -= self.under_way.pop_front().map_or(0, |oldest| oldest.bytes);
+                for consumer in started {
+                    self.consumers.start(consumer);
+                }
+                return Some(Notice::Done);
+            }
+            Told::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
+            Told::Alarm(Some(reason)) => {
+                warn!(peer, reason, "RabbitMQ blocks a sender");
+                self.state = State::Blocked(reason);
+            }
+            Told::Alarm(None) => {
+                info!(peer, "RabbitMQ reads the sender again");
+                self.state = State::Open;
+            }
+        }
+        None
     }
 
-    fn tag(&self, number: ConsumerNumber) -> Option<ConsumerTag> {
-        let mut tags = self.numbers.iter();
-        tags.find(|(_, other)| **other == number).map(|(tag, _)| tag.clone())
+    fn fail(&mut self, failure: Failure) -> ErrorResponse {
+        let (response, is_outcome_unknown) = match failure {
+            // Requests beside the refused one may have passed.
+            Failure::Refused(response) => (response, self.under_way.len() > 1),
+            Failure::Unknown(response) => (response, true),
+        };
+        self.state = State::Failed { is_outcome_unknown };
+        if is_outcome_unknown { response.header("outcome", "unknown") } else { response }
     }
 }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 use lapin::BasicProperties;
+use lapin::message::Delivery;
 use lapin::options::QueueDeclareOptions;
 use lapin::types::{AMQPValue, FieldTable, LongString, ShortString};
 use stomp_proto::destination::{
@@ -21,14 +22,36 @@ pub(super) type ConsumerNumber = u64;
 
 #[derive(Debug)]
 pub(super) enum Step {
-    Declare { queue: ShortString, options: QueueDeclareOptions, arguments: FieldTable },
-    Bind { queue: ShortString, exchange: ShortString, key: ShortString },
-    Qos { prefetch_count: u16 },
+    Declare {
+        queue: ShortString,
+        options: QueueDeclareOptions,
+        arguments: FieldTable,
+    },
+    /// The queue of a `/temp-queue`. RabbitMQ names it; other steps know it by the name of the plan.
+    DeclareReplyQueue {
+        planned: ShortString,
+        options: QueueDeclareOptions,
+    },
+    Bind {
+        queue: ShortString,
+        exchange: ShortString,
+        key: ShortString,
+    },
+    Qos {
+        prefetch_count: u16,
+    },
     Consume(Start),
     Publish(Publish),
-    Cancel { tag: ConsumerTag },
-    Delete { queue: ShortString },
-    Settle { outcome: Outcome, deliveries: Vec<Token> },
+    Cancel {
+        tag: ConsumerTag,
+    },
+    Delete {
+        queue: ShortString,
+    },
+    Settle {
+        outcome: Outcome,
+        deliveries: Vec<Token>,
+    },
 }
 
 /// A consumer that is to start.
@@ -42,7 +65,7 @@ pub(super) struct Start {
 }
 
 /// A message that is to be published.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Publish {
     pub(super) exchange: ShortString,
     pub(super) key: ShortString,
@@ -63,14 +86,26 @@ impl Step {
         let bytes = match self {
             Self::Publish(publish) => publish.bytes,
             Self::Declare { arguments, .. } | Self::Consume(Start { arguments, .. }) => {
-                let entries = arguments.inner().iter();
-                entries.map(|(name, value)| name.as_str().len() + value_bytes(value)).sum()
+                table_bytes(arguments)
             }
             Self::Settle { deliveries, .. } => size_of_val(deliveries.as_slice()),
-            Self::Bind { .. } | Self::Qos { .. } | Self::Cancel { .. } | Self::Delete { .. } => 0,
+            Self::DeclareReplyQueue { .. }
+            | Self::Bind { .. }
+            | Self::Qos { .. }
+            | Self::Cancel { .. }
+            | Self::Delete { .. } => 0,
         };
         bytes + OVERHEAD
     }
+}
+
+/// The bytes that a message from RabbitMQ holds, about.
+pub(super) fn delivery_bytes(delivery: &Delivery) -> usize {
+    delivery.data.len() + delivery.properties.headers().as_ref().map_or(0, table_bytes) + OVERHEAD
+}
+
+fn table_bytes(table: &FieldTable) -> usize {
+    table.inner().iter().map(|(name, value)| name.as_str().len() + value_bytes(value)).sum()
 }
 
 fn value_bytes(value: &AMQPValue) -> usize {
@@ -98,8 +133,23 @@ pub(super) fn steps(
         match job {
             Job::Settle(outcome, deliveries) => steps.push(Step::Settle { outcome, deliveries }),
             Job::Carry { plan, message } => {
+                // A SEND consumes from nothing but its reply queue.
+                let reply_queue = plan.iter().find_map(|action| match action {
+                    Action::Consume { queue, .. } if message.is_some() => Some(queue.clone()),
+                    _ => None,
+                });
                 for action in plan {
-                    steps.extend(step(action, message, &mut draw)?);
+                    steps.extend(match action {
+                        Action::Declare { queue, flags, .. }
+                            if reply_queue.as_ref() == Some(&queue) =>
+                        {
+                            Some(Step::DeclareReplyQueue {
+                                planned: short(&queue)?,
+                                options: declare(flags),
+                            })
+                        }
+                        action => step(action, message, &mut draw)?,
+                    });
                 }
             }
         }
@@ -213,7 +263,7 @@ mod tests {
             let (short, long) = (bytes(&short.build()), bytes(&long.build()));
             assert!(short < 10_000 && (60_000..70_000).contains(&long), "{short} {long}");
         }
-        let deliveries = vec![Token(0); 1000];
+        let deliveries = vec![Token(None); 1000];
         let settle = Step::Settle { outcome: Outcome::Consumed, deliveries };
         assert!(settle.bytes() >= 8000);
     }

@@ -1,0 +1,158 @@
+//! The messages that RabbitMQ has pushed, until the session has room for them.
+//!
+//! Every consumer acknowledges, in the mode auto when a message leaves: without that RabbitMQ would push
+//! without bound. But RabbitMQ closes a channel that keeps a message beyond its consumer timeout. So in the
+//! mode auto a message that has waited for a whole round is acknowledged, and kept here.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use core::future::pending;
+
+use futures_util::stream::{BoxStream, unfold};
+use futures_util::{FutureExt, StreamExt};
+use lapin::Consumer;
+use lapin::message::Delivery;
+use stomp_proto::destination::ConsumerTag;
+use stomp_proto::frame::AckMode;
+use tokio_stream::StreamMap;
+
+use super::message::{Token, notice};
+use super::step::{ConsumerNumber, delivery_bytes};
+use crate::backend::interface::Notice;
+
+/// Bytes of waiting messages from which on none is acknowledged early: each makes RabbitMQ push another.
+const MAX_WAITING_LEN: usize = 16 << 20;
+
+/// A message, or `None` when RabbitMQ has ended the consumer.
+type Arrival = (ConsumerTag, Option<Delivery>);
+
+/// A consumer that runs.
+pub(super) struct Started {
+    number: ConsumerNumber,
+    tag: ConsumerTag,
+    arrivals: BoxStream<'static, Arrival>,
+}
+
+impl Started {
+    /// `note` sees each message.
+    pub(super) fn new(
+        number: ConsumerNumber,
+        tag: ConsumerTag,
+        consumer: Consumer,
+        note: impl Fn(&Delivery) + Send + 'static,
+    ) -> Self {
+        let deliveries = unfold(Some(consumer), |consumer| async {
+            let mut consumer = consumer?;
+            match consumer.next().await {
+                Some(Ok(delivery)) => Some((Some(delivery), Some(consumer))),
+                // The task tells, behind all that took effect before.
+                Some(Err(_)) => pending().await,
+                None => Some((None, None)),
+            }
+        });
+        let of = tag.clone();
+        let arrivals = deliveries.map(move |delivery| (of.clone(), delivery.inspect(&note)));
+        Self { number, tag, arrivals: arrivals.fuse().boxed() }
+    }
+}
+
+/// The consumers of a session.
+#[derive(Default)]
+pub(super) struct Consumers {
+    /// Those that were asked for and not ended.
+    live: BTreeMap<ConsumerTag, (ConsumerNumber, AckMode)>,
+    streams: StreamMap<ConsumerNumber, BoxStream<'static, Arrival>>,
+    /// What the last round found in the streams of the mode auto, and what is older.
+    waiting: VecDeque<(Arrival, Token)>,
+    /// The delivery tags of what the session has taken and not settled.
+    open: BTreeSet<u64>,
+}
+
+/// What a session leaves behind, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    pub(super) open: BTreeSet<u64>,
+    pub(super) unsent: Vec<Token>,
+}
+
+impl Consumers {
+    /// A consumer was asked for.
+    pub(super) fn ask(&mut self, tag: ConsumerTag, number: ConsumerNumber, mode: AckMode) {
+        self.live.insert(tag, (number, mode));
+    }
+
+    /// RabbitMQ has started a consumer, which the client may have ended meanwhile.
+    pub(super) fn start(&mut self, Started { number, tag, arrivals }: Started) {
+        if self.live.get(&tag).is_some_and(|(asked, _)| *asked == number) {
+            self.streams.insert(number, arrivals);
+        }
+    }
+
+    /// Ends a consumer. Returns its waiting messages; the task gives back those in its stream.
+    pub(super) fn end(&mut self, tag: &ConsumerTag) -> Vec<Token> {
+        if let Some((number, _)) = self.live.remove(tag) {
+            self.streams.remove(&number);
+        }
+        let its = self.waiting.iter().filter(|((of, _), _)| of == tag);
+        let unsent = its.map(|(_, token)| *token).collect();
+        self.waiting.retain(|((of, _), _)| of != tag);
+        unsent
+    }
+
+    pub(super) fn settle(&mut self, deliveries: &[Token]) {
+        for tag in deliveries.iter().filter_map(|token| token.0) {
+            self.open.remove(&tag);
+        }
+    }
+
+    pub(super) fn into_leftovers(self) -> Leftovers {
+        Leftovers {
+            open: self.open,
+            unsent: self.waiting.into_iter().map(|(_, token)| token).collect(),
+        }
+    }
+
+    /// The next message, or the end of a consumer. A call that is given up loses nothing.
+    pub(super) async fn next(&mut self) -> Notice<Token> {
+        let ((tag, delivery), token) = match self.waiting.pop_front() {
+            Some(waiting) => waiting,
+            None => match self.streams.next().await {
+                Some((_, arrival)) => with_token(arrival),
+                None => pending().await,
+            },
+        };
+        if self.waiting.is_empty() {
+            self.waiting.shrink_to_fit();
+        }
+        let Some(delivery) = delivery else {
+            self.live.remove(&tag);
+            return Notice::Cancelled(tag);
+        };
+        self.open.extend(token.0);
+        notice(tag, delivery, token)
+    }
+
+    /// Returns the messages that have waited since the round before, which are to be acknowledged.
+    pub(super) fn round(&mut self) -> Vec<Token> {
+        let (mut due, mut bytes) = (Vec::new(), 0);
+        for ((_, delivery), Token(tag)) in &mut self.waiting {
+            bytes += delivery.as_ref().map_or(0, delivery_bytes);
+            if tag.is_some() && bytes <= MAX_WAITING_LEN {
+                due.push(Token(tag.take()));
+            }
+        }
+        for (number, stream) in self.streams.iter_mut() {
+            if !self.live.values().any(|live| *live == (*number, AckMode::Auto)) {
+                continue;
+            }
+            while let Some(Some(arrival)) = stream.next().now_or_never() {
+                self.waiting.push_back(with_token(arrival));
+            }
+        }
+        due
+    }
+}
+
+fn with_token(arrival: Arrival) -> (Arrival, Token) {
+    let token = Token(arrival.1.as_ref().map(|delivery| delivery.delivery_tag));
+    (arrival, token)
+}

@@ -1,0 +1,296 @@
+//! The AMQP connection of a session: each step becomes a method of AMQP.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{FutureExt, StreamExt};
+use lapin::options::{
+    BasicAckOptions, BasicCancelOptions, BasicConsumeOptions, BasicNackOptions,
+    BasicPublishOptions, BasicQosOptions, BasicRejectOptions, ConfirmSelectOptions,
+    QueueBindOptions, QueueDeleteOptions,
+};
+use lapin::types::{FieldTable, ShortString};
+use lapin::{Channel, Consumer, Error, PublisherConfirm};
+use stomp_proto::destination::ConsumerTag;
+
+use super::consumers::{Leftovers, Started};
+use super::failure::Failure;
+use super::login::Connected;
+use super::message::Token;
+use super::quorum::{QueueName, QuorumQueues};
+use super::step::{Publish, Start, Step};
+use crate::backend::interface::Outcome;
+
+pub(super) struct Link<'a> {
+    connected: &'a Connected,
+    quorum_queues: &'a QuorumQueues,
+    /// It confirms what is published.
+    channel: Channel,
+    /// For trying the messages of a COMMIT: AMQP knows no channel for both confirms and transactions.
+    transactions: Option<Channel>,
+    /// What the next consumers are started with.
+    prefetch_count: Option<u16>,
+    consumers: BTreeMap<ConsumerTag, (QueueName, Consumer)>,
+    /// The queues that are exclusive and auto-delete, such as those of topics.
+    own_queues: BTreeSet<ShortString>,
+    /// RabbitMQ's names of the reply queues, by the names in the plans.
+    reply_queues: BTreeMap<ShortString, ShortString>,
+}
+
+/// What was done for a request.
+#[derive(Default)]
+pub(super) struct Performed {
+    /// It takes effect when these come.
+    confirms: Vec<PublisherConfirm>,
+    /// The consumers that run then.
+    started: Vec<Started>,
+}
+
+impl Performed {
+    /// Waits until it took effect; the consumers that run then.
+    pub(super) async fn effect(self) -> Result<Vec<Started>, Fault> {
+        for confirm in self.confirms {
+            if confirm.await?.is_nack() {
+                return Err(Fault::NotConfirmed(Failure::not_confirmed()));
+            }
+        }
+        Ok(self.started)
+    }
+}
+
+/// Why a request did not take effect.
+pub(super) enum Fault {
+    Error(Error),
+    /// An error in a COMMIT that has begun to publish.
+    Midway(Error),
+    NotConfirmed(Failure),
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl<'a> Link<'a> {
+    pub(super) async fn open(
+        connected: &'a Connected,
+        quorum_queues: &'a QuorumQueues,
+    ) -> Result<Self, Error> {
+        let channel = connected.connection.create_channel().await?;
+        channel.confirm_select(ConfirmSelectOptions::default()).await?;
+        Ok(Self {
+            connected,
+            quorum_queues,
+            channel,
+            transactions: None,
+            prefetch_count: None,
+            consumers: BTreeMap::new(),
+            own_queues: BTreeSet::new(),
+            reply_queues: BTreeMap::new(),
+        })
+    }
+
+    pub(super) async fn perform(&mut self, steps: Vec<Step>) -> Result<Performed, Fault> {
+        let mut performed = Performed::default();
+        for step in steps {
+            self.step(step, &mut performed).await?;
+        }
+        Ok(performed)
+    }
+
+    /// Carries out a COMMIT: first all that can be checked, then the messages, and last the settlements.
+    ///
+    /// `tx.commit` is not atomic, and does not say which messages a full queue refused. Confirms do. So
+    /// an AMQP transaction only tries the messages: RabbitMQ checks exchanges, permissions, sizes and
+    /// properties as they come, and the rollback leaves nothing.
+    pub(super) async fn commit(&mut self, steps: Vec<Step>) -> Result<Performed, Fault> {
+        let mut performed = Performed::default();
+        let (mut messages, mut settlements) = (Vec::new(), Vec::new());
+        for step in steps {
+            match step {
+                Step::Publish(message) => messages.push(message),
+                Step::Settle { outcome, deliveries } => settlements.push((outcome, deliveries)),
+                step => self.step(step, &mut performed).await?,
+            }
+        }
+        let trial = self.transactions().await?;
+        for message in &messages {
+            self.publish(&trial, message.clone()).await?;
+        }
+        trial.tx_rollback().await?;
+
+        let mut confirms = Vec::new();
+        for message in messages {
+            confirms.push(self.publish(&self.channel, message).await.map_err(Fault::Midway)?);
+        }
+        let (mut published, mut refused) = (Vec::new(), Vec::new());
+        for (number, confirm) in (1..).zip(confirms) {
+            if confirm.await.map_err(Fault::Midway)?.is_nack() {
+                refused.push(number);
+            } else {
+                published.push(number);
+            }
+        }
+        if !refused.is_empty() {
+            return Err(Fault::NotConfirmed(Failure::incomplete(&published, &refused)));
+        }
+        for (outcome, deliveries) in settlements {
+            self.settle(outcome, deliveries).await.map_err(Fault::Midway)?;
+        }
+        Ok(performed)
+    }
+
+    /// The channel for transactions.
+    async fn transactions(&mut self) -> Result<Channel, Error> {
+        if let Some(transactions) = &self.transactions {
+            return Ok(transactions.clone());
+        }
+        let transactions = self.connected.connection.create_channel().await?;
+        transactions.tx_select().await?;
+        Ok(self.transactions.insert(transactions).clone())
+    }
+
+    async fn step(&mut self, step: Step, performed: &mut Performed) -> Result<(), Error> {
+        match step {
+            Step::Declare { queue, options, arguments } => {
+                self.channel.queue_declare(queue.clone(), options, arguments.clone()).await?;
+                if options.exclusive && options.auto_delete {
+                    self.own_queues.insert(queue.clone());
+                }
+                self.quorum_queues
+                    .note_declaration(&(self.connected.virtual_host.clone(), queue), &arguments);
+            }
+            // Permissions are written for `amq.gen-*`, and only RabbitMQ can give such a name.
+            Step::DeclareReplyQueue { planned, options } => {
+                let queue =
+                    self.channel.queue_declare("".into(), options, FieldTable::default()).await?;
+                self.reply_queues.insert(planned, queue.name().clone());
+            }
+            Step::Bind { queue, exchange, key } => {
+                let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
+                self.channel.queue_bind(queue, exchange, key, options, arguments).await?;
+            }
+            Step::Qos { prefetch_count } => self.prefetch_count = Some(prefetch_count),
+            Step::Consume(start) => performed.started.push(self.consume(start).await?),
+            Step::Publish(it) => performed.confirms.push(self.publish(&self.channel, it).await?),
+            Step::Cancel { tag } => {
+                let unsent = self.cancel(&tag).await?;
+                self.settle(Outcome::Unsent, unsent).await?;
+            }
+            Step::Delete { queue } => {
+                self.channel.queue_delete(queue, QueueDeleteOptions::default()).await?;
+            }
+            Step::Settle { outcome, deliveries } => self.settle(outcome, deliveries).await?,
+        }
+        Ok(())
+    }
+
+    async fn publish(
+        &self,
+        channel: &Channel,
+        message: Publish,
+    ) -> Result<PublisherConfirm, Error> {
+        let Publish { exchange, key, properties, body, .. } = message;
+        let properties =
+            match properties.reply_to().as_ref().and_then(|to| self.reply_queues.get(to)) {
+                Some(queue) => properties.with_reply_to(queue.clone()),
+                None => *properties,
+            };
+        channel
+            .basic_publish(exchange, key, BasicPublishOptions::default(), &body, properties)
+            .await
+    }
+
+    /// The bound on what RabbitMQ pushes is a number. AMQP has one for bytes, but RabbitMQ does not.
+    async fn consume(&mut self, start: Start) -> Result<Started, Error> {
+        let Start { number, tag, queue, mode, arguments } = start;
+        let queue = self.reply_queues.get(&queue).cloned().unwrap_or(queue);
+        let name = (self.connected.virtual_host.clone(), queue.clone());
+        let prefetch_count = self.quorum_queues.prefetch_count(&name, mode, self.prefetch_count);
+        self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
+        let (id, options) = (number.to_string().into(), BasicConsumeOptions::default());
+        let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
+        self.consumers.insert(tag.clone(), (name.clone(), consumer.clone()));
+        let known = self.quorum_queues.clone();
+        Ok(Started::new(number, tag, consumer, move |delivery| {
+            known.note_delivery(&name, delivery);
+        }))
+    }
+
+    /// Ends a consumer. Returns what it has brought and nobody has taken.
+    async fn cancel(&mut self, tag: &ConsumerTag) -> Result<Vec<Token>, Error> {
+        let Some((queue, mut consumer)) = self.consumers.remove(tag) else { return Ok(Vec::new()) };
+        // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and meanwhile refuses the
+        // messages of everybody who sends to the topic. `queue.delete` has the right order.
+        let is_last = self.consumers.values().all(|(other, _)| *other != queue);
+        if is_last && self.own_queues.remove(&queue.1) {
+            self.channel.queue_delete(queue.1, QueueDeleteOptions::default()).await?;
+        }
+        self.channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await?;
+        arrived(&mut consumer)
+    }
+
+    /// Ends the consumers and the channel.
+    ///
+    /// From RabbitMQ 4.3 on, `basic.nack` does not count towards the delivery limit of a quorum queue;
+    /// `basic.reject` and the end of a channel do. So what the session never took goes back by `basic.nack`.
+    ///
+    /// The queue delivers messages again in the order in which they came back, and one that is always
+    /// overtaken reaches the limit. So the open ones go first. If there are no others, the end of the
+    /// channel gives them back: after `basic.cancel` a message on its way here would overtake them.
+    pub(super) async fn leave(
+        &mut self,
+        Leftovers { open, mut unsent }: Leftovers,
+    ) -> Result<(), Error> {
+        let mut is_counted = false;
+        for (queue, consumer) in self.consumers.values_mut() {
+            if self.quorum_queues.contains(queue) {
+                is_counted = true;
+                unsent.extend(arrived(consumer)?);
+            }
+        }
+        let gives_back = is_counted && (open.is_empty() || !unsent.is_empty());
+        let ending = self
+            .consumers
+            .iter()
+            .filter(|(_, (queue, _))| gives_back || self.own_queues.contains(&queue.1));
+        for tag in ending.map(|(tag, _)| tag.clone()).collect::<Vec<_>>() {
+            unsent.extend(self.cancel(&tag).await?);
+        }
+        if gives_back {
+            for tag in open {
+                self.channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await?;
+            }
+            self.settle(Outcome::Unsent, unsent).await?;
+        }
+        // RabbitMQ answers this behind all acknowledgements, so that the end overtakes none.
+        self.channel.close(200, "session is over".into()).await
+    }
+
+    pub(super) async fn settle(
+        &self,
+        outcome: Outcome,
+        deliveries: Vec<Token>,
+    ) -> Result<(), Error> {
+        for Token(tag) in deliveries {
+            let Some(tag) = tag else { continue };
+            let requeue = match outcome {
+                Outcome::Consumed => {
+                    self.channel.basic_ack(tag, BasicAckOptions::default()).await?;
+                    continue;
+                }
+                Outcome::GivenBack | Outcome::Unsent => true,
+                Outcome::Rejected => false,
+            };
+            let options = BasicNackOptions { requeue, multiple: false };
+            self.channel.basic_nack(tag, options).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Takes what a consumer has brought. It does not wait for the end, which lapin tells only one reader.
+fn arrived(consumer: &mut Consumer) -> Result<Vec<Token>, Error> {
+    let deliveries = core::iter::from_fn(|| consumer.next().now_or_never().flatten());
+    deliveries.map(|delivery| Ok(Token(Some(delivery?.delivery_tag)))).collect()
+}
