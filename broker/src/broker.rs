@@ -1,5 +1,6 @@
 //! The sockets: they are bound, connections come, and in the end all of them are told.
 
+use alloc::sync::Arc;
 use core::error::Error;
 use core::fmt;
 use core::net::SocketAddr;
@@ -20,6 +21,7 @@ use crate::backend::Backend;
 use crate::config::{Address, Config, Protocol};
 use crate::connection::serve;
 use crate::gateway::Gateway;
+use crate::origins::Origin;
 use crate::records::{Entry, Records};
 use crate::transport::{Tcp, WebSocket, accept};
 
@@ -37,6 +39,7 @@ pub struct Broker<B> {
     backend: B,
     listeners: Vec<Listener>,
     admin: Option<Admin>,
+    origins: Arc<[Origin]>,
 }
 
 #[derive(Debug)]
@@ -62,7 +65,7 @@ impl<B: Backend> Broker<B> {
             let (socket, address) = listen(address).await?;
             listeners.push(Listener { protocol: *protocol, socket, address });
         }
-        Ok(Self { config, backend, listeners, admin: None })
+        Ok(Self { config, backend, listeners, admin: None, origins: Arc::default() })
     }
 
     /// Opens one more socket, where connections and queues are told over HTTP, in JSON. Nobody has to log
@@ -75,6 +78,14 @@ impl<B: Backend> Broker<B> {
         let (socket, address) = listen(address).await?;
         self.admin = Some(Admin { socket, address });
         Ok(self)
+    }
+
+    /// Lets web pages of these origins open a WebSocket. Pages whose origin is the `Host` of the request,
+    /// and clients that send no `Origin`, get in without that. All others are refused with 403.
+    #[must_use]
+    pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
+        self.origins = origins.into_iter().collect();
+        self
     }
 
     /// The socket for HTTP, if it is open.
@@ -90,9 +101,9 @@ impl<B: Backend> Broker<B> {
 
     /// Serves connections until `shutdown`, and then until all of them have ended.
     pub async fn run(self, shutdown: impl Future<Output = ()>) {
-        let Self { config, backend, listeners, admin } = self;
+        let Self { config, backend, listeners, admin, origins } = self;
         let (end, down) = watch::channel(false);
-        let service = Service { config, backend, down, records: Records::default() };
+        let service = Service { config, backend, origins, down, records: Records::default() };
         let mut listening = JoinSet::new();
         if let Some(admin) = admin {
             let (records, backend) = (service.records.clone(), service.backend.clone());
@@ -146,6 +157,7 @@ impl Listener {
 struct Service<B> {
     config: Config,
     backend: B,
+    origins: Arc<[Origin]>,
     down: watch::Receiver<bool>,
     records: Records,
 }
@@ -163,7 +175,7 @@ impl<B: Backend> Service<B> {
     async fn connect(
         &self,
         protocol: Protocol,
-        stream: TcpStream,
+        mut stream: TcpStream,
         peer: SocketAddr,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
@@ -178,15 +190,15 @@ impl<B: Backend> Service<B> {
                 serve(transport, server, gateway, self.shutdown()).await;
             }
             Protocol::WebSocket => {
-                let (handshake, subprotocol) = select! {
-                    accepted = accept(stream, &limits, self.config.subprotocol) => accepted?,
+                let subprotocol = select! {
+                    accepted = accept(&mut stream, self.config.subprotocol, &self.origins) => accepted?,
                     () = sleep(HANDSHAKE_TIMEOUT) => return Err(ErrorKind::TimedOut.into()),
                     () = self.shutdown() => return Ok(()),
                 };
                 let server = server.subprotocol(subprotocol);
                 let entry = self.records.enter(peer, protocol);
                 let gateway = self.gateway(&limits, &entry).await?;
-                let transport = WebSocket::new(handshake, entry.record().clone());
+                let transport = WebSocket::new(stream, &limits, entry.record().clone()).await;
                 serve(transport, server, gateway, self.shutdown()).await;
             }
         }
@@ -195,7 +207,7 @@ impl<B: Backend> Service<B> {
 
     /// What stands between a session and the backend.
     async fn gateway(&self, limits: &Limits, entry: &Entry) -> io::Result<Gateway<B::Channel>> {
-        let channel = self.backend.open().await?;
+        let channel = self.backend.open_for(entry.record().peer()).await?;
         Ok(Gateway::new(entry.record().clone(), channel, &self.config, limits))
     }
 

@@ -4,13 +4,14 @@ use core::future;
 use core::ops::Range;
 use core::time::Duration;
 
+use futures_util::FutureExt;
 use stomp_proto::server::ServerConfig;
 use stomp_proto::{Io, Server};
 use tokio::task::{consume_budget, yield_now};
 use tokio::time::{Instant, sleep_until};
 use tokio::{join, select};
 
-use crate::backend::Channel;
+use crate::backend::{Channel, Notice};
 use crate::gateway::Gateway;
 use crate::transport::{Broken, Closing, Reading, Transport};
 
@@ -18,8 +19,13 @@ use crate::transport::{Broken, Closing, Reading, Transport};
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Turns of the loop after which a busy connection leaves the others their turn.
 const TURNS: u32 = 4;
+/// Messages that one turn gathers before the socket is written and read.
+const GATHERED: usize = 64;
 
 /// Drives a session until it is over.
+///
+/// Each turn takes a bounded amount from the backend, and then tries the socket first. So neither keeps
+/// the other waiting, and what has come is read before a deadline counts.
 ///
 /// Nothing in here is lost when another branch of the `select!` wins: each waits first, and then acts
 /// without waiting.
@@ -36,6 +42,10 @@ pub(crate) async fn serve<C: Channel>(
     let mut turns = 0..TURNS;
     loop {
         rest(&mut turns).await;
+        if gather(&mut gateway, &mut server) == GATHERED {
+            // That was work enough: the other connections are next.
+            turns = 0..0;
+        }
         // Not polling is back-pressure: soon the session says not to read.
         while gateway.is_ready() {
             let Some(event) = server.poll_event(Instant::now()) else { break };
@@ -55,11 +65,7 @@ pub(crate) async fn serve<C: Channel>(
         let wanted = gateway.wanted(&mut server);
         gateway.record(&server);
         select! {
-            // What is to be written is gathered before it is written.
             biased;
-            notice = gateway.next_notice(wanted), if gateway.is_open() => {
-                gateway.act_on(&mut server, notice);
-            }
             () = &mut shutdown, if patience.is_none() => {
                 patience = Some(Instant::now() + PATIENCE);
                 gateway.say_goodbye(&mut server);
@@ -67,9 +73,13 @@ pub(crate) async fn serve<C: Channel>(
             () = sleep(patience), if gateway.is_open() => gateway.give_up(&mut server),
             progress = transport.progress(&mut server, reading) => match progress {
                 Ok(()) => {}
+                Err(Broken::Write) => server.handle_write_failed(),
                 Err(Broken::Lost) => server.handle_lost(),
                 Err(Broken::Fault(fault)) => gateway.refuse(&mut server, fault.failure()),
             },
+            notice = gateway.next_notice(wanted), if gateway.is_open() => {
+                gateway.act_on(&mut server, notice);
+            }
             () = sleep(deadline) => {}
         }
     }
@@ -77,6 +87,19 @@ pub(crate) async fn serve<C: Channel>(
     let closing = gateway.closing().clone();
     // What the client left open is not for it to hold back until it closes its end.
     join!(gateway.close(), see_off(transport, server, closing));
+}
+
+/// Acts on the notices that are there already, so that they leave in one write. Returns the number of
+/// messages. Answers need no bound here: each belongs to a request of an earlier turn.
+fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::Token>) -> usize {
+    let mut messages = 0;
+    while messages < GATHERED && gateway.is_open() {
+        let wanted = gateway.wanted(server);
+        let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
+        messages += usize::from(matches!(notice, Notice::Message { .. }));
+        gateway.act_on(server, notice);
+    }
+    messages
 }
 
 /// Writes what is left, and waits for the client to close its end, for as long as the session does.
@@ -99,9 +122,11 @@ async fn see_off<T: Send>(
             Io::Finished => return,
         };
         select! {
+            biased;
             progress = transport.progress(&mut server, reading) => match progress {
                 // There is no more to be said but what is in the outbox.
                 Ok(()) | Err(Broken::Fault(_)) => {}
+                Err(Broken::Write) => server.handle_write_failed(),
                 Err(Broken::Lost) => server.handle_lost(),
             },
             () = sleep(deadline) => {}

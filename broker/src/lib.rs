@@ -22,10 +22,12 @@ mod config;
 mod connection;
 mod gateway;
 mod names;
+mod origins;
 mod records;
 mod transport;
 mod users;
 
 pub use broker::{BindError, Broker};
 pub use config::{Address, Config, Protocol, Selectors, Subprotocol};
+pub use origins::{Origin, OriginError};
 pub use users::{UserError, Users};

@@ -1,7 +1,8 @@
 //! What the program says on standard error: a line an event, whatever a peer's text has in it.
 
 use core::fmt;
-use std::io;
+use std::env;
+use std::io::{self, IsTerminal};
 
 use tracing::field::Field;
 use tracing_subscriber::field::MakeExt;
@@ -26,7 +27,9 @@ pub(crate) fn start(level: LevelFilter) {
 }
 
 fn lines(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Layer<Registry> {
-    tracing_subscriber::fmt::layer().with_writer(writer).fmt_fields(fields())
+    let has_colour =
+        io::stderr().is_terminal() && env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
+    tracing_subscriber::fmt::layer().with_ansi(has_colour).with_writer(writer).fmt_fields(fields())
 }
 
 /// Names a queue or an error may have from a client or another broker: neither ends the line nor turns

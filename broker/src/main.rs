@@ -1,9 +1,9 @@
 //! Runs a broker as the command line says, until SIGINT or SIGTERM.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod allocator;
 mod log;
 mod options;
+#[cfg(feature = "amqp")]
+mod rabbitmq;
 #[path = "../../examples/client/visible.rs"]
 #[expect(dead_code, reason = "it prints no JSON")]
 mod visible;
@@ -14,18 +14,20 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use stomp_broker::backend::{Backend, Memory};
-use stomp_broker::{Broker, Users};
-use tracing::warn;
+use stomp_broker::{Broker, Origin, Protocol, Users};
+use tracing::{info, warn};
 
 use options::Options;
+
+/// lapin asks for 8 MiB of zeros for each session, and uses little of them. The allocator of glibc and
+/// mimalloc write the zeros, and keep the memory when the session has ended.
+#[cfg(all(feature = "jemalloc", target_os = "linux"))]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let options = Options::parse();
     log::start(options.log());
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if options.amqp().is_some() {
-        allocator::fix_thresholds();
-    }
     match run(&options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -38,14 +40,12 @@ fn main() -> ExitCode {
 #[tokio::main]
 async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
     let users = options.users()?;
-    match options.amqp() {
-        None => serve(options, memory(options, users)).await,
-        Some(amqp) => {
-            let amqp = amqp?;
-            amqp.check().await?;
-            serve(options, amqp).await
-        }
+    #[cfg(feature = "amqp")]
+    if let Some(amqp) = options.rabbitmq.backend()? {
+        amqp.check().await?;
+        return serve(options, amqp).await;
     }
+    serve(options, memory(options, users)).await
 }
 
 /// Queues in memory, and who is let in to them.
@@ -55,12 +55,17 @@ fn memory(options: &Options, users: Option<Users>) -> Memory {
         warn!("no --user and no --users: everybody is let in, whatever login and passcode say");
         return memory;
     };
+    info!("only the users of --user and --users are let in");
     memory.users(users)
 }
 
 async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn Error>> {
     let shutdown = signals()?;
     let mut broker = Broker::bind(options.config(), backend, &options.addresses()).await?;
+    if broker.addresses().any(|(protocol, _)| protocol == Protocol::WebSocket) {
+        log_origins(&options.allow_origin);
+        broker = broker.allow_origins(options.allow_origin.clone());
+    }
     if let Some(address) = options.admin() {
         broker = broker.admin(&address).await?;
     }
@@ -75,6 +80,15 @@ async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn E
     }
     broker.run(shutdown).await;
     Ok(())
+}
+
+fn log_origins(origins: &[Origin]) {
+    let listed: Vec<_> = origins.iter().map(Origin::to_string).collect();
+    if listed.iter().any(|origin| origin == "*") {
+        warn!("every web page may open a WebSocket");
+    } else {
+        info!(?listed, "web pages of another origin are refused unless --allow-origin lists them");
+    }
 }
 
 /// The first SIGINT or SIGTERM.

@@ -1,12 +1,12 @@
 //! The command line.
 
 use core::num::NonZeroUsize;
-use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use clap::{Parser, ValueEnum};
-use stomp_broker::backend::{Amqp, AmqpLimits, HostHeader, MemoryLimits};
-use stomp_broker::{Address, Config, Protocol, Selectors, Subprotocol, Users};
+use stomp_broker::backend::MemoryLimits;
+use stomp_broker::{Address, Config, Origin, Protocol, Selectors, Subprotocol, Users};
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 use tracing_subscriber::filter::LevelFilter;
@@ -15,73 +15,69 @@ use tracing_subscriber::filter::LevelFilter;
 #[derive(Parser)]
 #[command(version)]
 pub(crate) struct Options {
-    /// Where to listen for STOMP over TCP [default without --ws: 127.0.0.1:61613]
+    /// Address for STOMP over TCP, as HOST:PORT [default without --ws: 127.0.0.1:61613]
     #[arg(long, value_name = "ADDR")]
     tcp: Option<String>,
-    /// Where to listen for STOMP over WebSocket
+    /// Address for STOMP over WebSocket, as HOST:PORT
     #[arg(long, value_name = "ADDR")]
     ws: Option<String>,
-    /// The RabbitMQ that has the queues, and whom a client is that does not log in:
-    /// amqp://user:password@host:port/vhost [default: queues in memory]
-    #[arg(long, value_name = "URI")]
-    amqp: Option<String>,
-    /// A user that is let in, with queues in memory; for more of them, say it again. Other users of the
-    /// machine can read the passcode in the list of processes; they cannot with --users
-    /// [default without --users: everybody is let in]
-    #[arg(long, value_name = "NAME:PASSCODE")]
-    user: Vec<String>,
-    /// A file with more such users: one NAME:PASSCODE on each line, comments begin with #
-    #[arg(long, value_name = "FILE")]
-    users: Option<PathBuf>,
-    /// Where to tell of connections and queues, over HTTP: PORT on the loopback interface, or HOST:PORT.
-    /// Nobody has to log in there
+    /// Serve connections and queues as JSON over HTTP, without login: PORT (on loopback) or HOST:PORT
     #[arg(long, value_name = "ADDR")]
     admin: Option<String>,
-    /// Sessions at a time with --amqp: each takes a thread and up to 8 MiB. One more is refused
-    #[arg(long, value_name = "NUMBER", default_value = "300", requires = "amqp")]
-    max_sessions: NonZeroUsize,
-    /// Logins at a time with --amqp. One more waits for its turn
-    #[arg(long, value_name = "NUMBER", default_value = "32", requires = "amqp")]
-    max_pending_logins: NonZeroUsize,
-    /// With --amqp, every client gets the virtual host of the URI, whatever its header `host` says
-    #[arg(long, requires = "amqp")]
-    ignore_host: bool,
-    /// Connections at a time on each socket. One more is not accepted until another has ended
+    /// Maximum number of connections for each address. Further connections wait
     #[arg(long, value_name = "NUMBER", default_value = "10000")]
     max_connections: NonZeroUsize,
-    /// What clients get away with
+    /// Which deviations from STOMP are accepted
     #[arg(long, value_enum, default_value_t)]
     dialect: DialectName,
-    /// What destinations mean: as in RabbitMQ of today, or as it was first designed
+    /// How destinations are mapped to queues and exchanges
     #[arg(long, value_enum, default_value_t)]
     scheme: SchemeName,
-    /// Deliver everything to a SUBSCRIBE with a selector, instead of refusing it: there are none
+    /// Accept a SUBSCRIBE with a selector, and deliver all messages to it [default: refuse it]
     #[arg(long)]
     ignore_selectors: bool,
-    /// Refuse a WebSocket that offers none of the subprotocols v10.stomp, v11.stomp and v12.stomp
-    #[arg(long)]
-    require_subprotocol: bool,
-    /// What the messages of queues in memory may take up, in MiB: half of it is for whoever comes first,
-    /// the other half is shared out to all queues alike
-    #[arg(long, value_name = "MIB", default_value_t = 1024)]
-    memory: usize,
     /// How much to log: off, error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL", default_value_t = LevelFilter::INFO)]
     log: LevelFilter,
+    /// Let web pages of this origin connect: SCHEME://HOST:PORT, or * for all pages. Can be repeated
+    /// [default: only pages with the host and port of the broker]
+    #[arg(long, value_name = "ORIGIN", value_delimiter = ',', help_heading = "WebSocket")]
+    pub(crate) allow_origin: Vec<Origin>,
+    /// Refuse a WebSocket that offers none of the subprotocols v10.stomp, v11.stomp and v12.stomp
+    #[arg(long, help_heading = "WebSocket")]
+    require_subprotocol: bool,
+    /// Let this user log in. Can be repeated. The list of processes shows the passcode, so prefer --users
+    /// [default without --users: everybody is let in]
+    #[arg(long, value_name = "NAME:PASSCODE", help_heading = "Queues in memory")]
+    user: Vec<String>,
+    /// Read users from a file: one NAME:PASSCODE on each line. Comment lines begin with #
+    #[arg(long, value_name = "FILE", help_heading = "Queues in memory")]
+    users: Option<PathBuf>,
+    /// Memory for all messages, in MiB. Half of it is reserved in equal shares for the queues
+    #[arg(long, value_name = "MIB", default_value_t = 1024, help_heading = "Queues in memory")]
+    memory: usize,
+    #[cfg(feature = "amqp")]
+    #[command(flatten, next_help_heading = "Queues in a RabbitMQ")]
+    pub(crate) rabbitmq: crate::rabbitmq::RabbitMq,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum DialectName {
+    /// Accept what common clients send
     #[default]
     Lenient,
+    /// Accept only what the STOMP texts allow
     Spec,
+    /// Follow the documentation of KubeMQ
     Kubemq,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum SchemeName {
+    /// As in the STOMP plugin of RabbitMQ 4
     #[default]
     Current,
+    /// As in RabbitMQ's design of 2010: /queue, /topic and /exchange, and headers have no effect
     Original,
 }
 
@@ -103,18 +99,6 @@ impl Options {
         Config { dialect, scheme, selectors, subprotocol, max_connections, ..Config::default() }
     }
 
-    /// The RabbitMQ; `None`: queues in memory.
-    pub(crate) fn amqp(&self) -> Option<Result<Amqp, String>> {
-        let limits = AmqpLimits {
-            max_sessions: self.max_sessions.get(),
-            max_pending_logins: self.max_pending_logins.get(),
-        };
-        let host_header =
-            if self.ignore_host { HostHeader::Ignored } else { HostHeader::VirtualHost };
-        let amqp = self.amqp.as_deref().map(Amqp::new)?;
-        Some(amqp.map(|amqp| amqp.limits(limits).host_header(host_header)))
-    }
-
     /// Who is let in to queues in memory; `None`: everybody.
     ///
     /// No error repeats what was given: a passcode may be in it.
@@ -122,7 +106,8 @@ impl Options {
         if self.user.is_empty() && self.users.is_none() {
             return Ok(None);
         }
-        if self.amqp.is_some() {
+        #[cfg(feature = "amqp")]
+        if self.rabbitmq.amqp.is_some() {
             return Err("--user and --users are for queues in memory; \
                 with --amqp the RabbitMQ says who may log in"
                 .into());
@@ -133,8 +118,8 @@ impl Options {
         }
         if let Some(path) = &self.users {
             let file = path.display();
-            let text = fs::read_to_string(path)
-                .map_err(|error| format!("--users: cannot read {file}: {error}"))?;
+            let text =
+                read_text(path).map_err(|error| format!("--users: cannot read {file}: {error}"))?;
             users
                 .add_lines(&text)
                 .map_err(|(line, error)| format!("--users: line {line} of {file}: {error}"))?;
@@ -169,4 +154,30 @@ impl Options {
         let ws = self.ws.clone().map(|it| address(Protocol::WebSocket, it));
         tcp.into_iter().chain(ws).collect()
     }
+}
+
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark, as PowerShell writes it.
+fn read_text(path: &Path) -> io::Result<String> {
+    let bytes = fs::read(path)?;
+    let unit = match bytes.first_chunk() {
+        Some([0xff, 0xfe]) => u16::from_le_bytes,
+        Some([0xfe, 0xff]) => u16::from_be_bytes,
+        _ => {
+            // UTF-16 without the mark has NULs, and no CONNECT can carry one.
+            let is_text = |line: &[u8]| core::str::from_utf8(line).is_ok() && !line.contains(&0);
+            return match (1..)
+                .zip(bytes.split(|byte| *byte == b'\n'))
+                .find(|(_, line)| !is_text(line))
+            {
+                Some((number, _)) => Err(io::Error::other(format!(
+                    "line {number} is not UTF-8 text; save the file as UTF-8"
+                ))),
+                None => String::from_utf8(bytes).map_err(io::Error::other),
+            };
+        }
+    };
+    let units: Option<Vec<_>> =
+        bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit)).collect();
+    let text = units.and_then(|units| String::from_utf16(&units).ok());
+    text.ok_or_else(|| io::Error::other("it is broken UTF-16; save the file as UTF-8"))
 }

@@ -6,6 +6,8 @@ use core::fmt;
 
 use constant_time_eq::constant_time_eq_32;
 use sha2::{Digest, Sha256};
+use tracing::warn;
+use unicode_normalization::is_nfc;
 
 /// Who a client says that it is, by one reading of its CONNECT.
 #[derive(PartialEq, Eq)]
@@ -30,7 +32,8 @@ impl fmt::Debug for Login {
 /// long it is.
 #[derive(Clone, Default)]
 pub struct Users {
-    names: BTreeSet<String>,
+    /// Each name, hashed with an empty passcode.
+    names: BTreeSet<[u8; 32]>,
     hashes: Vec<[u8; 32]>,
 }
 
@@ -49,23 +52,41 @@ impl Users {
         if passcode.is_empty() {
             return Err(UserError::EmptyPasscode);
         }
-        if !self.names.insert(name.to_owned()) {
+        if !self.names.insert(hash(name, "")) {
             return Err(UserError::Duplicate);
         }
         self.hashes.push(hash(name, passcode));
         Ok(())
     }
 
-    /// Adds the users of a file: one `NAME:PASSCODE` on each line. Lines that are empty or begin with `#`
-    /// are left out; blanks count.
+    /// Adds the users of a file: one `NAME:PASSCODE` on each line. A byte order mark, blank
+    /// lines and comments (`#`, also indented) are left out. In other lines every character counts. A
+    /// warning in the log names each line that a client will probably type in another way.
     ///
     /// # Errors
     ///
     /// The number of the first line that cannot be added, counted from 1, and why.
     pub fn add_lines(&mut self, text: &str) -> Result<(), (usize, UserError)> {
-        for (index, line) in text.lines().enumerate() {
-            if !line.is_empty() && !line.starts_with('#') {
-                self.add(line).map_err(|error| (index + 1, error))?;
+        let line_end = if text.contains('\n') { '\n' } else { '\r' };
+        for (number, line) in (1..).zip(text.split(line_end)) {
+            // Files that were joined have a byte order mark each.
+            let line = line.trim_start_matches('\u{feff}').trim_end_matches('\r');
+            if line.trim_start().is_empty() || line.trim_start().starts_with('#') {
+                continue;
+            }
+            self.add(line).map_err(|error| (number, error))?;
+            for (part, text) in ["name", "passcode"].into_iter().zip(line.splitn(2, ':')) {
+                if text.trim() != text {
+                    warn!(
+                        "line {number} of the users: the {part} begins or ends with a blank, and a client must send it too"
+                    );
+                }
+                if !is_nfc(text) {
+                    warn!(
+                        "line {number} of the users: the {part} has an accent as a character of its own (not NFC), \
+                        and most keyboards type another {part}"
+                    );
+                }
             }
         }
         Ok(())
@@ -83,6 +104,19 @@ impl Users {
     pub fn admit(&self, logins: &[Login]) -> bool {
         // All of them, also behind the one that matches.
         logins.iter().fold(false, |found, login| found | self.holds(login))
+    }
+
+    /// Why a client was not admitted, for the log. It takes the same time for every name.
+    pub(crate) fn why_refused(&self, logins: &[Login]) -> &'static str {
+        let is_known = logins.iter().fold(false, |found, login| {
+            let hash = hash(&login.name, "");
+            self.names.iter().fold(found, |found, name| found | constant_time_eq_32(name, &hash))
+        });
+        match (logins, is_known) {
+            ([], _) => "CONNECT has no login",
+            (_, true) => "the passcode is wrong",
+            (_, false) => "there is no such user",
+        }
     }
 
     fn holds(&self, Login { name, passcode }: &Login) -> bool {

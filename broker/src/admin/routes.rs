@@ -1,7 +1,5 @@
 //! What is answered to which request.
 
-use core::net::IpAddr;
-
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{
@@ -11,6 +9,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use serde::Serialize;
 
 use crate::backend::Backend;
+use crate::origins::is_local;
 use crate::records::Records;
 
 /// Connections or queues in an answer.
@@ -78,19 +77,6 @@ fn from(query: Option<&str>) -> Option<usize> {
         None => Some(0),
         Some(query) => query.strip_prefix("from=")?.parse().ok(),
     }
-}
-
-/// Whether a `Host` is no name that somebody else may have made up. Every browser sends one.
-fn is_local(host: Option<&HeaderValue>) -> bool {
-    let Some(host) = host else { return true };
-    let Ok(host) = host.to_str() else { return false };
-    let is_port = |port: &str| port.bytes().all(|digit| digit.is_ascii_digit());
-    let host = match host.rsplit_once(':') {
-        Some((host, port)) if is_port(port) => host,
-        _ => host,
-    };
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    host.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok()
 }
 
 #[derive(Serialize)]

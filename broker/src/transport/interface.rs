@@ -49,11 +49,13 @@ pub(crate) trait Transport: Send {
     fn close_write(&mut self, closing: &Closing);
 }
 
-/// Why a connection brings no more frames.
+/// What has gone wrong with a connection.
 #[derive(Debug)]
 pub(crate) enum Broken {
     /// It is dead.
     Lost,
+    /// A write has failed. What the client sent before can still be read.
+    Write,
     /// What carries the frames is at fault. Frames can still be written. Said once.
     Fault(Fault),
 }

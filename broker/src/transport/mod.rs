@@ -1,14 +1,16 @@
 //! What carries a session's bytes: TCP or WebSocket.
 
 mod closing;
+mod handshake;
 mod interface;
 mod tcp;
 mod websocket;
 
 pub(crate) use closing::{Closing, SHUTTING_DOWN};
+pub(crate) use handshake::accept;
 pub(crate) use interface::{Broken, Reading, Transport};
 pub(crate) use tcp::Tcp;
-pub(crate) use websocket::{WebSocket, accept};
+pub(crate) use websocket::WebSocket;
 
 #[cfg(test)]
 mod tests {
@@ -20,10 +22,9 @@ mod tests {
     use tokio::join;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::time::{Instant, timeout};
-    use tokio_tungstenite::client_async;
 
     use super::*;
-    use crate::config::{Protocol, Subprotocol};
+    use crate::config::Protocol;
     use crate::records::{Record, Records};
 
     fn record() -> Arc<Record> {
@@ -57,11 +58,7 @@ mod tests {
         let (_near, far) = sockets().await;
         check_end(Tcp::new(far, record())).await;
 
-        let (near, far) = sockets().await;
-        let limits = Limits::SERVER;
-        let (near, far) =
-            join!(client_async("ws://h/", near), accept(far, &limits, Subprotocol::Optional));
-        let (_near, (handshake, _)) = (near.unwrap(), far.unwrap());
-        check_end(WebSocket::new(handshake, record())).await;
+        let (_near, far) = sockets().await;
+        check_end(WebSocket::new(far, &Limits::SERVER, record()).await).await;
     }
 }

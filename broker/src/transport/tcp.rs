@@ -63,7 +63,7 @@ impl Transport for Tcp {
         };
         let ready = self.stream.ready(interest).await?;
         if writes && ready.is_writable() {
-            is_done(self.write(session))?;
+            is_done(self.write(session)).map_err(|_| Broken::Write)?;
         }
         if reading == Reading::Wanted && ready.is_readable() {
             is_done(self.read(session))?;

@@ -4,26 +4,19 @@ use alloc::sync::Arc;
 use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::{Context, Poll};
-use std::io;
 
 use bytes::Buf;
 use futures_util::{SinkExt, StreamExt};
 use stomp_proto::codec::Limits;
-use stomp_proto::{OutgoingFrame, Session, Version, VersionSet, websocket};
+use stomp_proto::{OutgoingFrame, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, Response};
-use tokio_tungstenite::tungstenite::http::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, SEC_WEBSOCKET_PROTOCOL,
-};
-use tokio_tungstenite::tungstenite::http::{HeaderValue, StatusCode};
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
-use tokio_tungstenite::{WebSocketStream, accept_hdr_async_with_config};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
 use super::closing::{Closing, Fault};
 use super::interface::{Broken, End, READ_LEN, Reading, Transport};
-use crate::config::Subprotocol;
 use crate::records::Record;
 
 /// Bytes of pongs, headers that we add and what is written at a time, besides the longest message.
@@ -40,9 +33,6 @@ pub(crate) struct WebSocket {
     record: Arc<Record>,
 }
 
-/// A WebSocket whose handshake is done.
-pub(crate) struct Handshake(WebSocketStream<TcpStream>);
-
 /// The peer's end of the stream.
 #[derive(PartialEq, Eq)]
 enum Input {
@@ -53,58 +43,17 @@ enum Input {
     Faulty,
 }
 
-/// Shakes hands; the version of the subprotocol that was chosen, if one was.
-pub(crate) async fn accept(
-    stream: TcpStream,
-    limits: &Limits,
-    asked: Subprotocol,
-) -> io::Result<(Handshake, Option<Version>)> {
-    let mut chosen = None;
-    #[expect(clippy::result_large_err, reason = "the library wants it so")]
-    let choose = |request: &Request, mut response: Response| -> Result<Response, ErrorResponse> {
-        let offered = request.headers().get_all(SEC_WEBSOCKET_PROTOCOL).iter();
-        chosen = websocket::select(offered.filter_map(|line| line.to_str().ok()), VersionSet::ALL);
-        match (chosen, asked) {
-            (Some(version), _) => {
-                let name = HeaderValue::from_static(version.subprotocol());
-                response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
-                Ok(response)
-            }
-            (None, Subprotocol::Optional) => Ok(response),
-            (None, Subprotocol::Required) => Err(refusal()),
-        }
-    };
-    let most = limits.max_head_len + limits.max_body_len + 1;
-    let config = WebSocketConfig::default()
-        .read_buffer_size(READ_LEN)
-        // A message goes in when nearly all before it has left. Pongs that nobody reads gather.
-        .max_write_buffer_size(most + PONGS_LEN)
-        .max_message_size(Some(most))
-        .max_frame_size(Some(most));
-    let socket = accept_hdr_async_with_config(stream, choose, Some(config)).await;
-    let socket = socket.map_err(|error| match error {
-        Error::Http(_) => io::Error::other("WebSocket without a subprotocol of STOMP"),
-        error => io::Error::other(error),
-    })?;
-    Ok((Handshake(socket), chosen))
-}
-
-/// The answer to a handshake that names no subprotocol of STOMP but has to.
-fn refusal() -> ErrorResponse {
-    const WHY: &str = "a subprotocol of STOMP is required, and Sec-WebSocket-Protocol names none: \
-        v10.stomp, v11.stomp or v12.stomp\n";
-    let mut response = ErrorResponse::new(Some(WHY.to_owned()));
-    *response.status_mut() = StatusCode::BAD_REQUEST;
-    let headers = response.headers_mut();
-    headers.insert(CONNECTION, HeaderValue::from_static("close"));
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
-    headers.insert(CONTENT_LENGTH, HeaderValue::from(WHY.len()));
-    response
-}
-
 impl WebSocket {
-    pub(crate) fn new(handshake: Handshake, record: Arc<Record>) -> Self {
-        let Handshake(socket) = handshake;
+    /// On a connection whose handshake is done.
+    pub(crate) async fn new(stream: TcpStream, limits: &Limits, record: Arc<Record>) -> Self {
+        let most = limits.max_head_len + limits.max_body_len + 1;
+        let config = WebSocketConfig::default()
+            .read_buffer_size(READ_LEN)
+            // A message goes in when nearly all before it has left. Pongs that nobody reads gather.
+            .max_write_buffer_size(most + PONGS_LEN)
+            .max_message_size(Some(most))
+            .max_frame_size(Some(most));
+        let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
         let (input, end) = (Input::Open, End::Open);
         Self { socket, is_unflushed: false, input, end, closing: None, record }
     }
@@ -118,19 +67,19 @@ impl WebSocket {
         let mut has_written = false;
         while self.may_write() && session.outbox().has_remaining() {
             match self.socket.poll_ready_unpin(context) {
-                Poll::Ready(ready) => ready.map_err(lost)?,
+                Poll::Ready(ready) => ready.map_err(|_| Broken::Write)?,
                 Poll::Pending => return Ok(has_written),
             }
             let Some(frame) = session.outbox().next_frame() else { break };
             self.record.sent(frame.bytes.len());
-            self.socket.start_send_unpin(message(frame)).map_err(lost)?;
+            self.socket.start_send_unpin(message(frame)).map_err(|_| Broken::Write)?;
             (self.is_unflushed, has_written) = (true, true);
         }
         if self.end == End::Wanted {
             self.end = End::Done;
             if self.may_write() {
                 let close = self.closing.as_ref().map(Closing::frame);
-                self.socket.start_send_unpin(Message::Close(close)).map_err(lost)?;
+                self.socket.start_send_unpin(Message::Close(close)).map_err(|_| Broken::Write)?;
                 (self.is_unflushed, has_written) = (true, true);
             }
         }
@@ -138,7 +87,7 @@ impl WebSocket {
         if let Some(Poll::Ready(flushed)) = flush {
             // Not tried again if it failed: a connection that is dead stays so.
             self.is_unflushed = false;
-            flushed.map_err(lost)?;
+            flushed.map_err(|_| Broken::Write)?;
             if self.input == Input::Faulty && self.end == End::Done {
                 // RFC 6455, 7.1.7: the peer need not answer the Close.
                 let stream = Pin::new(self.socket.get_mut());
@@ -228,10 +177,6 @@ impl Transport for WebSocket {
         self.end = End::Wanted;
         self.closing.get_or_insert_with(|| closing.clone());
     }
-}
-
-fn lost(_: Error) -> Broken {
-    Broken::Lost
 }
 
 fn message(OutgoingFrame { bytes, is_text }: OutgoingFrame) -> Message {

@@ -34,7 +34,13 @@ impl Broker {
         command.args(["--log", "trace"]);
         if queues == Queues::InRabbitMq {
             let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-            command.args(["--amqp", &uri, "--max-sessions", &MAX_SESSIONS.to_string()]);
+            command.args([
+                "--amqp",
+                &uri,
+                "--allow-anonymous",
+                "--max-sessions",
+                &MAX_SESSIONS.to_string(),
+            ]);
         }
         command.env("NO_COLOR", "1").stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();

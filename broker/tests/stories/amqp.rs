@@ -34,6 +34,14 @@ pub(crate) async fn amqp() -> Connection {
     within(Connection::connect(&uri, ConnectionProperties::default())).await.unwrap()
 }
 
+/// Runs the command in `STOMP_BROKER_RABBITMQCTL` with these arguments, in a shell.
+pub(crate) async fn rabbitmqctl(arguments: &str) {
+    let line = format!("{} {arguments}", std::env::var("STOMP_BROKER_RABBITMQCTL").unwrap());
+    let run = move || std::process::Command::new("sh").args(["-c", &line]).output().unwrap();
+    let done = tokio::task::spawn_blocking(run).await.unwrap();
+    assert!(done.status.success(), "{done:?}");
+}
+
 /// How a login ends.
 async fn log_in(broker: &Running, login: &str, passcode: &str) -> (String, String, bool) {
     let config = ClientConfig::new("/").login(login).passcode(passcode);
@@ -270,7 +278,7 @@ async fn a_client_is_whoever_rabbitmq_lets_it_be() {
 }
 
 /// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients do so all the same. RabbitMQ has to have
-/// that user; `README.md` has the commands.
+/// that user; `tests/interop` adds it.
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
 async fn a_client_that_escapes_connect_is_let_in_by_the_second_reading() {
@@ -283,7 +291,7 @@ async fn a_client_that_escapes_connect_is_let_in_by_the_second_reading() {
     assert_eq!((&*message, &*explanation), ("Bad CONNECT", "access refused\n"));
 }
 
-/// Nothing of a transaction is done if a part of it cannot be, and what it acknowledged goes back.
+/// A missing exchange is found before anything is published, and what was acknowledged goes back.
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
 async fn a_commit_that_rabbitmq_refuses_does_nothing() {

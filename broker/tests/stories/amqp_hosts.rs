@@ -1,5 +1,5 @@
 //! Virtual hosts of a RabbitMQ. The user of the URI has to have access to one that is called [`OPEN`], and
-//! none to one that is called [`CLOSED`]; `README.md` has the commands.
+//! none to one that is called [`CLOSED`]; `tests/interop` sets that up.
 
 use stomp_broker::Config;
 use stomp_broker::backend::{Amqp, HostHeader};
@@ -81,8 +81,6 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
     let broker = start().await;
     let long = "x".repeat(256);
     for (host, body) in [
-        ("localhost", "Virtual host 'localhost' access denied\n"),
-        ("", "Virtual host '' access denied\n"),
         (CLOSED, "Virtual host 'stories-closed' access denied\n"),
         (&*long, "name of a virtual host exceeds 255 bytes\n"),
     ] {
@@ -92,6 +90,11 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
             let expected = ("Bad CONNECT".to_owned(), body.to_owned());
             assert_eq!(refusal(&broker, config).await, expected, "{host}");
         }
+    }
+    for host in ["localhost", ""] {
+        let (message, body) = refusal(&broker, ClientConfig::new(host)).await;
+        assert_eq!(message, format!("Bad CONNECT, virtual host '{host}' does not exist"));
+        assert!(body.contains("names a virtual host, not a machine"), "{body}");
     }
     // Who does not know the password is not told of virtual hosts.
     for host in ["localhost", CLOSED, OPEN] {

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// A broker on the RabbitMQ, and where it listens.
 fn start_program() -> (Program, SocketAddr) {
     let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri]);
+    let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri, "--allow-anonymous"]);
     let address = program.listens("tcp");
     (program, address)
 }

@@ -1,28 +1,23 @@
 //! What outlives a RabbitMQ: each story starts it anew.
 
 use core::time::Duration;
-use std::process::Command;
 
 use lapin::options::QueueDeclareOptions;
 use lapin::types::FieldTable;
 use lapin::{Connection, ConnectionProperties};
 use stomp_proto::client::{SendRequest, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::destination::Scheme;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use crate::amqp::{amqp, start, uri};
+use crate::amqp::{amqp, rabbitmqctl, start, uri};
 use crate::support::{self, within};
 
 /// How long a RabbitMQ may take to start anew.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts the RabbitMQ anew, by the command in `STOMP_BROKER_AMQP_RESTART`.
 async fn restart_rabbitmq() {
-    let command = std::env::var("STOMP_BROKER_AMQP_RESTART").unwrap();
-    let restart = move || Command::new("sh").args(["-c", &command]).output().unwrap();
-    let done = timeout(RESTART_TIMEOUT, spawn_blocking(restart)).await.unwrap().unwrap();
-    assert!(done.status.success(), "{done:?}");
+    rabbitmqctl("stop_app").await;
+    rabbitmqctl("start_app").await;
     let connection = async {
         while Connection::connect(&uri(), ConnectionProperties::default()).await.is_err() {
             sleep(Duration::from_millis(100)).await;

@@ -70,6 +70,20 @@ async fn a_send_behind_an_error_is_neither_stored_nor_confirmed() {
     }
 }
 
+/// The client is gone before the broker has read much, so writing the receipts fails.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn what_a_client_sent_before_a_write_failed_is_stored() {
+    let broker = start().await;
+    let mut wire = broker.wire().await.connected(stomp_proto::Version::V1_2).await;
+    let send = format!("SEND\ndestination:/queue/a\nreceipt:r\n\n{}\0", "x".repeat(1000));
+    wire.say(&send.repeat(55)).await;
+    drop(wire);
+    let mut peer = broker.client().await;
+    peer.subscribe(SubscribeRequest::new("/queue/a")).await;
+    assert_eq!(peer.bodies(55).await, vec!["x".repeat(1000); 55]);
+}
+
 /// RFC 6455, 5.5.1: nothing may be sent behind a Close; until it has come, something may.
 #[tokio::test]
 async fn over_websocket_a_send_behind_the_answer_is_neither_stored_nor_confirmed() {

@@ -105,7 +105,7 @@ async fn anybody_else_is_refused_with_one_and_the_same_error() {
 struct File(PathBuf);
 
 impl File {
-    fn new(name: &str, text: &str) -> Self {
+    fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::write(&path, text).unwrap();
         Self(path)
@@ -151,6 +151,46 @@ async fn users_come_from_the_command_line_and_from_a_file() {
     assert!(log.contains("connected") && !log.contains(EVERYBODY), "{log}");
     let reason = r#"reason=failed by the application: "Bad CONNECT""#;
     assert_eq!(log.matches(reason).count(), 3, "{log}");
+    for why in ["the passcode is wrong", "there is no such user", "CONNECT has no login"] {
+        assert_eq!(
+            log.matches(&format!("login refused: {why} peer=127.0.0.1:")).count(),
+            1,
+            "{log}"
+        );
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named() {
+    let text = "\u{feff}alice:a\n \t\n  # ours\nbob:b \nzoe\u{308}:c\nren\u{e9}:d";
+    for bytes in [
+        text.as_bytes().to_vec(),
+        text.replace('\n', "\r\n").into_bytes(),
+        text.replace('\n', "\r").into_bytes(),
+        text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ] {
+        let file = File::new("saved-users", bytes);
+        let program = Program::start(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
+        let address = program.listens("tcp");
+        for (login, passcode, gets_in) in [
+            ("alice", "a", true),
+            ("bob", "b ", true),
+            ("bob", "b", false),
+            ("ren\u{e9}", "d", true),
+        ] {
+            let config = ClientConfig::new("h").login(login).passcode(passcode);
+            assert_eq!(Peer::try_connect(address, config).await.is_some(), gets_in, "{login}");
+        }
+        let log = program.log_when_told_to_end();
+        assert!(
+            log.contains("line 4 of the users: the passcode begins or ends with a blank"),
+            "{log}"
+        );
+        assert!(log.contains("line 5 of the users: the name has an accent"), "{log}");
+        assert_eq!(log.matches(" of the users: ").count(), 2, "{log}");
+    }
 }
 
 #[cfg(unix)]
@@ -167,6 +207,7 @@ async fn without_users_it_says_that_everybody_gets_in() {
 async fn users_that_cannot_be_had_are_told_without_what_was_given() {
     let bad = File::new("bad-users", "alice:secret\nsecret\n");
     let none = File::new("no-users", "# alice:secret\n");
+    let latin = File::new("latin-users", b"alice:secret\nren\xe9:secret\n");
     for (arguments, expected) in [
         (&["--user", "secret"][..], "--user: a user without a colon".to_owned()),
         (&["--user", ":secret"], "--user: a user without a name".to_owned()),
@@ -176,6 +217,7 @@ async fn users_that_cannot_be_had_are_told_without_what_was_given() {
             "--user: a user that was named before".into(),
         ),
         (&["--users", bad.path()], format!("--users: line 2 of {}: a user without", bad.path())),
+        (&["--users", latin.path()], "line 2 is not UTF-8 text".to_owned()),
         (&["--users", none.path()], format!("--users: there is no user in {}", none.path())),
         (&["--users", "/nowhere/at/all"], "--users: cannot read /nowhere/at/all: ".to_owned()),
         (

@@ -12,6 +12,7 @@ use std::thread;
 use stomp_proto::ClientConfig;
 use stomp_proto::client::SubscribeRequest;
 use tokio_tungstenite::tungstenite::Error;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 use crate::program::Program;
 use crate::support::Peer;
@@ -99,6 +100,23 @@ async fn it_requires_the_subprotocol_when_told_to() {
     assert_eq!(response.status(), 400);
     let log = program.log_when_told_to_end();
     assert!(log.contains("error=WebSocket without a subprotocol of STOMP"), "{log}");
+}
+
+#[tokio::test]
+async fn it_lets_in_pages_of_its_own_and_of_listed_origins() {
+    let program = Program::start(&["--ws", "127.0.0.1:0", "--allow-origin", "https://a.example"]);
+    let address = program.listens("ws");
+    let own = format!("http://{address}");
+    for (origin, gets_in) in
+        [(&*own, true), ("https://a.example", true), ("https://b.example", false)]
+    {
+        let mut request = format!("ws://{address}/").into_client_request().unwrap();
+        request.headers_mut().insert("origin", origin.parse().unwrap());
+        assert_eq!(tokio_tungstenite::connect_async(request).await.is_ok(), gets_in, "{origin}");
+    }
+    let log = program.log_when_told_to_end();
+    assert!(log.contains("web pages of another origin are refused"), "{log}");
+    assert!(log.contains("a page from https://b.example: --allow-origin"), "{log}");
 }
 
 #[tokio::test]

@@ -29,7 +29,7 @@ pub(crate) struct Ended {
 impl Program {
     pub(crate) fn start(arguments: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
-        command.args(arguments).env("NO_COLOR", "1");
+        command.args(arguments).env_remove("NO_COLOR");
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (out, mut errors) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
@@ -75,6 +75,7 @@ impl Program {
     /// Waits until it has ended.
     pub(crate) fn ended(mut self) -> Ended {
         let log = self.log.recv_timeout(PATIENCE).expect("it does not end");
+        assert!(!log.contains('\x1b'), "a pipe is no terminal, and gets no colours: {log}");
         let status = self.status();
         Ended { status, lines: self.lines.iter().collect(), log }
     }

@@ -96,7 +96,12 @@ async fn a_queue_that_went_with_its_consumer_is_made_anew_by_the_same_session() 
                 peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
             }
             // Under the original scheme no header has a say: what was not settled is still there.
-            peer.send(destination, "hi").await;
+            let mut send = SendRequest::new(destination).body("hi");
+            if destination == "/queue/again" && std::env::var("STOMP_BROKER_AMQP").is_ok() {
+                // RabbitMQ 4 deletes a shared queue in the background, and refuses other flags meanwhile.
+                send = send.header("auto-delete", "true");
+            }
+            peer.request(send).await;
         }
         peer.disconnect().await;
     }
@@ -155,7 +160,7 @@ async fn what_the_queues_refuse_is_told_in_their_words() {
             "/queue/a/b",
             ("durable", "true"),
             "Invalid destination",
-            "'/a/b' is not a valid queue destination\n",
+            "'/a/b' is not a valid queue destination\nWrite a slash inside a name as %2F.\n",
         ),
         (
             "/queue/there",
@@ -214,4 +219,33 @@ async fn when_there_are_as_many_queues_as_there_may_be_topics_go_on() {
     peer.disconnect().await;
     let mut other = broker.client().await;
     other.subscribe(SubscribeRequest::new("/topic/c")).await;
+}
+
+#[tokio::test]
+async fn a_browsing_subscription_is_refused_and_consumes_nothing() {
+    let broker = start().await;
+    let mut peer = broker.client().await;
+    peer.send("/queue/a", "stays").await;
+    peer.client.subscribe(&SubscribeRequest::new("/queue/a").header("browser", "true")).unwrap();
+    assert_eq!(peer.error().await.0, "browsing is not supported");
+    let mut peer = broker.client().await;
+    peer.subscribe(SubscribeRequest::new("/queue/a").header("browser", "false")).await;
+    assert_eq!(peer.bodies(1).await, ["stays"]);
+}
+
+#[tokio::test]
+async fn values_that_rabbitmq_lets_pass_end_no_session() {
+    let broker = start().await;
+    let request =
+        SubscribeRequest::new("/queue/a").header("auto-delete", "1").header("exclusive", "yes");
+    let request = request.header("durable", "false").header("persistent", "true");
+    let (mut first, mut peer) = (broker.client().await, broker.client().await);
+    first.subscribe(request).await;
+    // The queue has the default flags, or this would be refused.
+    peer.subscribe(SubscribeRequest::new("/queue/a")).await;
+    peer.subscribe(SubscribeRequest::new("/topic/a")).await;
+    first
+        .request(SendRequest::new("/topic/a").header("persistent", "1").header("priority", "300"))
+        .await;
+    assert_eq!(peer.message().await.headers().get("persistent"), None);
 }

@@ -96,7 +96,7 @@ impl Running {
 
     /// A connection for frames as they are on the wire.
     pub(crate) async fn wire(&self) -> Wire {
-        Wire { stream: TcpStream::connect(self.tcp).await.unwrap(), unread: BytesMut::new() }
+        Wire::open(self.tcp).await
     }
 
     pub(crate) async fn client(&self) -> Peer {
@@ -126,6 +126,10 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
+    pub(crate) async fn open(address: SocketAddr) -> Self {
+        Self { stream: TcpStream::connect(address).await.unwrap(), unread: BytesMut::new() }
+    }
+
     pub(crate) async fn say(&mut self, frames: &str) {
         self.stream.write_all(frames.as_bytes()).await.unwrap();
     }

@@ -137,3 +137,34 @@ async fn a_close_is_answered_and_gives_back_what_is_open() {
     peer.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     assert_eq!(peer.bodies(1).await, ["open"]);
 }
+
+#[tokio::test]
+async fn a_request_that_opens_no_websocket_is_told_why() {
+    let broker = start().await;
+    let good = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+        Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+    for (request, status, why) in [
+        ("GET /health HTTP/1.1\r\nHost: h\r\n\r\n".to_owned(), 426, "speaks STOMP over WebSocket"),
+        ("GET / HTTP/1.0\r\n\r\n".to_owned(), 400, "must be HTTP/1.1"),
+        ("CONNECT\naccept-version:1.2\n\n\0".to_owned(), 400, "is not HTTP"),
+        (good.replace("GET", "POST"), 405, "\r\nallow: GET\r\n"),
+        (good.replace("13", "8"), 426, "\r\nsec-websocket-version: 13\r\n"),
+        (good.replace("dGhl", ""), 400, "Sec-WebSocket-Key must be"),
+        (good.replace("Host: h\r\n", ""), 400, "Host is missing"),
+        (good.replace("Host: h\r\n", &"A: b\r\n".repeat(200)), 431, "too long"),
+        (
+            good.replace("Host: h", "Host: localhost\r\nOrigin: https://a.example"),
+            403,
+            "--allow-origin",
+        ),
+    ] {
+        let mut stream = TcpStream::connect(broker.ws).await.unwrap();
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        within(stream.read_to_string(&mut answer)).await.unwrap();
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.contains(why),
+            "{request} {answer}"
+        );
+    }
+}

@@ -11,7 +11,7 @@ AND_ANY = (*ALL, "1.0,1.1,1.2")
 
 PYTHON = place.CACHE / "python"
 NODE = place.CACHE / "node"
-EXAMPLES = place.TARGET / "release" / "examples"
+EXAMPLES = place.TARGET / "debug" / "examples"
 JARS = "/usr/share/activemq/lib/*"
 
 

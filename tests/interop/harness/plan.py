@@ -44,8 +44,9 @@ class Run:
         install.apt(sorted({name for client in self._wanted(CLIENTS) for name in client.packages}))
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
         install.node_modules(place.CLIENTS / "node" / "package.json", NODE)
-        build(["--package", "stomp-broker"])
-        build(["--example", "client", "--example", "story"])
+        # With the features of `cargo test --workspace`, so that nothing is compiled again after it.
+        programs = ["--bin", "stomp-broker", "--example", "client", "--example", "story"]
+        build(["build", "--workspace", "--profile", "test", *programs])
 
     def play(self):
         """Starts the servers and runs every check."""
@@ -74,12 +75,12 @@ class Run:
     def _tell_stories(self, rabbit):
         fault = tell_stories(rabbit, self.is_quick)
         if fault:
-            raise CheckError(f"a story of the broker example went wrong on {rabbit.name}:\n{fault}")
-        print(f"ok    the stories of the broker example  {rabbit.name}", flush=True)
+            raise CheckError(f"a story of the broker went wrong on {rabbit.name}:\n{fault}")
+        print(f"ok    the stories of the broker  {rabbit.name}", flush=True)
         fault = attack(rabbit)
         if fault:
             raise CheckError(f"a hostile peer did harm on {rabbit.name}:\n{fault}")
-        print(f"ok    the hostile peers of the broker example  {rabbit.name}", flush=True)
+        print(f"ok    the hostile peers of the broker  {rabbit.name}", flush=True)
 
     def tables(self):
         """All results in Markdown."""

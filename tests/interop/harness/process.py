@@ -12,7 +12,7 @@ PATIENCE = 20
 PAUSE = 0.05
 
 
-# Open files of a process: a test of the broker example opens 1,000 sessions.
+# Open files of a process: a test of the broker opens 1,000 sessions.
 FILES = 16384
 
 # The servers that are to run at the moment, each with its log.
@@ -56,7 +56,7 @@ def output_of(command, env, timeout):
 
 @contextmanager
 def running(command, log, is_ready, env=None, timeout=60):
-    """A server, from when `is_ready()` holds to the end of the block."""
+    """A server's process id, from when `is_ready()` holds to the end of the block."""
     with open(log, "wb") as out:
         process = subprocess.Popen(
             [str(part) for part in command], env={**os.environ, **(env or {})},
@@ -65,7 +65,7 @@ def running(command, log, is_ready, env=None, timeout=60):
     try:
         _wait_until(is_ready, process, log, timeout)
         _SERVERS.append((process, log))
-        yield
+        yield process.pid
     finally:
         _SERVERS[:] = [server for server in _SERVERS if server[0] is not process]
         _end(process)

@@ -1,4 +1,4 @@
-"""The tests of the broker example that need a RabbitMQ."""
+"""The tests of the broker that need a RabbitMQ."""
 
 from harness import place
 from harness.process import output_of
@@ -9,7 +9,7 @@ TAIL = 3000
 
 
 def tell_stories(rabbit, is_quick):
-    """Runs the tests of the broker example on a RabbitMQ. What went wrong, or `None`.
+    """Runs the tests of the broker on a RabbitMQ. What went wrong, or `None`.
 
     In a full run the load is that of a release build: 200 connections and 100,000 messages, through
     two brokers, one of which is killed half way.
@@ -20,18 +20,18 @@ def tell_stories(rabbit, is_quick):
 
 
 def attack(rabbit):
-    """Runs the hostile peers of the broker example that need a RabbitMQ. What went wrong, or `None`."""
+    """Runs the hostile peers of the broker that need a RabbitMQ. What went wrong, or `None`."""
     return _test("hostile", rabbit, [], ["amqp"])
 
 
 def _test(target, rabbit, build, options):
     command = [
         "cargo", "test", "--locked", "--manifest-path", place.REPOSITORY / "Cargo.toml",
-        "--package", "stomp-broker", "--test", target, *build,
+        "--workspace", "--test", target, *build,
     ]
     env = {
         "STOMP_BROKER_AMQP": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f",
-        "STOMP_BROKER_AMQP_RESTART": rabbit.restart,
+        "STOMP_BROKER_RABBITMQCTL": rabbit.control,
     }
     # A build that takes long is not to leave a test that hangs all the more time.
     status, _, err = output_of([*command, "--no-run"], env, BUILD_TIMEOUT)

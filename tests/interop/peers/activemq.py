@@ -26,6 +26,7 @@ class ActiveMq:
 
     name: str
     tcp: int
+    pid: int
     kind: str = "activemq"
 
     def port(self, _):
@@ -37,7 +38,7 @@ def install_activemq():
 
 
 @contextmanager
-def activemq(folder, ports):
+def activemq(folder, ports, heap="256m"):
     """Starts a broker with its data in `folder`."""
     base = folder / "activemq"
     base.mkdir()
@@ -49,12 +50,12 @@ def activemq(folder, ports):
         "?brokerName=interop&persistent=false&useJmx=false&schedulerSupport=false"
     )
     java = [
-        "java", "-Xmx256m", "-XX:+UseSerialGC", "-Djava.awt.headless=true",
+        "java", f"-Xmx{heap}", "-XX:+UseSerialGC", "-Djava.awt.headless=true",
         f"-Dactivemq.home={HOME}", f"-Dactivemq.base={base}", f"-Dactivemq.conf={base}",
         f"-Dactivemq.data={base}", f"-Dactivemq.classpath={base}",
         f"-Dlog4j2.configurationFile=file:{logging}", f"-Djava.io.tmpdir={base}",
         "-jar", JAR, "start", uri,
     ]
-    with running(java, base / "out.log", lambda: accepts(port)):
+    with running(java, base / "out.log", lambda: accepts(port)) as pid:
         version = install.apt_version("activemq").partition("+")[0]
-        yield ActiveMq(f"ActiveMQ {version}", port)
+        yield ActiveMq(f"ActiveMQ {version}", port, pid)

@@ -1,4 +1,4 @@
-"""The broker example of this repository, with its queues in memory or in RabbitMQ."""
+"""The broker of this repository, with its queues in memory or in RabbitMQ."""
 
 import subprocess
 from contextlib import contextmanager
@@ -22,8 +22,8 @@ class Broker:
 
 
 def build(what):
-    """Builds a part of this repository."""
-    cargo = ["cargo", "build", "--release", "--locked", *what]
+    """Runs cargo in this repository."""
+    cargo = ["cargo", *what, "--locked"]
     status = subprocess.run(cargo, cwd=place.REPOSITORY, stdin=subprocess.DEVNULL).returncode
     if status != 0:
         raise ProcessError(f"{' '.join(cargo)}: exit status {status}")
@@ -35,8 +35,10 @@ def broker(backend, folder, ports, amqp=None):
     tcp, ws = ports.take(), ports.take()
     log = folder / f"broker-{backend}.log"
     command = [
-        place.TARGET / "release" / "stomp-broker",
+        place.TARGET / "debug" / "stomp-broker",
         "--tcp", f"127.0.0.1:{tcp}", "--ws", f"127.0.0.1:{ws}",
+        # The page of the browser's story comes from a port that is not known yet.
+        "--allow-origin", "*",
     ]
     if amqp:
         command += ["--amqp", f"amqp://guest:guest@127.0.0.1:{amqp}/%2f"]
@@ -45,5 +47,5 @@ def broker(backend, folder, ports, amqp=None):
         """It says so of each socket."""
         return log.read_text(errors="replace").count("listening on ") >= 2
 
-    with running(command, log, is_ready, {"NO_COLOR": "1"}):
+    with running(command, log, is_ready):
         yield Broker(backend, tcp, ws)

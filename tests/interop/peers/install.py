@@ -1,4 +1,4 @@
-"""Puts the peers on the machine: Debian packages, a venv and node modules, each once."""
+"""Puts the peers on the machine: Debian and conda packages, a venv and node modules, each once."""
 
 import hashlib
 import os
@@ -44,6 +44,15 @@ def apt_version(package):
     shown = subprocess.run(query, capture_output=True, text=True, check=False).stdout
     status, _, version = shown.partition(" ")
     return version if status == "installed" else ""
+
+
+def conda(package, folder):
+    """An environment in `folder` with a package of conda-forge; the folder."""
+    mark = folder / "installed"
+    if not mark.exists() or mark.read_text() != package:
+        _retry([["micromamba", "create", "-y", "-p", str(folder), "-c", "conda-forge", package]])
+        mark.write_text(package)
+    return folder
 
 
 def venv(requirements, folder):

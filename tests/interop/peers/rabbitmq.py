@@ -1,18 +1,22 @@
 """RabbitMQ with STOMP, as an ordinary process that knows nothing of the system's own."""
 
+import json
+import os
+import re
 import shlex
+import shutil
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
-from harness.process import ProcessError, accepts, output_of, running
+from harness import place
+from harness.process import accepts, running
 from peers import install
 
-# The wrapper in /usr/sbin would change the user, and insists on the folders of the system.
-SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-CONTROL = "/usr/lib/rabbitmq/bin/rabbitmqctl"
-CONTROL_TIMEOUT = 60
+# The wrappers in /usr/sbin would change the user, and insist on the folders of the system.
+DEBIAN = Path("/usr/lib/rabbitmq")
 
-# What the stories of the broker example need, with and without access to it for guest; and what a client
+# What the stories of the broker need, with and without access to it for guest; and what a client
 # names that takes the machine for its virtual host.
 OPEN_HOSTS = ("stories/50% & more", "127.0.0.1")
 CLOSED_HOST = "stories-closed"
@@ -20,7 +24,7 @@ CLOSED_HOST = "stories-closed"
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
 
 CONFIG = """\
-loopback_users = none
+load_definitions = {definitions}
 listeners.tcp.1 = 127.0.0.1:{amqp}
 stomp.listeners.tcp.1 = 127.0.0.1:{stomp}
 stomp.default_user = guest
@@ -37,8 +41,9 @@ class RabbitMq:
     name: str
     amqp: int
     tcp: int
-    # A command for a shell, done when the broker is there again with what it has on disk.
-    restart: str
+    # Its rabbitmqctl, for a shell.
+    control: str
+    pid: int
     kind: str = "rabbitmq"
 
     def port(self, _):
@@ -46,19 +51,30 @@ class RabbitMq:
 
 
 def install_rabbitmq():
+    """The folder with `bin/rabbitmq-server`: RabbitMQ 4 of conda-forge, or without micromamba Debian's."""
+    if "INTEROP_RABBITMQ" in os.environ:
+        return Path(os.environ["INTEROP_RABBITMQ"]).resolve()
+    if shutil.which("micromamba"):
+        return install.conda("rabbitmq-server=4.2", place.CACHE / "rabbitmq")
     install.apt(["rabbitmq-server"])
+    return DEBIAN
 
 
 @contextmanager
 def rabbitmq(folder, ports):
     """Starts a node with its data in `folder`, and its port mapper."""
+    programs = install_rabbitmq() / "bin"
     base = folder / "rabbitmq"
     for name in ("home", "mnesia", "log"):
         (base / name).mkdir(parents=True)
     amqp, stomp, mapper, distribution = (ports.take() for _ in range(4))
     (base / "enabled_plugins").write_text("[rabbitmq_stomp].\n")
-    (base / "rabbitmq.conf").write_text(CONFIG.format(amqp=amqp, stomp=stomp))
+    definitions = base / "definitions.json"
+    definitions.write_text(json.dumps(_definitions()))
+    config = CONFIG.format(amqp=amqp, stomp=stomp, definitions=definitions)
+    (base / "rabbitmq.conf").write_text(config)
     env = _env(base, amqp, mapper, distribution)
+    env["PATH"] = f"{programs}{os.pathsep}{os.environ['PATH']}"
     # A node starts a port mapper of its own if it finds none, and leaves it behind when it ends.
     epmd = ["epmd", "-port", mapper, "-address", "127.0.0.1"]
     with running(epmd, base / "epmd.log", lambda: accepts(mapper), env):
@@ -67,36 +83,29 @@ def rabbitmq(folder, ports):
             """Plugins listen before or after the core, as the version has it."""
             return accepts(stomp) and accepts(amqp)
 
-        with running([SERVER], base / "out.log", is_ready, env, timeout=90):
-            _add_virtual_hosts(env)
-            _add_user(env)
-            version = install.apt_version("rabbitmq-server").partition("-")[0]
-            yield RabbitMq(f"RabbitMQ {version}", amqp, stomp, _restart(env))
+        with running([programs / "rabbitmq-server"], base / "out.log", is_ready, env, timeout=180):
+            name = re.search(r"RabbitMQ \d[\d.]+", (base / "out.log").read_text())[0]
+            settings = [f"{variable}={value}" for variable, value in env.items()]
+            control = shlex.join(["env", *settings, str(programs / "rabbitmqctl")])
+            yield RabbitMq(name, amqp, stomp, control, int((base / "pid").read_text()))
 
 
-def _restart(env):
-    settings = [f"{name}={value}" for name, value in env.items()]
-    control = shlex.join(["env", *settings, CONTROL, "-n", env["RABBITMQ_NODENAME"]])
-    return f"{control} stop_app && {control} start_app"
-
-
-def _add_virtual_hosts(env):
-    for host in (*OPEN_HOSTS, CLOSED_HOST):
-        _control(env, "add_vhost", host)
-    for host in OPEN_HOSTS:
-        _control(env, "set_permissions", "-p", host, "guest", ".*", ".*", ".*")
-
-
-def _add_user(env):
-    _control(env, "add_user", *ESCAPED_LOGIN)
-    _control(env, "set_permissions", ESCAPED_LOGIN[0], ".*", ".*", ".*")
-
-
-def _control(env, *arguments):
-    command = [CONTROL, "-n", env["RABBITMQ_NODENAME"], *arguments]
-    status, out, err = output_of(command, env, CONTROL_TIMEOUT)
-    if status != 0:
-        raise ProcessError(f"{' '.join(command)}: exit status {status}\n{out}{err}")
+def _definitions():
+    """The users and virtual hosts that a node starts with."""
+    users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker")
+    permissions = [
+        *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS)),
+        (ESCAPED_LOGIN[0], "/", ".*"),
+        ("asker", "/", r"^amq\.gen-"),
+    ]
+    return {
+        "vhosts": [{"name": host} for host in ("/", *OPEN_HOSTS, CLOSED_HOST)],
+        "users": [{"name": name, "password": password, "tags": []} for name, password in users],
+        "permissions": [
+            {"user": user, "vhost": host, "configure": names, "read": names, "write": ".*"}
+            for user, host, names in permissions
+        ],
+    }
 
 
 def _env(base, amqp, mapper, distribution):

@@ -13,11 +13,13 @@ use alloc::sync::Arc;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use ::core::net::SocketAddr;
 use ::core::time::Duration;
 use stomp_proto::server::ErrorResponse;
 use tokio::select;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
+use tracing::{field, warn};
 
 use self::core::{Core, Mail, Performed};
 use crate::backend::interface::{
@@ -75,7 +77,11 @@ impl Backend for Memory {
         let has_mail = Arc::new(Notify::new());
         let session = self.shared.core().open(has_mail.clone());
         let Self { shared, max_wait, users } = self.clone();
-        Ok(MemoryChannel { shared, session, has_mail, waiting: None, max_wait, users })
+        Ok(MemoryChannel { shared, session, has_mail, waiting: None, max_wait, users, peer: None })
+    }
+
+    async fn open_for(&self, peer: SocketAddr) -> io::Result<MemoryChannel> {
+        Ok(MemoryChannel { peer: Some(peer), ..self.open().await? })
     }
 
     fn queues(&self, from: usize, count: usize) -> Option<Queues> {
@@ -88,6 +94,7 @@ impl Backend for Memory {
 pub struct MemoryChannel {
     shared: Arc<Shared>,
     session: SessionId,
+    peer: Option<SocketAddr>,
     has_mail: Arc<Notify>,
     waiting: Option<Waiting>,
     max_wait: Duration,
@@ -111,7 +118,11 @@ impl Channel for MemoryChannel {
     /// There is one virtual host.
     fn log_in(&mut self, _host: Option<&str>, logins: Vec<Login>) -> Submitted {
         match &self.users {
-            Some(users) if !users.admit(&logins) => Submitted::Failed(refusal::access()),
+            Some(users) if !users.admit(&logins) => {
+                let why = users.why_refused(&logins);
+                warn!(peer = self.peer.map(field::display), "login refused: {why}");
+                Submitted::Failed(refusal::access())
+            }
             Some(_) | None => Submitted::Done,
         }
     }

@@ -1,0 +1,140 @@
+//! Which web pages may use the broker. A browser lets every page open a WebSocket to every address, and
+//! names the page in the header `Origin` (RFC 6455, 10.2).
+
+use core::error::Error;
+use core::fmt;
+use core::net::IpAddr;
+use core::str::FromStr;
+
+use hyper::Uri;
+use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
+
+/// Web pages that may open a WebSocket. It is parsed from `https://shop.example`,
+/// `http://localhost:3000`, `null` (local files and sandboxed frames of any site), or `*` for all pages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin(String);
+
+impl FromStr for Origin {
+    type Err = OriginError;
+
+    fn from_str(text: &str) -> Result<Self, OriginError> {
+        let text = text.trim().to_ascii_lowercase();
+        if matches!(&*text, "*" | "null" | "file://") {
+            return Ok(Self(text));
+        }
+        let uri: Uri = text.parse().map_err(|_| OriginError)?;
+        let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
+            return Err(OriginError);
+        };
+        let authority = authority.as_str();
+        if uri.path() != "/" || uri.query().is_some() || authority.contains(['*', '@', ',']) {
+            return Err(OriginError);
+        }
+        // RFC 6454, 6.2: browsers leave out the default port.
+        let short = match scheme {
+            "http" => authority.strip_suffix(":80"),
+            "https" => authority.strip_suffix(":443"),
+            _ => None,
+        };
+        Ok(Self(format!("{scheme}://{}", short.unwrap_or(authority))))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// A text is not an [`Origin`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OriginError;
+
+impl fmt::Display for OriginError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("expected SCHEME://HOST[:PORT] without a path, such as http://localhost:3000, or * alone")
+    }
+}
+
+impl Error for OriginError {}
+
+/// Whether a handshake with these headers, which came to our address `local`, is let in.
+pub(crate) fn is_allowed(headers: &HeaderMap, local: IpAddr, listed: &[Origin]) -> bool {
+    // It is no browser.
+    let Some(origin) = headers.get(ORIGIN) else { return true };
+    if listed.iter().any(|Origin(listed)| listed == "*") {
+        return true;
+    }
+    let Ok(Ok(origin)) = origin.to_str().map(Origin::from_str) else { return false };
+    if listed.contains(&origin) {
+        return true;
+    }
+    // A site can point its own name at loopback, and then has the same origin (DNS rebinding).
+    if local.to_canonical().is_loopback() && !is_local(headers.get(HOST)) {
+        return false;
+    }
+    let Some(Ok(host)) = headers.get(HOST).map(HeaderValue::to_str) else { return false };
+    // The scheme is not known here: a proxy may have ended TLS.
+    let Some((scheme, _)) = origin.0.split_once("://") else { return false };
+    format!("{scheme}://{host}").parse() == Ok(origin)
+}
+
+/// Whether a `Host` is no name that somebody else may have made up. Every browser sends one.
+pub(crate) fn is_local(host: Option<&HeaderValue>) -> bool {
+    let Some(host) = host else { return true };
+    let Ok(host) = host.to_str() else { return false };
+    let is_port = |port: &str| port.bytes().all(|digit| digit.is_ascii_digit());
+    let host = match host.rsplit_once(':') {
+        Some((host, port)) if is_port(port) => host,
+        _ => host,
+    };
+    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    host.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_gets_in_if_its_origin_is_the_host_or_is_listed() {
+        let (near, far) = ("127.0.0.1", "192.0.2.1");
+        for (local, host, origin, listed, expected) in [
+            (near, "localhost:1", "http://localhost:1", "", true),
+            (near, "[::1]:1", "http://[::1]:1", "", true),
+            (near, "localhost:1", "http://localhost:2", "", false),
+            (near, "localhost:1", "null", "", false),
+            (near, "localhost:1", "*", "", false),
+            (near, "localhost:1", "", "", false),
+            (near, "a.example:1", "http://a.example:1", "", false),
+            ("::ffff:127.0.0.1", "a.example:1", "http://a.example:1", "", false),
+            (far, "a.example:1", "http://a.example:1", "", true),
+            (far, "A.example:443", "https://a.example", "", true),
+            (far, "a.example", "https://a.example.b.example", "https://a.example", false),
+            (near, "h", "https://a.example", "null HTTPS://A.example:443/", true),
+            (near, "h", "http://a.example", "https://a.example", false),
+            (near, "h", "null", "null", true),
+            (near, "h", "anything", "*", true),
+        ] {
+            let headers = [(HOST, host), (ORIGIN, origin)];
+            let headers = HeaderMap::from_iter(
+                headers.map(|(name, it)| (name, HeaderValue::from_static(it))),
+            );
+            let listed: Vec<_> = listed.split_whitespace().map(|it| it.parse().unwrap()).collect();
+            assert_eq!(
+                is_allowed(&headers, local.parse().unwrap(), &listed),
+                expected,
+                "{host} {origin}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_no_browser_sends_is_no_origin() {
+        for text in ["", "a.example", "localhost:3000", "http://a.example/app", "https://*.example"]
+        {
+            assert_eq!(text.parse::<Origin>(), Err(OriginError), "{text}");
+        }
+    }
+}

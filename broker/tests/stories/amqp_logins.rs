@@ -1,0 +1,102 @@
+//! Who gets in to a RabbitMQ, and what the log says of the others.
+
+use stomp_broker::backend::{Amqp, Backend, Channel, Login, Notice, Wanted};
+use stomp_proto::Version;
+use stomp_proto::server::ErrorResponse;
+
+use crate::amqp::{start, uri};
+use crate::program::Program;
+use crate::support::{Wire, header, within};
+
+/// The address is only told to the backend: every socket is on loopback.
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn guest_gets_in_from_loopback_only_unless_that_is_allowed() {
+    let (guest, other) = (Some(("guest", "guest")), Some(("es:caped", r"pa:ss\c")));
+    for (peer, login, is_allowed, gets_in) in [
+        ("127.0.0.1:1", guest, false, true),
+        ("[::ffff:127.0.0.1]:1", guest, false, true),
+        ("192.0.2.1:1", guest, false, false),
+        // The user of the URI is guest.
+        ("192.0.2.1:1", None, false, false),
+        ("192.0.2.1:1", other, false, true),
+        ("192.0.2.1:1", guest, true, true),
+    ] {
+        let amqp = Amqp::new(&uri()).unwrap().allow_remote_guest(is_allowed);
+        let mut channel = amqp.open_for(peer.parse().unwrap()).await.unwrap();
+        let login =
+            login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
+        channel.log_in(None, Vec::from_iter(login));
+        let refusal =
+            ErrorResponse::new("Bad CONNECT").explanation("guest may log in from loopback only\n");
+        match within(channel.next_notice(Wanted::All)).await {
+            Notice::Done if gets_in => {}
+            Notice::Failed(failure) if !gets_in => assert_eq!(failure, refusal),
+            other => panic!("{peer} {other:?}"),
+        }
+        channel.close(Vec::new()).await;
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn the_log_says_who_gets_in_and_why_a_login_was_refused() {
+    let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
+    let address = program.listens("tcp");
+    let cases = [
+        (
+            "host:/",
+            "login and passcode are required",
+            "CONNECT has no login; see --allow-anonymous",
+        ),
+        ("login:secret\npasscode:secret", "access refused", "RabbitMQ does not accept this login"),
+        (
+            "login:guest\npasscode:guest\nhost:pc7",
+            "'pc7' does not exist",
+            "virtual host 'pc7' does not exist; see --ignore-host",
+        ),
+        (
+            "login:guest\npasscode:guest\nhost:stories-closed",
+            "access denied",
+            "the user has no access to virtual host",
+        ),
+    ];
+    for (lines, told, _) in cases {
+        let mut wire = Wire::open(address).await;
+        wire.say(&format!("CONNECT\naccept-version:1.2\n{lines}\n\n\0")).await;
+        let error = wire.hear().await;
+        assert!(error.starts_with("ERROR\nmessage:Bad CONNECT") && error.contains(told), "{error}");
+    }
+    let log = program.log_when_told_to_end();
+    for (_, _, why) in cases {
+        let line = log.lines().find(|line| line.contains(&format!("login refused: {why}")));
+        assert!(line.is_some_and(|line| line.contains("peer=127.0.0.1:")), "{log}");
+    }
+    assert!(
+        log.contains("a client without login is refused")
+            && log.contains("guest is refused except"),
+        "{log}"
+    );
+    assert!(!log.contains("secret"), "{log}");
+}
+
+/// The user `asker` may configure and read `amq.gen-*` and nothing else.
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn permissions_for_the_reply_queues_of_the_plugin_are_enough() {
+    let broker = start().await;
+    let mut service = broker.wire().await.connected(Version::V1_2).await;
+    service.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    let mut asker = broker.wire().await;
+    asker.say("CONNECT\nlogin:asker\npasscode:asker\n\n\0").await;
+    asker.hear().await;
+    for _ in 0..2 {
+        asker.say("SEND\ndestination:/amq/queue/a\nreply-to:/temp-queue/x\n\n\0").await;
+        let question = service.hear().await;
+        let to = header(&question, "reply-to").unwrap();
+        assert!(to.starts_with("/reply-queue/amq.gen-"), "{to}");
+        service.say(&format!("SEND\ndestination:{to}\n\n42\0")).await;
+        assert!(asker.hear().await.ends_with("\n\n42"));
+    }
+}

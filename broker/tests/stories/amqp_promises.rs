@@ -1,0 +1,164 @@
+//! What a client can rely on when its RabbitMQ has a full queue, an alarm, a delivery limit or a consumer
+//! timeout.
+
+use core::time::Duration;
+
+use lapin::options::QueueDeclareOptions;
+use lapin::types::{AMQPValue, FieldTable};
+use stomp_broker::Config;
+use stomp_broker::backend::{Amqp, HostHeader};
+use stomp_proto::Version;
+use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
+use tokio::time::{sleep, timeout};
+
+use crate::amqp::{amqp, rabbitmqctl, start, uri};
+use crate::support::{QUIET, Running, Wire, body, delete_queues, header, is_redelivered, start_on};
+
+async fn start_with(set: impl FnOnce(Amqp) -> Amqp) -> Running {
+    delete_queues(&uri()).await;
+    start_on(Config::default(), set(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)))
+        .await
+}
+
+async fn connected(broker: &Running) -> Wire {
+    broker.wire().await.connected(Version::V1_2).await
+}
+
+/// Declares the queue `a` behind the back of the broker.
+async fn declare(arguments: &[(&str, AMQPValue)]) {
+    let mut table = FieldTable::default();
+    for (name, value) in arguments {
+        table.insert((*name).into(), value.clone());
+    }
+    let connection = amqp().await;
+    let channel = connection.create_channel().await.unwrap();
+    let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+    channel.queue_declare("a".into(), options, table).await.unwrap();
+}
+
+fn text(text: &str) -> AMQPValue {
+    AMQPValue::LongString(text.into())
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
+    let broker = start().await;
+    declare(&[("x-max-length", AMQPValue::LongInt(2)), ("x-overflow", text("reject-publish"))])
+        .await;
+    let mut wire = connected(&broker).await;
+    wire.say("SEND\ndestination:/queue/c\n\njob\0SUBSCRIBE\nid:0\ndestination:/queue/c\nack:client\n\n\0").await;
+    let job = wire.hear().await;
+    let id = header(&job, "ack").unwrap();
+    wire.say(&format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{id}\ntransaction:t\n\n\0")).await;
+    for (number, to) in (1..).zip(["/amq/queue/a", "/amq/queue/a", "/amq/queue/a", "/queue/b"]) {
+        wire.say(&format!("SEND\ndestination:{to}\ntransaction:t\n\n{number}\0")).await;
+    }
+    wire.say("COMMIT\ntransaction:t\nreceipt:c\n\n\0").await;
+    let error = wire.hear().await;
+    let told = ["message", "receipt-id", "published", "refused"].map(|name| header(&error, name));
+    assert_eq!(told, ["commit is incomplete", "c", "1-2,4", "3"].map(Some), "{error}");
+
+    let mut peer = broker.client().await;
+    peer.client.send(&SendRequest::new("/amq/queue/a")).unwrap();
+    assert!(peer.error().await.1.starts_with("a queue refused the message: it is full"));
+    for (queue, expected) in
+        [("/amq/queue/a", &["1", "2"][..]), ("/queue/b", &["4"]), ("/queue/c", &["job"])]
+    {
+        let mut peer = broker.client().await;
+        peer.subscribe(SubscribeRequest::new(queue)).await;
+        assert_eq!(peer.bodies(expected.len()).await, expected);
+        peer.quiet().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn during_an_alarm_a_sender_waits_and_no_send_is_called_failed() {
+    let patient = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
+    let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(3))).await;
+    let (mut waits, mut gives_up) = (connected(&patient).await, connected(&hasty).await);
+    rabbitmqctl("set_vm_memory_high_watermark 0").await;
+    waits.say("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;
+    gives_up.say("SEND\ndestination:/topic/b\nreceipt:r\n\nperhaps\0").await;
+    let error = gives_up.hear().await;
+    let early = timeout(QUIET, waits.hear()).await;
+    rabbitmqctl("set_vm_memory_high_watermark 0.6").await;
+
+    let told = ["message", "outcome", "receipt-id"].map(|name| header(&error, name));
+    assert_eq!(told, [Some("broker is blocked"), Some("unknown"), None], "{error}");
+    assert!(error.contains("RabbitMQ blocks senders: low on memory"), "{error}");
+    assert!(early.is_err(), "{early:?}");
+    assert!(waits.hear().await.starts_with("RECEIPT\nreceipt-id:r\n"));
+    let mut peer = patient.client().await;
+    peer.subscribe(SubscribeRequest::new("/queue/a")).await;
+    assert_eq!(peer.bodies(1).await, ["once"]);
+    peer.quiet().await;
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
+    for queue in ["/queue/a", "/amq/queue/a"] {
+        let broker = start().await;
+        if queue == "/amq/queue/a" {
+            // So the broker has only the deliveries to tell the type by.
+            declare(&[
+                ("x-queue-type", text("quorum")),
+                ("x-delivery-limit", AMQPValue::LongInt(20)),
+            ])
+            .await;
+        }
+        let mut peer = broker.client().await;
+        let jobs: Vec<_> = (0..50).map(|number| format!("{number:02}")).collect();
+        for job in &jobs {
+            peer.request(
+                SendRequest::new(queue).header("x-queue-type", "quorum").body(job.clone()),
+            )
+            .await;
+        }
+        let mut done = Vec::new();
+        for _ in &jobs {
+            let mut worker = broker.client().await;
+            let request = SubscribeRequest::new(queue).header("x-queue-type", "quorum");
+            worker.subscribe(request.ack_mode(AckMode::ClientIndividual)).await;
+            let job = worker.message().await;
+            worker.ack(&job);
+            worker.disconnect().await;
+            done.push(body(&job));
+        }
+        done.sort();
+        assert_eq!(done, jobs, "{queue}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
+    let set = async |timeout: u32, tick: u32| {
+        rabbitmqctl(&format!(
+            "eval 'application:set_env([{{rabbit, [{{consumer_timeout, {timeout}}}, {{channel_tick_interval, {tick}}}]}}]).'"
+        ))
+        .await;
+    };
+    let broker = start_with(|amqp| amqp.consumer_timeout(Duration::from_secs(1))).await;
+    let mut sender = broker.client().await;
+    // More than the sockets hold.
+    let bodies: Vec<_> = (0..240).map(|number| format!("{number:60000}")).collect();
+    for body in &bodies {
+        sender.send("/queue/a", body).await;
+    }
+    // A channel reads the timeout when it opens, and the interval at each tick.
+    set(4000, 200).await;
+    let mut paused = broker.client().await;
+    paused.subscribe(SubscribeRequest::new("/queue/a")).await;
+    sleep(Duration::from_secs(5)).await;
+    set(1_800_000, 60_000).await;
+    for expected in &bodies {
+        let message = paused.message().await;
+        assert_eq!((body(&message).trim(), is_redelivered(&message)), (expected.trim(), false));
+    }
+    paused.disconnect().await;
+    sender.subscribe(SubscribeRequest::new("/queue/a")).await;
+    sender.quiet().await;
+}

@@ -1,0 +1,21 @@
+//! A connection with a backlog still reads and writes. The story counts frames, and measures no time:
+//! broker and clients share one thread.
+
+use stomp_proto::Version;
+
+use crate::support::start;
+
+#[tokio::test]
+async fn a_request_behind_the_first_message_is_answered_before_the_backlog() {
+    // All of it would fit into the outbox at once.
+    const BACKLOG: usize = 1500;
+    let broker = start().await;
+    let mut wire = broker.wire().await.connected(Version::V1_2).await;
+    wire.say(&"SEND\ndestination:/queue/a\n\nx\0".repeat(BACKLOG - 1)).await;
+    wire.ask("SEND\ndestination:/queue/a\nreceipt:r\n\nx\0").await;
+    wire.say("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nprefetch-count:0\n\n\0").await;
+    assert!(wire.hear().await.starts_with("MESSAGE\n"));
+    // The session answers BEGIN as soon as it reads it.
+    let before = wire.ask("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await.len();
+    assert!(before < BACKLOG / 2, "{before} messages came first");
+}
