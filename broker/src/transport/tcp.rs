@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::future::{pending, poll_fn};
 use core::pin::Pin;
-use std::io::{self, ErrorKind, IoSlice, Write};
+use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::Buf;
 use stomp_proto::Session;
@@ -13,6 +13,9 @@ use tokio::net::TcpStream;
 use super::closing::Closing;
 use super::interface::{Broken, End, READ_LEN, Reading, Transport};
 use crate::records::Record;
+
+/// Chunks in one write. A message with a large body has two, and those of one turn are to fit.
+const SLICES: usize = 160;
 
 pub(crate) struct Tcp {
     stream: TcpStream,
@@ -37,7 +40,11 @@ impl Tcp {
     }
 
     fn write(&self, session: &mut impl Session) -> io::Result<()> {
-        let count = session.outbox().write_to(&mut Writer(&self.stream))?;
+        let outbox = session.outbox();
+        let mut slices = [IoSlice::new(&[]); SLICES];
+        let filled = outbox.chunks_vectored(&mut slices);
+        let count = self.stream.try_write_vectored(slices.get(..filled).unwrap_or_default())?;
+        outbox.advance(count);
         self.record.sent(count);
         Ok(())
     }
@@ -81,22 +88,5 @@ fn is_done(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
         result => result,
-    }
-}
-
-/// A socket that is written to without waiting.
-struct Writer<'a>(&'a TcpStream);
-
-impl Write for Writer<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(slices)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

@@ -8,12 +8,14 @@ use core::task::{Context, Poll};
 use bytes::Buf;
 use futures_util::{SinkExt, StreamExt};
 use stomp_proto::codec::Limits;
-use stomp_proto::{OutgoingFrame, Session};
+use stomp_proto::{FramePiece, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
 use super::closing::{Closing, Fault};
 use super::interface::{Broken, End, READ_LEN, Reading, Transport};
@@ -70,9 +72,9 @@ impl WebSocket {
                 Poll::Ready(ready) => ready.map_err(|_| Broken::Write)?,
                 Poll::Pending => return Ok(has_written),
             }
-            let Some(frame) = session.outbox().next_frame() else { break };
-            self.record.sent(frame.bytes.len());
-            self.socket.start_send_unpin(message(frame)).map_err(|_| Broken::Write)?;
+            let Some(piece) = session.outbox().next_piece() else { break };
+            self.record.sent(piece.bytes.len());
+            self.socket.start_send_unpin(fragment(piece)).map_err(|_| Broken::Write)?;
             (self.is_unflushed, has_written) = (true, true);
         }
         if self.end == End::Wanted {
@@ -179,9 +181,13 @@ impl Transport for WebSocket {
     }
 }
 
-fn message(OutgoingFrame { bytes, is_text }: OutgoingFrame) -> Message {
-    if !is_text {
-        return Message::Binary(bytes);
-    }
-    Utf8Bytes::try_from(bytes.clone()).map_or(Message::Binary(bytes), Message::Text)
+/// RFC 6455, 5.4. A large body is a fragment of its own, so it is neither joined with its head nor checked
+/// for each subscriber.
+fn fragment(FramePiece { bytes, is_text, is_first, is_last }: FramePiece) -> Message {
+    let kind = match (is_first, is_text) {
+        (false, _) => Data::Continue,
+        (true, true) => Data::Text,
+        (true, false) => Data::Binary,
+    };
+    Message::Frame(Frame::message(bytes, OpCode::Data(kind), is_last))
 }

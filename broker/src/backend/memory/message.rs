@@ -2,14 +2,14 @@
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
+use core::cell::LazyCell;
 use core::ops::Deref;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
-use stomp_proto::Frame;
 use stomp_proto::destination::name::{PERSISTENT, REDELIVERED, REPLY_TO};
 use stomp_proto::destination::{DeliveryMode, Properties, message_reply_to};
-use stomp_proto::frame::name::DESTINATION;
-use stomp_proto::server::Delivery;
+use stomp_proto::frame::name::{CONTENT_LENGTH, DESTINATION};
+use stomp_proto::server::{Delivery, DeliveryBuilder};
 
 use crate::backend::interface::Outgoing;
 use crate::backend::spelling;
@@ -22,8 +22,8 @@ pub(super) const ENTRY: usize = 128;
 /// Shared by the queues that have it.
 #[derive(Debug)]
 pub(super) struct Message {
-    /// Headers and body as they are delivered, the first time or again.
-    content: Frame,
+    /// What `first` was built of, for a redelivery.
+    content: DeliveryBuilder,
     first: Delivery,
     bytes: usize,
     /// How many queues it is in.
@@ -91,35 +91,33 @@ impl Message {
         properties: &Properties<'_>,
         held: &Held,
     ) -> Self {
+        let destination = spelling::of_send(sent.headers, exchange, key);
+        let mut header_bytes = DESTINATION.len() + destination.len() + 2;
         // It may wait for long, and must not keep the read buffer that it came in.
-        let start = Frame::builder(stomp_proto::Command::Send)
-            .header(DESTINATION, &spelling::of_send(sent.headers, exchange, key))
-            .body(sent.body.to_vec());
+        let mut builder =
+            Delivery::builder(destination).header(REDELIVERED, "false").body(sent.body.to_vec());
         // Under the original scheme it is a header like any other.
-        let is_property = !properties.headers().any(|header| header.name() == PERSISTENT);
-        let content = sent.headers.iter().fold(start, |frame, header| {
-            let value = match &*header.name() {
-                // The broker has said where it came from, and will say whether for the first time.
-                DESTINATION | REDELIVERED => return frame,
-                name if spelling::is_reserved(name) => return frame,
-                PERSISTENT if is_property => match properties.delivery_mode() {
+        let is_property =
+            LazyCell::new(|| !properties.headers().any(|header| header.name() == PERSISTENT));
+        for header in sent.headers.iter() {
+            let name = header.name();
+            let value = match &*name {
+                // These are the broker's to say.
+                DESTINATION | CONTENT_LENGTH | REDELIVERED => continue,
+                name if spelling::is_reserved(name) => continue,
+                PERSISTENT if *is_property => match properties.delivery_mode() {
                     DeliveryMode::Persistent => Cow::Borrowed("true"),
-                    DeliveryMode::Transient => return frame,
+                    DeliveryMode::Transient => continue,
                 },
-                REPLY_TO => match properties.reply_to() {
-                    Some(reply_to) => message_reply_to(reply_to),
-                    None => header.value(),
-                },
+                REPLY_TO => properties.reply_to().map_or_else(|| header.value(), message_reply_to),
                 _ => header.value(),
             };
-            frame.header(&header.name(), &value)
-        });
-        let content = content.build();
-        let first = delivery(&content, Time::First);
-        // The headers are there twice, in `first` as well.
-        let header_bytes: usize =
-            content.headers().iter().map(|it| it.name().len() + it.value().len() + 2).sum();
-        let bytes = content.body().len() + 2 * header_bytes + OVERHEAD;
+            header_bytes += name.len() + value.len() + 2;
+            builder = builder.header(name, value);
+        }
+        let (content, first) = (builder.clone(), builder.build());
+        // The headers are in both.
+        let bytes = sent.body.len() + 2 * header_bytes + OVERHEAD;
         Self { content, first, bytes, queues: AtomicUsize::new(0), held: held.clone() }
     }
 
@@ -132,20 +130,7 @@ impl Message {
     pub(super) fn delivery(&self, time: Time) -> Delivery {
         match time {
             Time::First => self.first.clone(),
-            Time::Again => delivery(&self.content, time),
+            Time::Again => self.content.clone().set_header(REDELIVERED, "true").build(),
         }
     }
-}
-
-fn delivery(content: &Frame, time: Time) -> Delivery {
-    let destination = content.header(DESTINATION).unwrap_or_default();
-    let redelivered = match time {
-        Time::First => "false",
-        Time::Again => "true",
-    };
-    let start = Delivery::builder(&*destination).header(REDELIVERED, redelivered);
-    // The builder leaves out what the server owns, the destination as well.
-    let headers = content.headers();
-    let built = headers.iter().fold(start, |it, header| it.header(header.name(), header.value()));
-    built.body(content.body().clone()).build()
 }
