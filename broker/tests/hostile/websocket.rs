@@ -145,7 +145,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         does: "400,000 pings, and reads no pong",
         answer: "fewer pongs than pings, closed",
         logged: "peer closed the connection",
-        ceiling: 48,
+        // The buffer of 17 MiB is there twice while it grows. All pongs would be 48 MiB.
+        ceiling: 56,
         waits: 10,
         rounds: 0,
         run: pings_unread,
