@@ -44,9 +44,8 @@ class Run:
         install.apt(sorted({name for client in self._wanted(CLIENTS) for name in client.packages}))
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
         install.node_modules(place.CLIENTS / "node" / "package.json", NODE)
-        # With the features of `cargo test --workspace`, so that nothing is compiled again after it.
-        programs = ["--bin", "stomp-broker", "--example", "client", "--example", "story"]
-        build(["build", "--workspace", "--profile", "test", *programs])
+        # It builds the broker and the examples too, and nothing after `cargo test --workspace`.
+        build(["test", "--workspace", "--no-run"])
 
     def play(self):
         """Starts the servers and runs every check."""
