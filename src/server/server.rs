@@ -165,6 +165,11 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Ends the session because the stream of the client ended or cannot be read, or after a timeout.
     fn end(&mut self, reason: CloseReason) {
+        // If the transport is lost during the wait for late answers, the end of the stream came first.
+        let was_waiting = self.state.phase() != Phase::AwaitConnect
+            && self.connection.clock.is_set(Timer::Answer);
+        let reason =
+            if was_waiting && reason == CloseReason::Lost { CloseReason::Eof } else { reason };
         match (reason, self.state.phase()) {
             (CloseReason::Protocol(error), _) => {
                 let receipt = match &error {

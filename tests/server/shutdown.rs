@@ -288,3 +288,16 @@ fn answers_behind_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
         assert_eq!(broker.written(), NOTHING);
     }
 }
+
+#[test]
+fn a_write_that_fails_behind_the_end_of_the_stream_does_not_change_the_reason() {
+    for (last, reason) in [("SEND\ndestination:/q", "Eof"), ("DISCONNECT", "Disconnected")] {
+        let mut broker = ServerEnd::connected(V1_2);
+        broker.feed(format!("SEND\ndestination:/q\nreceipt:1\n\n\0{last}\nreceipt:2\n\n\0"));
+        broker.server.handle_eof();
+        assert_eq!(broker.events().len(), 2);
+        broker.confirm();
+        broker.server.handle_write_failed();
+        assert_eq!(broker.events(), [format!("CLOSED {reason} []")]);
+    }
+}

@@ -99,6 +99,8 @@ pub(crate) struct Player {
     pub(super) disconnected: Option<Duration>,
     pub(crate) server: Stage,
     pub(crate) has_client_closed: bool,
+    /// Whether the server has read the end of the stream and waits for late answers.
+    is_awaiting: bool,
     /// All that the client has asked for.
     pub(crate) asked: Vec<Asked>,
     /// The bytes that go out before the next request.
@@ -127,6 +129,7 @@ impl Player {
             disconnected: None,
             server: Stage::Connected,
             has_client_closed: false,
+            is_awaiting: false,
             asked: Vec::new(),
             start: 0,
             received: 1,
@@ -217,6 +220,7 @@ impl Player {
             }
             self.close_server(&reason);
         }
+        self.is_awaiting = self.server != Stage::Closed && self.pair.up.has_ended();
         assert_eq!(told, core::mem::take(&mut self.expected_events));
         for told in self.pair.app.events() {
             self.receive(&told);
@@ -273,6 +277,11 @@ impl Player {
     }
 
     pub(super) fn close_server(&mut self, reason: &str) {
+        let reason = match (reason, self.is_awaiting, self.server) {
+            ("Lost", true, Stage::Closing) => "Disconnected",
+            ("Lost", true, _) => "Eof",
+            _ => reason,
+        };
         self.server = Stage::Closed;
         self.expected_events.push(format!("CLOSED {reason} {:?}", self.reference.close()));
     }
