@@ -251,7 +251,7 @@ impl<I: Instant, T> Server<I, T> {
 
     /// The delivery that an ACK or NACK names, by the headers of its version.
     fn named_delivery(
-        &self,
+        &mut self,
         frame: &Frame,
         version: Version,
         transaction: Option<u64>,
@@ -269,7 +269,12 @@ impl<I: Instant, T> Server<I, T> {
             (Version::V1_1, None) if !self.dialect.ack_without_subscription.accepts() => {
                 Err(missing(frame, name::SUBSCRIPTION))
             }
-            _ => Ok(search.by_message_id(&message_id)),
+            _ => {
+                self.deliveries.skip_held(&message_id);
+                let search =
+                    Search { deliveries: &self.deliveries, dialect: &self.dialect, transaction };
+                Ok(search.by_message_id(&message_id))
+            }
         }
     }
 

@@ -127,6 +127,8 @@ pub(super) struct ChosenIdIndex {
     by_age: BTreeMap<(u64, u64), Index>,
     /// By the key of the message, then by the id and the number of the subscription.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
+    /// How often held deliveries were opened again.
+    pub(super) aborts: u64,
     /// Of settled deliveries.
     pub(super) ack_ids: Recent<REMEMBERED>,
     pub(super) message_ids: Recent<REMEMBERED>,
@@ -141,6 +143,9 @@ struct Message {
     /// Stands for the `message-id`: the number of its first delivery.
     key: u64,
     deliveries: usize,
+    /// Its deliveries with a lower number were all held when the index had counted `aborts`.
+    held_below: u64,
+    aborts: u64,
 }
 
 impl ChosenIdIndex {
@@ -149,8 +154,12 @@ impl ChosenIdIndex {
             self.by_ack_id.insert(id.clone(), index);
         }
         if let Some(id) = &ids.message_id {
-            let message =
-                self.messages.entry(id.clone()).or_insert(Message { key: tag, deliveries: 0 });
+            let message = self.messages.entry(id.clone()).or_insert(Message {
+                key: tag,
+                deliveries: 0,
+                held_below: 0,
+                aborts: 0,
+            });
             message.deliveries += 1;
             self.by_age.insert((message.key, tag), index);
             self.by_subscription.insert((message.key, to.id, to.subscription.number), index);
@@ -190,6 +199,21 @@ impl ChosenIdIndex {
     pub(super) fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
         let all = |it: &Message| self.by_age.range((it.key, 0)..=(it.key, u64::MAX));
         self.messages.get(id).into_iter().flat_map(all).map(|(_, index)| *index)
+    }
+
+    /// The same without the oldest ones that are known to be held.
+    pub(super) fn maybe_open(&self, id: &str) -> impl Iterator<Item = Index> {
+        let rest = |it: &Message| {
+            let first = if it.aborts == self.aborts { it.held_below } else { 0 };
+            self.by_age.range((it.key, first)..=(it.key, u64::MAX))
+        };
+        self.messages.get(id).into_iter().flat_map(rest).map(|(_, index)| *index)
+    }
+
+    pub(super) fn note_held_below(&mut self, id: &str, tag: u64) {
+        if let Some(message) = self.messages.get_mut(id) {
+            (message.held_below, message.aborts) = (tag, self.aborts);
+        }
     }
 
     /// The deliveries of a message to the subscriptions that have or had one id, newest first.

@@ -96,13 +96,23 @@ impl<T> Search<'_, T> {
 
     /// 1.0: the oldest delivery with that `message-id`.
     pub(in crate::server) fn by_message_id(&self, message_id: &str) -> Lookup {
-        let found = self.first_open(self.deliveries.with_message_id(message_id));
-        found.unwrap_or_else(|| self.past_message(message_id))
+        if let Some(open) = self.deliveries.open_with_message_id(message_id).next() {
+            return Lookup::Open(open);
+        }
+        let mut held = self.deliveries.with_message_id(message_id).peekable();
+        if held.peek().is_none() {
+            return self.past_message(message_id);
+        }
+        if held.any(|index| self.own_hold(index).is_some()) {
+            Lookup::Settled
+        } else {
+            Lookup::Held
+        }
     }
 
     /// For a frame whose other headers name nothing. `None`: no open delivery has that `message-id`.
     fn by_message_id_alone(&self, message_id: &str, tolerance: Tolerance) -> Option<Lookup> {
-        let mut open = self.deliveries.with_message_id(message_id).filter_map(|it| self.open(it));
+        let mut open = self.deliveries.open_with_message_id(message_id);
         let first = open.next()?;
         let is_accepted = tolerance.accepts() && open.next().is_none();
         Some(if is_accepted { Lookup::Open(first) } else { Lookup::Misnamed })
@@ -112,7 +122,7 @@ impl<T> Search<'_, T> {
     fn first_open(&self, deliveries: impl Iterator<Item = Index>) -> Option<Lookup> {
         let mut found = None;
         for index in deliveries {
-            if let Some(open) = self.open(index) {
+            if let Some(open) = self.deliveries.open(index) {
                 return Some(Lookup::Open(open));
             }
             if found != Some(Lookup::Settled) {
@@ -123,19 +133,11 @@ impl<T> Search<'_, T> {
     }
 
     fn state(&self, index: Index) -> Lookup {
-        match self.open(index) {
+        match self.deliveries.open(index) {
             Some(open) => Lookup::Open(open),
             None if self.own_hold(index).is_some() => Lookup::Settled,
             None => Lookup::Held,
         }
-    }
-
-    fn open(&self, index: Index) -> Option<Open> {
-        let Deliveries { entries, lists, .. } = self.deliveries;
-        let entry = entries.get(index)?;
-        let is_open = entry.links.is_some()
-            || lists.get(&entry.list)?.transacted.as_ref()?.reopened.contains(entry.tag);
-        is_open.then_some(Open { tag: entry.tag, index, list: entry.list })
     }
 
     /// The earlier frame of the same transaction that holds a delivery.
@@ -192,6 +194,29 @@ impl<T> Deliveries<T> {
     fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
         let chosen = self.chosen.iter().flat_map(move |it| it.with_message_id(id));
         self.with_made_message_id(id).into_iter().chain(chosen)
+    }
+
+    /// Those of them that are open.
+    fn open_with_message_id(&self, id: &str) -> impl Iterator<Item = Open> {
+        let chosen = self.chosen.iter().flat_map(move |it| it.maybe_open(id));
+        self.with_made_message_id(id).into_iter().chain(chosen).filter_map(|index| self.open(index))
+    }
+
+    /// Notes how far the deliveries of a message are held, so that the next ACKs do not pass over them again.
+    pub(in crate::server) fn skip_held(&mut self, message_id: &str) {
+        let Some(chosen) = &self.chosen else { return };
+        let first = chosen.maybe_open(message_id).find_map(|index| self.open(index));
+        if let Some(chosen) = &mut self.chosen {
+            chosen.note_held_below(message_id, first.map_or(self.next_tag, |open| open.tag));
+        }
+    }
+
+    fn open(&self, index: Index) -> Option<Open> {
+        let Self { entries, lists, .. } = self;
+        let entry = entries.get(index)?;
+        let is_open = entry.links.is_some()
+            || lists.get(&entry.list)?.transacted.as_ref()?.reopened.contains(entry.tag);
+        is_open.then_some(Open { tag: entry.tag, index, list: entry.list })
     }
 
     fn with_made_message_id(&self, id: &str) -> Option<Index> {

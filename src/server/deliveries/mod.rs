@@ -224,6 +224,9 @@ impl<T> Deliveries<T> {
 
     /// Opens again what a transaction held.
     pub(super) fn abort(&mut self, hold: Hold) {
+        if let Some(chosen) = &mut self.chosen {
+            chosen.aborts += 1;
+        }
         let list = self.lists.get_mut(&hold.list);
         if let Some(Transacted { held, reopened }) =
             list.and_then(|it| it.transacted.as_deref_mut())

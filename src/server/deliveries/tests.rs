@@ -49,6 +49,28 @@ fn a_chosen_id_replaces_the_made_one() {
     assert_eq!([search.by_message_id("9-9"), search.by_ack_id(b"a9-9")], [open; 2]);
 }
 
+#[test]
+fn held_copies_of_a_message_are_passed_over_once_and_found_again_after_an_abort() {
+    let (mut all, mut holds) = (Deliveries::new(), Vec::new());
+    let copy = |list| Open { tag: u64::from(list) + 1, index: list, list };
+    for list in 0..5 {
+        all.insert(
+            receiver(list, AckScope::Cumulative),
+            ChosenIds { message_id: Some("m".into()), ack_id: None },
+            (),
+        );
+        all.skip_held("m");
+        assert!(all.chosen.as_ref().unwrap().maybe_open("m").eq([list]));
+        assert_eq!(search(&all, Some(1)).by_message_id("m"), Lookup::Open(copy(list)));
+        holds.push(all.hold(copy(list), 1).unwrap().1);
+        all.skip_held("m");
+    }
+    assert_eq!(search(&all, Some(1)).by_message_id("m"), Lookup::Settled);
+    assert_eq!(search(&all, None).by_message_id("m"), Lookup::Held);
+    all.abort(holds[2]);
+    assert_eq!(search(&all, None).by_message_id("m"), Lookup::Open(copy(2)));
+}
+
 /// A delivery, and what holds it.
 type Row = (Open, Option<Hold>);
 
