@@ -552,3 +552,28 @@ fn a_broker_is_not_blamed_for_a_disconnect_that_could_not_be_written() {
     app.at(5000);
     assert_eq!(app.events(), ["CLOSED Lost"]);
 }
+
+#[test]
+fn the_time_of_disconnect_starts_with_the_call_and_not_with_the_last_poll() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.now = ms(3_600_000);
+    app.client.disconnect(app.now).unwrap();
+    assert_eq!(app.deadline(), Some(3_605_000));
+}
+
+#[test]
+fn a_driver_that_asks_for_io_first_is_told_once_to_poll_the_end() {
+    let mut app = ClientEnd::connected(V1_2);
+    for deadline in [Some(0), None] {
+        app.client.handle_eof();
+        assert_eq!(app.deadline(), deadline);
+    }
+}
+
+#[test]
+fn bytes_that_are_read_into_the_inbox_after_the_end_are_dropped() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.ends("ERROR\n\n\0");
+    app.client.buffers().0.extend_from_slice(&vec![b'x'; 100_000]);
+    assert!(app.wants_read() && app.client.buffers().0.is_empty());
+}

@@ -2,7 +2,7 @@
 
 use stomp_proto::client::{AckMode, Notice, SendRequest, SubscribeRequest};
 use stomp_proto::{Command, Frame};
-use stomp_test::client_end::{ClientEnd, limited, message};
+use stomp_test::client_end::{ClientEnd, config, limited, message};
 use stomp_test::{NOTHING, V1_2, ms, receipt};
 
 const REFUSED: &str = "ERROR\nmessage:access refused\n\n\0";
@@ -107,9 +107,14 @@ fn an_error_that_echoes_an_unsubscribe_ends_nothing_and_is_told() {
 }
 
 #[test]
-fn without_an_unsubscribe_of_this_session_that_error_is_the_end() {
+fn without_a_written_unsubscribe_of_this_session_that_error_is_the_end() {
     let mut app = unsubscribed();
     reconnect(&mut app);
+    let large = Frame::builder(Command::Send).header("destination", "/q").body(vec![b'x'; 500]);
+    app.client.send_frame(&large.build()).unwrap();
+    app.written();
+    let subscription = app.subscribe("0", AckMode::Auto);
+    app.client.unsubscribe(subscription).unwrap();
     assert_eq!(app.hears(NOT_FOUND), ["CLOSED by ERROR: Subscription not found"]);
     assert_eq!(notices(&mut app), NOTHING);
 }
@@ -148,4 +153,31 @@ fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_renewal() {
 fn that_error_is_the_end_if_it_refuses_a_request_that_waits_for_its_receipt() {
     let told = unsubscribed().hears("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
     assert_eq!(told, ["CLOSED by ERROR about 1: No subscription found"]);
+}
+
+#[test]
+fn after_one_renewal_was_refused_and_dropped_the_next_can_be_named() {
+    let mut app = renewing(true);
+    for number in 1..=3 {
+        app.written();
+        app.ends(REFUSED);
+        let Some(Notice::RenewalRefused { subscription, .. }) = app.client.poll_notice() else {
+            panic!("no notice")
+        };
+        assert_eq!(format!("{subscription:?}"), format!("SubscriptionHandle({number})"));
+        app.reconnect(config());
+        app.client.unsubscribe(subscription).unwrap();
+        app.connects("CONNECTED\nversion:1.2\n\n\0");
+    }
+}
+
+#[test]
+fn a_broker_that_confirms_only_sends_gets_no_renewal_blamed() {
+    let mut app = renewing(false);
+    send_with_receipt(&mut app);
+    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
+    reconnect(&mut app);
+    app.written();
+    app.ends(REFUSED);
+    assert_eq!(notices(&mut app), NOTHING);
 }

@@ -370,3 +370,18 @@ fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
     assert!(app.message(message("d", "between them")).token().is_some());
     assert_eq!(app.client.unsubscribe(durable), unknown);
 }
+
+#[test]
+fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+    let ended = ["/a", "/b", "/c"].map(|destination| {
+        let subscription = app.subscribe_to(destination, AckMode::Auto);
+        let request = UnsubscribeRequest::new(subscription).receipt(app.client.next_receipt());
+        app.client.unsubscribe(request).unwrap();
+        subscription
+    });
+    reconnect(&mut app);
+    connect(&mut app, V1_2);
+    app.events();
+    assert_eq!(ended.map(|it| app.client.unsubscribe(it).is_ok()), [false, true, true]);
+}

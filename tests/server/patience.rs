@@ -210,3 +210,24 @@ fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
     assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
     assert!(broker.is_finished());
 }
+
+#[test]
+fn the_write_timeout_does_not_run_for_an_application_that_only_does_not_poll() {
+    let mut broker = not_reading(|config| config);
+    broker.written();
+    broker.feed("SEND\ndestination:/q\n\nlast\0");
+    for at in [0, 60_000, 120_000] {
+        broker.at(at);
+    }
+    assert_eq!(broker.events(), ["SEND /q \"last\""]);
+}
+
+#[test]
+fn the_write_timeout_stays_the_reason_however_often_the_driver_asks() {
+    let mut broker = not_reading(|config| config);
+    broker.feed("SEND\ndestination:/q\n\nlast\0");
+    for at in [0, 60_000, 60_001] {
+        broker.at(at);
+    }
+    assert_eq!(broker.events(), ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
+}
