@@ -1,6 +1,6 @@
 //! Confirmed messages a second of three clients, which take turns.
 //!
-//! `cargo run --release --manifest-path tokio/benches/peers/Cargo.toml`
+//! `taskset -c 0 cargo run --release --manifest-path tokio/benches/peers/Cargo.toml`
 //!
 //! The clients run on one thread. The broker is a second thread on loopback that only confirms, so that the
 //! clients are what is measured.
