@@ -23,6 +23,9 @@ CLOSED_HOST = "stories-closed"
 # A login that is only found by a broker that removes the escapes of CONNECT.
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
 
+# On a busy machine, schedulers that spin make every start many times slower.
+NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
+
 CONFIG = """\
 load_definitions = {definitions}
 listeners.tcp.1 = 127.0.0.1:{amqp}
@@ -127,5 +130,6 @@ def _env(base, amqp, mapper, distribution):
         "RABBITMQ_NODE_PORT": str(amqp),
         "RABBITMQ_DIST_PORT": str(distribution),
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS":
-            "-kernel inet_dist_use_interface {127,0,0,1} +S 2:2 +sbwt none",
+            "-kernel inet_dist_use_interface {127,0,0,1} +S 2:2 " + NO_SPINNING,
+        "RABBITMQ_CTL_ERL_ARGS": "+S 1:1 " + NO_SPINNING,
     }
