@@ -56,6 +56,8 @@ pub(crate) struct Gateway<C: Channel> {
     left_open: Vec<C::Token>,
     /// The client has said DISCONNECT.
     is_leaving: bool,
+    /// The session takes no more messages. It can still take answers.
+    refuses_messages: bool,
     is_over: bool,
     has_ended: bool,
     closing: Closing,
@@ -101,6 +103,7 @@ impl<C: Channel> Gateway<C> {
             max_unacknowledged: limits.max_unacknowledged,
             left_open: Vec::new(),
             is_leaving: false,
+            refuses_messages: false,
             is_over: false,
             has_ended: false,
             closing: Closing::normal(),
@@ -131,6 +134,9 @@ impl<C: Channel> Gateway<C> {
 
     /// No message unless the session can keep the books on one more delivery, and hold what it is.
     pub(crate) fn wanted(&self, server: &mut Server<C>) -> Wanted {
+        if self.refuses_messages {
+            return Wanted::NoMessage;
+        }
         let has_room = !self.is_leaving
             && server.unacknowledged() < self.max_unacknowledged
             && server.outbox().remaining() < OUTBOX_FULL;
@@ -233,7 +239,8 @@ impl<C: Channel> Gateway<C> {
                     debug!(session = self.session, %error, "not delivered");
                 }
                 // It would come back at once, for ever.
-                self.is_over |= error == RequestError::Ended;
+                self.refuses_messages |= error == RequestError::Ended;
+                self.is_over |= self.refuses_messages && self.owed.is_empty();
                 self.channel.settle(outcome, vec![token]);
             }
         }

@@ -101,3 +101,17 @@ async fn over_websocket_a_send_behind_the_answer_is_neither_stored_nor_confirmed
     assert!(matches!(socket.next().await, Some(Message::Close(_))));
     assert_eq!(socket.next().await, None);
 }
+
+/// The messages come back to it while their receipts are still owed.
+#[tokio::test]
+async fn a_subscriber_that_ends_its_stream_still_gets_its_receipts() {
+    let broker = start().await;
+    let sends = "SEND\ndestination:/queue/a\nreceipt:r\n\nx\0".repeat(20);
+    let frames = format!("{CONNECT}SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0{sends}");
+    let mut stream = TcpStream::connect(broker.tcp).await.unwrap();
+    stream.write_all(frames.as_bytes()).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut answers = String::new();
+    within(stream.read_to_string(&mut answers)).await.unwrap();
+    assert_eq!(answers.matches("RECEIPT\n").count(), 20, "{answers}");
+}
