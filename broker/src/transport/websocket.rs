@@ -21,11 +21,15 @@ use super::closing::{Closing, Fault};
 use super::interface::{Broken, End, READ_LEN, Reading, Transport};
 use crate::records::Record;
 
-/// Bytes of pongs, headers that we add and what is written at a time, besides the longest message.
-const PONGS_LEN: usize = 1 << 20;
+/// The longest fragment. The library copies each one into its write buffer.
+const FRAGMENT_LEN: usize = 256 << 10;
+/// A fragment goes in when nearly all before it has left. The rest is for pongs that nobody reads.
+const WRITE_BUFFER_LEN: usize = 2 << 20;
 
 pub(crate) struct WebSocket {
     socket: WebSocketStream<TcpStream>,
+    /// What is left of a piece that is longer than a fragment.
+    rest: Option<FramePiece>,
     /// Whether something was handed over that may not have left.
     is_unflushed: bool,
     input: Input,
@@ -51,13 +55,12 @@ impl WebSocket {
         let most = limits.max_head_len + limits.max_body_len + 1;
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_LEN)
-            // A message goes in when nearly all before it has left. Pongs that nobody reads gather.
-            .max_write_buffer_size(most + PONGS_LEN)
+            .max_write_buffer_size(WRITE_BUFFER_LEN)
             .max_message_size(Some(most))
             .max_frame_size(Some(most));
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
         let (input, end) = (Input::Open, End::Open);
-        Self { socket, is_unflushed: false, input, end, closing: None, record }
+        Self { socket, rest: None, is_unflushed: false, input, end, closing: None, record }
     }
 
     /// Whether a frame was handed over, or all of them have left.
@@ -67,12 +70,19 @@ impl WebSocket {
         context: &mut Context<'_>,
     ) -> Result<bool, Broken> {
         let mut has_written = false;
-        while self.may_write() && session.outbox().has_remaining() {
+        while self.may_write() && (self.rest.is_some() || session.outbox().has_remaining()) {
             match self.socket.poll_ready_unpin(context) {
                 Poll::Ready(ready) => ready.map_err(|_| Broken::Write)?,
                 Poll::Pending => return Ok(has_written),
             }
-            let Some(piece) = session.outbox().next_piece() else { break };
+            let Some(mut piece) = self.rest.take().or_else(|| session.outbox().next_piece()) else {
+                break;
+            };
+            if piece.bytes.len() > FRAGMENT_LEN {
+                let bytes = piece.bytes.split_off(FRAGMENT_LEN);
+                self.rest = Some(FramePiece { bytes, is_first: false, ..piece });
+                piece.is_last = false;
+            }
             self.record.sent(piece.bytes.len());
             self.socket.start_send_unpin(fragment(piece)).map_err(|_| Broken::Write)?;
             (self.is_unflushed, has_written) = (true, true);
@@ -181,7 +191,7 @@ impl Transport for WebSocket {
     }
 }
 
-/// RFC 6455, 5.4. A large body is a fragment of its own, so it is neither joined with its head nor checked
+/// RFC 6455, 5.4. A large body has fragments of its own, so it is neither joined with its head nor checked
 /// for each subscriber.
 fn fragment(FramePiece { bytes, is_text, is_first, is_last }: FramePiece) -> Message {
     let kind = match (is_first, is_text) {

@@ -145,8 +145,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         does: "400,000 pings, and reads no pong",
         answer: "fewer pongs than pings, closed",
         logged: "peer closed the connection",
-        // The buffer of 17 MiB is there twice while it grows. All pongs would be 48 MiB.
-        ceiling: 56,
+        // All pongs would be 48 MiB.
+        ceiling: 32,
         waits: 10,
         rounds: 0,
         run: pings_unread,

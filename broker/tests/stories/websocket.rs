@@ -98,8 +98,8 @@ async fn a_frame_is_a_message_and_text_when_it_is_utf_8() {
     assert!(socket.text().await.starts_with("CONNECTED\n"));
     socket.send("SEND\ndestination:/queue/a\n\nhi\0").await;
     assert!(socket.text().await.ends_with("\n\nhi\0"));
-    // It leaves in fragments.
-    let large = "\u{20ac}".repeat(2000);
+    // It leaves in fragments, which end inside a character, and it is larger than the write buffer.
+    let large = "\u{20ac}".repeat(1_000_000);
     socket.send(format!("SEND\ndestination:/queue/a\n\n{large}\0")).await;
     let message = socket.text().await;
     assert!(message.starts_with("MESSAGE\n") && message.ends_with(&format!("\n\n{large}\0")));
