@@ -56,11 +56,20 @@ pub(crate) struct Gateway<C: Channel> {
     left_open: Vec<C::Token>,
     /// The client has said DISCONNECT.
     is_leaving: bool,
-    /// The session takes no more messages. It can still take answers.
-    refuses_messages: bool,
-    is_over: bool,
-    has_ended: bool,
+    stage: Stage,
     closing: Closing,
+}
+
+/// How near the session is to its end.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Open,
+    /// It takes no more messages, but answers are still owed.
+    Answering,
+    /// It takes nothing more.
+    Over,
+    /// `Closed` has come.
+    Ended,
 }
 
 /// What a client of 1.2 acknowledges a delivery by.
@@ -103,9 +112,7 @@ impl<C: Channel> Gateway<C> {
             max_unacknowledged: limits.max_unacknowledged,
             left_open: Vec::new(),
             is_leaving: false,
-            refuses_messages: false,
-            is_over: false,
-            has_ended: false,
+            stage: Stage::Open,
             closing: Closing::normal(),
         }
     }
@@ -114,7 +121,7 @@ impl<C: Channel> Gateway<C> {
     pub(crate) fn is_ready(&self) -> bool {
         // Whoever leaves hears of all that is under way, even if it has ended its stream.
         let is_ending = self.last.is_some() || (self.is_leaving && !self.owed.is_empty());
-        self.is_over || (!is_ending && self.channel.is_ready())
+        !self.is_open() || (!is_ending && self.channel.is_ready())
     }
 
     /// What the backend has to say next.
@@ -124,20 +131,18 @@ impl<C: Channel> Gateway<C> {
 
     /// Whether the session has had its last event.
     pub(crate) fn has_ended(&self) -> bool {
-        self.has_ended
+        self.stage == Stage::Ended
     }
 
     /// Whether it matters to the session what the backend has to say.
     pub(crate) fn is_open(&self) -> bool {
-        !self.is_over
+        self.stage < Stage::Over
     }
 
     /// No message unless the session can keep the books on one more delivery, and hold what it is.
     pub(crate) fn wanted(&self, server: &mut Server<C>) -> Wanted {
-        if self.refuses_messages {
-            return Wanted::NoMessage;
-        }
-        let has_room = !self.is_leaving
+        let has_room = self.stage == Stage::Open
+            && !self.is_leaving
             && server.unacknowledged() < self.max_unacknowledged
             && server.outbox().remaining() < OUTBOX_FULL;
         if has_room { Wanted::All } else { Wanted::NoMessage }
@@ -239,8 +244,10 @@ impl<C: Channel> Gateway<C> {
                     debug!(session = self.session, %error, "not delivered");
                 }
                 // It would come back at once, for ever.
-                self.refuses_messages |= error == RequestError::Ended;
-                self.is_over |= self.refuses_messages && self.owed.is_empty();
+                if error == RequestError::Ended {
+                    let stage = if self.owed.is_empty() { Stage::Over } else { Stage::Answering };
+                    self.stage = self.stage.max(stage);
+                }
                 self.channel.settle(outcome, vec![token]);
             }
         }
@@ -276,6 +283,6 @@ impl<C: Channel> Gateway<C> {
         failure: &ErrorResponse,
     ) {
         server.fail(responder, failure);
-        self.is_over = true;
+        self.stage = self.stage.max(Stage::Over);
     }
 }

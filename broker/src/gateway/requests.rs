@@ -13,7 +13,7 @@ use stomp_proto::server::{
 use tracing::{info, warn};
 
 use super::refusals::{failure, no_browsing, no_selectors};
-use super::{Gateway, Server, heart_beat};
+use super::{Gateway, Server, Stage, heart_beat};
 use crate::backend::{Channel, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
 use crate::names;
@@ -50,8 +50,7 @@ impl<C: Channel> Gateway<C> {
                 info!(session = self.session, %reason, open = open.len(), "closed");
                 self.left_open = tokens(open);
                 self.closing = Closing::of(&reason);
-                self.is_over = true;
-                self.has_ended = true;
+                self.stage = Stage::Ended;
             }
         }
     }
