@@ -8,7 +8,7 @@ use std::path::Path;
 const PAGES: [(&str, &[&str]); 3] = [
     ("README.md", &["hello"]),
     ("src/guide/loops.md", &["client", "server", "websocket", "codec"]),
-    ("src/guide/threads.md", &["threads"]),
+    ("src/guide/threads.md", &["threads", "tasks"]),
 ];
 
 /// The programs of the docs that deal with a connection, and the test that runs each of them.

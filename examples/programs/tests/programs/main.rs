@@ -7,5 +7,6 @@ mod codec;
 mod hello;
 mod listed;
 mod server;
+mod tasks;
 mod threads;
 mod websocket;

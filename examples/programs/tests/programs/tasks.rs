@@ -1,0 +1,33 @@
+//! The client with an async task, against a broker that the test plays.
+
+use std::io::{self, Write};
+use std::net::TcpListener;
+
+use stomp_test::peer::{LIMIT, read_frame};
+
+use crate::process::Program;
+
+#[test]
+fn a_task_wakes_a_loop_without_a_deadline_until_an_error_ends_both() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let program = Program::start(env!("CARGO_BIN_EXE_tasks"), &address);
+    let (mut socket, _) = listener.accept().unwrap();
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
+    socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
+
+    // The broker is silent, so only the waker can bring the later messages.
+    for _ in 0..5 {
+        let frame = read_frame(&mut socket).unwrap();
+        assert_eq!(frame, "SEND\ndestination:/topic/clock\ncontent-length:4\n\ntick");
+    }
+
+    socket.write_all(b"ERROR\nmessage:enough\n\n\0").unwrap();
+    // Unread input would turn the close into a reset.
+    io::copy(&mut socket, &mut io::sink()).unwrap();
+    drop(socket);
+    let end = program.end();
+    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
+    assert_eq!(end.shown, [r#"broker reported "enough""#]);
+}
