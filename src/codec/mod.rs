@@ -14,7 +14,6 @@
 //! Encoding guarantees: if the version cannot carry a frame, the error names the header and nothing is written.
 //! `content-length` is always correct.
 
-mod buffer;
 mod config;
 mod decoder;
 mod encoder;
@@ -24,9 +23,9 @@ mod limits;
 mod scanner;
 mod special_bytes;
 
-pub use buffer::{Buffer, SliceBuffer};
 pub use config::{DecoderConfig, MalformedHeader};
 pub use decoder::{Decoder, Item};
+pub use encoder::{Buffer, SliceBuffer};
 pub use encoder::{ContentLength, FrameWriter, encode};
 pub(crate) use encoder::{HeadWriter, put_decimal, write_head};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Position};
