@@ -13,7 +13,7 @@
 // | what waits for COMMIT                             | `transactions`            |
 // | which delivery an ACK names                       | `deliveries/lookup`       |
 // | what an ACK settles                               | `deliveries`              |
-// | how the tables keep little memory                 | `slots`, `recent`         |
+// | how the tables keep little memory                 | `tables`                  |
 
 mod config;
 mod deliveries;
@@ -22,13 +22,12 @@ mod error_frame;
 mod event;
 mod handshake;
 mod outgoing;
-mod recent;
 mod requests;
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod server;
-mod slots;
 mod state;
 mod subscriptions;
+mod tables;
 mod transactions;
 
 pub use config::{

@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::config::MissingIdOn1_0;
-use super::recent::{Fingerprint, Recent};
-use super::slots::{Index, Slots};
+use super::tables::{Fingerprint, Index, Recent, Slots};
 use crate::frame::{AckMode, SharedStr};
 use crate::session::{Owner, UsageError};
 use crate::version::Version;

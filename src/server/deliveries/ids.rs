@@ -6,8 +6,8 @@ use alloc::collections::btree_map::Entry;
 use super::Receiver;
 use crate::frame::{SharedStr, text};
 use crate::server::config::Dialect;
-use crate::server::recent::{Fingerprint, Recent};
-use crate::server::slots::Index;
+use crate::server::tables::Index;
+use crate::server::tables::{Fingerprint, Recent};
 use crate::version::Version;
 
 /// Starts the `ack` id that a session makes in a client mode, so that it equals no `message-id`.

@@ -10,9 +10,9 @@
 use super::ids::{self, ChosenIdIndex};
 use super::{Deliveries, Hold, Open, Receiver};
 use crate::server::config::{AckInAuto, Dialect};
-use crate::server::recent::Fingerprint;
-use crate::server::slots::Index;
 use crate::server::subscriptions::Subscriptions;
+use crate::server::tables::Fingerprint;
+use crate::server::tables::Index;
 use crate::session::Tolerance;
 
 /// What the id in an ACK or NACK names.

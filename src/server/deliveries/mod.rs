@@ -20,9 +20,8 @@ pub(super) use self::ids::{ChosenIds, MadeId, Remembered};
 pub(super) use self::lookup::{Lookup, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
-use super::recent::Fingerprint;
-use super::slots::{Index, Slots};
 use super::subscriptions::SubscriptionId;
+use super::tables::{Fingerprint, Index, Slots};
 
 /// The number of a delivery, in the order in which a session made them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

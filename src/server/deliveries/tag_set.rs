@@ -6,7 +6,7 @@
 use alloc::boxed::Box;
 use core::mem;
 
-use crate::server::slots::Index;
+use crate::server::tables::Index;
 
 /// A binary trie over the numbers of deliveries, at most 64 levels deep.
 ///
