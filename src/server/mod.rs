@@ -11,7 +11,7 @@
 // | what a MESSAGE and an ERROR say                   | `delivery`, `error_frame` |
 // | which subscriptions there are                     | `subscriptions`           |
 // | what waits for COMMIT                             | `transactions`            |
-// | which delivery an ACK names                       | `deliveries/lookup`       |
+// | which delivery an ACK names                       | `deliveries/ids`          |
 // | what an ACK settles                               | `deliveries`              |
 // | how the tables keep little memory                 | `tables`                  |
 

@@ -5,7 +5,6 @@
 //! NACK of it, and *open* otherwise.
 
 mod ids;
-mod lookup;
 mod tag_set;
 #[cfg(test)]
 mod tests;
@@ -16,8 +15,7 @@ use alloc::vec::Vec;
 use core::{fmt, mem};
 
 use self::ids::ChosenIdIndex;
-pub(super) use self::ids::{ChosenIds, MadeId, Remembered};
-pub(super) use self::lookup::{Lookup, Search};
+pub(super) use self::ids::{ChosenIds, Lookup, MadeId, Remembered, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
 use super::subscriptions::SubscriptionId;
