@@ -25,8 +25,7 @@ mod special_bytes;
 
 pub use config::{DecoderConfig, MalformedHeader};
 pub use decoder::{Decoder, Item};
-pub use encoder::{Buffer, SliceBuffer};
-pub use encoder::{ContentLength, FrameWriter, encode};
+pub use encoder::{Buffer, ContentLength, FrameWriter, SliceBuffer, encode};
 pub(crate) use encoder::{HeadWriter, put_decimal, write_head};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Position};
 pub use limits::Limits;

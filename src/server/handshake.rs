@@ -6,7 +6,7 @@ use super::config::HeartBeatOn1_0;
 use super::deliveries::Remembered;
 use super::event::{ConnectFrame, ConnectResponder, ConnectResponse, Event};
 use super::server::Server;
-use super::state::{Handshake, Phase};
+use super::state::{Handshake, State};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
 use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Tolerance, UsageError};
@@ -15,7 +15,7 @@ use crate::version::{Version, VersionSet};
 impl<I: Instant, T> Server<I, T> {
     /// Why the first frame is rejected before all of it has come: nothing but CONNECT is waited for.
     pub(super) fn early_error(&mut self) -> Option<ProtocolError> {
-        if self.state.phase() != Phase::AwaitConnect {
+        if self.state != State::AwaitConnect {
             return None;
         }
         match self.connection.inbox.decoder.command()? {
@@ -54,7 +54,7 @@ impl<I: Instant, T> Server<I, T> {
         }
         let heart_beat = self.offered_heart_beat(version, &frame)?;
         self.connection.clock.stop(Timer::Answer);
-        self.state.connect_read(Handshake { version, heart_beat });
+        self.state = State::Answering(Handshake { version, heart_beat });
         let heart_beat = heart_beat.unwrap_or_default();
         let escapes = dialect.connect_escapes;
         let frame = ConnectFrame { frame, version, heart_beat, escapes };
@@ -75,8 +75,8 @@ impl<I: Instant, T> Server<I, T> {
         responder: ConnectResponder,
         response: &ConnectResponse,
     ) -> Result<(), Refused<ConnectResponder, UsageError>> {
-        match self.state.phase() {
-            Phase::Answering(handshake) if self.is_answerable(responder.owner) => {
+        match self.state {
+            State::Answering(handshake) if self.is_answerable(responder.owner) => {
                 self.try_accept(handshake, response).map_err(|error| Refused::new(error, responder))
             }
             _ => Ok(()),
@@ -116,7 +116,7 @@ impl<I: Instant, T> Server<I, T> {
         let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
         self.connection.connected(version, response.heart_beat, theirs);
         self.deliveries.remembered = Remembered::new(&self.dialect, version);
-        self.state.accepted(version);
+        self.state = State::Connected(version);
         if !self.connection.can_read() {
             self.connection.require_poll();
         }

@@ -11,7 +11,7 @@ use super::delivery::Delivery;
 use super::error_frame::ErrorFrame;
 use super::event::{Answers, ErrorResponse, Responder};
 use super::server::Server;
-use super::state::Phase;
+use super::state::State;
 use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, SharedStr, name};
@@ -243,18 +243,18 @@ impl<I: Instant, T> Server<I, T> {
 
     /// The version in which a MESSAGE is written, if one can be.
     pub(super) fn deliverable(&self) -> Result<Version, RequestError> {
-        match self.state.phase() {
+        match self.state {
             // After the transport is lost, a message must not count as consumed, not even with `auto`.
             _ if self.connection.is_closed() || !self.connection.can_write() => {
                 Err(RequestError::Ended)
             }
             // The client has left, and the session only waits for the last answers.
-            Phase::Connected(_) if self.connection.clock.is_set(Timer::Answer) => {
+            State::Connected(_) if self.connection.clock.is_set(Timer::Answer) => {
                 Err(RequestError::Ended)
             }
-            Phase::Connected(version) => Ok(version),
-            Phase::Disconnecting(_) => Err(RequestError::Ended),
-            Phase::AwaitConnect | Phase::Answering(_) => Err(RequestError::NotConnected),
+            State::Connected(version) => Ok(version),
+            State::Disconnecting(_) => Err(RequestError::Ended),
+            State::AwaitConnect | State::Answering(_) => Err(RequestError::NotConnected),
         }
     }
 }

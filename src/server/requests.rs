@@ -12,7 +12,7 @@ use super::event::{
     TransactionOperation, UnsubscribeFrame,
 };
 use super::server::Server;
-use super::state::Phase;
+use super::state::State;
 use super::subscriptions::{Stage, SubscriptionId, WireId};
 use super::transactions::HeldFrame;
 use crate::codec::HeadWriter;
@@ -81,10 +81,10 @@ impl<I: Instant, T> Server<I, T> {
     /// session.
     #[inline]
     pub(super) fn handle(&mut self, frame: &Frame) -> Option<(Accepted<T>, Responder)> {
-        let outcome = match self.state.phase() {
-            Phase::Connected(version) => self.request(frame, version),
-            Phase::AwaitConnect => Err(ProtocolError::NotConnected(frame.command())),
-            Phase::Answering(_) | Phase::Disconnecting(_) => {
+        let outcome = match self.state {
+            State::Connected(version) => self.request(frame, version),
+            State::AwaitConnect => Err(ProtocolError::NotConnected(frame.command())),
+            State::Answering(_) | State::Disconnecting(_) => {
                 Err(ProtocolError::UnexpectedFrame(frame.command()))
             }
         };
@@ -128,7 +128,7 @@ impl<I: Instant, T> Server<I, T> {
                 // STOMP 1.2, "BEGIN": open transactions are aborted.
                 let frames = self.transactions.end_all();
                 self.abort(frames);
-                self.state.disconnect_read(version);
+                self.state = State::Disconnecting(version);
                 self.connection.clock.ignore_silence();
                 Ok(Some(Accepted::Disconnect))
             }

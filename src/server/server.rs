@@ -9,7 +9,7 @@ use super::config::{Dialect, FrameEnd, ServerConfig};
 use super::deliveries::Deliveries;
 use super::error_frame::{ErrorFrame, unread_receipt};
 use super::event::Event;
-use super::state::{Phase, State};
+use super::state::State;
 use super::subscriptions::{SubscriptionId, Subscriptions};
 use super::transactions::Transactions;
 use crate::codec::DecodeErrorKind::Truncated;
@@ -106,7 +106,7 @@ impl<I: Instant, T> Server<I, T> {
             pending_receipts: 0,
             identity,
             connection,
-            state: State::new(),
+            state: State::AwaitConnect,
             subscriptions,
             deliveries: Deliveries::new(),
             transactions: Transactions::new(),
@@ -166,11 +166,11 @@ impl<I: Instant, T> Server<I, T> {
     /// Ends the session because the stream of the client ended or cannot be read, or after a timeout.
     fn end(&mut self, reason: CloseReason) {
         // If the transport is lost during the wait for late answers, the end of the stream came first.
-        let was_waiting = self.state.phase() != Phase::AwaitConnect
-            && self.connection.clock.is_set(Timer::Answer);
+        let was_waiting =
+            self.state != State::AwaitConnect && self.connection.clock.is_set(Timer::Answer);
         let reason =
             if was_waiting && reason == CloseReason::Lost { CloseReason::Eof } else { reason };
-        match (reason, self.state.phase()) {
+        match (reason, self.state) {
             (CloseReason::Protocol(error), _) => {
                 let receipt = match &error {
                     // The frame is not wrong, it was cut off. If ERROR named its receipt, the client
@@ -180,7 +180,7 @@ impl<I: Instant, T> Server<I, T> {
                 };
                 self.reject(error, receipt.as_ref());
             }
-            (CloseReason::Eof, Phase::Disconnecting(_)) => {
+            (CloseReason::Eof, State::Disconnecting(_)) => {
                 self.connection.close(CloseReason::Disconnected);
             }
             (reason, _) => {
@@ -195,7 +195,7 @@ impl<I: Instant, T> Server<I, T> {
     /// A client that has ended its stream may still read. Gives the application `close_timeout` for the
     /// answers that the client waits for. `false`: there are none, or the time is over.
     fn wait_for_answers(&mut self) -> bool {
-        if self.pending_receipts == 0 && !matches!(self.state.phase(), Phase::Answering(_)) {
+        if self.pending_receipts == 0 && !matches!(self.state, State::Answering(_)) {
             return false;
         }
         let limit = self.connection.limits().close_timeout;
@@ -212,7 +212,7 @@ impl<I: Instant, T> Server<I, T> {
     /// The ERROR for a client that a timeout ends.
     fn timeout_error(&self, reason: &CloseReason) -> Option<ErrorFrame> {
         match reason {
-            CloseReason::TimedOut if self.state.phase() == Phase::AwaitConnect => {
+            CloseReason::TimedOut if self.state == State::AwaitConnect => {
                 Some(ErrorFrame::connect_timeout(self.connection.limits().connect_timeout))
             }
             CloseReason::PeerSilent => {
@@ -253,7 +253,7 @@ impl<I: Instant, T> Session for Server<I, T> {
                 self.subscriptions = Subscriptions::new(self.identity.owner());
                 return Some(Event::Closed { reason, open: self.deliveries.drain() });
             }
-            if matches!(self.state.phase(), Phase::Answering(_) | Phase::Disconnecting(_)) {
+            if matches!(self.state, State::Answering(_) | State::Disconnecting(_)) {
                 // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
                 let reason = self.connection.input_end()?;
                 if reason == CloseReason::Eof && self.wait_for_answers() {
@@ -273,8 +273,8 @@ impl<I: Instant, T> Session for Server<I, T> {
                 Ok(Some(layout)) => {
                     let frame = self.connection.take_frame(layout);
                     if matches!(
-                        (self.state.phase(), frame.command()),
-                        (Phase::AwaitConnect, Command::Connect | Command::Stomp)
+                        (self.state, frame.command()),
+                        (State::AwaitConnect, Command::Connect | Command::Stomp)
                     ) {
                         match self.connect(frame) {
                             Ok(event) => return Some(event),
@@ -308,7 +308,7 @@ impl<I: Instant, T> Session for Server<I, T> {
         self.connection.advance(now);
         self.connection.watch_writes(Duration::from_millis(self.write_timeout_ms.into()));
         let is_answering =
-            matches!(self.state.phase(), Phase::Answering(_)) && !self.connection.is_closed();
+            matches!(self.state, State::Answering(_)) && !self.connection.is_closed();
         match self.connection.next_io() {
             // What is behind CONNECT is not read before the application has answered it.
             Io::Wait { write, deadline, .. } if is_answering => {
