@@ -10,7 +10,7 @@ use super::config::{Deviation, Deviations, Leniency};
 use super::request::{AckHeaders, AckToken};
 use super::state::SessionId;
 use super::subscriptions::{SubscriptionHandle, Subscriptions};
-use crate::frame::{Command, Frame, Header, Headers, SharedStr, name};
+use crate::frame::{Command, Frame, Header, Headers, SharedStr, frame_access, name};
 use crate::session::{CloseReason, HeartBeatIntervals, ProtocolError, ReceiptId};
 use crate::version::Version;
 
@@ -51,6 +51,8 @@ pub struct Connected {
     pub(super) deviations: Deviations,
 }
 
+frame_access!(Connected);
+
 impl Connected {
     /// The version of the session.
     #[must_use]
@@ -88,24 +90,6 @@ impl Connected {
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.deviations.iter()
     }
-
-    /// All headers.
-    #[must_use]
-    pub fn headers(&self) -> Headers<'_> {
-        self.frame.headers()
-    }
-
-    /// The frame.
-    #[must_use]
-    pub fn as_frame(&self) -> &Frame {
-        &self.frame
-    }
-
-    /// The frame.
-    #[must_use]
-    pub fn into_frame(self) -> Frame {
-        self.frame
-    }
 }
 
 impl fmt::Debug for Connected {
@@ -124,6 +108,8 @@ pub struct Message {
     meta: MessageMeta,
     session: SessionId,
 }
+
+frame_access!(Message);
 
 impl Message {
     #[inline]
@@ -181,24 +167,6 @@ impl Message {
     #[must_use]
     pub fn body(&self) -> &Bytes {
         self.frame.body()
-    }
-
-    /// All headers.
-    #[must_use]
-    pub fn headers(&self) -> Headers<'_> {
-        self.frame.headers()
-    }
-
-    /// The frame.
-    #[must_use]
-    pub fn as_frame(&self) -> &Frame {
-        &self.frame
-    }
-
-    /// The frame.
-    #[must_use]
-    pub fn into_frame(self) -> Frame {
-        self.frame
     }
 
     fn value(&self, position: u32) -> Cow<'_, str> {

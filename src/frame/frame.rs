@@ -125,6 +125,33 @@ impl fmt::Debug for Frame {
     }
 }
 
+/// The accessors of a type that has a [`Frame`] in its field `frame`.
+macro_rules! frame_access {
+    ($name:ident) => {
+        impl $name {
+            /// All headers.
+            #[must_use]
+            pub fn headers(&self) -> $crate::frame::Headers<'_> {
+                self.frame.headers()
+            }
+
+            /// The frame itself.
+            #[must_use]
+            pub fn as_frame(&self) -> &Frame {
+                &self.frame
+            }
+
+            /// The frame itself.
+            #[must_use]
+            pub fn into_frame(self) -> Frame {
+                self.frame
+            }
+        }
+    };
+}
+
+pub(crate) use frame_access;
+
 /// A frame that borrows the bytes of a buffer or of a [`Frame`].
 ///
 /// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.

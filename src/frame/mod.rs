@@ -12,6 +12,7 @@ mod shared_str;
 pub(crate) mod text;
 
 pub use command::{AckMode, Command, Role};
+pub(crate) use frame::frame_access;
 pub use frame::{Frame, FrameBuilder, FrameRef};
 pub use headers::{Header, Headers};
 pub(crate) use headers::{HeaderEncoding, MAX_HEAD_LEN, Span};

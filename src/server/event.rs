@@ -11,7 +11,7 @@ use super::config::{AckScope, ConnectEscapes};
 use super::deliveries::UnackedDelivery;
 use super::subscriptions::SubscriptionId;
 use crate::frame::text::EscapeRules;
-use crate::frame::{AckMode, Command, Frame, Headers, SharedStr, name};
+use crate::frame::{AckMode, Command, Frame, SharedStr, frame_access, name};
 use crate::session::{CloseReason, HeartBeat, Owner};
 use crate::version::Version;
 
@@ -111,30 +111,6 @@ pub enum TransactionOperation<T> {
         /// All that it settles, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
     },
-}
-
-macro_rules! frame_access {
-    ($name:ident) => {
-        impl $name {
-            /// The headers.
-            #[must_use]
-            pub fn headers(&self) -> Headers<'_> {
-                self.frame.headers()
-            }
-
-            /// The frame itself.
-            #[must_use]
-            pub fn as_frame(&self) -> &Frame {
-                &self.frame
-            }
-
-            /// The frame itself.
-            #[must_use]
-            pub fn into_frame(self) -> Frame {
-                self.frame
-            }
-        }
-    };
 }
 
 /// A CONNECT or STOMP, with the negotiated version.
