@@ -46,8 +46,8 @@ pub struct Outbox {
 }
 
 /// A buffer that has held more bytes gives its memory back as soon as it runs empty. A smaller one is used
-/// again, so that a working session does not allocate.
-pub(super) const BURST: usize = 32 << 10;
+/// again, so that a working session does not allocate: not with reads of 64 KiB and the rest of a frame either.
+pub(super) const BURST: usize = 128 << 10;
 
 /// How many bytes most heads need.
 const ROOM: usize = 256;
@@ -295,12 +295,14 @@ impl Outbox {
     fn commit(&mut self, len: usize) {
         self.frames.push_back(Queued { len, is_text: None });
         self.len += len;
-        self.has_grown |= self.len > BURST;
+        // Shared bodies are not the memory of the outbox, but their heads and their places in `chunks` are.
+        self.has_grown |= self.tail.len() + self.chunks.len() * ROOM > BURST;
         self.max_len = self.max_len.max(u32::try_from(self.len).unwrap_or(u32::MAX));
     }
 
     fn put_shared(&mut self, bytes: &Bytes) {
         if !self.tail.is_empty() {
+            self.has_grown |= self.tail.len() > BURST;
             let tail = self.tail.split().freeze();
             self.chunks.push_back(tail);
         }

@@ -65,13 +65,22 @@ fn a_server_does_not_allocate_for_a_send_that_is_confirmed_before_the_next_read(
 
 #[test]
 fn a_relay_allocates_for_what_the_application_keeps_only() {
-    const FRAMES: usize = 1000;
+    assert_relay_allocates(SEND, 1);
+    // Sessions share a large body, so it needs a counter too.
+    assert_relay_allocates(
+        format!("SEND\ndestination:/q\n\n{}\0", "x".repeat(64 << 10)).as_bytes(),
+        2,
+    );
+}
+
+fn assert_relay_allocates(send: &[u8], each: usize) {
+    const FRAMES: usize = 100;
     let now = Duration::from_secs(3);
     let (mut from, mut to) = (server(), server());
     let subscription = subscribe_to(&mut to);
     let mut kept = 0;
     let mut relay = || {
-        from.receive(SEND);
+        from.receive(send);
         let Some(Event::Send { frame, responder }) = from.poll_event(now) else {
             panic!("no SEND")
         };
@@ -80,9 +89,9 @@ fn a_relay_allocates_for_what_the_application_keeps_only() {
         kept += made.allocations;
         to.deliver(subscription, &delivery.unwrap(), 0).unwrap();
         from.confirm(responder);
+        assert!(from.poll_event(now).is_none() && !to.outbox().is_empty());
         for session in [&mut from, &mut to] {
             let len = session.outbox().remaining();
-            assert!(len > 0);
             session.outbox().advance(len);
         }
     };
@@ -90,7 +99,7 @@ fn a_relay_allocates_for_what_the_application_keeps_only() {
     let count = counted(|| (0..FRAMES).for_each(|_| relay()));
     assert_eq!(count.held, 0);
     assert_eq!(count.allocations, kept / (FRAMES + 1) * FRAMES, "its deliveries, and nothing else");
-    assert!(kept <= FRAMES + 1, "{kept}");
+    assert_eq!(kept, each * (FRAMES + 1));
 }
 
 #[test]
@@ -101,7 +110,7 @@ fn a_body_that_is_shared_costs_no_allocation() {
     for name in ["content-type", "content-encoding", "correlation-id", "reply-to"] {
         delivery = delivery.header(name, "neither long nor short");
     }
-    let delivery = delivery.body(vec![b'x'; 5000]).build();
+    let delivery = delivery.body(vec![b'x'; 1 << 20]).build();
     let subscription = subscribe_to(&mut server);
     let mut deliver = || {
         server.deliver(subscription, &delivery, 0).unwrap();
@@ -236,11 +245,13 @@ fn an_outbox_gives_the_memory_of_a_burst_back_when_it_runs_empty() {
         |outbox| outbox.advance(1000),
         |outbox| drop(outbox.next_frame()),
     ];
-    for take in ways {
+    // The lengths of the bodies, and of the last one: a large one is shared.
+    let bursts = [(1, 1), (1, 2000), (2000, 2000)];
+    for (take, (len, last)) in ways.into_iter().flat_map(|take| bursts.map(|it| (take, it))) {
         let mut client = connected_client();
         let (held, ()) = held(|| {
-            for _ in 0..10_000 {
-                client.send(&SendRequest::new("/queue/a").body("x")).unwrap();
+            for len in core::iter::repeat_n(len, 5000).chain([last]) {
+                client.send(&SendRequest::new("/queue/a").body(vec![b'x'; len])).unwrap();
             }
             while client.outbox().has_remaining() {
                 take(client.outbox());
