@@ -1,6 +1,6 @@
 //! The tables of a server: their memory follows what is in use, without a poll of an idle session.
 
-use stomp_proto::server::{Delivery, Dialect};
+use stomp_proto::server::{Delivery, Dialect, Event};
 use stomp_test::server_end::{ServerEnd, speaking};
 use stomp_test::{NOTHING, V1_2};
 
@@ -58,4 +58,16 @@ fn an_ack_that_is_aborted_again_allocates_the_same_for_few_and_many_deliveries()
         counted(cycle).bytes
     });
     assert!(bytes[1] <= bytes[0] + 256, "{bytes:?}");
+}
+
+#[test]
+fn an_ack_that_is_committed_does_not_allocate_for_each_delivery() {
+    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 4096);
+    let count = counted(|| {
+        broker.feed("BEGIN\ntransaction:t\n\n\0");
+        broker.settle("ACK", &messages[4095], "transaction:t\n");
+        broker.feed("COMMIT\ntransaction:t\n\n\0");
+        assert!(matches!(broker.event(), Some(Event::Commit { .. })));
+    });
+    assert!(count.allocations < 64, "{count:?}");
 }

@@ -148,7 +148,7 @@ impl<T> Search<'_, T> {
         // That frame names this delivery or a newer one.
         let first = Hold { transaction, tag: entry.tag, list: entry.list };
         let mut holds = held.range(first..=Hold { tag: u64::MAX, ..first });
-        holds.find(|(_, set)| set.contains(entry.tag)).map(|(hold, _)| *hold)
+        holds.find(|(_, held)| held.contains(entry.tag)).map(|(hold, _)| *hold)
     }
 
     /// What a `message-id` names if it names nothing that is unacknowledged.

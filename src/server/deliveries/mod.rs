@@ -12,7 +12,7 @@ mod tests;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::{fmt, mem};
+use core::{fmt, iter, mem};
 
 use self::ids::ChosenIdIndex;
 pub(super) use self::ids::{ChosenIds, Lookup, MadeId, Remembered, Search};
@@ -98,9 +98,32 @@ struct List {
 /// chain.
 #[derive(Debug, Default)]
 struct Transacted {
-    held: BTreeMap<Hold, TagSet>,
+    held: BTreeMap<Hold, Held>,
     /// Open again after ABORT.
     reopened: TagSet,
+}
+
+/// What one ACK or NACK in a transaction holds.
+#[derive(Debug, Default)]
+struct Held {
+    /// What an earlier transaction held too.
+    again: TagSet,
+    /// The newer rest, oldest first. Only an ABORT pays for the nodes of a set.
+    first_time: Vec<Place>,
+}
+
+/// The tag and the index of a delivery.
+type Place = (u64, Index);
+
+impl Held {
+    fn contains(&self, tag: u64) -> bool {
+        self.again.contains(tag) || self.first_time.binary_search_by_key(&tag, |it| it.0).is_ok()
+    }
+
+    fn into_vec(mut self) -> Vec<Place> {
+        self.first_time.splice(..0, self.again.into_vec());
+        self.first_time
+    }
 }
 
 /// Names what one ACK or NACK in a transaction holds until COMMIT or ABORT.
@@ -195,26 +218,30 @@ impl<T> Deliveries<T> {
 
     /// Settles what an ACK or NACK covers, oldest first.
     pub(super) fn settle(&mut self, named: Open) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
-        self.remove(named.list, |list| list.cover(named))
+        self.remove(named.list, |list| Covered {
+            unlinked: list.take_reopened(named).map_or_else(Vec::new, TagSet::into_vec),
+            chain: list.chain_through(named),
+        })
     }
 
     /// Holds what an ACK or NACK covers, until COMMIT or ABORT.
     pub(super) fn hold(&mut self, named: Open, transaction: u64) -> Option<(Receiver, Hold)> {
         let list = self.lists.get_mut(&named.list)?;
-        let Covered { mut set, mut chain } = list.cover(named);
-        while let Some((tag, index)) = list.unlink_next(&mut chain, &mut self.entries) {
-            set.join(TagSet::One { tag, index });
-        }
+        let (again, mut chain) =
+            (list.take_reopened(named).unwrap_or_default(), list.chain_through(named));
+        let first_time =
+            iter::from_fn(|| list.unlink_next(&mut chain, &mut self.entries)).collect();
         let hold = Hold { transaction, tag: named.tag, list: named.list };
-        list.transacted.get_or_insert_default().held.insert(hold, set);
+        list.transacted.get_or_insert_default().held.insert(hold, Held { again, first_time });
         Some((list.receiver, hold))
     }
 
     /// Settles what a transaction held. That is nothing if it was released since.
     pub(super) fn commit(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         let settled = self.remove(hold.list, |list| {
-            let set = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
-            Covered { set: set.unwrap_or_default(), chain: Chain { next: None, last_tag: 0 } }
+            let held = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
+            let unlinked = held.unwrap_or_default().into_vec();
+            Covered { unlinked, chain: Chain { next: None, last_tag: 0 } }
         });
         settled.map_or_else(Vec::new, |(_, settled)| settled)
     }
@@ -228,7 +255,11 @@ impl<T> Deliveries<T> {
         if let Some(Transacted { held, reopened }) =
             list.and_then(|it| it.transacted.as_deref_mut())
         {
-            reopened.join(held.remove(&hold).unwrap_or_default());
+            let Held { again, first_time } = held.remove(&hold).unwrap_or_default();
+            reopened.join(again);
+            for (tag, index) in first_time {
+                reopened.join(TagSet::One { tag, index });
+            }
         }
     }
 
@@ -240,16 +271,14 @@ impl<T> Deliveries<T> {
         has_ended: bool,
     ) -> Vec<UnackedDelivery<T>> {
         let released = self.remove(subscription.index, |list| {
-            let mut set = TagSet::Empty;
-            if let Some(transacted) = &mut list.transacted {
-                set = mem::take(&mut transacted.reopened);
+            let mut unlinked = Vec::new();
+            if let Some(Transacted { held, reopened }) = list.transacted.as_deref_mut() {
+                unlinked = mem::take(reopened).into_vec();
                 if has_ended {
-                    for held in mem::take(&mut transacted.held).into_values() {
-                        set.join(held);
-                    }
+                    unlinked.extend(mem::take(held).into_values().flat_map(Held::into_vec));
                 }
             }
-            Covered { set, chain: Chain { next: list.first, last_tag: u64::MAX } }
+            Covered { unlinked, chain: Chain { next: list.first, last_tag: u64::MAX } }
         });
         let Some((_, mut released)) = released else { return Vec::new() };
         released.sort_unstable_by_key(|delivery| delivery.tag);
@@ -286,19 +315,18 @@ impl<T> Deliveries<T> {
         choose: impl FnOnce(&mut List) -> Covered,
     ) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
         let list = self.lists.get_mut(&key)?;
-        let Covered { set, mut chain } = choose(list);
+        let Covered { unlinked, mut chain } = choose(list);
+        let (mut unlinked, mut removed) =
+            (unlinked.iter().copied(), Vec::with_capacity(unlinked.len() + 1));
         let receiver @ Receiver { subscription, .. } = list.receiver;
-        let mut removed = Vec::with_capacity(1);
-        let mut remove = |entries: &mut Slots<Entry<T>>, index| {
-            let Some(Entry { tag, ids, value, .. }) = entries.remove(index) else { return };
+        while let Some((_, index)) =
+            unlinked.next().or_else(|| list.unlink_next(&mut chain, &mut self.entries))
+        {
+            let Some(Entry { tag, ids, value, .. }) = self.entries.remove(index) else { continue };
             if let Some(chosen) = &mut self.chosen {
                 chosen.remove(ids, receiver, tag, self.remembered);
             }
             removed.push(UnackedDelivery { tag: DeliveryTag(tag), subscription, value });
-        };
-        set.for_each(&mut |index| remove(&mut self.entries, index));
-        while let Some((_, index)) = list.unlink_next(&mut chain, &mut self.entries) {
-            remove(&mut self.entries, index);
         }
         list.len -= removed.len();
         if list.len == 0 {
@@ -309,9 +337,9 @@ impl<T> Deliveries<T> {
     }
 }
 
-/// Deliveries of one list: a set that was taken out of it, and a part of its chain.
+/// Deliveries of one list: some that have left its chain, and a part of the chain.
 struct Covered {
-    set: TagSet,
+    unlinked: Vec<Place>,
     chain: Chain,
 }
 
@@ -322,28 +350,34 @@ struct Chain {
 }
 
 impl List {
-    /// The open deliveries that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack Header").
+    /// The part of the chain that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack Header").
     #[inline]
-    fn cover(&mut self, named: Open) -> Covered {
-        let is_cumulative = self.receiver.scope == AckScope::Cumulative;
-        let mut set = TagSet::Empty;
-        if let Some(transacted) = &mut self.transacted {
-            set = transacted.reopened.split_through(named.tag);
-            if !is_cumulative {
-                transacted.reopened.join(set.split_through(named.tag - 1));
-            }
-        }
-        let next = if is_cumulative { self.first } else { Some(named.index) };
-        Covered { set, chain: Chain { next, last_tag: named.tag } }
+    fn chain_through(&self, named: Open) -> Chain {
+        let next = match self.receiver.scope {
+            AckScope::Cumulative => self.first,
+            AckScope::Individual => Some(named.index),
+        };
+        Chain { next, last_tag: named.tag }
     }
 
-    /// Takes the first delivery of `chain` out of the list, and returns its tag and index.
+    /// Takes what it covers of the deliveries that an ABORT has opened again.
+    #[inline]
+    fn take_reopened(&mut self, named: Open) -> Option<TagSet> {
+        let reopened = &mut self.transacted.as_mut()?.reopened;
+        let mut covered = reopened.split_through(named.tag);
+        if self.receiver.scope == AckScope::Individual {
+            reopened.join(covered.split_through(named.tag - 1));
+        }
+        Some(covered)
+    }
+
+    /// Takes the first delivery of `chain` out of the list.
     #[inline]
     fn unlink_next<T>(
         &mut self,
         chain: &mut Chain,
         entries: &mut Slots<Entry<T>>,
-    ) -> Option<(u64, Index)> {
+    ) -> Option<Place> {
         let index = chain.next?;
         let entry = entries.get_mut(index).filter(|entry| entry.tag <= chain.last_tag)?;
         let (tag, Links { previous, next }) = (entry.tag, entry.links.take()?);

@@ -4,6 +4,7 @@
 //! can repeat the two for ever, so neither may cost more with more deliveries.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::mem;
 
 use crate::server::tables::Index;
@@ -87,14 +88,20 @@ impl TagSet {
         }
     }
 
-    /// Visits the deliveries, oldest first.
-    pub(super) fn for_each(self, visit: &mut impl FnMut(Index)) {
+    /// The tag and the index of each delivery, oldest first.
+    pub(super) fn into_vec(self) -> Vec<(u64, Index)> {
+        let mut all = Vec::new();
+        self.append_to(&mut all);
+        all
+    }
+
+    fn append_to(self, all: &mut Vec<(u64, Index)>) {
         match self {
             Self::Empty => {}
-            Self::One { index, .. } => visit(index),
+            Self::One { tag, index } => all.push((tag, index)),
             Self::Many { halves, .. } => {
-                halves.0.for_each(visit);
-                halves.1.for_each(visit);
+                halves.0.append_to(all);
+                halves.1.append_to(all);
             }
         }
     }
@@ -111,8 +118,6 @@ impl TagSet {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -138,8 +143,7 @@ mod tests {
             }
             for (number, set) in sets.into_iter().enumerate() {
                 prop_assert!(tags.iter().all(|(tag, of)| set.contains(*tag) == (*of == number)));
-                let mut found = Vec::new();
-                set.for_each(&mut |index| found.push(index));
+                let found: Vec<_> = set.into_vec().into_iter().map(|it| it.1).collect();
                 let expected = tags.values().zip(0..).filter(|it| *it.0 == number).map(|it| it.1);
                 prop_assert_eq!(found, expected.collect::<Vec<Index>>());
             }
