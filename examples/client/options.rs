@@ -17,13 +17,13 @@ ADDR is HOST:PORT, an IPv6 address in brackets. Without BODY, it is read from st
 that starts with - stands behind --.
 
     send       Ends when the broker has confirmed the message by a receipt.
-    subscribe  Acknowledges each message when it is printed. What a terminal would act on, or not
-               show, is printed as an escape.
+    subscribe  Acknowledges each message when it is printed. Control characters and invisible
+               characters are printed as escapes.
 
 Options:
     --host VHOST          The virtual host. Default: the host of ADDR. RabbitMQ wants /.
     --login LOGIN         The user.
-    --passcode PASSCODE   The user's password. Better in the environment, as STOMP_PASSCODE: other
+    --passcode PASSCODE   The user's password. Prefer the variable STOMP_PASSCODE, because other
                           users can see the arguments of a process.
     --versions LIST       The versions to offer. Default: 1.0,1.1,1.2.
     --heart-beat OUT,IN   Milliseconds between heart-beats, sent and wanted. Default: 0,0, none.
@@ -31,18 +31,18 @@ Options:
                           as consumed once the broker has sent it.
     --count N             End after that many messages, at least 1. Default: when the broker ends.
     --json                Print JSON, an object a line: {\"headers\":[[name,value],…],\"body\":\"…\"},
-                          the body as Rust's escape_ascii writes it. Header lines that are none
+                          the body as Rust's escape_ascii writes it. Malformed header lines
                           follow as \"malformed\":[line,…], written likewise.
     --help                Print this.
 
 Exit status:
     0  send: the broker has confirmed the message. subscribe: N messages were printed and, with --ack
        client or client-individual, acknowledged, and the broker answered DISCONNECT or closed; or
-       without --count, the broker ended the connection, by no ERROR; or the reader of the output has
-       seen enough.
+       without --count, the broker ended the connection without an ERROR; or standard output was
+       closed.
     1  The network or the session failed before that: the broker could not be reached, sent an ERROR,
        fell silent, broke the protocol or ended the connection.
-    2  The command line makes no sense, or asks for what the version cannot say.
+    2  The command line is invalid, or the STOMP version cannot carry one of its values.
 ";
 
 /// What the command line asks for.

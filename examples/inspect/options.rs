@@ -16,7 +16,7 @@ Usage: inspect [--json] [--version 1.0|1.1|1.2|pre] [--from client|server] FILE
        inspect [--json] TRANSCRIPT
 
 FILE holds the bytes of one direction: raw, or as xxd, xxd -p or hexdump -C print them. - is standard
-input, which may be a pipe: what is read is printed at once, and no more is held than one frame takes.
+input, which may be a pipe: each frame is printed at once, and only one is kept in memory.
 TRANSCRIPT holds both directions in time order:
 
     # STOMP transcript
@@ -35,9 +35,9 @@ tshark's Node 0 is:
 
 Options:
     --json     Print JSON, an object a line, for machines: lossless, so credentials too are shown.
-    --version  The STOMP version of all of FILE; pre: that of the time before one is agreed.
-               Default: pre until CONNECTED tells the version, or CONNECT or STOMP the highest
-               accepted one.
+    --version  The STOMP version of all of FILE; pre means that none is agreed yet.
+               Default: pre, and then the version of CONNECTED, or the highest one that CONNECT
+               or STOMP offers.
     --from     Who sent FILE: a malformed header line is an error from a client and kept apart from
                a server. Default: server if FILE starts with a command of servers, else client.
     --help     Print this.
