@@ -220,9 +220,10 @@ impl Outbox {
         shared: &[&Bytes],
     ) -> Result<(), E> {
         let is_shared = |bytes: &&Bytes| bytes.len() >= SHARE_FROM;
-        if self.tail.capacity() < ROOM / 4 && shared.iter().any(is_shared) {
+        if self.tail.capacity() < ROOM && shared.iter().any(is_shared) {
             // The old capacity went with the last shared body. Without this, the tail would grow at each line.
-            self.tail.reserve(ROOM);
+            // The longer the queue, the more heads share an allocation.
+            self.tail.reserve(ROOM * self.frames.len().clamp(1, 64));
         }
         let start = self.tail.len();
         if let Err(error) = head(&mut self.tail) {
@@ -260,6 +261,7 @@ impl Outbox {
     }
 
     /// Drops everything, and gives the memory back.
+    #[cold]
     pub(crate) fn discard(&mut self) {
         (self.chunks, self.tail, self.frames) = Default::default();
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
@@ -292,6 +294,7 @@ impl Outbox {
         }
     }
 
+    #[inline]
     fn commit(&mut self, len: usize) {
         self.frames.push_back(Queued { len, is_text: None });
         self.len += len;
@@ -363,11 +366,11 @@ impl Buf for Outbox {
         }
         (self.len, self.is_within_frame) = (0, false);
         self.frames.clear();
+        // The buffer is used again from its start.
+        self.tail.clear();
         if !self.chunks.is_empty() {
             self.chunks.clear();
         }
-        // The buffer is used again from its start.
-        self.tail.clear();
     }
 
     #[cfg(feature = "std")]
@@ -554,7 +557,7 @@ mod tests {
     fn room_for_a_head_is_made_at_once_before_a_body_that_is_shared() {
         let (large, small) = (Bytes::from(alloc::vec![b'x'; 3000]), Bytes::from_static(b"hi"));
         for (before, body, after) in
-            [(0, &large, ROOM), (63, &large, ROOM), (64, &large, 64), (0, &small, 0)]
+            [(0, &large, ROOM), (63, &large, ROOM), (300, &large, 300), (0, &small, 0)]
         {
             let mut outbox = Outbox::new();
             outbox.tail = BytesMut::with_capacity(before);

@@ -122,6 +122,11 @@ fn a_body_that_is_shared_costs_no_allocation() {
     };
     deliver();
     assert_eq!(counted(|| (0..FRAMES).for_each(|_| deliver())), Count::NONE);
+
+    let delivery = Delivery::builder("/q").body(vec![b'x'; 2000]).build();
+    let burst =
+        counted(|| (0..1000).for_each(|_| _ = server.deliver(subscription, &delivery, 0).unwrap()));
+    assert!(burst.allocations < 50, "the heads of a burst share their buffers: {burst:?}");
 }
 
 #[test]
