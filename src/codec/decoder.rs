@@ -154,7 +154,8 @@ impl Decoder {
     }
 
     /// Skips line ends and finds the next frame. The caller has to take its bytes from the inbox next.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "most polls end at its first line")]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
         // Every turn of a driver ends with a poll that finds nothing.
         if (self.inbox.is_empty() && self.is_between_frames())

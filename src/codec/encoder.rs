@@ -271,8 +271,7 @@ pub(crate) struct HeadWriter<'a, B = BytesMut> {
 impl<'a, B: Buffer> HeadWriter<'a, B> {
     #[inline]
     pub(crate) fn new(out: &'a mut B, command: Command, version: Version) -> Self {
-        out.append_bytes(command.as_str().as_bytes());
-        out.append_bytes(b"\n");
+        out.append_bytes(command.line().as_bytes());
         Self::resume(out, command, version)
     }
 
@@ -304,8 +303,7 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     pub(crate) fn entry(&mut self, header: Header<'_>) -> Result<(), EncodeError> {
         let line = match (header.literal_line(), header.escaped_line(self.escapes)) {
             (Some(line), _)
-                if is_plain(header.raw_name(), header.raw_value())
-                    && !self.would_lose_blanks(header.raw_value()) =>
+                if HeadWriter::is_same_in_every_version(header.raw_name(), header.raw_value()) =>
             {
                 line
             }
@@ -390,8 +388,15 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     /// Writes a header line. `put` writes the value, which must need no escape.
     #[inline]
     pub(crate) fn line(&mut self, name: &str, put: impl FnOnce(&mut B)) {
-        self.out.append_bytes(name.as_bytes());
-        self.out.append_bytes(b":");
+        // The compiler joins a constant name and its colon, so that they are appended at once.
+        let mut joined = [b':'; 16];
+        if let Some([start @ .., _]) = joined.get_mut(..=name.len()) {
+            start.copy_from_slice(name.as_bytes());
+            self.out.append_bytes(joined.get(..=name.len()).unwrap_or_default());
+        } else {
+            self.out.append_bytes(name.as_bytes());
+            self.out.append_bytes(b":");
+        }
         put(self.out);
         self.out.append_bytes(b"\n");
     }
@@ -456,16 +461,15 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
 
 impl HeadWriter<'_> {
     /// Whether a header is written in the same way in every version.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a constant name needs no check")]
     pub(crate) fn is_same_in_every_version(name: &[u8], value: &[u8]) -> bool {
-        is_plain(name, value) && !starts_with_blank(value)
+        // A tab does not pass `needs_no_escape`, so a space is the only blank left.
+        !name.is_empty()
+            && needs_no_escape(name)
+            && needs_no_escape(value)
+            && value.first() != Some(&b' ')
     }
-}
-
-/// Whether a header has a name, and needs no escape in any version.
-#[inline]
-fn is_plain(name: &[u8], value: &[u8]) -> bool {
-    !name.is_empty() && needs_no_escape(name) && needs_no_escape(value)
 }
 
 /// Whether a received, escaped header has no unescaped colon or CR. The decoder accepts them in a value; the

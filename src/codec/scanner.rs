@@ -426,10 +426,6 @@ impl Scanner {
         head_len: usize,
         searched: usize,
     ) -> Result<ScanResult, FrameError> {
-        let limit = self.rules.max_body_len(command);
-        let max_nul = head_len.saturating_add(limit);
-        // One byte more than the limit, for the NUL.
-        let window = buffer.get(..=max_nul).unwrap_or(buffer);
         let body = match (command.may_have_body(), self.rules.version) {
             // Before the version is known it may turn out to be 1.0: the session decides.
             (true, _) | (false, None) => Body::Deliver,
@@ -451,6 +447,10 @@ impl Scanner {
                 };
             }
         };
+        let limit = self.rules.max_body_len(command);
+        let max_nul = head_len.saturating_add(limit);
+        // One byte more than the limit, for the NUL.
+        let window = buffer.get(..=max_nul).unwrap_or(buffer);
         let unsearched = window.get(searched..).unwrap_or_default();
         match memchr::memchr(0, unsearched) {
             Some(found) => {

@@ -310,11 +310,10 @@ impl Span {
 
     #[inline]
     fn is_named(self, name: &str, head: &[u8]) -> bool {
-        let (start, colon) = (self.start as usize, self.colon as usize);
         // Most names already differ in length. A malformed line seems to have a name that ends beyond
         // the head.
-        colon.wrapping_sub(start) == name.len()
-            && head.get(start..start.wrapping_add(name.len())) == Some(name.as_bytes())
+        self.colon.wrapping_sub(self.start) as usize == name.len()
+            && head.get(self.start as usize..).is_some_and(|line| line.starts_with(name.as_bytes()))
     }
 
     /// The name as the peer wrote it; `None` for a malformed line.
@@ -326,11 +325,9 @@ impl Span {
 
     #[inline]
     fn header_in(self, head: &[u8], encoding: HeaderEncoding) -> Option<Header<'_>> {
-        if self.is_malformed() {
-            return None;
-        }
+        // The colon of a malformed line is beyond its end.
         let line = head.get(self.start as usize..self.end as usize)?;
-        let (name, value) = line.split_at_checked(self.colon.checked_sub(self.start)? as usize)?;
+        let (name, value) = line.split_at_checked(self.colon.wrapping_sub(self.start) as usize)?;
         let (_, value) = value.split_first()?;
         Some(Header { line, name, value, encoding })
     }

@@ -159,21 +159,25 @@ pub(crate) fn decimal(value: &[u8]) -> Option<u64> {
 
 /// Writes a number in decimal at the end of `out`, and returns how many bytes stay unused before it.
 ///
-/// Digits that do not fit are left out.
+/// `out` must have room for an even number of digits: the byte before an odd number of them becomes `0`.
 #[inline]
 pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
-    let mut rest = number;
-    let mut unused = out.len();
-    for digit in out.iter_mut().rev() {
-        let [units, ..] = (rest % 10).to_le_bytes();
-        *digit = b'0' + units;
-        unused -= 1;
-        rest /= 10;
-        if rest == 0 {
-            break;
+    // Two digits for each division.
+    const PAIRS: &[u8; 200] = b"\
+        00010203040506070809101112131415161718192021222324\
+        25262728293031323334353637383940414243444546474849\
+        50515253545556575859606162636465666768697071727374\
+        75767778798081828384858687888990919293949596979899";
+    let (mut rest, mut unused) = (number, out);
+    while let Some((before, digits)) = unused.split_last_chunk_mut::<2>() {
+        let at = 2 * (rest % 100) as usize;
+        digits.copy_from_slice(PAIRS.get(at..at + 2).unwrap_or(b"00"));
+        if rest < 100 {
+            return before.len() + usize::from(rest < 10);
         }
+        (rest, unused) = (rest / 100, before);
     }
-    unused
+    0
 }
 
 /// Removes the blanks at the start of `value`.
@@ -264,6 +268,15 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_number_is_written_as_display_writes_it(bits in any::<u64>(), shift in 0..64) {
+            for number in (0..=101).chain([bits >> shift, u64::MAX]) {
+                let mut digits = [0; 20];
+                let unused = write_decimal(number, &mut digits);
+                prop_assert_eq!(&digits[unused..], alloc::format!("{number}").into_bytes());
+            }
+        }
+
         #[test]
         fn unescape_undoes_escape(text in "[\\\\:\r\n\u{e9}a-d]{0,40}", cr in any::<bool>()) {
             let escapes = if cr { EscapeRules::V1_2 } else { EscapeRules::V1_1 };

@@ -36,7 +36,8 @@ pub struct Delivery {
     pub(super) ack_id: Option<SharedStr>,
     /// A body that was copied, then the tails. It is not split, because that would cost an allocation.
     pub(super) buffer: Bytes,
-    tails: Tails,
+    /// For 1.0, 1.1 and 1.2. They are the same bytes unless a header needs an escape.
+    tails: [Tail; 3],
     /// The length of the body in a buffer below [`SHARE_FROM`]. Any other body is `body`.
     copied_len: usize,
     pub(super) body: Bytes,
@@ -45,20 +46,12 @@ pub struct Delivery {
 }
 
 /// The head of a MESSAGE from `destination` on, which is the same for every subscription.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Tail {
-    /// Where it is in the buffer.
+    /// Where it is in the buffer. Empty: the version cannot carry the destination.
     pub(super) range: Range<usize>,
     /// How many headers were left out because the version cannot carry them.
     pub(super) dropped: usize,
-}
-
-#[derive(Clone, Debug)]
-enum Tails {
-    /// No header needs an escape: nearly always.
-    Same(Tail),
-    /// For 1.0, 1.1 and 1.2. `None`: the version cannot carry the destination.
-    PerVersion([Option<Tail>; 3]),
 }
 
 /// Builds a [`Delivery`].
@@ -93,7 +86,8 @@ const COPIED: usize = 64 << 10;
 
 impl Delivery {
     /// Starts a message with that destination.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
         let destination = destination.as_ref().as_bytes();
         let mut builder = DeliveryBuilder::new(&[], destination.len() + HEADERS_LEN);
@@ -127,7 +121,7 @@ impl Delivery {
         };
         match headers.find(name::DESTINATION) {
             Some(destination) => builder.push_relayed(destination),
-            None => builder.push(name::DESTINATION.as_bytes(), b""),
+            None => builder.buffer.extend_from_slice(b"destination:\n"),
         }
         for header in headers.iter().filter(|header| !name::is_of_session(header.raw_name())) {
             builder.push_relayed(header);
@@ -144,15 +138,16 @@ impl Delivery {
 
     pub(super) fn tail(&self, version: Version) -> Result<&Tail, EncodeError> {
         let tail = match (&self.tails, version) {
-            (Tails::Same(tail), _) => return Ok(tail),
-            (Tails::PerVersion([tail, _, _]), Version::V1_0)
-            | (Tails::PerVersion([_, tail, _]), Version::V1_1)
-            | (Tails::PerVersion([_, _, tail]), Version::V1_2) => tail,
+            ([tail, _, _], Version::V1_0)
+            | ([_, tail, _], Version::V1_1)
+            | ([_, _, tail], Version::V1_2) => tail,
         };
-        tail.as_ref().ok_or_else(|| EncodeError::Unrepresentable {
-            name: name::DESTINATION.into(),
-            command: Command::Message,
-            version,
+        Some(tail).filter(|tail| !tail.range.is_empty()).ok_or_else(|| {
+            EncodeError::Unrepresentable {
+                name: name::DESTINATION.into(),
+                command: Command::Message,
+                version,
+            }
         })
     }
 
@@ -250,7 +245,11 @@ impl DeliveryBuilder {
 
     /// The message.
     #[must_use]
-    #[inline]
+    #[inline(always)]
+    #[expect(
+        clippy::inline_always,
+        reason = "builder and message are large, and a call would move both"
+    )]
     pub fn build(self) -> Delivery {
         let start = self.lines_start();
         let Self { mut buffer, is_plain, message_id, ack_id, content_length, body } = self;
@@ -264,9 +263,9 @@ impl DeliveryBuilder {
         let is_text = content.is_ascii() || core::str::from_utf8(content).is_ok();
         let tails = if is_plain {
             end_head(&mut buffer, length);
-            Tails::Same(Tail { range: start..buffer.len(), dropped: 0 })
+            core::array::from_fn(|_| Tail { range: start..buffer.len(), dropped: 0 })
         } else {
-            Tails::PerVersion(write_tails(&mut buffer, start, length))
+            write_tails(&mut buffer, start, length).map(Option::unwrap_or_default)
         };
         // `Bytes` takes a full vector without another allocation.
         buffer.resize(buffer.capacity(), 0);
@@ -286,7 +285,8 @@ impl DeliveryBuilder {
         }
     }
 
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a constant name needs no check")]
     fn push(&mut self, name: &[u8], value: &[u8]) {
         let needed = name.len() + value.len() + END_LEN;
         if self.buffer.capacity() - self.buffer.len() < needed {
@@ -312,8 +312,13 @@ impl DeliveryBuilder {
                 self.buffer.extend_from_slice(line);
                 self.buffer.push(b'\n');
             }
-            _ => self.push(&header.name_bytes(), &header.value_bytes()),
+            _ => self.push_unescaped(header),
         }
+    }
+
+    #[cold]
+    fn push_unescaped(&mut self, header: Header<'_>) {
+        self.push(&header.name_bytes(), &header.value_bytes());
     }
 
     /// Keeps even what no version can carry: `build` counts it, or names it in an error.
@@ -390,7 +395,8 @@ fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Op
 }
 
 /// Writes what is behind the headers, in every version alike.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "the vector stays in registers")]
 fn end_head(bytes: &mut Vec<u8>, length: Option<usize>) {
     let mut head = HeadWriter::resume(bytes, Command::Message, Version::V1_2);
     if let Some(length) = length {

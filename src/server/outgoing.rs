@@ -206,7 +206,8 @@ impl<I: Instant, T> Server<I, T> {
         if ack_id.is_some_and(|id| self.deliveries.with_ack_id(id.as_bytes()).is_some()) {
             return Err(UsageError::DuplicateAckId.into());
         }
-        if (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack) {
+        let makes_id = (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack);
+        if self.deliveries.has_chosen_ids() && makes_id {
             self.deliveries.skip_chosen_ids(is_auto);
         }
 

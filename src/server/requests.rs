@@ -27,13 +27,15 @@ pub(super) enum Accepted<T> {
     Send,
     Subscribe(SubscriptionId, AckMode),
     Unsubscribe(SubscriptionId),
-    Acknowledge(Receiver, Vec<UnackedDelivery<T>>),
+    Ack(Receiver, Vec<UnackedDelivery<T>>),
+    Nack(Receiver, Vec<UnackedDelivery<T>>),
     Commit(SharedStr, Vec<TransactionOperation<T>>),
     Disconnect,
 }
 
 impl<T> Accepted<T> {
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call would copy the frame once more")]
     pub(super) fn into_event(self, frame: Frame, mut responder: Responder) -> Event<T> {
         match self {
             Self::Send => Event::Send { frame: SendFrame { frame }, responder },
@@ -47,21 +49,14 @@ impl<T> Accepted<T> {
             Self::Unsubscribe(subscription) => {
                 Event::Unsubscribe { frame: UnsubscribeFrame { frame, subscription }, responder }
             }
-            Self::Acknowledge(Receiver { subscription, scope, .. }, deliveries) => {
-                if frame.command() == Command::Ack {
-                    Event::Ack {
-                        frame: AckFrame { frame, subscription, scope },
-                        deliveries,
-                        responder,
-                    }
-                } else {
-                    Event::Nack {
-                        frame: AckFrame { frame, subscription, scope },
-                        deliveries,
-                        responder,
-                    }
-                }
+            Self::Ack(Receiver { subscription, scope, .. }, deliveries) => {
+                Event::Ack { frame: AckFrame { frame, subscription, scope }, deliveries, responder }
             }
+            Self::Nack(Receiver { subscription, scope, .. }, deliveries) => Event::Nack {
+                frame: AckFrame { frame, subscription, scope },
+                deliveries,
+                responder,
+            },
             Self::Commit(transaction, operations) => {
                 Event::Commit { transaction, operations, responder }
             }
@@ -143,7 +138,7 @@ impl<I: Instant, T> Server<I, T> {
     }
 
     fn send(&mut self, frame: &Frame) -> Outcome<T> {
-        destination(frame)?;
+        check_destination(frame)?;
         let Some(transaction) = header(frame, name::TRANSACTION) else {
             return Ok(Some(Accepted::Send));
         };
@@ -154,7 +149,8 @@ impl<I: Instant, T> Server<I, T> {
 
     fn subscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
         let dialect = self.dialect;
-        let destination = SharedStr::new(&destination(frame)?.value());
+        check_destination(frame)?;
+        let destination = SharedStr::new(&required(frame, name::DESTINATION)?);
         let id = frame.headers().find(name::ID);
         let is_empty = id.is_some_and(|id| id.raw_value().is_empty());
         let is_missing = id.is_none() || (is_empty && !dialect.empty_subscription_id.accepts());
@@ -236,10 +232,14 @@ impl<I: Instant, T> Server<I, T> {
             }
         };
         let (Some(transaction), Some(number)) = (transaction, number) else {
-            let (receiver, settled) =
-                self.deliveries.settle(named).ok_or(ProtocolError::UnknownDelivery)?;
+            let Some((receiver, settled)) = self.deliveries.settle(named) else {
+                return Err(ProtocolError::UnknownDelivery);
+            };
             self.forget_finished(receiver.subscription);
-            return Ok(Some(Accepted::Acknowledge(receiver, settled)));
+            return Ok(Some(match command {
+                Command::Ack => Accepted::Ack(receiver, settled),
+                _ => Accepted::Nack(receiver, settled),
+            }));
         };
         self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
         let (Receiver { subscription, scope, .. }, hold) =
@@ -370,10 +370,11 @@ fn required<'a>(frame: &'a Frame, name: &'static str) -> Result<Cow<'a, str>, Pr
     header(frame, name).ok_or_else(|| missing(frame, name))
 }
 
-/// The destination, which must not be empty.
-fn destination(frame: &Frame) -> Result<Header<'_>, ProtocolError> {
+/// Refuses a destination that is missing or empty.
+#[inline]
+fn check_destination(frame: &Frame) -> Result<(), ProtocolError> {
     match frame.headers().find(name::DESTINATION) {
-        Some(header) if !header.raw_value().is_empty() => Ok(header),
+        Some(header) if !header.raw_value().is_empty() => Ok(()),
         Some(_) => Err(ProtocolError::invalid_header(frame, name::DESTINATION)),
         None => Err(missing(frame, name::DESTINATION)),
     }

@@ -204,7 +204,7 @@ impl<I: Instant> Connection<I> {
             // After a failed write, the peer may never have got the question.
             return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
         }
-        self.clock.is_overdue(Timer::Silence).then_some(CloseReason::PeerSilent)
+        if self.clock.is_overdue(Timer::Silence) { Some(CloseReason::PeerSilent) } else { None }
     }
 
     /// How the stream of the peer has ended, if it has.

@@ -74,7 +74,8 @@ impl Inbox {
     }
 
     /// Finds the next frame; `None`: no whole frame has come.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the result is large, and matched at once")]
     pub(super) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
         let found = self.decoder.find_frame();
         if let Ok(Some(_)) = found {

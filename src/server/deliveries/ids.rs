@@ -174,6 +174,7 @@ impl<T> Search<'_, T> {
 
 impl<T> Deliveries<T> {
     /// The unacknowledged delivery with that `ack` id.
+    #[inline]
     pub(in crate::server) fn with_ack_id(&self, id: &[u8]) -> Option<Index> {
         if let Some(index) = self.chosen.as_ref().and_then(|it| it.with_ack_id(id)) {
             return Some(index);
@@ -212,6 +213,7 @@ impl<T> Deliveries<T> {
         }
     }
 
+    #[inline]
     fn open(&self, index: Index) -> Option<Open> {
         let Self { entries, lists, .. } = self;
         let entry = entries.get(index)?;
@@ -248,15 +250,21 @@ impl MadeId {
 
     #[inline]
     pub(super) fn new(tag: u64, index: Option<Index>) -> Self {
-        let mut bytes = [b'-'; Self::MAX_LEN];
-        let (prefix, end) = match index {
-            Some(index) => (ACK_PREFIX, text::write_decimal(index.into(), &mut bytes) - 1),
-            None => (CONSUMED_PREFIX, Self::MAX_LEN),
+        let mut bytes = [0; Self::MAX_LEN];
+        let mut write_before = |end: usize, sign: u8, number: u64| {
+            let start = text::write_decimal(number, bytes.get_mut(..end).unwrap_or_default()) - 1;
+            if let Some(first) = bytes.get_mut(start) {
+                *first = sign;
+            }
+            start
         };
-        let start = text::write_decimal(tag, bytes.get_mut(..end).unwrap_or_default()) - 1;
-        if let Some(first) = bytes.get_mut(start) {
-            *first = prefix;
-        }
+        let start = match index {
+            Some(index) => {
+                let hyphen = write_before(Self::MAX_LEN, b'-', index.into());
+                write_before(hyphen, ACK_PREFIX, tag)
+            }
+            None => write_before(Self::MAX_LEN, CONSUMED_PREFIX, tag),
+        };
         Self { bytes, start }
     }
 
@@ -283,6 +291,7 @@ fn parse_consumed(id: &str) -> Option<u64> {
 }
 
 /// The number and the index in a `message-id` that a session made.
+#[inline]
 fn parse(id: &[u8]) -> Option<(u64, Index)> {
     let (tag, [b'-', index @ ..]) = number(id)? else { return None };
     match number(index)? {
@@ -291,16 +300,21 @@ fn parse(id: &[u8]) -> Option<(u64, Index)> {
     }
 }
 
-/// The number at the start of `text` in the form that [`MadeId`] writes, and what is behind it. An id
-/// with a leading zero was chosen by the application.
+/// The number at the start of `text` in the form that [`MadeId`] writes, and what is behind it. A zero
+/// ends at once: an id with a leading zero was chosen by the application.
+#[inline]
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
-    let (mut number, mut len) = (0u64, 0);
-    for digit in text.iter().map(|byte| byte.wrapping_sub(b'0')).take_while(|digit| *digit < 10) {
-        number = number.checked_mul(10)?.checked_add(digit.into())?;
-        len += 1;
+    let [first @ b'0'..=b'9', rest @ ..] = text else { return None };
+    let (mut number, mut rest) = (u64::from(first - b'0'), rest);
+    if number == 0 {
+        return Some((0, rest));
     }
-    let is_made = len == 1 || (len > 1 && !text.starts_with(b"0"));
-    is_made.then_some((number, text.get(len..)?))
+    while let [digit @ b'0'..=b'9', behind @ ..] = rest {
+        number = number.wrapping_mul(10).wrapping_add(u64::from(digit & 0x0f));
+        rest = behind;
+    }
+    // Up to 19 digits cannot overflow, and no session makes more deliveries.
+    (text.len() - rest.len() < 20).then_some((number, rest))
 }
 
 /// The ids that the application chose for one delivery. `None`: the session makes the id.
@@ -468,7 +482,7 @@ mod tests {
         for (tag, index, text) in [
             (1, 0, "1-0"),
             (90, 305, "90-305"),
-            (u64::MAX, Index::MAX, "18446744073709551615-4294967295"),
+            (9_999_999_999_999_999_999, Index::MAX, "9999999999999999999-4294967295"),
         ] {
             let id = MadeId::new(tag, Some(index));
             assert_eq!(id.message_id(), text.as_bytes());

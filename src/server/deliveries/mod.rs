@@ -175,9 +175,12 @@ impl<T> Deliveries<T> {
         MadeId::new(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
     }
 
+    pub(super) fn has_chosen_ids(&self) -> bool {
+        self.chosen.is_some()
+    }
+
     /// Skips numbers until the ids of the next delivery differ from those that the application chose for
     /// open deliveries: it may have them from another session of this crate.
-    #[inline]
     pub(super) fn skip_chosen_ids(&mut self, is_auto: bool) {
         let Some(chosen) = &self.chosen else { return };
         while chosen.collides_with(&self.next_id(is_auto)) {
@@ -239,8 +242,8 @@ impl<T> Deliveries<T> {
     /// Settles what a transaction held. That is nothing if it was released since.
     pub(super) fn commit(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         let settled = self.remove(hold.list, |list| {
-            let held = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
-            let unlinked = held.unwrap_or_default().into_vec();
+            let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
+            let unlinked = taken.unwrap_or_default().into_vec();
             Covered { unlinked, chain: Chain { next: None, last_tag: 0 } }
         });
         settled.map_or_else(Vec::new, |(_, settled)| settled)
@@ -318,16 +321,17 @@ impl<T> Deliveries<T> {
         let Covered { unlinked, mut chain } = choose(list);
         let (mut unlinked, mut removed) =
             (unlinked.iter().copied(), Vec::with_capacity(unlinked.len() + 1));
-        let receiver @ Receiver { subscription, .. } = list.receiver;
+        let subscription = list.receiver.subscription;
         while let Some((_, index)) =
             unlinked.next().or_else(|| list.unlink_next(&mut chain, &mut self.entries))
         {
             let Some(Entry { tag, ids, value, .. }) = self.entries.remove(index) else { continue };
             if let Some(chosen) = &mut self.chosen {
-                chosen.remove(ids, receiver, tag, self.remembered);
+                chosen.remove(ids, list.receiver, tag, self.remembered);
             }
             removed.push(UnackedDelivery { tag: DeliveryTag(tag), subscription, value });
         }
+        let receiver = list.receiver;
         list.len -= removed.len();
         if list.len == 0 {
             self.lists.remove(&key);
@@ -372,7 +376,8 @@ impl List {
     }
 
     /// Takes the first delivery of `chain` out of the list.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "it is most of the work for each settled delivery")]
     fn unlink_next<T>(
         &mut self,
         chain: &mut Chain,
