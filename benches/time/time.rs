@@ -5,7 +5,9 @@
 
 #![expect(clippy::expect_used, clippy::panic, reason = "a bench may panic")]
 
+#[path = "../corpus/mod.rs"]
 mod corpus;
+#[path = "../sessions/mod.rs"]
 mod sessions;
 
 use core::hint::black_box;
