@@ -1,17 +1,11 @@
 //! `data/clauses.tsv` names tests that exist, and tests cite clauses that it has.
 //! `data/README.md` documents the format.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test may panic where it sets things up")]
+#![cfg(test)]
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-
-#[derive(Debug)]
-struct Row {
-    versions: String,
-    tests: Vec<String>,
-}
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -22,8 +16,8 @@ fn text(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The rows by the ids of their clauses.
-fn table() -> HashMap<String, Row> {
+/// The tests of each clause, by its id.
+fn table() -> HashMap<String, Vec<String>> {
     let mut table = HashMap::new();
     for (line, number) in text("tests/data/clauses.tsv").lines().zip(1..).skip(1) {
         let place = format!("tests/data/clauses.tsv:{number}");
@@ -32,8 +26,9 @@ fn table() -> HashMap<String, Row> {
         };
         assert!(parts(id).is_some(), "{place}: {id:?} is no id like HB-007");
         let tests = tests.split(", ").map(str::to_owned).collect();
-        let row = Row { versions: versions.to_owned(), tests };
-        assert!(table.insert(id.to_owned(), row).is_none(), "{place}: {id} is there twice");
+        let known = |version: &str| matches!(version, "1.0" | "1.1" | "1.2");
+        assert!(versions == "all" || versions.split(", ").all(known), "{place}: {versions}");
+        assert!(table.insert(id.to_owned(), tests).is_none(), "{place}: {id} is there twice");
     }
     assert!(table.len() > 250, "{}", table.len());
     table
@@ -66,22 +61,6 @@ fn clauses(text: &str) -> Vec<String> {
     clauses
 }
 
-/// The functions of a file that are tests.
-fn tests(source: &str) -> HashSet<&str> {
-    let mut tests = HashSet::new();
-    let mut is_test = false;
-    for line in source.lines().map(str::trim) {
-        if line == "#[test]" {
-            is_test = true;
-        } else if let Some(rest) = line.strip_prefix("fn ") {
-            if core::mem::take(&mut is_test) {
-                tests.extend(rest.split('(').next());
-            }
-        }
-    }
-    tests
-}
-
 fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -98,8 +77,8 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 #[test]
 fn each_clause_is_shown_by_tests_that_are_there() {
     let vectors = text("tests/data/codec-vectors.jsonl");
-    for (id, row) in table() {
-        for test in row.tests {
+    for (id, tests) in table() {
+        for test in tests {
             if test == "vectors" {
                 assert!(vectors.contains(&format!("\"id\": \"{id}")), "{id} has no vector");
                 continue;
@@ -107,17 +86,13 @@ fn each_clause_is_shown_by_tests_that_are_there() {
             let (file, name) = test.split_once("::").unwrap_or_else(|| panic!("{id}: {test:?}"));
             let directory = if file.starts_with("src/") { "" } else { "tests" };
             let source = text(Path::new(directory).join(file).with_extension("rs"));
-            assert!(tests(&source).contains(name), "{id}: there is no test {test}");
+            let mut functions =
+                source.split("#[test]").skip(1).filter_map(|it| it.split_once("fn "));
+            assert!(
+                functions.any(|(_, it)| it.split('(').next() == Some(name)),
+                "{id}: there is no test {test}"
+            );
         }
-    }
-}
-
-#[test]
-fn each_clause_is_of_some_version() {
-    for (id, row) in table() {
-        let known = |version: &str| matches!(version, "1.0" | "1.1" | "1.2");
-        let is_sound = row.versions == "all" || row.versions.split(", ").all(known);
-        assert!(is_sound, "{id}: {}", row.versions);
     }
 }
 

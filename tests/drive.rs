@@ -13,14 +13,14 @@
 )]
 
 use std::io::Write;
-use std::net::TcpListener;
 use std::sync::mpsc;
 
 use stomp_proto::codec::Limits;
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::{Client, ClientConfig, HeartBeat, Server, ServerConfig, client, server};
 use stomp_test::peer::{
-    LEAVES, LIMIT, Leave, POINTS, Point, assert_ended, leave, play, read_frame,
+    LEAVES, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
+    sockets,
 };
 
 include!("../src/guide/drive.rs");
@@ -132,23 +132,6 @@ fn server_is_left(point: Point, how: Leave) {
     }
 }
 
-fn assert_reason(reason: &str, point: Point, how: Leave, case: &str) {
-    const EOF: &str = "peer closed the connection";
-    // The end of a stream in the middle of a frame.
-    const CUT_OFF: &str = "protocol error: stream ended inside a frame";
-    const LOST: &str = "connection was lost";
-    let reasons: &[&str] = match how {
-        Leave::Close | Leave::HalfClose if point == Point::MidFrame => &[CUT_OFF],
-        // A socket that is closed with input unread resets the connection.
-        Leave::Close => &[EOF, LOST],
-        Leave::Reset => &[LOST],
-        Leave::HalfClose => &[EOF],
-        Leave::Silence if point < Point::Connected => &["peer did not answer in time"],
-        Leave::Silence => &["peer fell silent"],
-    };
-    assert!(reasons.iter().any(|it| reason.starts_with(it)), "{case}: {reason}");
-}
-
 /// Sends `body`, and disconnects when that is confirmed; how the session has ended.
 fn run_client(socket: TcpStream, body: &[u8]) -> String {
     let config = ClientConfig::new("h").heart_beat(HEART_BEAT).limits(limits());
@@ -193,12 +176,4 @@ fn limits() -> Limits {
     limits.connect_timeout = Duration::from_secs(1);
     limits.close_timeout = Duration::from_secs(1);
     limits
-}
-
-/// Both ends of a connection.
-fn sockets() -> (TcpStream, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let near = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let (far, _) = listener.accept().unwrap();
-    (near, far)
 }

@@ -3,12 +3,13 @@
 //! Every sequence is played on a server of its own, whether another has led to the same state or not:
 //! what the server remembers may differ although the model does not.
 
-#![expect(clippy::expect_used, reason = "a test may panic where it sets things up")]
+#![cfg(test)]
 
 use std::thread;
 
 use stomp_proto::server::{ConnectResponse, Delivery, Dialect};
 use stomp_proto::{AckMode, Version};
+use stomp_test::end::End;
 use stomp_test::model::{Ids, Model, Outcome, State, What};
 use stomp_test::server_end::{ServerEnd, speaking};
 use stomp_test::{PRESETS, V1_0, V1_1, V1_2};

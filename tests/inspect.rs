@@ -98,6 +98,9 @@ connection probe/12 (ws)
               [2 bytes] no
 ";
     assert_eq!(inspect(&["-"], TWO_CONNECTIONS), ended(Broken, shown.trim_start_matches('\n')));
+    let (_, json) = inspect(&["--json", "-"], TWO_CONNECTIONS).unwrap();
+    let headings: Vec<_> = json.lines().step_by(5).collect();
+    assert_eq!(headings, [r#"{"connection":"probe/10"}"#, r#"{"connection":"probe/12"}"#]);
 }
 
 #[test]
@@ -124,21 +127,30 @@ fn people_get_no_credential_however_it_is_written() {
 
 #[test]
 fn machines_get_a_line_for_a_frame_a_run_of_eols_and_an_error() {
-    assert_json(
-        &["-"],
-        "SEND\ndestination:/q\n\nhi\0",
-        Sound,
-        &[
-            r#"{"from":"client","command":"SEND","headers":[["destination","/q"]],"body":"hi","body_len":2}"#,
-        ],
-    );
-    assert_json(&["--from", "server", "-"], "\n\r\n\n", Sound, &[r#"{"from":"server","eols":3}"#]);
-    assert_json(
-        &["--version", "1.2", "-"],
-        "SEND\nkey:12345678\\t\n\n\0",
-        Broken,
-        &[r#"{"from":"client","error":"InvalidEscape","offset":17}"#],
-    );
+    let sent = r#""command":"SEND","headers":[["destination","/q"]],"body":"hi","body_len":2"#;
+    let kept = r#""command":"SEND","headers":[],"body":"","body_len":0,"malformed":["no colon"]"#;
+    let (malformed, rejected) = ("SEND\nno colon\n\n\0", r#""error":"MissingColon","offset":13"#);
+    for (option, bytes, from, fields) in [
+        ("--", "SEND\ndestination:/q\n\nhi\0", "client", sent),
+        ("--from=server", "\n\r\n\n", "server", r#""eols":3"#),
+        ("--version=1.2", "SEND\nk:\\t\n\n\0", "client", r#""error":"InvalidEscape","offset":7"#),
+        ("--", "SEND\n\nhi", "client", r#""error":"Truncated","offset":8"#),
+        ("--", malformed, "client", rejected),
+        ("--from=client", malformed, "client", rejected),
+        ("--from=server", malformed, "server", kept),
+    ] {
+        let verdict = if fields.contains("error") { Broken } else { Sound };
+        assert_json(&[option, "-"], bytes, verdict, &[&format!(r#"{{"from":"{from}",{fields}}}"#)]);
+    }
+    let error = r#"{"from":"client","error":"TooManyEols","offset":64}"#;
+    assert_json(&["-"], "\n".repeat(65), Broken, &[r#"{"from":"client","eols":64}"#, error]);
+}
+
+/// What people get for these reads of one connection, with single blanks and in one line.
+fn timeline(reads: &[&str]) -> String {
+    let file = format!("connection 1 tcp\n{}\n", reads.join("\n"));
+    let (_, shown) = inspect(&["-"], file).unwrap_or_else(|trouble| (Broken, trouble));
+    shown.lines().skip(1).flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -163,123 +175,57 @@ fn machines_get_times_malformed_lines_and_credentials_too() {
 }
 
 #[test]
-fn machines_get_the_name_of_each_connection() {
-    assert_json(
-        &["-"],
-        TWO_CONNECTIONS,
-        Broken,
-        &[
-            r#"{"connection":"probe/10"}"#,
-            r#"{"from":"client","command":"CONNECT","headers":[],"body":"","body_len":0,"at_ms":5}"#,
-            r#"{"from":"client","command":"SEND","headers":[["k","v"]],"body":"","body_len":0,"at_ms":5}"#,
-            r#"{"from":"server","command":"CONNECTED","headers":[],"body":"","body_len":0,"at_ms":9}"#,
-            r#"{"from":"client","error":"Truncated","offset":27,"at_ms":12}"#,
-            r#"{"connection":"probe/12"}"#,
-            r#"{"from":"client","command":"STOMP","headers":[["accept-version","1.2"]],"body":"","body_len":0,"at_ms":5}"#,
-            r#"{"from":"server","command":"ERROR","headers":[],"body":"no","body_len":2,"at_ms":6}"#,
-        ],
-    );
-}
-
-#[test]
 fn runs_of_eols_end_with_a_frame_of_either_end() {
-    assert_json(
-        &["-"],
-        "# STOMP transcript\nconnection 1 tcp\n\
-         1 s2c CONNECTED\\n\\n\\x00\\n\n\
-         2 c2s CONNECT\\n\\n\\x00\n\
-         3 s2c \\n\n\
-         4 s2c RECEIPT\\n\\n\\x00\n\
-         5 s2c \\n\n",
-        Sound,
-        &[
-            r#"{"connection":"1"}"#,
-            r#"{"from":"server","command":"CONNECTED","headers":[],"body":"","body_len":0,"at_ms":1}"#,
-            r#"{"from":"server","eols":1,"at_ms":1}"#,
-            r#"{"from":"client","command":"CONNECT","headers":[],"body":"","body_len":0,"at_ms":2}"#,
-            r#"{"from":"server","eols":1,"at_ms":3}"#,
-            r#"{"from":"server","command":"RECEIPT","headers":[],"body":"","body_len":0,"at_ms":4}"#,
-            r#"{"from":"server","eols":1,"at_ms":5}"#,
-        ],
-    );
+    let reads = [
+        r"1 s2c CONNECTED\n\n\x00\n",
+        r"2 c2s CONNECT\n\n\x00",
+        r"3 s2c \n",
+        r"4 s2c RECEIPT\n\n\x00",
+        r"5 s2c \n",
+    ];
+    let shown =
+        "1 ms ← CONNECTED 1 ms ← 1 EOL 2 ms → CONNECT 3 ms ← 1 EOL 4 ms ← RECEIPT 5 ms ← 1 EOL";
+    assert_eq!(timeline(&reads), shown);
 }
 
 #[test]
 fn an_error_stops_its_direction_alone() {
-    assert_json(
-        &["-"],
-        "# STOMP transcript\nconnection 1 tcp\n\
-         1 c2s GET / HTTP/1.1\\n\n\
-         2 c2s \\n\n\
-         3 s2c ERROR\\n\\n\\x00\n",
-        Broken,
-        &[
-            r#"{"connection":"1"}"#,
-            r#"{"from":"client","error":"UnknownCommand","offset":0,"at_ms":1}"#,
-            r#"{"from":"server","command":"ERROR","headers":[],"body":"","body_len":0,"at_ms":3}"#,
-        ],
-    );
+    let shown = "1 ms → error: peer speaks HTTP, not STOMP, in line 2 of the input 3 ms ← ERROR";
+    assert_eq!(timeline(&[r"1 c2s GET / HTTP/1.1\n", r"2 c2s \n", r"3 s2c ERROR\n\n\x00"]), shown);
+    let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
+    assert_json(&["-"], "GET / HTTP/1.1\n", Broken, &[error]);
 }
 
 #[test]
 fn a_client_that_is_never_connected_has_no_version() {
-    assert_json(
-        &["-"],
-        "# STOMP transcript\nconnection 1 tcp\n\
-         1 c2s CONNECT\\naccept-version:1.2\\n\\n\\x00SEND\\nk: a\\\\c\\n\\n\\x00\n",
-        Sound,
-        &[
-            r#"{"connection":"1"}"#,
-            r#"{"from":"client","command":"CONNECT","headers":[["accept-version","1.2"]],"body":"","body_len":0,"at_ms":1}"#,
-            r#"{"from":"client","command":"SEND","headers":[["k"," a\\c"]],"body":"","body_len":0,"at_ms":1}"#,
-        ],
-    );
+    let read = r"1 c2s CONNECT\naccept-version:1.2\n\n\x00SEND\nk: a\\c\n\n\x00";
+    let (verdict, shown) = inspect(&["--json", "-"], format!("connection 1 tcp\n{read}")).unwrap();
+    assert!(verdict == Sound && shown.contains(r#"[["k"," a\\c"]]"#), "{shown}");
 }
 
 #[test]
-fn a_given_version_holds_from_the_first_byte_on() {
-    for (version, value) in
-        [("pre", r" a\\nb"), ("1.0", r"a\\nb"), ("1.1", r" a\nb"), ("1.2", r" a\nb")]
-    {
-        let line = format!(
-            r#"{{"from":"client","command":"SEND","headers":[["k","{value}"]],"body":"","body_len":0}}"#
-        );
-        assert_json(&["--version", version, "-"], "SEND\nk: a\\nb\n\n\0", Sound, &[&line]);
-    }
-    // What the stream itself says does not count.
-    let connect = r#"{"from":"client","command":"CONNECT","headers":[["accept-version","1.2"]],"body":"","body_len":0}"#;
-    let send =
-        r#"{"from":"client","command":"SEND","headers":[["k","\\c"]],"body":"","body_len":0}"#;
-    let bytes = "CONNECT\naccept-version:1.2\n\n\0SEND\nk:\\c\n\n\0";
-    assert_json(&["--version", "pre", "-"], bytes, Sound, &[connect, send]);
-    assert_json(&["--version", "1.0", "-"], bytes, Sound, &[connect, send]);
-}
-
-#[test]
-fn without_a_given_version_the_stream_tells_it() {
-    for (first, value) in [
-        ("", r" a\\r"),
-        ("CONNECT\n\n\0", r"a\\r"),
-        ("CONNECT\naccept-version:1.2,1.0,9.9\n\n\0", r" a\r"),
-        ("STOMP\naccept-version:1.0,1.2\n\n\0", r" a\r"),
-        ("CONNECT\naccept-version:2.0\n\n\0", r" a\\r"),
-        ("CONNECTED\n\n\0", r"a\\r"),
-        ("CONNECTED\nversion:1.2\n\n\0", r" a\r"),
-        ("CONNECTED\nversion:2.0\n\n\0", r" a\\r"),
+fn the_version_is_the_given_one_or_else_that_of_the_stream() {
+    let connect = "CONNECT\naccept-version:1.2\n\n\0";
+    for (option, first, value) in [
+        ("--version=pre", "", r" a\\n"),
+        ("--version=1.0", "", r"a\\n"),
+        ("--version=1.1", "", r" a\n"),
+        ("--version=1.2", "", r" a\n"),
+        ("--version=pre", connect, r" a\\n"),
+        ("--version=1.0", connect, r"a\\n"),
+        ("--", "", r" a\\r"),
+        ("--", "CONNECT\n\n\0", r"a\\r"),
+        ("--", "CONNECT\naccept-version:1.2,1.0,9.9\n\n\0", r" a\r"),
+        ("--", "STOMP\naccept-version:1.0,1.2\n\n\0", r" a\r"),
+        ("--", "CONNECT\naccept-version:2.0\n\n\0", r" a\\r"),
+        ("--", "CONNECTED\n\n\0", r"a\\r"),
+        ("--", "CONNECTED\nversion:1.2\n\n\0", r" a\r"),
+        ("--", "CONNECTED\nversion:2.0\n\n\0", r" a\\r"),
     ] {
-        let (_, shown) = inspect(&["--json", "-"], format!("{first}SEND\nk: a\\r\n\n\0")).unwrap();
-        assert!(shown.contains(&format!(r#"[["k","{value}"]]"#)), "{first:?} {shown}");
+        let bytes = format!("{first}SEND\nk: a\\{}\n\n\0", value.chars().last().unwrap());
+        let (_, shown) = inspect(&["--json", option, "-"], bytes).unwrap();
+        assert!(shown.contains(&format!(r#"[["k","{value}"]]"#)), "{option} {first:?} {shown}");
     }
-}
-
-#[test]
-fn from_decides_over_malformed_header_lines() {
-    let send = "SEND\nno colon\n\n\0";
-    let rejected = r#"{"from":"client","error":"MissingColon","offset":13}"#;
-    assert_json(&["-"], send, Broken, &[rejected]);
-    assert_json(&["--from=client", "-"], send, Broken, &[rejected]);
-    let kept = r#"{"from":"server","command":"SEND","headers":[],"body":"","body_len":0,"malformed":["no colon"]}"#;
-    assert_json(&["--from=server", "-"], send, Sound, &[kept]);
 }
 
 /// A client reads more header lines than a server, and so does who looks at what it was sent.
@@ -313,19 +259,6 @@ fn without_from_the_first_command_tells_the_sender() {
 }
 
 #[test]
-fn a_stream_that_ends_inside_a_frame_is_an_error() {
-    let truncated = r#"{"from":"client","error":"Truncated","offset":8}"#;
-    assert_json(&["-"], "SEND\n\nhi", Broken, &[truncated]);
-}
-
-#[test]
-fn the_name_of_an_error_is_printed_without_its_fields() {
-    let eols = r#"{"from":"client","eols":64}"#;
-    let error = r#"{"from":"client","error":"TooManyEols","offset":64}"#;
-    assert_json(&["-"], "\n".repeat(65), Broken, &[eols, error]);
-}
-
-#[test]
 fn people_get_no_character_that_misleads() {
     let misleading = "a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
     let shown = r"a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
@@ -356,49 +289,32 @@ fn machines_get_misleading_characters_in_escapes_of_json() {
 
 #[test]
 fn files_of_another_kind_get_a_hint() {
-    let extract = "packets, not a stream; take the stream out of it with \
-                   tshark -r FILE -q -z follow,tcp,raw,0 | inspect -";
-    let pcapng = b"\n\r\r\n\x1c\0\0\0\x4d\x3c\x2b\x1a\x01\0\0\0\xff\xff\xff\xff\xff\xff";
-    let swapped = b"\n\r\r\n\0\0\0\x1c\x1a\x2b\x3c\x4d\0\x01\0\0\xff\xff\xff\xff\xff\xff";
-    for (start, said) in [
-        (&b"\xd4\xc3\xb2\xa1\x02\0"[..], format!("a pcap file: {extract}")),
-        (b"\xa1\xb2\xc3\xd4\0\x02", format!("a pcap file: {extract}")),
-        (b"\x4d\x3c\xb2\xa1\x02\0", format!("a pcap file: {extract}")),
-        (b"\xa1\xb2\x3c\x4d\0\x02", format!("a pcap file: {extract}")),
-        (b"\x34\xcd\xb2\xa1\x02\0", format!("a pcap file: {extract}")),
-        (b"\xa1\xb2\xcd\x34\0\x02", format!("a pcap file: {extract}")),
-        (pcapng, format!("a pcapng file: {extract}")),
-        (swapped, format!("a pcapng file: {extract}")),
-        (b"snoop\0\0\0", format!("a snoop file: {extract}")),
-        (b"\x1f\x8b\x08", "compressed by gzip: try gzip -dc FILE | inspect -".into()),
-        (b"\x28\xb5\x2f\xfd", "compressed by zstd: try zstd -dc FILE | inspect -".into()),
-        (b"\xfd7zXZ\0", "compressed by xz: try xz -dc FILE | inspect -".into()),
-        (b"BZh9", "compressed by bzip2: try bzip2 -dc FILE | inspect -".into()),
-        (b"PK\x03\x04", "a zip file: try unzip -p FILE | inspect -".into()),
-        (
-            b"\xff\xfeS\0",
-            "text in UTF-16, and STOMP is UTF-8: try iconv -f UTF-16 -t UTF-8 FILE | inspect -"
-                .into(),
-        ),
-        (
-            b"\xef\xbb\xbfSEND\n",
-            "text with a byte order mark, which STOMP has none of: \
-             try tail -c +4 FILE | inspect -"
-                .into(),
-        ),
-    ] {
-        assert_eq!(inspect(&["-"], start), Err(format!("standard input is {said}")));
+    let assert_hint = |start: &[u8], kind: &str, command: &str| {
+        let said = format!("standard input is {kind} {command} | inspect -");
+        assert_eq!(inspect(&["-"], start), Err(said));
+    };
+    let assert_packets = |start: &[u8], kind| {
+        let kind = format!("a {kind} file: packets, not a stream; take the stream out of it with");
+        assert_hint(start, &kind, "tshark -r FILE -q -z follow,tcp,raw,0");
+    };
+    for bytes in [u32::to_le_bytes, u32::to_be_bytes] {
+        for magic in [0xa1b2_c3d4, 0xa1b2_3c4d, 0xa1b2_cd34] {
+            assert_packets(&[magic, 2].map(bytes).concat(), "pcap");
+        }
+        assert_packets(&[0x0a0d_0d0a, 28, 0x1a2b_3c4d, 1].map(bytes).concat(), "pcapng");
     }
+    assert_packets(b"snoop\0\0\0", "snoop");
+    assert_hint(b"\x1f\x8b\x08", "compressed by gzip:", "try gzip -dc FILE");
+    assert_hint(b"\x28\xb5\x2f\xfd", "compressed by zstd:", "try zstd -dc FILE");
+    assert_hint(b"\xfd7zXZ\0", "compressed by xz:", "try xz -dc FILE");
+    assert_hint(b"BZh9", "compressed by bzip2:", "try bzip2 -dc FILE");
+    assert_hint(b"PK\x03\x04", "a zip file:", "try unzip -p FILE");
+    let kind = "text in UTF-16, and STOMP is UTF-8:";
+    assert_hint(b"\xff\xfeS\0", kind, "try iconv -f UTF-16 -t UTF-8 FILE");
+    let kind = "text with a byte order mark, which STOMP has none of:";
+    assert_hint(b"\xef\xbb\xbfSEND\n", kind, "try tail -c +4 FILE");
     // Line ends in front of a frame are STOMP, though a pcapng file starts with them.
-    assert_json(
-        &["-"],
-        "\n\r\nSEND\n\n\0",
-        Sound,
-        &[
-            r#"{"from":"client","eols":2}"#,
-            r#"{"from":"client","command":"SEND","headers":[],"body":"","body_len":0}"#,
-        ],
-    );
+    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), ended(Sound, "→ 2 EOLs\n→ SEND\n"));
 }
 
 #[test]
@@ -550,6 +466,7 @@ fn help_is_printed_at_once() {
 
 #[test]
 fn wrong_usage_is_said_in_one_line() {
+    let both = "--from and --version are not for transcripts, which tell both";
     for (args, said) in [
         (&[][..], "no FILE given, see --help"),
         (&["a", "b"], "unexpected argument \"b\""),
@@ -558,14 +475,8 @@ fn wrong_usage_is_said_in_one_line() {
         (&["a", "--version"], "missing argument for option '--version'"),
         (&["--version", "1.3", "a"], "cannot parse argument \"1.3\": not 1.0, 1.1, 1.2 or pre"),
         (&["--from", "broker", "a"], "cannot parse argument \"broker\": not client or server"),
-        (
-            &["--from", "client", "-"],
-            "--from and --version are not for transcripts, which tell both",
-        ),
-        (
-            &["--version", "1.2", "-"],
-            "--from and --version are not for transcripts, which tell both",
-        ),
+        (&["--from", "client", "-"], both),
+        (&["--version", "1.2", "-"], both),
     ] {
         assert_eq!(inspect(args, SESSION), Err(said.to_owned()));
     }
@@ -609,7 +520,8 @@ fn transcripts_may_have_other_line_ends_and_every_escape() {
 fn a_reader_that_has_seen_enough_is_no_trouble() {
     for (kind, trouble) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
         for args in [&["-"][..], &["--json", "-"], &["--help"]] {
-            let ended = inspect::run(args, &mut SESSION.as_bytes(), &mut Closed(kind));
+            let ended =
+                inspect::run(args, &mut SESSION.as_bytes(), &mut stomp_test::peer::Failing(kind));
             assert_eq!(ended.is_err(), trouble, "{kind} {args:?}");
         }
     }
@@ -720,17 +632,4 @@ fn assert_json(args: &[&str], stdin: impl AsRef<[u8]>, verdict: Verdict, lines: 
     let args = [&["--json"], args].concat();
     let shown: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
     assert_eq!(inspect(&args, stdin), ended(verdict, &shown));
-}
-
-/// A closed or full output.
-struct Closed(ErrorKind);
-
-impl Write for Closed {
-    fn write(&mut self, _: &[u8]) -> io::Result<usize> {
-        Err(self.0.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Err(self.0.into())
-    }
 }

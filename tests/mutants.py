@@ -28,8 +28,7 @@ ROOT = Path(__file__).resolve().parent.parent
 WORK = ROOT / "target" / "mutants"
 TREE = WORK / "tree"
 # The suites with a virtual clock. On a real socket, a mutant makes a test wait for minutes.
-SUITES = """allocations client codec_properties credentials decode_errors destinations every_order field_cases
-    guide pair replay server transcripts vectors words""".split()
+SUITES = "allocations api client codec destinations every_order guide pair replay server transcripts".split()
 # Every run of a property has the same cases, and a failing case need not be the smallest.
 PROPERTIES = {"PROPTEST_RNG_SEED": "1", "PROPTEST_MAX_SHRINK_ITERS": "0", "PROPTEST_DISABLE_FAILURE_PERSISTENCE": "1"}
 PREDICATES = {b"all", b"any", b"filter", b"find", b"is_none_or", b"is_some_and", b"position", b"retain", b"take_if"}

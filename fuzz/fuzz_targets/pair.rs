@@ -5,19 +5,18 @@
 
 extern crate alloc;
 
-#[expect(dead_code, unused_imports, reason = "the tests use more of it")]
+#[expect(dead_code, reason = "the tests use more of it")]
 #[path = "../../tests/pair/model/mod.rs"]
 mod model;
 
 use libfuzzer_sys::fuzz_target;
-use model::chaos::{Step, run};
+use model::chaos::{STEPS, run};
 use model::operations::{MODES, NAMES, Operation, prologue};
 use model::play;
-use stomp_proto::codec::Limits;
 use stomp_proto::server::Dialect;
 use stomp_proto::{HeartBeat, Version};
 use stomp_test::broker_app::Answers;
-use stomp_test::choices::Choices;
+use stomp_test::choices::{Choices, weighted};
 use stomp_test::ms;
 use stomp_test::pair::Setup;
 use stomp_test::pipe::Chunking;
@@ -35,17 +34,12 @@ fuzz_target!(|input: &[u8]| {
         }
         play(((setup, answers), operations));
     } else {
-        let mut setup = setup(&mut choices);
-        let mut limits = Limits::SERVER;
-        (limits.max_inbox_len, limits.max_outbox_len) =
-            (50 + choices.below(5000), 50 + choices.below(5000));
-        setup.client = setup.client.limits(limits.clone());
-        setup.server = setup.server.limits(limits);
-        let mut steps = Vec::new();
-        while let Some(kind) = choices.next() {
-            steps.push(step(&mut choices, kind));
+        let setup = setup(&mut choices).buffers(50 + choices.below(5000), 50 + choices.below(5000));
+        let (names, mut steps) = (weighted(STEPS), Vec::new());
+        while choices.next().is_some() {
+            steps.push((choices.pick(&names), choices.below(3000)));
         }
-        run((setup, steps));
+        run(setup, &steps);
     }
 });
 
@@ -103,39 +97,6 @@ fn operation(choices: &mut Choices<'_>, kind: usize) -> Operation {
             3 => Operation::CutUp,
             4 => Operation::CutDown,
             _ => Operation::Drive,
-        },
-    }
-}
-
-fn step(choices: &mut Choices<'_>, kind: usize) -> Step {
-    match kind % 24 {
-        0 | 1 => Step::Subscribe(choices.pick(&MODES)),
-        2 => Step::Unsubscribe(choices.below(100)),
-        3 => Step::Send { len: choices.below(3000), receipt: choices.flip() },
-        4 | 5 => Step::Settle { nack: choices.flip() },
-        6 => Step::SendInTransaction { commit: choices.flip() },
-        7..=9 => Step::Publish(choices.below(3000)),
-        10 | 11 => Step::Confirm(choices.below(100)),
-        12 => {
-            let answers =
-                [Answers::AtOnce, Answers::AtOnce, Answers::Later, Answers::Failing("no")];
-            Step::Answer(choices.pick(&answers))
-        }
-        13 => Step::EventsPerTurn(choices.pick(&[0, 1, usize::MAX])),
-        14 => Step::Pause(choices.one_in(3)),
-        15 => Step::Latency(choices.below(500) as u64),
-        16 => Step::Capacity(20 + choices.below(3000)),
-        17 => Step::Turn,
-        18..=20 => Step::Run(choices.below(2000) as u64),
-        21 => Step::Reconnect,
-        22 => Step::Stall(choices.below(10_000) as u64),
-        _ => match choices.below(16) {
-            0 => Step::Disconnect,
-            1 => Step::Fail,
-            2 => Step::Silence { up: choices.flip() },
-            3 => Step::Cut { up: choices.flip(), ahead: choices.below(3000) },
-            4 => Step::Lose,
-            _ => Step::Run(choices.below(2000) as u64),
         },
     }
 }

@@ -1,6 +1,7 @@
 //! The tables of a server: their memory follows what is in use, without a poll of an idle session.
 
 use stomp_proto::server::{Delivery, Dialect, Event};
+use stomp_test::end::End;
 use stomp_test::server_end::{ServerEnd, speaking};
 use stomp_test::{NOTHING, V1_2};
 
@@ -26,7 +27,7 @@ fn the_ack_of_a_burst_gives_its_memory_back_though_a_delivery_stays_open() {
             last
         });
         assert!(held <= remembered + (8 << 10), "{held} bytes");
-        broker.ack(&last);
+        broker.feed(last.ack());
         assert_eq!(broker.events(), ["ACK #0 [5000]"]);
     }
 }
@@ -50,7 +51,7 @@ fn an_ack_that_is_aborted_again_allocates_the_same_for_few_and_many_deliveries()
         let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", open);
         let mut cycle = || {
             broker.feed("BEGIN\ntransaction:t\n\n\0");
-            broker.settle("ACK", &messages[messages.len() - 1], "transaction:t\n");
+            broker.feed(messages[messages.len() - 1].settle("ACK", "transaction:t\n"));
             broker.feed("ABORT\ntransaction:t\n\n\0");
             assert_eq!(broker.events(), NOTHING);
         };
@@ -65,7 +66,7 @@ fn an_ack_that_is_committed_does_not_allocate_for_each_delivery() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 4096);
     let count = counted(|| {
         broker.feed("BEGIN\ntransaction:t\n\n\0");
-        broker.settle("ACK", &messages[4095], "transaction:t\n");
+        broker.feed(messages[4095].settle("ACK", "transaction:t\n"));
         broker.feed("COMMIT\ntransaction:t\n\n\0");
         assert!(matches!(broker.event(), Some(Event::Commit { .. })));
     });

@@ -1,11 +1,6 @@
 //! A clock near its largest value: later deadlines are never reached, and nothing overflows.
 
-use core::time::Duration;
-
-use stomp_proto::client::{AckMode, SendRequest};
-use stomp_proto::{Client, HeartBeat, HeartBeatPolicy, HeartBeatTiming, Io};
-use stomp_test::client_end::{ClientEnd, config, message};
-use stomp_test::receipt;
+use crate::prelude::*;
 
 /// requirement SE-005
 #[test]
@@ -13,8 +8,7 @@ fn a_session_works_at_the_end_of_its_clock() {
     for margin in [Duration::ZERO, Duration::from_millis(1), Duration::from_secs(7)] {
         let timing =
             HeartBeatTiming { policy: HeartBeatPolicy::Always, ..HeartBeatTiming::default() };
-        let beats = HeartBeat { outgoing: u32::MAX, incoming: 1000 };
-        let config = config().heart_beat(beats).heart_beat_timing(timing);
+        let config = config().heart_beat(beats(u32::MAX, 1000)).heart_beat_timing(timing);
         let now = Duration::MAX.saturating_sub(margin);
         let mut app = ClientEnd::of(Client::new(config.clone(), now).unwrap());
         app.now = now;
@@ -22,9 +16,7 @@ fn a_session_works_at_the_end_of_its_clock() {
         app.connects("CONNECTED\nversion:1.2\nheart-beat:5000,1000\n\n\0");
         app.subscribe("0", AckMode::Client);
         assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
-        let asked = app.client.next_receipt();
-        app.client.send(&SendRequest::new("/q").receipt(asked)).unwrap();
-        app.written();
+        app.ask(1);
         assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
         for _ in 0..3 {
             let io = app.client.poll_io(app.now);

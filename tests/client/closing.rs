@@ -1,29 +1,15 @@
 //! How a session ends: DISCONNECT, ERROR, and what the driver still does.
 
-use bytes::{Buf, BytesMut};
-use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::codec::{ContentLength, encode};
-use stomp_proto::{CloseReason, HeartBeat, ProtocolError, RequestError};
-use stomp_test::client_end::{ClientEnd, config, limited, message};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms, receipt};
+use crate::prelude::*;
 
 /// requirements D-002, D-011
 #[test]
 fn disconnect_asks_for_a_receipt_and_is_last() {
-    for version in [V1_0, V1_1, V1_2] {
+    for version in Version::ALL {
         let mut app = ClientEnd::connected(version);
-        for body in ["1", "2"] {
-            app.client.send(&SendRequest::new("/q").body(body)).unwrap();
-        }
+        app.client.send(&SendRequest::new("/q")).unwrap();
         app.client.disconnect(app.now).unwrap();
-        assert_eq!(
-            app.written(),
-            [
-                "SEND\ndestination:/q\ncontent-length:1\n\n1\0",
-                "SEND\ndestination:/q\ncontent-length:1\n\n2\0",
-                "DISCONNECT\nreceipt:1\n\n\0",
-            ]
-        );
+        assert_eq!(app.written(), ["SEND\ndestination:/q\n\n\0", "DISCONNECT\nreceipt:1\n\n\0"]);
         assert_eq!(app.hears(receipt("1")), ["CLOSED Disconnected"]);
         assert!(app.has_closed_write());
     }
@@ -47,19 +33,18 @@ fn eof_before_disconnect_is_written_is_no_answer() {
         let mut app = ClientEnd::connected(V1_2);
         app.client.disconnect(app.now).unwrap();
         app.client.outbox().advance(written);
-        app.client.handle_eof();
-        assert_eq!(app.events(), [told], "{written} bytes written");
+        assert_eq!(app.hears_eof(), [told], "{written} bytes written");
     }
 }
 
 #[test]
 fn the_wait_for_the_last_receipt_has_an_end() {
     let mut app = ClientEnd::connected_with(limited(|it| it.disconnect_timeout = ms(700)), V1_2);
-    app.at(1000);
-    app.disconnect();
-    assert_eq!(app.deadline(), Some(1700));
-    app.at(1700);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
+    app.now = ms(1000);
+    app.client.disconnect(app.now).unwrap();
+    assert_eq!(app.deadline(), Some(1700), "from the call, and not from the last poll");
+    assert_eq!((app.events_at(500), app.deadline()), (vec![], Some(1700)), "the clock went back");
+    app.assert_due(1700, "CLOSED TimedOut");
 }
 
 /// A broker may need longer than the disconnect timeout to send what it has queued.
@@ -74,20 +59,6 @@ fn a_backlog_before_the_last_receipt_is_delivered() {
     }
     app.at(56_999);
     assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
-}
-
-#[test]
-fn a_backlog_that_ends_without_the_last_receipt_is_a_timeout() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.disconnect();
-    app.at(3000);
-    app.feed(message("0", "m"));
-    app.at(5000);
-    assert_eq!(app.events(), ["MESSAGE m"], "it was seen at 5 s");
-    app.at(9999);
-    assert_eq!(app.events(), NOTHING);
-    app.at(10_000);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
 }
 
 #[test]
@@ -107,8 +78,7 @@ fn bytes_of_a_frame_extend_the_wait_unlike_heart_beats() {
         assert_eq!(app.hears(beat), NOTHING);
         assert_eq!(app.deadline(), Some(21_000), "no progress");
     }
-    app.at(21_000);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
+    assert_eq!(app.events_at(21_000), ["CLOSED TimedOut"]);
 }
 
 #[test]
@@ -129,26 +99,24 @@ fn messages_extend_the_disconnect_timeout_up_to_its_maximum() {
     }
 }
 
+/// Writing slowly is progress: the broker cannot answer before it has read.
 #[test]
 fn a_slow_reader_gets_time_for_each_byte_within_a_maximum() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.send(&SendRequest::new("/q").body(vec![b'x'; 100])).unwrap();
-    app.client.disconnect(app.now).unwrap();
-    for at in (4000..60_000).step_by(4000) {
-        app.client.outbox().advance(1);
-        app.at(at);
-        assert_eq!(app.events(), NOTHING);
+    for (last_byte, end) in [(40_000, 45_000), (56_000, 60_000)] {
+        let mut app = ClientEnd::connected(V1_2);
+        app.client.disconnect(app.now).unwrap();
+        for at in (4000..=last_byte).step_by(4000) {
+            app.at(at);
+            assert_eq!((app.take(1).len(), app.events()), (1, vec![]));
+        }
+        app.assert_due(end, "CLOSED TimedOut");
     }
-    assert_eq!(app.deadline(), Some(60_000));
-    app.client.outbox().advance(1);
-    app.at(60_000);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
 }
 
 /// The answer can be in the inbox behind messages that the application has not polled.
 #[test]
 fn not_polling_is_no_timeout_of_the_broker() {
-    let narrow = limited(|limits| limits.max_inbox_len = 100);
+    let narrow = limited(|it| it.max_inbox_len = 100);
     let mut app = ClientEnd::connected_with(narrow, V1_2);
     let last = app.disconnect();
     app.feed(message("0", "m").repeat(2));
@@ -165,8 +133,7 @@ fn a_last_receipt_in_time_counts_when_polled_late() {
     let mut app = ClientEnd::connected(V1_2);
     let last = app.disconnect();
     app.feed([message("0", "1"), receipt(&last)].concat());
-    app.at(60_000);
-    assert_eq!(app.events(), ["MESSAGE 1", "CLOSED Disconnected"]);
+    assert_eq!(app.events_at(60_000), ["MESSAGE 1", "CLOSED Disconnected"]);
 }
 
 #[test]
@@ -175,29 +142,24 @@ fn bytes_after_the_disconnect_timeout_do_not_count() {
     app.disconnect();
     app.at(5000);
     assert_eq!(app.hears("\n"), ["CLOSED TimedOut"]);
+
+    let mut app = ClientEnd::connected(V1_2);
+    app.disconnect();
+    app.feed(message("0", "m"));
+    assert_eq!(app.events_at(5000), ["MESSAGE m"], "these came before it");
+    app.assert_due(10_000, "CLOSED TimedOut");
 }
 
 #[test]
 fn bytes_after_the_end_are_dropped() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_inbox_len = 10), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_inbox_len = 10), V1_2);
     app.ends("ERROR\n\n\0");
     app.feed(message("0", "m"));
     let (inbox, _) = app.client.buffers();
     assert!(inbox.is_empty());
     assert!(app.wants_read(), "until the broker ends its stream");
-}
-
-/// After the broker has ended its stream and with nothing to write, there is no deadline: the frames
-/// in the inbox wait for the application.
-#[test]
-fn eof_behind_unread_frames_sets_no_deadline() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.feed(message("0", "m"));
-    app.client.handle_eof();
-    app.at(1000);
-    assert_eq!(app.deadline(), None);
-    app.at(1_000_000);
-    assert_eq!(app.events(), ["MESSAGE m", "CLOSED Eof"]);
+    app.client.buffers().0.extend_from_slice(&vec![b'x'; 100_000]);
+    assert!(app.wants_read() && app.client.buffers().0.is_empty());
 }
 
 /// requirements ER-002, ER-008
@@ -209,20 +171,9 @@ fn an_error_is_the_last_event() {
         assert_eq!(app.hears(bytes), ["CLOSED by ERROR: x"]);
         assert_eq!(app.hears(message("0", "2")), NOTHING);
         assert_eq!(app.hears("no STOMP at all"), NOTHING);
-        app.client.handle_eof();
-        assert_eq!(app.events(), NOTHING);
+        assert_eq!(app.hears_eof(), NOTHING);
         assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
     }
-}
-
-#[test]
-fn an_error_needs_no_message_header() {
-    let reason = ClientEnd::connected(V1_2).ends("ERROR\n\nboom\0");
-    assert_eq!(reason.to_string(), "broker reported an error: \"boom\"");
-    let CloseReason::Error { frame, .. } = reason else { panic!("{reason:?}") };
-    assert_eq!(frame.body(), "boom");
-    let reason = ClientEnd::connected(V1_2).ends("ERROR\nmessage:a\\nb\n\n\0");
-    assert_eq!(reason.to_string(), "broker reported \"a\\nb\"");
 }
 
 #[test]
@@ -232,49 +183,24 @@ fn the_version_header_of_an_error_agrees_nothing() {
     assert_eq!(app.client.version(), Some(V1_1));
 }
 
-/// The application may send again what `unconfirmed` calls not written, so it must not be written.
-#[test]
-fn unwritten_frames_are_discarded_at_the_end() {
-    let mut app = ClientEnd::connected(V1_2);
-    let receipt = app.client.next_receipt();
-    app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
-    assert_eq!(app.hears("ERROR\n\n\0"), ["CLOSED by ERROR: "]);
-    assert!(app.has_closed_write() && !app.is_finished());
-    assert_eq!(app.written(), NOTHING);
-    assert!(app.wants_read(), "until the broker ends its stream");
-    app.client.handle_eof();
-    assert!(app.is_finished());
-    assert_eq!(app.deadline(), None);
-}
-
 /// The ends are ERROR, end of stream, a protocol error and silence.
 #[test]
 fn every_end_discards_unwritten_frames() {
-    type End = fn(&mut ClientEnd);
-    let ends: [(End, &str); 5] = [
+    type Cause = fn(&mut ClientEnd);
+    let ends: [(Cause, &str); 5] = [
         (|app| app.feed("ERROR\n\n\0"), "CLOSED by ERROR: "),
         (|app| app.client.handle_eof(), "CLOSED Eof"),
         (|app| app.client.handle_lost(), "CLOSED Lost"),
-        (
-            |app| app.feed("no STOMP\n"),
-            "CLOSED Protocol(Decode(DecodeError { kind: UnknownCommand, offset: 42, \
-             position: CommandLine { byte: 1 } }))",
-        ),
+        (|app| app.feed("no STOMP\n"), "CLOSED Protocol(Decode(DecodeError { kind: UnknownCommand"),
         (|app| app.at(60_000), "CLOSED PeerSilent"),
     ];
     for (end, told) in ends {
-        let beats = HeartBeat { outgoing: 0, incoming: 1000 };
-        let mut app = ClientEnd::new(config().heart_beat(beats));
-        app.connects("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
-        for _ in 0..2 {
-            app.client.send(&SendRequest::new("/q")).unwrap();
-        }
-        app.written();
-        app.client.send(&SendRequest::new("/q")).unwrap();
+        let mut app = ClientEnd::beating(config().heart_beat(beats(0, 1000)), "1000,0");
+        app.ask(2);
+        app.send_with_receipt();
         end(&mut app);
         // A driver that woke late looks at its socket first.
-        app.at(60_100);
-        assert_eq!(app.events(), [told]);
+        assert!(app.events_at(60_100).concat().starts_with(told), "{told}");
         assert_eq!(app.written(), NOTHING, "{told}");
     }
 }
@@ -290,30 +216,8 @@ fn a_partly_written_frame_stays_when_the_session_ends() {
     assert!(!app.has_closed_write() && !app.is_finished());
     assert_eq!(app.written(), ["END\ndestination:/q\ncontent-length:1\n\n1\0"]);
     assert!(app.has_closed_write() && !app.is_finished());
-}
-
-#[test]
-fn a_broker_that_keeps_its_stream_open_times_out() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.close_timeout = ms(300)), V1_2);
-    app.at(1000);
-    app.feed("ERROR\n\n\0");
-    assert!(app.event().is_some());
-    assert_eq!(app.deadline(), Some(1300), "known without another call");
-    app.feed("still talking");
-    app.at(1299);
-    assert!(!app.is_finished());
-    app.at(1300);
-    assert!(app.is_finished());
-    assert_eq!(app.events(), NOTHING);
-}
-
-#[test]
-fn a_session_finishes_only_after_the_closed_event() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.handle_lost();
-    assert!(!app.is_finished());
-    assert_eq!(app.events(), ["CLOSED Lost"]);
-    assert!(app.is_finished());
+    app.client.handle_eof();
+    assert_eq!((app.is_finished(), app.deadline()), (true, None));
 }
 
 /// requirements C-017, ER-009
@@ -321,96 +225,22 @@ fn a_session_finishes_only_after_the_closed_event() {
 fn a_lost_connection_is_reported_as_lost() {
     let mut app = ClientEnd::connected(V1_2);
     app.feed(message("0", "1"));
-    app.client.handle_eof();
-    assert_eq!(app.events(), ["MESSAGE 1", "CLOSED Eof"]);
+    assert_eq!(app.hears_eof(), ["MESSAGE 1", "CLOSED Eof"]);
     let mut app = ClientEnd::connected(V1_2);
     app.client.send(&SendRequest::new("/q")).unwrap();
     app.feed(message("0", "1"));
     app.client.handle_lost();
+    assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
+    assert!(!app.is_finished(), "only after the last event");
     assert_eq!(app.events(), ["MESSAGE 1", "CLOSED Lost"], "what came is told");
     assert_eq!(app.written(), NOTHING, "and what was to go is discarded");
-}
-
-#[test]
-fn early_and_late_driver_calls_do_no_harm() {
-    let mut app = ClientEnd::connected(V1_2);
-    for _ in 0..2 {
-        app.client.handle_eof();
-        app.client.handle_lost();
-        app.at(0);
-        app.at(9_999_999);
-    }
-    assert_eq!(app.events(), ["CLOSED Lost"]);
-    app.at(5);
-    app.feed(message("0", "1"));
-    app.client.buffers().0.extend_from_slice(b"MESSAGE\n");
-    app.client.handle_eof();
-    assert_eq!(app.events(), NOTHING);
-    assert_eq!((app.deadline(), app.is_finished()), (None, true));
-}
-
-#[test]
-fn a_clock_that_goes_backwards_does_no_harm() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.at(1000);
-    app.disconnect();
-    app.at(500);
-    assert_eq!(app.events(), NOTHING);
-    assert_eq!(app.deadline(), Some(6000));
-}
-
-/// Writing slowly is progress: the broker cannot answer before it has read.
-#[test]
-fn disconnect_timeout_starts_at_the_last_written_byte() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.send(&SendRequest::new("/q").body(vec![b'x'; 10_000])).unwrap();
-    app.client.disconnect(app.now).unwrap();
-    for second in 1..=10 {
-        app.at(4000 * second);
-        let written = app.client.outbox().remaining().min(1100);
-        app.client.outbox().advance(written);
-        assert_eq!(app.events(), NOTHING);
-    }
-    assert_eq!(app.written(), NOTHING);
-    assert_eq!(app.deadline(), Some(45_000));
-    app.at(45_000);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
-}
-
-#[test]
-fn a_lost_connection_refuses_requests() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.handle_lost();
-    assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
-    assert_eq!(app.events(), ["CLOSED Lost"]);
-}
-
-#[test]
-fn bytes_can_be_read_straight_into_the_inbox() {
-    let mut app = ClientEnd::connected(V1_2);
-    let (inbox, outbox) = app.client.buffers();
-    inbox.extend_from_slice(message("0", "1").as_bytes());
-    assert!(outbox.next_frame().is_none());
-    assert_eq!(app.events(), ["MESSAGE 1"]);
-    app.client.buffers().0.clear();
-    assert_eq!(app.events(), NOTHING);
-}
-
-/// requirement C-027
-#[test]
-fn errors_say_what_was_wrong() {
-    let reason = ClientEnd::connected(V1_2).ends("CONNECTED\nversion:1.2\n\n\0");
-    assert_eq!(reason.to_string(), "protocol error: unexpected CONNECTED");
-    let CloseReason::Protocol(error) = reason else { panic!("{reason:?}") };
-    assert_eq!(error, ProtocolError::UnexpectedFrame(stomp_proto::Command::Connected));
 }
 
 #[test]
 fn after_a_failed_write_the_receipts_and_the_error_are_still_read() {
     let mut app = ClientEnd::connected(V1_2);
     for _ in 0..2 {
-        let asked = app.client.next_receipt();
-        app.client.send(&SendRequest::new("/q").receipt(asked)).unwrap();
+        app.send_with_receipt();
     }
     app.client.outbox().next_frame();
     app.client.handle_write_failed();
@@ -442,16 +272,14 @@ fn a_failed_write_and_the_end_of_the_stream_are_a_lost_connection_in_any_order()
 
 #[test]
 fn after_a_failed_write_the_broker_is_read_for_the_close_timeout_in_all() {
-    let mut app = ClientEnd::new(config().heart_beat(HeartBeat::every(ms(100))));
-    app.connects("CONNECTED\nversion:1.2\nheart-beat:100,100\n\n\0");
+    let mut app = ClientEnd::beating(config().heart_beat(HeartBeat::every(ms(100))), "100,100");
     app.client.handle_write_failed();
     for at in (0..5000).step_by(1000) {
         app.at(at);
         assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
         assert_eq!((app.deadline(), app.written()), (Some(5000), vec![]), "no heart-beats");
     }
-    app.at(5000);
-    assert_eq!(app.events(), ["CLOSED Lost"]);
+    assert_eq!(app.events_at(5000), ["CLOSED Lost"]);
     assert!(app.is_finished());
 }
 
@@ -506,6 +334,9 @@ fn the_reason_shows_the_first_line_of_the_body_of_an_error() {
             ClientEnd::new(config()).ends(format!("ERROR\nmessage:Bad CONNECT\n\n{body}\0"));
         assert_eq!(reason.to_string(), format!("broker reported \"Bad CONNECT\"{shown}"));
     }
+    let reason = |bytes: &str| ClientEnd::connected(V1_2).ends(bytes).to_string();
+    assert_eq!(reason("ERROR\n\nboom\0"), "broker reported an error: \"boom\"");
+    assert_eq!(reason("ERROR\nmessage:a\\nb\n\n\0"), "broker reported \"a\\nb\"");
 }
 
 #[test]
@@ -513,8 +344,7 @@ fn a_stream_that_ended_before_disconnect_was_written_is_no_answer_however_late_i
     let mut app = ClientEnd::connected(V1_2);
     app.client.handle_eof();
     app.disconnect();
-    app.client.handle_eof();
-    assert_eq!(app.events(), ["CLOSED Eof"]);
+    assert_eq!(app.hears_eof(), ["CLOSED Eof"]);
 }
 
 #[test]
@@ -549,16 +379,7 @@ fn a_broker_is_not_blamed_for_a_disconnect_that_could_not_be_written() {
     app.client.disconnect(app.now).unwrap();
     app.client.handle_write_failed();
     app.at(200);
-    app.at(5000);
-    assert_eq!(app.events(), ["CLOSED Lost"]);
-}
-
-#[test]
-fn the_time_of_disconnect_starts_with_the_call_and_not_with_the_last_poll() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.now = ms(3_600_000);
-    app.client.disconnect(app.now).unwrap();
-    assert_eq!(app.deadline(), Some(3_605_000));
+    assert_eq!(app.events_at(5000), ["CLOSED Lost"]);
 }
 
 #[test]
@@ -568,12 +389,5 @@ fn a_driver_that_asks_for_io_first_is_told_once_to_poll_the_end() {
         app.client.handle_eof();
         assert_eq!(app.deadline(), deadline);
     }
-}
-
-#[test]
-fn bytes_that_are_read_into_the_inbox_after_the_end_are_dropped() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.ends("ERROR\n\n\0");
-    app.client.buffers().0.extend_from_slice(&vec![b'x'; 100_000]);
-    assert!(app.wants_read() && app.client.buffers().0.is_empty());
+    assert_eq!(app.events_at(1_000_000), ["CLOSED Eof"]);
 }

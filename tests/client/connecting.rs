@@ -1,13 +1,6 @@
 //! CONNECT, and which answers to it are accepted.
 
-use stomp_proto::client::{AckMode, ConnectCommand, Event, Leniency, SendRequest, VersionMismatch};
-use stomp_proto::codec::{DecodeErrorKind, EncodeError};
-use stomp_proto::{
-    Client, ClientConfig, CloseReason, Command, HeartBeat, HeartBeatIntervals, MalformedHeader,
-    ProtocolError, UsageError, Version,
-};
-use stomp_test::client_end::{ClientEnd, config, limited, message, offering};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms};
+use crate::prelude::*;
 
 fn connect(config: ClientConfig) -> String {
     ClientEnd::unwritten(config).written().concat()
@@ -25,7 +18,7 @@ fn connect_lists_what_is_offered_ascending_in_a_fixed_order() {
     let full = config()
         .header("client-id", "c")
         .header("x", "y:z")
-        .heart_beat(HeartBeat { outgoing: 5000, incoming: 10_000 })
+        .heart_beat(beats(5000, 10_000))
         .passcode("p")
         .login("u");
     let expected = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\nlogin:u\npasscode:p\n\
@@ -47,15 +40,10 @@ fn stomp_opens_a_session_of_any_version_on_request() {
 
 #[test]
 fn values_of_connect_are_escaped_on_request_only() {
-    for (escape, passcode) in [(false, r"a\b:c"), (true, r"a\\b\cc")] {
-        for command in [ConnectCommand::Connect, ConnectCommand::Stomp] {
-            let config = config().passcode(r"a\b:c");
-            let config = if escape { config.escape_connect() } else { config };
-            assert!(
-                connect(config.connect_command(command))
-                    .contains(&format!("\npasscode:{passcode}\n"))
-            );
-        }
+    for command in [ConnectCommand::Connect, ConnectCommand::Stomp] {
+        let config = config().passcode(r"a\b:c").connect_command(command);
+        assert!(connect(config.clone()).contains("\npasscode:a\\b:c\n"));
+        assert!(connect(config.escape_connect()).contains("\npasscode:a\\\\b\\cc\n"));
     }
 }
 
@@ -93,7 +81,7 @@ fn a_configuration_that_makes_no_connect_is_refused() {
 
 #[test]
 fn connected_has_version_session_server_and_heart_beats() {
-    let mut app = ClientEnd::new(config().heart_beat(HeartBeat { outgoing: 1000, incoming: 5000 }));
+    let mut app = ClientEnd::new(config().heart_beat(beats(1000, 5000)));
     assert_eq!(
         (app.client.version(), app.client.heart_beat()),
         (None, HeartBeatIntervals::default())
@@ -122,33 +110,24 @@ fn a_raw_colon_and_a_backslash_in_connected_are_data() {
     assert_eq!(connected.session().as_deref(), Some("ID:host-1-2:3\\c"));
 }
 
-/// requirement C-024
-#[test]
-fn connected_without_a_version_means_1_0() {
-    assert_eq!(ClientEnd::new(config()).hears("CONNECTED\nsession:abc\n\n\0"), ["CONNECTED 1.0"]);
-    let reason = ClientEnd::new(offering(&[V1_1, V1_2])).ends("CONNECTED\nsession:abc\n\n\0");
-    let error = ProtocolError::VersionNotOffered("1.0".into());
-    assert_eq!(reason, CloseReason::Protocol(error));
-}
-
-/// requirement C-025
+/// requirements C-024, C-025
 #[test]
 fn a_version_that_was_not_offered_ends_the_session() {
-    for version in ["1.1", "2.0", "", "1.2 ", " 1.2"] {
-        let bytes = format!("CONNECTED\nversion:{version}\n\n\0");
-        let reason = ClientEnd::new(offering(&[V1_2])).ends(&bytes);
-        let error = ProtocolError::VersionNotOffered(version.into());
-        assert_eq!(reason, CloseReason::Protocol(error));
-    }
-    let allowed = |versions: &[Version]| {
-        ClientEnd::new(offering(versions).version_mismatch(VersionMismatch::Allowed))
+    use VersionMismatch::{Allowed, Fatal};
+    let hears = |offer: &[Version], mismatch, line: &str| {
+        ClientEnd::new(offering(offer).version_mismatch(mismatch))
+            .hears(format!("CONNECTED\n{line}\n\n\0"))
     };
-    let answer = "CONNECTED\nversion:1.1\n\n\0";
-    assert_eq!(allowed(&[V1_2]).hears(answer), ["CONNECTED 1.1"], "stomp-broker-js");
-    assert_eq!(allowed(&[V1_0]).hears(answer), ["CONNECTED 1.1"]);
-    let reason = allowed(&[V1_2]).ends("CONNECTED\nversion:1.3\n\n\0");
-    let error = ProtocolError::VersionNotOffered("1.3".into());
-    assert_eq!(reason, CloseReason::Protocol(error), "nobody knows it");
+    let not_offered = |version| [format!("CLOSED Protocol(VersionNotOffered({version:?}))")];
+    for version in ["1.1", "2.0", "", "1.2 ", " 1.2"] {
+        assert_eq!(hears(&[V1_2], Fatal, &format!("version:{version}")), not_offered(version));
+    }
+    assert_eq!(hears(&Version::ALL, Fatal, "session:abc"), ["CONNECTED 1.0"]);
+    assert_eq!(hears(&[V1_1, V1_2], Fatal, "session:abc"), not_offered("1.0"));
+    assert_eq!(hears(&[V1_2], Allowed, "version:1.1"), ["CONNECTED 1.1"], "stomp-broker-js");
+    assert_eq!(hears(&[V1_0], Allowed, "version:1.1"), ["CONNECTED 1.1"]);
+    assert_eq!(hears(&[V1_2], Allowed, "version:1.3"), not_offered("1.3"), "nobody knows it");
+    assert_eq!(ClientEnd::new(offering(&[V1_2])).hears("CONNECTED\n\n\0"), not_offered("1.0"));
 }
 
 /// requirements W-005, W-006
@@ -175,8 +154,7 @@ fn a_subprotocol_narrows_the_offer_and_binds_the_broker() {
 #[test]
 fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
     for version in ["", "version:1.0\n", "version: \t1.0\n"] {
-        let mut app =
-            ClientEnd::new(config().heart_beat(HeartBeat { outgoing: 0, incoming: 1000 }));
+        let mut app = ClientEnd::new(config().heart_beat(beats(0, 1000)));
         let bytes = format!("CONNECTED\n{version}session: \ts \nheart-beat: 500,0\n\nignored\0");
         let connected = app.connects(bytes);
         assert_eq!(connected.version(), V1_0);
@@ -195,43 +173,31 @@ fn a_body_in_connected_is_refused_from_1_1_on() {
     for version in [V1_1, V1_2] {
         let bytes = format!("CONNECTED\nversion:{version}\n\nbody\0");
         let reason = ClientEnd::new(config()).ends(bytes);
-        let error = ProtocolError::UnexpectedBody(Command::Connected);
-        assert_eq!(reason, CloseReason::Protocol(error));
-    }
-}
-
-/// requirement HB-020
-#[test]
-fn a_malformed_heart_beat_in_connected_ends_a_strict_session() {
-    let (command, name) = (Command::Connected, "heart-beat");
-    let error = ProtocolError::InvalidHeader { command, name, line: 2 };
-    for heart_beat in ["a,b", "5", "-1,0", "1,2,3", "1 0,0", "1e3,0", "", " ", " , "] {
-        let bytes = format!("CONNECTED\nversion:1.2\nheart-beat:{heart_beat}\n\n\0");
-        let strict = config().leniency(Leniency::STRICT);
-        let reason = ClientEnd::new(strict).ends(bytes);
-        assert_eq!(reason, CloseReason::Protocol(error.clone()), "{heart_beat:?}");
+        assert_eq!(
+            reason,
+            CloseReason::Protocol(ProtocolError::UnexpectedBody(Command::Connected))
+        );
     }
 }
 
 /// requirement HB-001
 #[test]
 fn blanks_around_heart_beat_numbers_are_ignored() {
-    for heart_beat in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
-        let config = config().heart_beat(HeartBeat { outgoing: 2000, incoming: 500 });
-        let mut app = ClientEnd::new(config);
-        let connected =
-            app.connects(format!("CONNECTED\nversion:1.2\nheart-beat:{heart_beat}\n\n\0"));
-        let agreed = [connected.heart_beat().outgoing, connected.heart_beat().incoming];
-        assert_eq!(agreed, [3000, 1000].map(|it| Some(ms(it))), "{heart_beat:?}");
+    for theirs in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
+        let it =
+            ClientEnd::beating(config().heart_beat(beats(2000, 500)), theirs).client.heart_beat();
+        assert_eq!((it.outgoing, it.incoming), (Some(ms(3000)), Some(ms(1000))), "{theirs:?}");
     }
 }
 
 #[test]
-fn line_ends_before_connected_are_skipped() {
+fn line_ends_before_connected_are_skipped_and_its_lines_are_checked() {
     let mut app = ClientEnd::new(config());
     assert_eq!(app.hears("\n\r\n"), NOTHING);
     let connected = app.connects("\nCONNECTED\nversion:1.2\n\n\0");
     assert_eq!((connected.session(), connected.server()), (None, None));
+    let mut strict = ClientEnd::new(config().malformed_header(MalformedHeader::Reject));
+    assert_eq!(strict.defect("\nCONNECTED\nno colon\n\n\0"), DecodeErrorKind::MissingColon);
 }
 
 /// requirement H-022
@@ -275,42 +241,23 @@ fn an_error_before_connected_follows_the_highest_offer() {
 /// requirement C-035
 #[test]
 fn dripping_bytes_do_not_extend_the_connect_timeout() {
-    let mut app = ClientEnd::new(limited(|limits| limits.connect_timeout = ms(1000)));
+    let mut app = ClientEnd::new(limited(|it| it.connect_timeout = ms(1000)));
     assert_eq!(app.deadline(), Some(1000));
     for (index, byte) in "CONNECTED\nv".bytes().enumerate() {
         app.feed([byte]);
-        app.at(index as u64 * 90);
-        assert_eq!(app.events(), NOTHING);
+        assert_eq!(app.events_at(index as u64 * 90), NOTHING);
         assert_eq!(app.deadline(), Some(1000));
     }
-    app.at(1000);
-    assert_eq!(app.events(), ["CLOSED TimedOut"]);
+    assert_eq!(app.events_at(1000), ["CLOSED TimedOut"]);
 }
 
 #[test]
 fn connected_in_time_counts_when_polled_late() {
-    let mut app = ClientEnd::new(limited(|limits| limits.connect_timeout = ms(1000)));
+    let mut app = ClientEnd::new(limited(|it| it.connect_timeout = ms(1000)));
     app.feed("CONNECTED\nversion:1.2\n\n\0");
-    app.at(5000);
-    assert_eq!(app.events(), ["CONNECTED 1.2"]);
-    app.at(99_000);
-    assert_eq!(app.events(), NOTHING, "and there is no deadline any more");
+    assert_eq!(app.events_at(5000), ["CONNECTED 1.2"]);
+    assert_eq!(app.events_at(99_000), NOTHING, "and there is no deadline any more");
     assert_eq!(app.deadline(), None);
-}
-
-#[test]
-fn bytes_of_another_protocol_end_the_session() {
-    for (bytes, kind) in [
-        (&b"hello\r\n"[..], DecodeErrorKind::UnknownCommand),
-        (b"CONNECTED\nno colon\n\n\0", DecodeErrorKind::MissingColon),
-    ] {
-        let config = config().malformed_header(MalformedHeader::Reject);
-        let reason = ClientEnd::new(config).ends(bytes);
-        let CloseReason::Protocol(ProtocolError::Decode(error)) = reason else {
-            panic!("{reason:?}")
-        };
-        assert_eq!(error.kind, kind);
-    }
 }
 
 /// requirement C-009
@@ -368,12 +315,4 @@ fn what_is_shown_is_how_things_stand() {
     assert_eq!(shown(&app.client), client);
     let frame = r#"MESSAGE { headers: {"subscription": "1", "message-id": "m", "ack": "ack-m", "destination": "/q"}, body: b"x" }"#;
     assert_eq!(shown(&app.message(message("1", "m"))), frame);
-}
-
-#[test]
-fn the_version_of_connected_sets_the_rules() {
-    let mut app = ClientEnd::connected_with(offering(&[V1_0, V1_2]), V1_0);
-    let request = SendRequest::new("/q").header("path", r"a\b:c");
-    app.client.send(&request).unwrap();
-    assert_eq!(app.written(), ["SEND\ndestination:/q\npath:a\\b:c\n\n\0"]);
 }

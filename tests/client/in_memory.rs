@@ -1,15 +1,11 @@
 //! The pair that the crate offers for its users' tests.
 
-use core::time::Duration;
-
-use stomp_proto::client::SendRequest;
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::testing::{Pair, PairEvent};
-use stomp_proto::{HeartBeat, Server, ServerConfig, client, server};
-use stomp_test::client_end::config;
-use stomp_test::{NOTHING, ms};
 
-const BEATS: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
+use crate::prelude::*;
+
+const BEATS: HeartBeat = beats(1000, 1000);
 
 /// Accepts and confirms everything until that time. The result is what happened, and when.
 fn run(pair: &mut Pair<Duration>, until: u64) -> Vec<String> {
@@ -31,8 +27,8 @@ fn run(pair: &mut Pair<Duration>, until: u64) -> Vec<String> {
             PairEvent::Server(server::Event::Closed { reason, .. }) => {
                 tell(&format!("server {reason:?}"));
             }
-            PairEvent::Client(client::Event::Connected(_)) => tell("connected"),
-            PairEvent::Client(client::Event::Closed(reason)) => tell(&format!("client {reason:?}")),
+            PairEvent::Client(Event::Connected(_)) => tell("connected"),
+            PairEvent::Client(Event::Closed(reason)) => tell(&format!("client {reason:?}")),
             other => panic!("{other:?}"),
         }
     }

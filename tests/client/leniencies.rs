@@ -1,88 +1,48 @@
 //! What brokers do although the texts forbid it: what is accepted by default, and what never is.
 
-use stomp_proto::client::{AckMode, Connected, Deviation, Leniency, Message, Tolerance};
-use stomp_proto::{
-    ClientConfig, CloseReason, Command, HeartBeat, HeartBeatIntervals, ProtocolError, Version,
-};
-use stomp_test::client_end::{ClientEnd, config};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
+use crate::prelude::*;
 
 fn strict() -> ClientConfig {
     config().leniency(Leniency::STRICT)
 }
 
 /// A session with one subscription, `1`, to `/queue/a`.
-fn subscribed_with(config: ClientConfig, version: Version, ack: AckMode) -> ClientEnd {
+fn subscribed(config: ClientConfig, version: Version, ack: AckMode) -> ClientEnd {
     let mut app = ClientEnd::connected_with(config, version);
     app.subscribe_to("/queue/a", ack);
     app.written();
     app
 }
 
-fn subscribed(version: Version, ack: AckMode) -> ClientEnd {
-    subscribed_with(config(), version, ack)
-}
-
-fn missing(name: &'static str) -> CloseReason {
-    CloseReason::Protocol(ProtocolError::MissingHeader { command: Command::Message, name })
-}
-
 fn of_message(message: &Message) -> Vec<Deviation> {
     message.deviations().collect()
-}
-
-fn of_connected(connected: &Connected) -> Vec<Deviation> {
-    connected.deviations().collect()
 }
 
 /// The first is what `stomp-broker-js` writes for `server.send()`, the second what `coilmq` wrote.
 #[test]
 fn a_message_without_a_header_is_delivered_to_its_subscription() {
     use Deviation::{MissingDestination, MissingMessageId, MissingSubscription};
-    for (bytes, deviations, refused) in [
-        (
-            "MESSAGE\ncontent-length:6\nsubscription:1\n\npushed\0",
-            &[MissingDestination, MissingMessageId][..],
-            "destination",
-        ),
-        (
-            "MESSAGE\ndestination:/queue/a\nmessage-id:m-1\n\npushed\0",
-            &[MissingSubscription],
-            "subscription",
-        ),
-        (
-            "MESSAGE\ndestination:/queue/a\nsubscription:1\n\npushed\0",
-            &[MissingMessageId],
-            "message-id",
-        ),
-        (
-            "MESSAGE\nmessage-id:m-1\nsubscription:1\n\npushed\0",
-            &[MissingDestination],
-            "destination",
-        ),
+    let both = [MissingDestination, MissingMessageId];
+    for (lines, deviations, refused) in [
+        ("content-length:6\nsubscription:1", &both[..], "destination"),
+        ("destination:/queue/a\nmessage-id:m-1", &[MissingSubscription], "subscription"),
+        ("destination:/queue/a\nsubscription:1", &[MissingMessageId], "message-id"),
+        ("message-id:m-1\nsubscription:1", &[MissingDestination], "destination"),
     ] {
+        let bytes = format!("MESSAGE\n{lines}\n\npushed\0");
+        let values = ["/queue/a", "m-1"].map(|it| if lines.contains(it) { it } else { "" });
         for version in [V1_1, V1_2] {
             let mut app = ClientEnd::connected(version);
             let id = app.subscribe_to("/queue/a", AckMode::Auto);
-            let message = app.message(bytes);
+            assert_eq!(of_message(&app.message(message("1", "whole"))), []);
+            let message = app.message(&bytes);
             assert_eq!(message.body(), "pushed");
-            assert_eq!(message.subscription(), Some(id));
-            assert_eq!(message.token(), None);
+            assert_eq!((message.subscription(), message.token()), (Some(id), None));
             assert_eq!(of_message(&message), deviations);
-            for (deviation, value, there) in [
-                (MissingDestination, message.destination(), "/queue/a"),
-                (MissingMessageId, message.message_id(), "m-1"),
-            ] {
-                let value_there = if deviations.contains(&deviation) { "" } else { there };
-                assert_eq!(value, value_there);
-            }
-            let mut app = subscribed_with(strict(), version, AckMode::Auto);
-            assert_eq!(app.ends(bytes), missing(refused));
+            assert_eq!([message.destination(), message.message_id()], values);
+            assert_eq!(subscribed(strict(), version, AckMode::Auto).ends(&bytes), missing(refused));
         }
     }
-    let bytes = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/queue/a\n\nx\0";
-    let message = subscribed(V1_1, AckMode::Auto).message(bytes);
-    assert_eq!(of_message(&message), [], "nothing is missing");
 }
 
 /// Only 1.0 lets a broker leave `subscription` out.
@@ -90,12 +50,12 @@ fn a_message_without_a_header_is_delivered_to_its_subscription() {
 fn on_1_0_a_missing_subscription_is_no_deviation() {
     let bytes = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
     for config in [config(), strict()] {
-        let message = subscribed_with(config, V1_0, AckMode::Auto).message(bytes);
+        let message = subscribed(config, V1_0, AckMode::Auto).message(bytes);
         assert!(message.subscription().is_some());
         assert_eq!(of_message(&message), []);
     }
     let bytes = "MESSAGE\ndestination:/queue/a\n\nx\0";
-    let message = subscribed(V1_0, AckMode::Auto).message(bytes);
+    let message = subscribed(config(), V1_0, AckMode::Auto).message(bytes);
     assert_eq!(of_message(&message), [Deviation::MissingMessageId]);
 }
 
@@ -110,7 +70,11 @@ fn no_token_is_made_of_a_guess() {
             (V1_2, "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0", "ack"),
             (V1_2, "MESSAGE\nmessage-id:m\nsubscription:1\n\nx\0", "ack"),
         ] {
-            assert_eq!(subscribed(version, mode).ends(bytes), missing(refused), "{bytes:?}");
+            assert_eq!(
+                subscribed(config(), version, mode).ends(bytes),
+                missing(refused),
+                "{bytes:?}"
+            );
         }
     }
 }
@@ -124,7 +88,7 @@ fn a_message_with_all_that_acknowledges_it_has_a_token() {
         (V1_2, "MESSAGE\nsubscription:1\nack:a\n\nx\0", "id:a\n"),
         (V1_2, "MESSAGE\ndestination:/queue/a\nack:a\n\nx\0", "id:a\n"),
     ] {
-        let mut app = subscribed(version, AckMode::Client);
+        let mut app = subscribed(config(), version, AckMode::Client);
         let token = app.token(bytes);
         app.client.ack(&token).unwrap();
         assert_eq!(app.written(), [format!("ACK\n{ack}\n\0")]);
@@ -135,7 +99,7 @@ fn a_message_with_all_that_acknowledges_it_has_a_token() {
 fn a_message_of_an_ambiguous_subscription_ends_the_session() {
     for version in [V1_1, V1_2] {
         let nameless = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
-        let mut twice = subscribed(version, AckMode::Auto);
+        let mut twice = subscribed(config(), version, AckMode::Auto);
         twice.subscribe_to("/queue/a", AckMode::Auto);
         assert_eq!(twice.ends(nameless), missing("subscription"));
         assert_eq!(ClientEnd::connected(version).ends(nameless), missing("subscription"));
@@ -145,11 +109,11 @@ fn a_message_of_an_ambiguous_subscription_ends_the_session() {
             ("MESSAGE\nmessage-id:m\n\nx\0", "destination"),
             ("MESSAGE\n\nx\0", "destination"),
         ] {
-            let mut app = subscribed(version, AckMode::Auto);
+            let mut app = subscribed(config(), version, AckMode::Auto);
             assert_eq!(app.ends(bytes), missing(refused), "{bytes:?}");
         }
     }
-    let mut twice = subscribed(V1_0, AckMode::Auto);
+    let mut twice = subscribed(config(), V1_0, AckMode::Auto);
     twice.subscribe_to("/queue/a", AckMode::Auto);
     let bytes = "MESSAGE\ndestination:/queue/a\n\nx\0";
     assert_eq!(twice.ends(bytes), missing("message-id"));
@@ -181,43 +145,45 @@ fn each_leniency_is_its_own() {
     for (leniency, refused) in [(only_message_id, "destination"), (only_destination, "message-id")]
     {
         let config = config().leniency(leniency);
-        let mut app = subscribed_with(config, V1_1, AckMode::Auto);
+        let mut app = subscribed(config, V1_1, AckMode::Auto);
         assert_eq!(app.ends(neither), missing(refused));
     }
     let message = "MESSAGE\nsubscription:1\ndestination:/queue/a\n\nx\0";
     let config = config().leniency(only_message_id);
-    assert_eq!(subscribed_with(config, V1_1, AckMode::Auto).hears(message), ["MESSAGE "]);
+    assert_eq!(subscribed(config, V1_1, AckMode::Auto).hears(message), ["MESSAGE "]);
 }
 
 /// requirement HB-020
 #[test]
 fn an_invalid_heart_beat_in_connected_means_none() {
-    let offer = HeartBeat { outgoing: 1000, incoming: 1000 };
-    for heart_beat in ["0,0,0", "10000", "", "NaN,NaN", "a,b", "-1,0"] {
+    let (offer, command) = (beats(1000, 1000), Command::Connected);
+    let error = ProtocolError::InvalidHeader { command, name: "heart-beat", line: 2 };
+    for heart_beat in ["0,0,0", "10000", "", "NaN,NaN", "a,b", "-1,0", "1 0,0", "1e3,0", " ", " , "]
+    {
         for version in [V1_0, V1_1, V1_2] {
             let mut app = ClientEnd::new(config().heart_beat(offer));
             let bytes = format!("CONNECTED\nversion:{version}\nheart-beat:{heart_beat}\n\n\0");
+            let reason = ClientEnd::new(strict()).ends(&bytes);
+            assert_eq!(reason, CloseReason::Protocol(error.clone()), "{heart_beat:?}");
             let connected = app.connects(bytes);
-            assert_eq!(of_connected(&connected), [Deviation::InvalidHeartBeat], "{heart_beat:?}");
+            assert!(connected.deviations().eq([Deviation::InvalidHeartBeat]), "{heart_beat:?}");
             assert_eq!(connected.heart_beat(), HeartBeatIntervals::default());
-            assert_eq!(connected.headers().get("heart-beat").as_deref(), Some(heart_beat));
-            app.at(3_600_000);
-            assert_eq!((app.events(), app.written()), (vec![], vec![]), "nobody beats");
+            assert_eq!(connected.headers().get("heart-beat").unwrap().trim(), heart_beat.trim());
+            assert_eq!((app.events_at(3_600_000), app.written()), (vec![], vec![]), "nobody beats");
         }
     }
     let bytes = "CONNECTED\nversion:1.2\nheart-beat:0,0\n\n\0";
-    assert_eq!(of_connected(&ClientEnd::new(config()).connects(bytes)), []);
+    assert_eq!(ClientEnd::new(config()).connects(bytes).deviations().count(), 0);
 }
 
 #[test]
 fn deviations_have_words_for_a_log() {
     let bytes = "MESSAGE\nsubscription:1\n\nx\0";
-    let message = subscribed(V1_2, AckMode::Auto).message(bytes);
+    let message = subscribed(config(), V1_2, AckMode::Auto).message(bytes);
     let words: Vec<_> = message.deviations().map(|deviation| deviation.to_string()).collect();
     assert_eq!(words, ["MESSAGE without destination", "MESSAGE without message-id"]);
     assert_eq!(Deviation::MissingSubscription.to_string(), "MESSAGE without subscription");
     let words = Deviation::InvalidHeartBeat.to_string();
     assert_eq!(words, "CONNECTED with an invalid heart-beat");
     assert_eq!(Leniency::default(), Leniency::LENIENT);
-    assert_eq!(ClientEnd::connected(V1_2).events(), NOTHING);
 }

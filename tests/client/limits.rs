@@ -1,60 +1,28 @@
 //! The limits on what a broker sends: the limit is accepted, one more ends the session.
 
-use stomp_proto::client::AckMode;
-use stomp_proto::codec::{DecodeErrorKind, Limits};
-use stomp_proto::{CloseReason, ProtocolError};
-use stomp_test::client_end::{ClientEnd, limited};
-use stomp_test::{V1_0, V1_1, V1_2};
-
-/// The decoding error of bytes that are perhaps only a part of a frame.
-fn defect(app: &mut ClientEnd, bytes: impl AsRef<[u8]>) -> DecodeErrorKind {
-    let reason = app.ends(bytes);
-    let CloseReason::Protocol(ProtocolError::Decode(error)) = reason else { panic!("{reason:?}") };
-    error.kind
-}
-
-/// In each version, a session with these limits accepts `fits` and ends with `beyond`.
-fn bounded(set: fn(&mut Limits), fits: &str, beyond: &str, kind: DecodeErrorKind) {
-    for version in [V1_0, V1_1, V1_2] {
-        let mut app = ClientEnd::connected_with(limited(set), version);
-        for _ in 0..10 {
-            assert_eq!(app.hears(fits), ["MESSAGE m"], "each frame has all of it");
-        }
-        assert_eq!(defect(&mut app, beyond), kind, "{version}: {beyond:?}");
-    }
-}
+use crate::prelude::*;
 
 const HEAD: &str = "MESSAGE\nsubscription:0\nmessage-id:m\ndestination:/q\n";
 
-/// requirements L-001, L-002
+/// requirements B-010, L-001, L-002
 #[test]
-fn a_head_is_bounded_before_it_is_whole() {
-    let padded = |len: usize| format!("{HEAD}k:{}", "v".repeat(len - HEAD.len() - "k:\n\n".len()));
-    bounded(
-        |limits| limits.max_head_len = 100,
-        &(padded(100) + "\n\nx\0"),
-        &(padded(101) + "\n\n"),
-        DecodeErrorKind::HeadTooLong { limit: 100 },
-    );
-    bounded(
-        |limits| limits.max_headers = 4,
-        &format!("{HEAD}a:1\n\nx\0"),
-        &format!("{HEAD}a:1\na:1\n"),
-        DecodeErrorKind::TooManyHeaders { limit: 4 },
-    );
-}
-
-/// requirement B-010
-#[test]
-fn a_body_is_bounded_by_content_length_and_by_bytes() {
-    let counted = |len: usize| format!("{HEAD}content-length:{len}\n\n");
-    let kind = DecodeErrorKind::BodyTooLong { limit: 9 };
-    for (fits, beyond) in [
-        (counted(9) + "xxxxxxxxx\0", counted(10)),
-        (counted(9) + "xxxxxxxxx\0", counted(usize::MAX)),
-        (format!("{HEAD}\nxxxxxxxxx\0"), format!("{HEAD}\nxxxxxxxxxx")),
+fn a_frame_is_bounded_before_it_is_whole() {
+    use DecodeErrorKind::{BodyTooLong, HeadTooLong, TooManyHeaders};
+    let config = limited(|it| (it.max_head_len, it.max_headers, it.max_body_len) = (100, 4, 9));
+    let padded = |len: usize| format!("k:{}\n\n", "v".repeat(len - HEAD.len() - 4));
+    let counted = |len: usize| format!("content-length:{len}\n\n");
+    for (fits, beyond, kind) in [
+        (padded(100), padded(101), HeadTooLong { limit: 100 }),
+        ("a:1\n\n".into(), "a:1\na:1\n".into(), TooManyHeaders { limit: 4 }),
+        (counted(9) + "123456789", counted(10), BodyTooLong { limit: 9 }),
+        (counted(0), counted(usize::MAX), BodyTooLong { limit: 9 }),
+        ("\n123456789".into(), "\n1234567890".into(), BodyTooLong { limit: 9 }),
     ] {
-        bounded(|limits| limits.max_body_len = 9, &fits, &beyond, kind);
+        for version in Version::ALL {
+            let mut app = ClientEnd::connected_with(config.clone(), version);
+            assert_eq!(app.hears(format!("{HEAD}{fits}\0").repeat(10)), ["MESSAGE m"; 10]);
+            assert_eq!(app.defect(format!("{HEAD}{beyond}")), kind, "{version}");
+        }
     }
 }
 
@@ -64,14 +32,14 @@ fn before_connected_only_an_error_may_be_long() {
         let start = "CONNECTED\nversion:1.2\nk:";
         format!("{start}{}\n\n", "v".repeat(len - start.len() - "\n\n".len()))
     };
-    let config = || limited(|limits| limits.max_connect_head_len = 40);
+    let config = || limited(|it| it.max_connect_head_len = 40);
     let mut app = ClientEnd::new(config());
     assert_eq!(app.hears(connected(40) + "\0"), ["CONNECTED 1.2"]);
     assert_eq!(app.hears(format!("{HEAD}\nx\0")), ["MESSAGE m"], "of more than 40 bytes");
-    let kind = defect(&mut ClientEnd::new(config()), connected(41));
+    let kind = ClientEnd::new(config()).defect(connected(41));
     assert_eq!(kind, DecodeErrorKind::HeadTooLong { limit: 40 });
     let bytes = format!("CONNECTED\n\n{}", "x".repeat(41));
-    let kind = defect(&mut ClientEnd::new(config()), bytes);
+    let kind = ClientEnd::new(config()).defect(bytes);
     assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "also what 1.0 ignores");
     let explained = format!("ERROR\nmessage:no\n\n{}\0", "x".repeat(1000));
     assert_eq!(ClientEnd::new(config()).hears(explained), ["CLOSED by ERROR: no"]);
@@ -80,9 +48,9 @@ fn before_connected_only_an_error_may_be_long() {
 /// requirement F-025
 #[test]
 fn line_ends_before_connected_are_counted() {
-    let app = || ClientEnd::new(limited(|limits| limits.max_idle_eols = 3));
+    let app = || ClientEnd::new(limited(|it| it.max_idle_eols = 3));
     assert_eq!(app().hears("\n\r\n\nCONNECTED\nversion:1.2\n\n\0"), ["CONNECTED 1.2"]);
-    let kind = defect(&mut app(), "\n\n\n\n");
+    let kind = app().defect("\n\n\n\n");
     assert_eq!(kind, DecodeErrorKind::TooManyEols { limit: 3 });
 }
 
@@ -107,17 +75,14 @@ fn default_limits_take_what_large_brokers_relay() {
             (lines(1025), DecodeErrorKind::TooManyHeaders { limit: 1024 }),
             (padded((1 << 20) + 1), DecodeErrorKind::HeadTooLong { limit: 1 << 20 }),
         ] {
-            assert_eq!(defect(&mut ClientEnd::connected(version), beyond), kind);
+            assert_eq!(ClientEnd::connected(version).defect(beyond), kind);
         }
         let mut app = ClientEnd::connected(version);
         let counted = |len: u32| format!("{HEAD}content-length:{len}\n\n");
         assert_eq!(app.hears(counted(128 << 20)), [""; 0], "it is waited for");
         let kind = DecodeErrorKind::BodyTooLong { limit: 128 << 20 };
-        assert_eq!(defect(&mut ClientEnd::connected(version), counted((128 << 20) + 1)), kind);
+        assert_eq!(ClientEnd::connected(version).defect(counted((128 << 20) + 1)), kind);
     }
     let connected = format!("CONNECTED\nversion:1.2\nk:{}\n\n\0", "x".repeat(60_000));
-    assert_eq!(
-        ClientEnd::new(stomp_test::client_end::config()).hears(connected),
-        ["CONNECTED 1.2"]
-    );
+    assert_eq!(ClientEnd::new(config()).hears(connected), ["CONNECTED 1.2"]);
 }

@@ -1,12 +1,7 @@
 //! Tests of the client's end of a session: an application that follows a script, a virtual clock, and
 //! every byte that is received or written.
 
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "the helpers are part of the tests: what they do not expect fails the test"
-)]
+#![cfg(test)]
 
 mod acknowledgements;
 mod any_order;
@@ -20,6 +15,7 @@ mod leniencies;
 mod limits;
 mod messages;
 mod notices;
+mod prelude;
 mod promises;
 mod receipts;
 mod reconnecting;

@@ -1,14 +1,6 @@
 //! MESSAGE: its required headers, and its subscription.
 
-use stomp_proto::client::{AckMode, SubscribeRequest};
-use stomp_proto::codec::DecodeErrorKind;
-use stomp_proto::{CloseReason, Command, MalformedHeader, ProtocolError};
-use stomp_test::client_end::{ClientEnd, config, limited, message};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
-
-fn missing(command: Command, name: &'static str) -> CloseReason {
-    CloseReason::Protocol(ProtocolError::MissingHeader { command, name })
-}
+use crate::prelude::*;
 
 #[test]
 fn a_message_reads_out_what_it_carries() {
@@ -42,7 +34,7 @@ fn a_message_without_a_required_header_ends_the_session() {
             if version == V1_0 && name == "subscription" {
                 assert_eq!(app.hears(bytes), ["MESSAGE 1"]);
             } else {
-                assert_eq!(app.ends(bytes), missing(Command::Message, name));
+                assert_eq!(app.ends(bytes), missing(name));
             }
         }
     }
@@ -51,64 +43,43 @@ fn a_message_without_a_required_header_ends_the_session() {
 /// requirement M-011
 #[test]
 fn on_1_2_an_acknowledged_message_needs_ack() {
+    use AckMode::{Auto, Client, ClientIndividual};
     let bytes = "MESSAGE\nsubscription:0\nmessage-id:42\ndestination:/q\n\nx\0";
-    for mode in [AckMode::Client, AckMode::ClientIndividual] {
-        let mut app = ClientEnd::connected(V1_2);
-        app.subscribe("0", mode);
-        assert_eq!(app.ends(bytes), missing(Command::Message, "ack"));
-        for version in [V1_0, V1_1] {
-            let mut app = ClientEnd::connected(version);
-            app.subscribe("0", mode);
-            assert!(app.message(bytes).token().is_some());
+    // The subscriptions that have ended, of which two are remembered; the mode of a live `0`.
+    for (ended, live, is_fatal) in [
+        (&[][..], Some(Client), true),
+        (&[], Some(ClientIndividual), true),
+        (&[], Some(Auto), false),
+        (&[("0", Client), ("1", Auto)], Some(Client), true),
+        // It can be a late message of an earlier subscription, also of a forgotten one.
+        (&[("0", Auto)], Some(Client), false),
+        (&[("0", Auto), ("1", Auto), ("2", Auto)], Some(Client), false),
+        (&[("0", Client)], None, false),
+    ] {
+        let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+        for (id, mode) in ended {
+            app.subscribe_and_end(id, *mode);
+        }
+        let subscription = live.map(|mode| app.subscribe("0", mode));
+        if is_fatal {
+            assert_eq!(app.ends(bytes), missing("ack"));
+        } else {
+            let late = app.message(bytes);
+            assert_eq!((late.token(), late.subscription()), (None, subscription), "{ended:?}");
+            assert_eq!(app.message(message("0", "43")).token().is_some(), live != Some(Auto));
         }
     }
-    let mut app = ClientEnd::connected(V1_2);
-    app.subscribe("0", AckMode::Auto);
-    assert_eq!(app.message(bytes).token(), None, "mandatory in a client mode alone");
-}
-
-#[test]
-fn a_late_message_without_ack_is_accepted() {
-    let mut app = ClientEnd::connected(V1_2);
-    let earlier = app.subscribe("0", AckMode::Auto);
-    app.client.unsubscribe(earlier).unwrap();
-    app.written();
-    app.subscribe("0", AckMode::Client);
-    let bytes = "MESSAGE\nsubscription:0\nmessage-id:42\ndestination:/q\n\nx\0";
-    assert_eq!(app.message(bytes).token(), None);
-    assert!(app.message(message("0", "43")).token().is_some());
-}
-
-/// requirement M-011
-#[test]
-fn without_ack_a_forgotten_subscription_is_accepted() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 1), V1_2);
-    for id in ["d", "e"] {
-        let subscription = app.subscribe(id, AckMode::Auto);
-        app.client.unsubscribe(subscription).unwrap();
-        app.written();
+    for version in [V1_0, V1_1] {
+        ClientEnd::subscribed(version, Client).token(bytes);
+        ClientEnd::subscribed(version, ClientIndividual).token(bytes);
     }
-    app.subscribe("d", AckMode::Client);
-    let bytes = "MESSAGE\nsubscription:d\nmessage-id:42\ndestination:/q\n\nx\0";
-    assert_eq!(app.message(bytes).token(), None, "of the first, which was under way");
-    assert!(app.message(message("d", "43")).token().is_some());
-}
-
-#[test]
-fn a_message_without_ack_after_unsubscribe_has_no_token() {
-    let mut app = ClientEnd::connected(V1_2);
-    let ended = app.subscribe("0", AckMode::Client);
-    app.client.unsubscribe(ended).unwrap();
-    let bytes = "MESSAGE\nsubscription:0\nmessage-id:42\ndestination:/q\n\nx\0";
-    assert_eq!(app.message(bytes).token(), None);
 }
 
 /// requirements U-005, M-010
 #[test]
 fn a_message_of_an_unknown_subscription_is_delivered() {
     let mut app = ClientEnd::connected(V1_2);
-    let ended = app.subscribe("0", AckMode::Auto);
-    app.client.unsubscribe(ended).unwrap();
+    app.subscribe_and_end("0", AckMode::Auto);
     for subscription in ["0", "/temp-queue/foo", ""] {
         let message = app.message(message(subscription, "m"));
         assert_eq!((message.subscription(), message.token()), (None, None));
@@ -154,9 +125,10 @@ fn a_malformed_header_is_kept_or_fatal_as_configured() {
     let message = app.message(bytes);
     assert_eq!(message.as_frame().malformed_headers().collect::<Vec<_>>(), [b"poison"]);
     let config = config().malformed_header(MalformedHeader::Reject);
-    let reason = ClientEnd::connected_with(config, V1_2).ends(bytes);
-    let CloseReason::Protocol(ProtocolError::Decode(error)) = reason else { panic!("{reason:?}") };
-    assert_eq!(error.kind, DecodeErrorKind::MissingColon);
+    assert_eq!(
+        ClientEnd::connected_with(config, V1_2).defect(bytes),
+        DecodeErrorKind::MissingColon
+    );
 }
 
 #[test]
@@ -187,27 +159,18 @@ fn frames_are_read_one_at_a_time_and_byte_by_byte() {
 #[test]
 fn only_an_idle_session_frees_its_memory() {
     let mut app = ClientEnd::connected(V1_2);
+    let subscription = app.subscribe("0", AckMode::Client);
     app.at(1);
     app.client.buffers().0.reserve(4096);
     assert_eq!(app.hears(message("0", "1")), ["MESSAGE 1"]);
     assert_eq!(app.events(), NOTHING);
     assert!(app.client.buffers().0.capacity() > 0);
-    app.at(2);
-    assert_eq!(app.events(), NOTHING);
+    assert_eq!(app.events_at(2), NOTHING);
     assert_eq!(app.client.buffers().0.capacity(), 0);
-}
-
-#[test]
-fn not_polling_is_back_pressure() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_inbox_len = 100), V1_2);
-    assert!(app.wants_read());
-    for id in ["1", "2", "3"] {
-        app.feed(message("0", id));
-    }
-    assert!(!app.wants_read());
-    assert_eq!(app.events(), ["MESSAGE 1", "MESSAGE 2", "MESSAGE 3"]);
-    assert!(app.wants_read());
-    assert_eq!(app.events(), NOTHING);
+    assert_eq!((app.events_at(3), app.events_at(4)), (vec![], vec![]));
+    assert_eq!(app.message(message("0", "2")).subscription(), Some(subscription), "it is kept");
+    app.client.unsubscribe(subscription).unwrap();
+    assert_eq!(app.written(), ["UNSUBSCRIBE\nid:0\n\n\0"]);
 }
 
 #[test]
@@ -227,18 +190,4 @@ fn on_1_0_a_message_without_subscription_belongs_to_the_pattern_that_can_match_i
             app.message(format!("MESSAGE\nmessage-id:1\ndestination:{destination}\n\n\0"));
         assert_eq!((message.subscription(), message.token().is_some()), expected, "{destination}");
     }
-}
-
-#[test]
-fn a_session_that_was_idle_still_knows_its_subscriptions() {
-    let mut app = ClientEnd::connected(V1_2);
-    let subscription = app.subscribe("a", AckMode::Client);
-    // An idle session gives memory back.
-    for second in 1..=3 {
-        app.at(second * 1000);
-        assert!(app.event().is_none());
-    }
-    assert_eq!(app.message(message("a", "m")).subscription(), Some(subscription));
-    app.client.unsubscribe(subscription).unwrap();
-    assert_eq!(app.written(), ["UNSUBSCRIBE\nid:a\n\n\0"]);
 }

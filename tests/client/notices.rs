@@ -1,9 +1,6 @@
 //! Notices: which renewal was refused, and the ERROR that ends nothing.
 
-use stomp_proto::client::{AckMode, Notice, SendRequest, SubscribeRequest};
-use stomp_proto::{Command, Frame};
-use stomp_test::client_end::{ClientEnd, config, limited, message};
-use stomp_test::{NOTHING, V1_2, ms, receipt};
+use crate::prelude::*;
 
 const REFUSED: &str = "ERROR\nmessage:access refused\n\n\0";
 const NOT_FOUND: &str = "ERROR\nmessage:Subscription not found\n\nno tag T_1\n\0\n";
@@ -39,12 +36,6 @@ fn renewing(has_confirmed: bool) -> ClientEnd {
     app
 }
 
-fn send_with_receipt(app: &mut ClientEnd) {
-    let request = SendRequest::new("/q").receipt(app.client.next_receipt());
-    app.client.send(&request).unwrap();
-    app.written();
-}
-
 #[test]
 fn a_refused_renewal_is_named_only_if_the_frames_of_the_broker_point_to_it() {
     let about = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
@@ -63,7 +54,7 @@ fn a_refused_renewal_is_named_only_if_the_frames_of_the_broker_point_to_it() {
         (true, [1, 2, 3].map(renewed).concat(), None),
     ] {
         let mut app = renewing(has_confirmed);
-        send_with_receipt(&mut app);
+        app.ask(1);
         let told = app.hears(frames.clone() + REFUSED);
         assert!(told.last().unwrap().starts_with("CLOSED by ERROR"), "{told:?}");
         let named = named.map(|number| format!("SubscriptionHandle({number})"));
@@ -83,7 +74,7 @@ fn the_receipts_of_renewals_are_in_no_event_and_under_no_limit() {
     let mut app = renewing(true);
     app.written();
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
-    send_with_receipt(&mut app);
+    app.ask(1);
     assert_eq!(app.hears(["renewal-1", "renewal-3", "2"].map(receipt).concat()), ["RECEIPT 2"]);
 }
 
@@ -92,7 +83,7 @@ fn unsubscribed() -> ClientEnd {
     let mut app = ClientEnd::connected(V1_2);
     let subscription = app.subscribe_to("/q", AckMode::Auto);
     app.client.unsubscribe(subscription).unwrap();
-    send_with_receipt(&mut app);
+    app.ask(1);
     app
 }
 
@@ -128,8 +119,7 @@ fn that_error_is_the_reason_if_the_stream_ends_next() {
         let mut app = unsubscribed();
         app.hears([NOT_FOUND, next].concat());
         app.at(at);
-        app.client.handle_eof();
-        assert_eq!(app.events(), [end], "{next:?}");
+        assert_eq!(app.hears_eof(), [end], "{next:?}");
     }
     let mut app = unsubscribed();
     app.feed(NOT_FOUND);
@@ -174,7 +164,7 @@ fn after_one_renewal_was_refused_and_dropped_the_next_can_be_named() {
 #[test]
 fn a_broker_that_confirms_only_sends_gets_no_renewal_blamed() {
     let mut app = renewing(false);
-    send_with_receipt(&mut app);
+    app.ask(1);
     assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
     reconnect(&mut app);
     app.written();

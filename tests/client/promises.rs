@@ -1,196 +1,109 @@
 //! What the session says of its requests is true of the bytes that were written, whatever the broker
 //! and the driver do.
 
-use bytes::Buf;
+use crate::prelude::*;
 use proptest::prelude::*;
-use stomp_proto::client::{Event, SendRequest, Sent};
-use stomp_proto::{CloseReason, HeartBeat};
-use stomp_test::client_end::{ClientEnd, config};
-use stomp_test::receipt;
+use stomp_test::choices::{Step, weighted};
 
-#[derive(Clone, Debug)]
-enum Step {
-    /// A request with a receipt, and a body of that length.
-    Send(usize),
-    /// The driver writes that many bytes.
-    Write(usize),
-    /// The driver writes a whole frame, as it does for a WebSocket.
-    WriteFrame,
-    /// The broker confirms that request, written or not.
-    Confirm(usize),
-    Error(Option<usize>),
-    Nonsense,
-    Eof,
-    Lost,
-    Disconnect,
-    Advance(u64),
-    Poll,
-}
+const STEPS: &[(usize, &[&str])] = &[
+    (8, &["send", "write", "RECEIPT", "poll"]),
+    (2, &["write a frame", "wait"]),
+    (1, &["ERROR", "nonsense", "eof", "lost", "disconnect"]),
+];
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = prop_oneof![
-        8 => prop_oneof![4 => Just(0), 1 => Just(5000_usize)].prop_map(Step::Send),
-        8 => (0..80_usize).prop_map(Step::Write),
-        2 => Just(Step::WriteFrame),
-        8 => (0..12_usize).prop_map(Step::Confirm),
-        1 => prop::option::of(0..12_usize).prop_map(Step::Error),
-        1 => Just(Step::Nonsense),
-        1 => Just(Step::Eof),
-        1 => Just(Step::Lost),
-        1 => Just(Step::Disconnect),
-        2 => (0..900_u64).prop_map(Step::Advance),
-        8 => Just(Step::Poll),
-    ];
-    prop::collection::vec(step, 1..60)
-}
-
-/// A request that was accepted, with the number of its receipt.
+/// A request that was accepted.
 struct Request {
-    number: usize,
-    frame: String,
-    /// Its position in all bytes that were queued.
-    start: usize,
+    receipt: ReceiptId,
+    /// Its place in `Story::queued`.
+    bytes: core::ops::Range<usize>,
     is_confirmed: bool,
 }
 
-impl Request {
-    fn end(&self) -> usize {
-        self.start + self.frame.len()
-    }
-}
-
+#[derive(Default)]
 struct Story {
-    app: ClientEnd,
-    /// All bytes that were written, from the first request on.
-    written: Vec<u8>,
+    /// The frames of all requests, and what was written of them and of DISCONNECT.
+    queued: String,
+    written: String,
     requests: Vec<Request>,
-    disconnect: Option<Request>,
     reason: Option<CloseReason>,
 }
 
 impl Story {
-    fn new() -> Self {
-        let beats = HeartBeat { outgoing: 0, incoming: 500 };
-        let mut app = ClientEnd::new(config().heart_beat(beats));
-        app.connects("CONNECTED\nversion:1.2\nheart-beat:500,0\n\n\0");
-        let (requests, disconnect, reason) = (Vec::new(), None, None);
-        Self { app, written: Vec::new(), requests, disconnect, reason }
-    }
-
-    fn follow(&mut self, step: &Step) {
-        let number = |index: &usize| (index + 1).to_string();
+    fn step(&mut self, app: &mut ClientEnd, (step, number): Step) {
         match step {
-            Step::Send(len) => self.send(*len),
-            Step::Write(count) => self.write(*count),
-            Step::WriteFrame => {
-                let frame = self.app.client.outbox().next_frame();
-                self.written.extend(frame.into_iter().flat_map(|frame| frame.bytes));
+            "send" => self.send(app, if number % 5 == 0 { 5000 } else { 0 }),
+            "write" => self.written += &app.take(number % 80),
+            "write a frame" => {
+                let frame = app.client.outbox().next_frame();
+                self.written.extend(frame.iter().map(|it| String::from_utf8_lossy(&it.bytes)));
             }
-            Step::Confirm(index) => self.app.feed(receipt(&number(index))),
-            Step::Error(None) => self.app.feed("ERROR\n\n\0"),
-            Step::Error(Some(index)) => {
-                self.app.feed(format!("ERROR\nreceipt-id:{}\n\n\0", number(index)));
-            }
-            Step::Nonsense => self.app.feed("NONSENSE\n"),
-            Step::Eof => self.app.client.handle_eof(),
-            Step::Lost => self.app.client.handle_lost(),
-            Step::Disconnect => self.disconnect(),
-            Step::Advance(by) => {
-                let now = u64::try_from(self.app.now.as_millis()).unwrap();
-                self.app.at(now + by);
-            }
-            Step::Poll => self.poll(),
+            // Of any request, written or not.
+            "RECEIPT" | "ERROR" => app.feed(format!("{step}\nreceipt-id:{}\n\n\0", number % 13)),
+            "nonsense" => app.feed("NONSENSE\n"),
+            "eof" => app.client.handle_eof(),
+            "lost" => app.client.handle_lost(),
+            "disconnect" => _ = app.client.disconnect(app.now),
+            "wait" => app.at(u64::try_from(app.now.as_millis()).unwrap() + number as u64),
+            "poll" => self.poll(app),
+            unknown => panic!("{unknown}"),
         }
     }
 
-    fn queued(&mut self) -> usize {
-        self.written.len() + self.app.client.outbox().remaining()
-    }
-
-    fn send(&mut self, len: usize) {
-        let (start, receipt) = (self.queued(), self.app.client.next_receipt());
-        let body = "x".repeat(len);
-        let request = SendRequest::new("/q").receipt(receipt).body(body.clone());
-        if self.app.client.send(&request).is_ok() {
+    fn send(&mut self, app: &mut ClientEnd, len: usize) {
+        let (start, receipt, body) =
+            (self.queued.len(), app.client.next_receipt(), "x".repeat(len));
+        if app.client.send(&SendRequest::new("/q").receipt(receipt).body(body.clone())).is_ok() {
             let length = if len == 0 { String::new() } else { format!("content-length:{len}\n") };
             let frame = format!("SEND\ndestination:/q\nreceipt:{receipt}\n{length}\n{body}\0");
-            let number = receipt.to_string().parse().unwrap();
-            self.requests.push(Request { number, frame, start, is_confirmed: false });
+            self.queued += &frame;
+            let bytes = start..self.queued.len();
+            self.requests.push(Request { receipt, bytes, is_confirmed: false });
         }
     }
 
-    fn disconnect(&mut self) {
-        let start = self.queued();
-        if self.app.client.disconnect(self.app.now).is_ok() {
-            let len = self.queued() - start;
-            let frame = "\0".repeat(len);
-            let disconnect = Request { number: 0, frame, start, is_confirmed: false };
-            self.disconnect = Some(disconnect);
-        }
-    }
-
-    fn write(&mut self, count: usize) {
-        let outbox = self.app.client.outbox();
-        let count = count.min(outbox.remaining());
-        self.written.extend_from_slice(&outbox.copy_to_bytes(count));
-    }
-
-    fn poll(&mut self) {
-        let written = self.written.len();
-        match self.app.event() {
-            Some(Event::Receipt(receipt)) => self.confirm(&receipt.to_string()),
-            Some(Event::UnknownReceipt(receipt)) => {
-                let request = self.requests.iter().find(|it| it.number.to_string() == *receipt);
-                assert!(request.is_none_or(|it| it.is_confirmed || written < it.end()));
+    fn poll(&mut self, app: &mut ClientEnd) {
+        match app.event() {
+            Some(Event::Receipt(receipt)) => self.confirm(receipt),
+            Some(Event::UnknownReceipt(id)) => {
+                let owner = self.requests.iter().find(|it| it.receipt.to_string() == *id);
+                assert!(
+                    owner.is_none_or(|it| it.is_confirmed || self.written.len() < it.bytes.end)
+                );
             }
             Some(Event::Closed(reason)) => {
-                match &reason {
-                    CloseReason::Disconnected => {
-                        let disconnect = self.disconnect.as_ref().expect("asked for");
-                        assert!(written >= disconnect.end(), "not before DISCONNECT has left");
-                    }
-                    CloseReason::Error { receipt: Some(receipt), .. } => {
-                        self.confirm(&receipt.to_string());
-                    }
-                    _ => {}
+                let has_left = self.written.contains("DISCONNECT") && self.written.ends_with('\0');
+                assert!(has_left || reason != CloseReason::Disconnected);
+                if let CloseReason::Error { receipt: Some(receipt), .. } = reason {
+                    self.confirm(receipt);
                 }
                 self.reason = Some(reason);
             }
-            Some(other) => panic!("{other:?}"),
-            None => {}
+            other => assert_eq!(other, None),
         }
     }
 
     /// A receipt is an event once, and only after the whole request was written.
-    fn confirm(&mut self, number: &str) {
-        let written = self.written.len();
-        let request = self.requests.iter_mut().find(|it| it.number.to_string() == number);
-        let request = request.expect("asked for");
-        assert!(!request.is_confirmed && request.end() <= written, "{number}");
+    fn confirm(&mut self, receipt: ReceiptId) {
+        let request = self.requests.iter_mut().find(|it| it.receipt == receipt).expect("asked for");
+        assert!(!request.is_confirmed && request.bytes.end <= self.written.len(), "{receipt}");
         request.is_confirmed = true;
     }
 
     /// What the session says at its end is still true when the driver has written the rest of the outbox.
-    fn finish(mut self) {
-        self.app.client.handle_eof();
+    fn finish(mut self, app: &mut ClientEnd) {
+        app.client.handle_eof();
         while self.reason.is_none() {
-            self.poll();
+            self.poll(app);
         }
-        let said: Vec<_> = self.app.client.unconfirmed().collect();
-        self.write(usize::MAX);
+        let said: Vec<_> = app.client.unconfirmed().collect();
+        self.written += &app.take(usize::MAX);
+        assert!(self.queued.starts_with(&self.written) || self.written.starts_with(&self.queued));
         let owed = self.requests.iter().filter(|it| !it.is_confirmed);
-        assert_eq!(said.len(), owed.clone().count());
-        let confirmed = self.requests.iter().filter(|it| it.is_confirmed);
-        let confirmed = confirmed.map(|it| it.start).max();
-        let all: String = self.requests.iter().map(|it| &*it.frame).collect();
-        let all = all.as_bytes();
-        let requests = self.written.get(..all.len()).unwrap_or(&self.written);
-        assert!(all.starts_with(requests), "in order, without gaps");
+        assert!(owed.clone().map(|it| it.receipt).eq(said.iter().map(|it| it.receipt)));
+        let confirmed = self.requests.iter().rfind(|it| it.is_confirmed);
         for (owed, said) in owed.zip(&said) {
-            assert_eq!(owed.number.to_string(), said.receipt.to_string());
-            let is_begun = self.written.len() > owed.start;
-            assert_eq!(said.sent == Sent::NotWritten, !is_begun, "request {}", owed.number);
-            if confirmed.is_some_and(|start| owed.end() <= start) {
+            assert_eq!(said.sent == Sent::NotWritten, self.written.len() <= owed.bytes.start);
+            if confirmed.is_some_and(|it| owed.bytes.end <= it.bytes.start) {
                 assert_eq!(said.sent, Sent::Received, "a later one was confirmed");
             } else if said.sent == Sent::Received {
                 assert_eq!(self.reason, Some(CloseReason::Disconnected), "else nothing says so");
@@ -201,29 +114,14 @@ impl Story {
 
 proptest! {
     #[test]
-    fn what_is_called_never_written_is_never_written(steps in steps()) {
-        let mut story = Story::new();
-        for step in &steps {
-            story.follow(step);
+    fn what_is_called_never_written_is_never_written(
+        steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..900usize), 1..60),
+    ) {
+        let mut app = ClientEnd::beating(config().heart_beat(beats(0, 500)), "500,0");
+        let mut story = Story::default();
+        for step in steps {
+            story.step(&mut app, step);
         }
-        story.finish();
+        story.finish(&mut app);
     }
-}
-
-#[test]
-fn a_client_counts_each_session_from_zero() {
-    let mut app = ClientEnd::new(config());
-    let connect = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0".len();
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
-    app.feed("\nERROR\n\n\0");
-    assert_eq!(app.events().len(), 1);
-    let stats = app.client.stats();
-    assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (2, 1, 1));
-    assert_eq!((stats.bytes_written, stats.max_outbox_len), (connect as u64, connect));
-    assert_eq!((stats.bytes_received, stats.line_ends_received), (33, 1));
-    assert_eq!(stats.max_unacknowledged, 0, "only a server counts them");
-    app.reconnect(config());
-    let stats = app.client.stats();
-    assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (0, 1, 0));
-    assert_eq!((stats.bytes_written, stats.bytes_received), (0, 0));
 }

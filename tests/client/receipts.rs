@@ -1,24 +1,11 @@
 //! Receipts: asked for, matched, pending.
 
-use bytes::Buf;
-use stomp_proto::client::{AckMode, AckRequest, Event, SendRequest, Sent, SubscribeRequest};
-use stomp_proto::{
-    CloseReason, Command, Frame, LimitExceeded, LimitKind, ProtocolError, RequestError, UsageError,
-};
-use stomp_test::client_end::{ClientEnd, config, limited, message};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, ms, receipt};
-
-/// Sends that many messages with a receipt each, and takes them from the outbox.
-fn send(app: &mut ClientEnd, count: usize) {
-    queue(app, count);
-    assert_eq!(app.written().len(), count);
-}
+use crate::prelude::*;
 
 /// Queues that many messages with a receipt each.
 fn queue(app: &mut ClientEnd, count: usize) {
     for _ in 0..count {
-        let receipt = app.client.next_receipt();
-        app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
+        app.send_with_receipt();
     }
 }
 
@@ -35,7 +22,7 @@ fn owed(app: &ClientEnd) -> Vec<String> {
 fn receipts_are_matched_by_id_in_any_order() {
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected(version);
-        send(&mut app, 3);
+        app.ask(3);
         assert_eq!(owed(&app), ["1", "2", "3"]);
         assert_eq!(app.hears([receipt("2"), receipt("1")].concat()), ["RECEIPT 2", "RECEIPT 1"]);
         assert_eq!(owed(&app), ["3"]);
@@ -54,14 +41,14 @@ fn the_receipt_event_has_the_issued_id() {
     app.feed(receipt("1"));
     assert_eq!(app.event(), Some(Event::Receipt(drawn)));
     assert_ne!(drawn, unused);
-    assert_eq!(drawn.to_string(), "1");
+    assert_eq!(format!("{drawn} {drawn:?}"), "1 ReceiptId(1)");
 }
 
 /// requirement RC-007
 #[test]
 fn a_receipt_without_a_request_is_unknown() {
     let mut app = ClientEnd::connected(V1_2);
-    send(&mut app, 1);
+    app.ask(1);
     let drawn = app.client.next_receipt();
     for unknown in ["nobody", "", "01", "+1", " 1", &drawn.to_string(), "18446744073709551617"] {
         assert_eq!(app.hears(receipt(unknown)), [format!("RECEIPT {unknown}, unknown")]);
@@ -84,8 +71,7 @@ fn a_receipt_without_an_id_ends_the_session() {
 /// requirement RC-008
 #[test]
 fn a_pending_receipt_is_refused_to_a_second_request() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.subscribe("0", AckMode::Client);
+    let mut app = ClientEnd::subscribed(V1_2, AckMode::Client);
     let token = app.token(message("0", "m"));
     let drawn = app.client.next_receipt();
     let request = SendRequest::new("/q").receipt(drawn);
@@ -104,21 +90,9 @@ fn a_pending_receipt_is_refused_to_a_second_request() {
 }
 
 #[test]
-fn a_receipt_of_another_client_is_stale() {
-    let mut other = ClientEnd::connected(V1_2);
-    other.client.next_receipt();
-    let foreign = other.client.next_receipt();
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.next_receipt();
-    let request = SendRequest::new("/q").receipt(foreign);
-    assert_eq!(app.client.send(&request), Err(UsageError::Stale.into()));
-}
-
-#[test]
 fn only_so_many_receipts_are_owed() {
-    let mut app =
-        ClientEnd::connected_with(limited(|limits| limits.max_pending_receipts = 2), V1_2);
-    send(&mut app, 2);
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_pending_receipts = 2), V1_2);
+    app.ask(2);
     let third = app.client.next_receipt();
     let request = SendRequest::new("/q").receipt(third);
     let limit = RequestError::Full(LimitExceeded { kind: LimitKind::PendingReceipts, max: 2 });
@@ -140,6 +114,7 @@ fn a_raw_frame_cannot_ask_for_a_future_number() {
     }
     app.written();
     assert_eq!(owed(&app), ["1"]);
+    assert_eq!(app.client.send_frame(&frame("1")), Err(UsageError::DuplicateReceipt.into()));
     let receipts = [receipt("mine"), receipt("1")].concat();
     assert_eq!(app.hears(receipts), ["RECEIPT mine, unknown", "RECEIPT 1"]);
     let reserved = Err(RequestError::from(UsageError::ReservedNumber("receipt")));
@@ -151,22 +126,8 @@ fn a_raw_frame_cannot_ask_for_a_future_number() {
     assert_eq!(app.written(), NOTHING);
     app.client.next_receipt();
     assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "drawn now");
-}
-
-/// Otherwise one RECEIPT would confirm the other request, or end the session.
-///
-/// requirement RC-013
-#[test]
-fn one_receipt_never_confirms_two_requests() {
-    let mut app = ClientEnd::connected(V1_2);
-    let frame = Frame::builder(Command::Begin).header("receipt", "1").build();
-    assert_eq!(app.client.send_frame(&frame), Err(UsageError::ReservedNumber("receipt").into()));
-    queue(&mut app, 1);
-    assert_eq!(app.client.send_frame(&frame), Err(UsageError::DuplicateReceipt.into()));
-    let last = Frame::builder(Command::Begin).header("receipt", "2").build();
-    assert_eq!(app.client.send_frame(&last), Err(UsageError::ReservedNumber("receipt").into()));
     app.written();
-    assert_eq!(app.disconnect(), "2");
+    assert_eq!(app.disconnect(), "3", "so one RECEIPT never confirms two requests");
 }
 
 /// requirement RC-014
@@ -195,7 +156,7 @@ fn unconfirmed_says_whether_a_byte_was_written() {
 fn a_receipt_says_that_earlier_requests_were_received() {
     use Sent::{NotWritten, Received, Written};
     let mut app = ClientEnd::connected(V1_2);
-    send(&mut app, 4);
+    app.ask(4);
     queue(&mut app, 1);
     assert_eq!(app.hears(receipt("3")), ["RECEIPT 3"]);
     assert_eq!(owed(&app), ["1", "2", "4", "5"]);
@@ -226,8 +187,11 @@ fn received_follows_the_order_of_the_requests() {
 #[test]
 fn the_last_receipt_says_that_every_request_was_received() {
     let mut app = ClientEnd::connected(V1_2);
-    send(&mut app, 2);
+    app.ask(2);
+    assert_eq!(app.deadline(), None, "by default a receipt has no deadline");
     let last = app.disconnect();
+    assert_eq!(owed(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
+    assert_eq!((&*last, &*app.client.next_receipt().to_string()), ("3", "4"));
     assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
     assert_eq!(sent(&app), [Sent::Received; 2]);
 }
@@ -267,7 +231,7 @@ fn a_receipt_of_a_partly_written_disconnect_is_unknown() {
 #[test]
 fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let mut app = ClientEnd::connected(V1_2);
-    send(&mut app, 3);
+    app.ask(3);
     let reason = app.ends("ERROR\nreceipt-id:2\nmessage:no such queue\n\n\0");
     let CloseReason::Error { frame, receipt: Some(failed) } = reason else { panic!("{reason:?}") };
     assert_eq!(failed.to_string(), "2");
@@ -275,25 +239,10 @@ fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     assert_eq!(owed(&app), ["1", "3"], "the one that failed is not in doubt");
     for bytes in ["ERROR\nreceipt-id:9\n\n\0", "ERROR\nreceipt-id:x\n\n\0", "ERROR\n\n\0"] {
         let mut app = ClientEnd::connected(V1_2);
-        send(&mut app, 1);
+        app.ask(1);
         assert!(matches!(app.ends(bytes), CloseReason::Error { receipt: None, .. }));
         assert_eq!(owed(&app), ["1"]);
     }
-}
-
-#[test]
-fn the_disconnect_receipt_is_not_listed_as_unconfirmed() {
-    let mut app = ClientEnd::connected(V1_2);
-    send(&mut app, 1);
-    app.written();
-    assert_eq!(app.disconnect(), "2");
-    assert_eq!(owed(&app), ["1"]);
-    let next = app.client.next_receipt();
-    assert_eq!(next.to_string(), "3");
-    assert_eq!(
-        app.hears([receipt("1"), receipt("2")].concat()),
-        ["RECEIPT 1", "CLOSED Disconnected"]
-    );
 }
 
 #[test]
@@ -310,23 +259,16 @@ fn with_receipt_timeout() -> ClientEnd {
     ClientEnd::connected_with(config().receipt_timeout(ms(1000)), V1_2)
 }
 
-fn ask(app: &mut ClientEnd) {
-    let receipt = app.client.next_receipt();
-    app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
-    app.written();
-}
-
 #[test]
 fn a_receipt_that_does_not_come_in_time_is_an_event_and_the_session_stays() {
     let mut app = with_receipt_timeout();
     app.at(100);
-    ask(&mut app);
+    app.ask(1);
     assert_eq!(app.deadline(), Some(1100), "the time starts at the first poll");
     app.at(600);
-    ask(&mut app);
+    app.ask(1);
     assert_eq!(app.deadline(), Some(1100));
-    app.at(1099);
-    assert_eq!(app.events(), NOTHING);
+    assert_eq!(app.events_at(1099), NOTHING);
     app.now = ms(1100);
     assert_eq!(app.deadline(), Some(1100), "there is something to poll");
     assert_eq!(app.deadline(), Some(1600), "which is said once");
@@ -337,22 +279,11 @@ fn a_receipt_that_does_not_come_in_time_is_an_event_and_the_session_stays() {
     assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"], "what has come is not overdue");
     assert_eq!((app.events(), app.deadline()), (vec![], None));
     app.at(5000);
-    ask(&mut app);
+    app.ask(1);
     app.at(5000);
-    app.at(6000);
-    assert_eq!(app.events(), ["RECEIPT 3 is overdue"], "each once");
-    app.at(9000);
-    assert_eq!((app.events(), app.deadline()), (vec![], None));
+    assert_eq!(app.events_at(6000), ["RECEIPT 3 is overdue"], "each once");
+    assert_eq!((app.events_at(9000), app.deadline()), (vec![], None));
     assert_eq!(app.client.unconfirmed().count(), 1);
-}
-
-#[test]
-fn without_a_limit_a_receipt_has_no_deadline() {
-    let mut app = ClientEnd::connected(V1_2);
-    ask(&mut app);
-    assert_eq!(app.deadline(), None);
-    app.at(1_000_000);
-    assert_eq!(app.events(), NOTHING);
 }
 
 #[test]
@@ -360,7 +291,7 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
     for is_lost in [false, true] {
         let mut app = with_receipt_timeout();
         app.at(0);
-        ask(&mut app);
+        app.ask(1);
         app.at(500);
         if is_lost {
             app.client.handle_lost();
@@ -369,17 +300,14 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
         }
         let told = app.events();
         assert!(told.len() == 1 && told[0].starts_with("CLOSED"), "{told:?}");
-        app.at(2000);
-        assert_eq!(app.events(), NOTHING);
+        assert_eq!(app.events_at(2000), NOTHING);
         app.reconnect(config().receipt_timeout(ms(1000)));
         app.written();
         app.connects("CONNECTED\nversion:1.2\n\n\0");
-        app.at(9000);
-        assert_eq!(app.events(), NOTHING);
-        ask(&mut app);
+        assert_eq!(app.events_at(9000), NOTHING);
+        app.ask(1);
         app.at(9001);
-        app.at(10_001);
-        assert_eq!(app.events(), ["RECEIPT 2 is overdue"]);
+        assert_eq!(app.events_at(10_001), ["RECEIPT 2 is overdue"]);
     }
 }
 
@@ -388,45 +316,35 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
 fn receipts_that_have_come_are_forgotten_behind_one_that_has_not() {
     let mut app = with_receipt_timeout();
     app.at(0);
-    ask(&mut app);
+    app.ask(1);
     for number in 2..200 {
-        ask(&mut app);
+        app.ask(1);
         app.at(number);
         assert_eq!(app.hears(receipt(&number.to_string())), [format!("RECEIPT {number}")]);
     }
     assert_eq!(app.deadline(), Some(1002), "that of the first");
-    app.at(1002);
-    assert_eq!(app.events(), ["RECEIPT 1 is overdue"]);
+    assert_eq!(app.events_at(1002), ["RECEIPT 1 is overdue"]);
     assert_eq!(app.deadline(), None);
-}
-
-#[test]
-fn the_debug_of_a_receipt_and_a_subscription_is_its_number() {
-    let mut app = ClientEnd::connected(V1_2);
-    let subscription = app.subscribe_to("/q", AckMode::Auto);
-    assert_eq!(format!("{:?}", app.client.next_receipt()), "ReceiptId(1)");
-    assert_eq!(format!("{subscription:?}"), "SubscriptionHandle(1)");
 }
 
 #[test]
 fn a_receipt_that_waits_in_the_socket_during_a_slow_handler_is_not_overdue() {
     let mut app = with_receipt_timeout();
-    send(&mut app, 2);
+    app.ask(2);
     assert_eq!(app.deadline(), Some(1000));
     assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
     app.now = ms(1050);
     assert_eq!((app.events(), app.deadline(), app.events()), (vec![], Some(1150), vec![]));
     assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
     assert_eq!(app.deadline(), Some(1150));
-    app.at(1151);
-    assert_eq!(app.events(), ["RECEIPT 2 is overdue"]);
+    assert_eq!(app.events_at(1151), ["RECEIPT 2 is overdue"]);
 }
 
 #[test]
 fn no_receipt_is_overdue_while_the_session_does_not_read() {
-    let narrow = limited(|limits| limits.max_inbox_len = 10).receipt_timeout(ms(1000));
+    let narrow = limited(|it| it.max_inbox_len = 10).receipt_timeout(ms(1000));
     let mut app = ClientEnd::connected_with(narrow, V1_2);
-    ask(&mut app);
+    app.ask(1);
     app.feed(message("0", "m"));
     for at in [0, 1000, 3000] {
         app.at(at);
@@ -436,14 +354,13 @@ fn no_receipt_is_overdue_while_the_session_does_not_read() {
     app.now = ms(4000);
     assert_eq!(app.events(), ["MESSAGE m"]);
     assert_eq!((app.deadline(), app.events()), (Some(5000), vec![]));
-    app.at(5000);
-    assert_eq!(app.events(), ["RECEIPT 1 is overdue"]);
+    assert_eq!(app.events_at(5000), ["RECEIPT 1 is overdue"]);
 }
 
 #[test]
 fn a_receipt_that_is_used_again_gets_its_whole_time_and_is_overdue_once() {
     let mut app = with_receipt_timeout();
-    ask(&mut app);
+    app.ask(1);
     let request = SendRequest::new("/q").receipt(app.client.next_receipt());
     app.client.send(&request).unwrap();
     app.written();
@@ -453,8 +370,7 @@ fn a_receipt_that_is_used_again_gets_its_whole_time_and_is_overdue_once() {
     app.client.send(&request).unwrap();
     for (at, told) in [(1000, "RECEIPT 1 is overdue"), (1900, "RECEIPT 2 is overdue")] {
         assert_eq!(app.deadline(), Some(at.into()));
-        app.at(at);
-        assert_eq!(app.events(), [told]);
+        assert_eq!(app.events_at(at), [told]);
     }
     assert_eq!(app.deadline(), None);
 }

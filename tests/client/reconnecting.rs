@@ -1,15 +1,13 @@
 //! Reconnecting: what the next session keeps of the one before.
 
-use bytes::Buf;
-use stomp_proto::client::{
-    AckMode, AckRequest, SendRequest, Sent, SubscribeRequest, UnsubscribeRequest,
-};
-use stomp_proto::{Command, Frame, LimitExceeded, LimitKind, RequestError, UsageError, Version};
-use stomp_test::client_end::{ClientEnd, config, limited, message, offering};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
+use crate::prelude::*;
+use crate::states::Scene;
 
-fn reconnect(app: &mut ClientEnd) {
+/// Reconnects, up to the event of CONNECTED.
+fn next_session(app: &mut ClientEnd) {
     app.reconnect(config());
+    connect(app, V1_2);
+    assert_eq!(app.events(), ["CONNECTED 1.2"]);
 }
 
 /// Takes CONNECT from the outbox and hands in the answer.
@@ -34,7 +32,7 @@ fn live_subscriptions_are_renewed_before_the_connected_event() {
     app.client.handle_lost();
     assert_eq!(app.events(), ["CLOSED Lost"]);
 
-    reconnect(&mut app);
+    app.reconnect(config());
     connect(&mut app, V1_1);
     assert_eq!(app.written(), NOTHING);
     let connected = app.connects("");
@@ -65,7 +63,7 @@ fn counters_go_on() {
     app.client.next_receipt();
     app.subscribe_to("/a", AckMode::Auto);
     let _transaction = app.client.begin().unwrap();
-    reconnect(&mut app);
+    app.reconnect(config());
     let third = app.client.next_receipt();
     assert_eq!(third.to_string(), "3");
     connect(&mut app, V1_2);
@@ -88,8 +86,7 @@ fn counters_go_on() {
 fn reconnect_returns_the_unconfirmed_requests() {
     let mut app = ClientEnd::connected(V1_2);
     for _ in 0..2 {
-        let receipt = app.client.next_receipt();
-        app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
+        app.send_with_receipt();
     }
     app.client.outbox().next_frame();
     app.client.handle_lost();
@@ -103,87 +100,64 @@ fn reconnect_returns_the_unconfirmed_requests() {
     app.events();
     assert_eq!(app.client.unconfirmed().count(), 0);
     for _ in unconfirmed {
-        let receipt = app.client.next_receipt();
-        app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
+        app.send_with_receipt();
     }
     app.written();
     assert_eq!(app.hears("RECEIPT\nreceipt-id:2\n\n\0"), ["RECEIPT 2, unknown"], "long gone");
     assert_eq!(app.hears("RECEIPT\nreceipt-id:4\n\n\0"), ["RECEIPT 4"]);
 }
 
-/// requirement SE-002
-#[test]
-fn a_receipt_of_an_earlier_session_is_stale() {
-    let mut app = ClientEnd::connected(V1_2);
-    let (early, unused) = (app.client.next_receipt(), app.client.next_receipt());
-    app.client.send(&SendRequest::new("/q").receipt(early)).unwrap();
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    app.events();
-    for receipt in [early, unused] {
-        let request = SendRequest::new("/q").receipt(receipt);
-        assert_eq!(app.client.send(&request), Err(UsageError::Stale.into()));
-        let frame = Frame::builder(Command::Begin).header("receipt", &receipt.to_string());
-        let refused = app.client.send_frame(&frame.build());
-        assert_eq!(refused, Err(UsageError::ReservedNumber("receipt").into()));
-    }
-    assert_eq!(app.written(), NOTHING);
-    let fresh = app.client.next_receipt();
-    assert_eq!(app.client.send(&SendRequest::new("/q").receipt(fresh)), Ok(()));
-}
-
-/// A client refuses the tokens of another client, even if both have done the same.
+/// Of another client, even if both have done the same, or of an earlier session of this one.
 ///
-/// requirement SE-001
+/// requirements SE-001, SE-002
 #[test]
-fn tokens_of_one_client_are_stale_to_others() {
-    struct Scene {
-        app: ClientEnd,
-        subscription: stomp_proto::client::SubscriptionHandle,
-        token: stomp_proto::client::AckToken,
-        transaction: stomp_proto::client::Transaction,
-        receipt: stomp_proto::client::ReceiptId,
-    }
+fn tokens_of_another_session_are_stale() {
     let scene = |reconnects: usize| {
         let mut app = ClientEnd::connected(V1_2);
-        for _ in 0..reconnects {
-            reconnect(&mut app);
-            connect(&mut app, V1_2);
-            app.events();
-        }
-        let subscription = app.subscribe("0", AckMode::Client);
-        let token = app.token(message("0", "m"));
-        let transaction = app.client.begin().unwrap();
-        let receipt = app.client.next_receipt();
-        app.written();
-        Scene { app, subscription, token, transaction, receipt }
+        (0..reconnects).for_each(|_| next_session(&mut app));
+        Scene::new(app)
     };
     for (ours, theirs) in [(0, 0), (1, 1), (0, 1), (2, 0)] {
         let (mut ours, theirs) = (scene(ours), scene(theirs));
         assert_ne!(ours.subscription, theirs.subscription);
-        assert_ne!(ours.token, theirs.token);
-        assert_ne!(ours.receipt, theirs.receipt);
-        let client = &mut ours.app.client;
-        let stale = Err(RequestError::from(UsageError::Stale));
-        assert_eq!(client.ack(&theirs.token), stale);
-        assert_eq!(client.nack(&theirs.token), stale);
-        assert_eq!(
-            client.ack(AckRequest::new(&ours.token).transaction(&theirs.transaction)),
-            stale
-        );
-        assert_eq!(client.ack(AckRequest::new(&ours.token).receipt(theirs.receipt)), stale);
-        assert_eq!(client.unsubscribe(theirs.subscription), stale);
-        assert_eq!(client.send(&SendRequest::new("/q").transaction(&theirs.transaction)), stale);
-        assert_eq!(client.send(&SendRequest::new("/q").receipt(theirs.receipt)), stale);
-        assert_eq!(client.commit(theirs.transaction).unwrap_err().error, UsageError::Stale.into());
-        assert_eq!(ours.app.written(), NOTHING);
-        let client = &mut ours.app.client;
-        client.ack(AckRequest::new(&ours.token).transaction(&ours.transaction)).unwrap();
-        client.send(&SendRequest::new("/q").receipt(ours.receipt)).unwrap();
-        client.commit(ours.transaction).unwrap();
-        client.unsubscribe(ours.subscription).unwrap();
-        assert_eq!(ours.app.written().len(), 4, "its own are good");
+        assert_eq!(ours.app.client.unsubscribe(theirs.subscription), Err(UsageError::Stale.into()));
+        assert_stale(ours, &theirs.token, theirs.transaction, theirs.receipt);
     }
+    let Scene { mut app, subscription, token, transaction, receipt } = scene(0);
+    app.client.unsubscribe(subscription).unwrap();
+    let used = app.send_with_receipt();
+    next_session(&mut app);
+    assert_eq!(
+        app.client.send(&SendRequest::new("/q").receipt(used)),
+        Err(UsageError::Stale.into())
+    );
+    for number in ["1", "2"] {
+        let frame = Frame::builder(Command::Begin).header("receipt", number).build();
+        let reserved = UsageError::ReservedNumber("receipt");
+        assert_eq!(app.client.send_frame(&frame), Err(reserved.into()));
+    }
+    assert_stale(Scene::new(app), &token, transaction, receipt);
+}
+
+fn assert_stale(mut ours: Scene, token: &AckToken, transaction: Transaction, receipt: ReceiptId) {
+    assert!(ours.token != *token && ours.receipt != receipt);
+    let (client, stale) = (&mut ours.app.client, Err(RequestError::from(UsageError::Stale)));
+    assert_eq!(client.ack(token), stale);
+    assert_eq!(client.nack(token), stale);
+    assert_eq!(client.ack(AckRequest::new(&ours.token).transaction(&transaction)), stale);
+    assert_eq!(client.ack(AckRequest::new(&ours.token).receipt(receipt)), stale);
+    assert_eq!(client.send(&SendRequest::new("/q").transaction(&transaction)), stale);
+    assert_eq!(client.send(&SendRequest::new("/q").receipt(receipt)), stale);
+    let refused = client.commit(transaction).unwrap_err();
+    assert_eq!(Err(refused.error), stale);
+    assert_eq!(client.abort(refused.value).map_err(|it| it.error), stale);
+    assert!(client.outbox().is_empty());
+
+    client.ack(AckRequest::new(&ours.token).transaction(&ours.transaction)).unwrap();
+    client.send(&SendRequest::new("/q").receipt(ours.receipt)).unwrap();
+    client.commit(ours.transaction).unwrap();
+    client.unsubscribe(ours.subscription).unwrap();
+    assert_eq!(ours.app.written().len(), 4, "its own are good");
 }
 
 #[test]
@@ -191,7 +165,7 @@ fn a_subscription_that_cannot_be_renewed_ends() {
     let mut app = ClientEnd::connected(V1_2);
     let odd = app.client.subscribe(&SubscribeRequest::new("/q").header("k", "a\nb")).unwrap();
     let plain = app.subscribe_to("/q", AckMode::Auto);
-    reconnect(&mut app);
+    app.reconnect(config());
     connect(&mut app, V1_0);
     let connected = app.connects("");
     assert_eq!(connected.not_renewed(), [odd]);
@@ -200,41 +174,27 @@ fn a_subscription_that_cannot_be_renewed_ends() {
     assert_eq!(app.client.unsubscribe(plain), Ok(()));
 }
 
+/// Nothing of the old inbox, outbox and deadlines gets into the new session.
 #[test]
 fn a_client_reconnects_in_any_state() {
-    let subscribe = ["SUBSCRIBE\nid:1\ndestination:/a\nreceipt:renewal-1\n\n\0"];
-    let mut app = ClientEnd::connected(V1_2);
-    app.subscribe_to("/a", AckMode::Auto);
-    for _ in 0..2 {
-        reconnect(&mut app);
+    let ways: [fn(&mut ClientEnd); 5] = [
+        |app| _ = app.reconnect(config()),
+        |app| _ = app.client.disconnect(app.now),
+        |app| _ = app.hears_eof(),
+        |app| _ = app.take(3),
+        |app| app.feed("MESSAGE\nsubscr"),
+    ];
+    for to_the_state in ways {
+        let mut app = ClientEnd::connected(V1_2);
+        app.subscribe_to("/a", AckMode::Auto);
+        app.at(50_000);
+        to_the_state(&mut app);
+        app.reconnect(config());
+        assert_eq!(app.deadline(), Some(60_000));
+        connect(&mut app, V1_2);
+        assert_eq!(app.events(), ["CONNECTED 1.2"]);
+        assert_eq!(app.written(), ["SUBSCRIBE\nid:1\ndestination:/a\nreceipt:renewal-1\n\n\0"]);
     }
-    connect(&mut app, V1_2);
-    assert_eq!(app.events(), ["CONNECTED 1.2"]);
-    assert_eq!(app.written(), subscribe);
-    app.disconnect();
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    assert_eq!(app.events(), ["CONNECTED 1.2"]);
-    assert_eq!(app.written(), subscribe);
-    app.client.handle_eof();
-    app.events();
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    assert_eq!(app.events(), ["CONNECTED 1.2"]);
-    assert_eq!(app.written(), subscribe);
-}
-
-/// What was queued on the old connection is not written on the new one.
-#[test]
-fn a_new_connection_gets_nothing_of_the_old_outbox() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.send(&SendRequest::new("/q")).unwrap();
-    app.client.outbox().advance(3);
-    app.feed("MESSAGE\nsubscr");
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    assert_eq!(app.events(), ["CONNECTED 1.2"], "nor is what came over it read on");
-    assert_eq!(app.written(), NOTHING);
 }
 
 #[test]
@@ -246,21 +206,13 @@ fn a_refused_reconnect_leaves_the_session_unchanged() {
     let mut refused = |config| app.client.reconnect(config, app.now).err();
     assert_eq!(refused(offering(&[])), Some(UsageError::NoVersion.into()));
     let limit = LimitExceeded { kind: LimitKind::Subscriptions, max: 1 };
-    let limited_to = |most| limited(|limits| limits.max_subscriptions = most);
+    let limited_to = |most| limited(|it| it.max_subscriptions = most);
     assert_eq!(refused(limited_to(1)), Some(RequestError::Full(limit)));
     assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()));
     assert_eq!(app.written().len(), 3);
     assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     let accepted = app.client.reconnect(limited_to(2), app.now);
     assert_eq!(accepted.err(), None, "as many as there are");
-}
-
-#[test]
-fn a_new_session_has_new_deadlines() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.at(50_000);
-    reconnect(&mut app);
-    assert_eq!(app.deadline(), Some(60_000));
 }
 
 /// Otherwise each session would renew it and end with ERROR again.
@@ -278,9 +230,7 @@ fn a_refused_subscription_can_be_dropped_before_renewal() {
     assert_eq!(app.hears(refused), ["CLOSED by ERROR about 1: access refused"]);
     assert_eq!(app.client.unsubscribe(bad), Err(RequestError::Ended), "a session that has ended");
 
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    app.events();
+    next_session(&mut app);
     let again = [
         "SUBSCRIBE\nid:1\ndestination:/good\nreceipt:renewal-1\n\n\0",
         "SUBSCRIBE\nid:2\ndestination:/bad\nreceipt:renewal-2\n\n\0",
@@ -291,7 +241,7 @@ fn a_refused_subscription_can_be_dropped_before_renewal() {
         ["CLOSED by ERROR: access refused"]
     );
 
-    reconnect(&mut app);
+    app.reconnect(config());
     assert_eq!(app.client.unsubscribe(bad), Ok(()));
     assert_eq!(app.client.unsubscribe(bad), Err(RequestError::NotConnected), "nothing to drop");
     connect(&mut app, V1_2);
@@ -307,7 +257,7 @@ fn a_refused_subscription_can_be_dropped_before_renewal() {
 fn unsubscribe_before_connected_queues_nothing() {
     let mut app = ClientEnd::connected(V1_2);
     let subscription = app.client.subscribe(&SubscribeRequest::new("/q").id("named")).unwrap();
-    reconnect(&mut app);
+    app.reconnect(config());
     let connect = app.written();
     let receipt = app.client.next_receipt();
     let request = UnsubscribeRequest::new(subscription).receipt(receipt);
@@ -343,10 +293,8 @@ fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
     app.client.outbox().next_frame();
     assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     assert_eq!(app.client.unsubscribe(durable), unknown, "not in the same session");
-    reconnect(&mut app);
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    app.events();
+    app.reconnect(config());
+    next_session(&mut app);
     assert_eq!(app.client.unsubscribe(confirmed), unknown);
 
     let request = UnsubscribeRequest::new(durable).header("durable", "true");
@@ -380,8 +328,23 @@ fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
         app.client.unsubscribe(request).unwrap();
         subscription
     });
-    reconnect(&mut app);
-    connect(&mut app, V1_2);
-    app.events();
+    next_session(&mut app);
     assert_eq!(ended.map(|it| app.client.unsubscribe(it).is_ok()), [false, true, true]);
+}
+
+#[test]
+fn a_client_counts_each_session_from_zero() {
+    let mut app = ClientEnd::new(config());
+    let connect = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0".len();
+    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    assert_eq!(app.hears("\nERROR\n\n\0").len(), 1);
+    let stats = app.client.stats();
+    assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (2, 1, 1));
+    assert_eq!((stats.bytes_written, stats.max_outbox_len), (connect as u64, connect));
+    assert_eq!((stats.bytes_received, stats.line_ends_received), (33, 1));
+    assert_eq!(stats.max_unacknowledged, 0, "only a server counts them");
+    app.reconnect(config());
+    let stats = app.client.stats();
+    assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (0, 1, 0));
+    assert_eq!((stats.bytes_written, stats.bytes_received), (0, 0));
 }

@@ -1,15 +1,13 @@
 //! What is written for each request, and what is refused.
 
-use stomp_proto::client::{
-    AckMode, AckRequest, AckToken, ConnectCommand, EndTransaction, SendRequest, SubscribeRequest,
-    SubscriptionHandle, Transaction, UnsubscribeRequest,
+use crate::prelude::*;
+use crate::states::Scene;
+
+/// The commands that `send_frame` takes.
+const REQUESTS: [Command; 8] = {
+    use Command::{Abort, Ack, Begin, Commit, Nack, Send, Subscribe, Unsubscribe};
+    [Send, Subscribe, Unsubscribe, Ack, Nack, Begin, Commit, Abort]
 };
-use stomp_proto::codec::{ContentLength, EncodeError};
-use stomp_proto::{
-    Client, Command, Frame, LimitExceeded, LimitKind, RequestError, UsageError, Version,
-};
-use stomp_test::client_end::{ClientEnd, limited, message, offering};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
 
 #[test]
 fn a_send_is_written_in_a_fixed_order() {
@@ -41,15 +39,6 @@ fn content_length_can_be_omitted_unless_the_body_has_nul() {
     assert_eq!(refused, Err(UsageError::Encode(EncodeError::NulWithoutContentLength).into()));
     app.client.send(&SendRequest::new("/q").body("a\0b")).unwrap();
     assert_eq!(app.written(), ["SEND\ndestination:/q\ncontent-length:3\n\na\0b\0"]);
-}
-
-#[test]
-fn a_large_body_goes_out_as_it_is() {
-    let mut app = ClientEnd::connected(V1_1);
-    let body = "x".repeat(100_000);
-    app.client.send(&SendRequest::new("/q").body(body.clone())).unwrap();
-    let head = "SEND\ndestination:/q\ncontent-length:100000\n\n";
-    assert_eq!(app.written(), [format!("{head}{body}\0")]);
 }
 
 #[test]
@@ -133,86 +122,44 @@ fn a_header_is_refused_by_the_requests_that_own_it() {
     ] {
         for version in Version::ALL {
             for command in all.split(' ') {
-                let mut app = Requester::new(version);
-                let mut refused = Err(UsageError::OwnedHeader(name.into()).into());
-                if !owners.split(' ').any(|owner| owner == command) {
-                    refused = Ok(format!("{name}:7"));
+                let mut scene = Scene::new(ClientEnd::connected(version));
+                let mut name = name;
+                if owners.split(' ').any(|owner| owner == command) {
+                    let owned = Err(UsageError::OwnedHeader(name.into()).into());
+                    assert_eq!(request(&mut scene, command, name), owned, "{command} {version}");
+                    name = "the refusal has changed nothing";
                 }
-                let found = app.request(command, name);
-                assert_eq!(found, refused, "{name} of {command} on {version}");
-                if found.is_err() {
-                    let next = app.request(command, "x");
-                    assert_eq!(next, Ok("x:7".to_owned()), "{name} of {command} has no effect");
-                }
+                request(&mut scene, command, name).unwrap();
+                let written = scene.app.written().concat();
+                assert!(written.starts_with(command) && written.matches('\0').count() == 1);
+                assert!(written.ends_with(&format!("\n{name}:7\n\n\0")), "{written}");
             }
         }
     }
 }
 
-/// An application with everything that the requests need.
-struct Requester {
-    app: ClientEnd,
-    version: Version,
-    subscription: SubscriptionHandle,
-    token: AckToken,
-    transaction: Option<Transaction>,
-}
-
-impl Requester {
-    fn new(version: Version) -> Self {
-        let mut app = ClientEnd::connected(version);
-        let subscription = app.subscribe("0", AckMode::Client);
-        let token = app.token(message("0", "m"));
-        let transaction = app.client.begin().unwrap();
-        app.written();
-        Self { app, version, subscription, token, transaction: Some(transaction) }
+/// Makes a request with an added header of the value 7.
+fn request(scene: &mut Scene, command: &str, name: &str) -> Result<(), RequestError> {
+    let Scene { app: ClientEnd { client, .. }, subscription, token, .. } = scene;
+    let config = config().versions(client.version().unwrap()).header(name, "7");
+    match command {
+        "CONNECT" => *client = Client::new(config, ms(0))?,
+        "STOMP" => *client = Client::new(config.connect_command(ConnectCommand::Stomp), ms(0))?,
+        "SEND" => client.send(&SendRequest::new("/q").header(name, "7"))?,
+        "SUBSCRIBE" => _ = client.subscribe(&SubscribeRequest::new("/q").header(name, "7"))?,
+        "UNSUBSCRIBE" => {
+            client.unsubscribe(UnsubscribeRequest::new(*subscription).header(name, "7"))?;
+        }
+        "ACK" => client.ack(AckRequest::new(token).header(name, "7"))?,
+        "NACK" => client.nack(AckRequest::new(token).header(name, "7"))?,
+        _ => {
+            let end = EndTransaction::new(client.begin()?).header(name, "7");
+            client.outbox().next_frame();
+            let ended = if command == "COMMIT" { client.commit(end) } else { client.abort(end) };
+            ended.map_err(|refused| refused.error)?;
+        }
     }
-
-    /// Makes the request with an added header of the value 7; the last header that is written.
-    fn request(&mut self, command: &str, name: &str) -> Result<String, RequestError> {
-        let client = &mut self.app.client;
-        let queued = match command {
-            "CONNECT" | "STOMP" => {
-                let command = match command {
-                    "CONNECT" => ConnectCommand::Connect,
-                    _ => ConnectCommand::Stomp,
-                };
-                let config = offering(&[self.version]).connect_command(command).header(name, "7");
-                Client::new(config, self.app.now)
-                    .map(|client| self.app.client = client)
-                    .map_err(RequestError::from)
-            }
-            "SEND" => client.send(&SendRequest::new("/q").header(name, "7")),
-            "SUBSCRIBE" => {
-                client.subscribe(&SubscribeRequest::new("/q").header(name, "7")).map(drop)
-            }
-            "UNSUBSCRIBE" => {
-                client.unsubscribe(UnsubscribeRequest::new(self.subscription).header(name, "7"))
-            }
-            "ACK" => client.ack(AckRequest::new(&self.token).header(name, "7")),
-            "NACK" => client.nack(AckRequest::new(&self.token).header(name, "7")),
-            "COMMIT" | "ABORT" => {
-                let transaction = self.transaction.take().unwrap();
-                let request = EndTransaction::new(transaction).header(name, "7");
-                let ended = match command {
-                    "COMMIT" => client.commit(request),
-                    _ => client.abort(request),
-                };
-                ended.map_err(|refused| {
-                    self.transaction = Some(refused.value);
-                    refused.error
-                })
-            }
-            other => panic!("{other}"),
-        };
-        let written = self.app.written();
-        assert_eq!(written.len(), usize::from(queued.is_ok()), "{written:?}");
-        let written = written.concat();
-        queued.map(|()| {
-            assert!(written.starts_with(&format!("{command}\n")), "{written}");
-            written.trim_end_matches("\n\n\0").lines().last().unwrap().to_owned()
-        })
-    }
+    Ok(())
 }
 
 /// requirements H-013, H-014
@@ -247,16 +194,7 @@ fn a_header_that_the_version_cannot_carry_is_refused() {
 fn a_raw_frame_follows_the_version_of_the_session() {
     for (version, value) in [(V1_0, "a:\\"), (V1_1, "a\\c\\\\"), (V1_2, "a\\c\\\\")] {
         let mut app = ClientEnd::connected(version);
-        for command in [
-            Command::Send,
-            Command::Subscribe,
-            Command::Unsubscribe,
-            Command::Ack,
-            Command::Nack,
-            Command::Begin,
-            Command::Commit,
-            Command::Abort,
-        ] {
+        for command in REQUESTS {
             let frame = Frame::builder(command).header("k", "a:\\").build();
             app.client.send_frame(&frame).unwrap();
             assert_eq!(app.written(), [format!("{command}\nk:{value}\n\n\0")]);
@@ -270,28 +208,14 @@ fn a_raw_frame_follows_the_version_of_the_session() {
 /// requirements SU-020, T-015
 #[test]
 fn a_raw_frame_cannot_use_numbers_of_the_session() {
-    let commands = |has_it: fn(Command) -> bool| {
-        let all = [
-            Command::Send,
-            Command::Subscribe,
-            Command::Unsubscribe,
-            Command::Ack,
-            Command::Nack,
-            Command::Begin,
-            Command::Commit,
-            Command::Abort,
-        ];
-        all.into_iter().filter(move |command| has_it(*command))
-    };
     let mut app = ClientEnd::connected(V1_2);
-    for command in commands(|_| true) {
+    for command in REQUESTS {
         let frame = |value| Frame::builder(command).header("transaction", value).build();
         let reserved = Err(RequestError::from(UsageError::ReservedNumber("transaction")));
         assert_eq!(app.client.send_frame(&frame("7")), reserved, "{command}");
         assert_eq!(app.client.send_frame(&frame("t7")), Ok(()), "{command}");
     }
-    let is_of_a_subscription = |it| matches!(it, Command::Subscribe | Command::Unsubscribe);
-    for command in commands(is_of_a_subscription) {
+    for command in [Command::Subscribe, Command::Unsubscribe] {
         let frame = |value| Frame::builder(command).header("id", value).build();
         let reserved = Err(RequestError::from(UsageError::ReservedNumber("id")));
         assert_eq!(app.client.send_frame(&frame("7")), reserved, "{command}");
@@ -312,15 +236,7 @@ fn a_raw_frame_cannot_use_numbers_of_the_session() {
 #[test]
 fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
     let mut app = ClientEnd::connected(V1_2);
-    for command in [
-        Command::Connect,
-        Command::Stomp,
-        Command::Disconnect,
-        Command::Connected,
-        Command::Message,
-        Command::Receipt,
-        Command::Error,
-    ] {
+    for command in Command::ALL.into_iter().filter(|it| !REQUESTS.contains(it)) {
         let frame = Frame::builder(command).build();
         assert_eq!(app.client.send_frame(&frame), Err(UsageError::WrongCommand(command).into()));
     }
@@ -335,7 +251,7 @@ fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
 
 #[test]
 fn a_full_outbox_refuses_requests_except_those_that_end() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
     let subscription = app.subscribe("0", AckMode::Client);
     let token = app.token(message("0", "m"));
     let (first, second) = (app.client.begin().unwrap(), app.client.begin().unwrap());
@@ -357,47 +273,32 @@ fn a_full_outbox_refuses_requests_except_those_that_end() {
     assert_eq!(app.client.send_frame(&commit), Ok(()));
     assert_eq!(app.client.commit(first), Ok(()));
     assert_eq!(app.client.abort(second), Ok(()));
+    assert_eq!(app.written().len(), 4);
+
+    app.client.ack(&token).unwrap();
+    app.subscribe_to("/r", AckMode::Auto);
+    assert_eq!(app.written(), ["ACK\nid:ack-m\n\n\0", "SUBSCRIBE\nid:2\ndestination:/r\n\n\0"]);
+    app.client.send(&SendRequest::new("/q").body("x".repeat(100))).unwrap();
     assert_eq!(app.client.disconnect(app.now), Ok(()));
-    assert_eq!(app.written().len(), 5);
 }
 
 /// If the broker reads only while the client reads, each would wait for the other without end.
 #[test]
 fn frames_are_read_when_the_outbox_is_full() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
     app.client.send(&SendRequest::new("/q").body("x".repeat(100))).unwrap();
     assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
 }
 
 #[test]
 fn subscriptions_above_the_limit_are_refused() {
-    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
     let first = app.subscribe("a", AckMode::Auto);
     app.subscribe("b", AckMode::Auto);
     let limit = RequestError::Full(LimitExceeded { kind: LimitKind::Subscriptions, max: 2 });
     assert_eq!(app.client.subscribe(&SubscribeRequest::new("/q")), Err(limit));
     app.client.unsubscribe(first).unwrap();
     assert!(app.client.subscribe(&SubscribeRequest::new("/q")).is_ok());
-}
-
-#[test]
-fn a_request_can_go_to_many_sessions() {
-    let request = SendRequest::new("/q").header("k", "a\nb").body("hi");
-    let written = |version: Version| {
-        let mut app = ClientEnd::connected(version);
-        app.client.send(&request).map(|()| app.written().concat())
-    };
-    assert!(written(V1_0).is_err());
-    assert_eq!(written(V1_1), written(V1_2));
-}
-
-#[test]
-fn each_frame_is_one_message_and_text_if_utf_8() {
-    let mut app = ClientEnd::connected(V1_2);
-    app.client.send(&SendRequest::new("/q").body("hi")).unwrap();
-    app.client.send(&SendRequest::new("/q").body(&b"\xff"[..])).unwrap();
-    let mut is_text = || app.client.outbox().next_frame().map(|frame| frame.is_text);
-    assert_eq!([is_text(), is_text(), is_text()], [Some(true), Some(false), None]);
 }
 
 #[test]

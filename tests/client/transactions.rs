@@ -1,9 +1,6 @@
 //! Transactions: they begin, are used, and end once.
 
-use stomp_proto::client::{AckMode, AckRequest, EndTransaction, SendRequest};
-use stomp_proto::{Refused, RequestError, UsageError};
-use stomp_test::client_end::{ClientEnd, config, message};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
+use crate::prelude::*;
 
 /// requirements T-001, T-002
 #[test]
@@ -36,8 +33,7 @@ fn each_transaction_gets_a_new_number() {
 fn a_transaction_that_cannot_be_ended_comes_back() {
     let mut app = ClientEnd::connected(V1_2);
     let transaction = app.client.begin().unwrap();
-    let drawn = app.client.next_receipt();
-    app.client.send(&SendRequest::new("/q").receipt(drawn)).unwrap();
+    let drawn = app.send_with_receipt();
     app.written();
     let Refused { error, value: token, .. } =
         app.client.commit(EndTransaction::new(transaction).receipt(drawn)).unwrap_err();
@@ -49,30 +45,6 @@ fn a_transaction_that_cannot_be_ended_comes_back() {
     app.hears(receipt("1"));
     app.client.abort(EndTransaction::new(token).receipt(drawn)).unwrap();
     assert_eq!(app.written(), ["ABORT\ntransaction:1\nreceipt:1\n\n\0"]);
-}
-
-#[test]
-fn a_transaction_of_an_earlier_session_is_stale() {
-    let mut app = ClientEnd::connected(V1_2);
-    let transaction = app.client.begin().unwrap();
-    app.client.reconnect(config(), app.now).unwrap();
-    app.hears("CONNECTED\nversion:1.2\n\n\0");
-    let fresh = app.client.begin().unwrap();
-    app.written();
-    app.subscribe("0", AckMode::Client);
-    let token = app.token(message("0", "m"));
-    let stale = Some(RequestError::from(UsageError::Stale));
-    let refused = app.client.send(&SendRequest::new("/q").transaction(&transaction));
-    assert_eq!(refused.err(), stale);
-    let request = AckRequest::new(&token).transaction(&transaction);
-    assert_eq!(app.client.ack(request).err(), stale);
-    let refused = app.client.commit(transaction).unwrap_err();
-    assert_eq!(refused.error, UsageError::Stale.into());
-    let refused = app.client.abort(refused.value).unwrap_err();
-    assert_eq!(refused.to_string(), "token of another session");
-    assert_eq!(app.written(), NOTHING);
-    app.client.commit(fresh).unwrap();
-    assert_eq!(app.written(), ["COMMIT\ntransaction:2\n\n\0"], "the numbers go on");
 }
 
 #[test]

@@ -7,9 +7,8 @@ fn planner() -> Planner {
     Planner::new(PlannerConfig::default())
 }
 
-fn frame(headers: &[(&str, &str)]) -> Frame {
-    let start = Frame::builder(Command::Send);
-    headers.iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
+pub(crate) fn frame(headers: &[(&str, &str)]) -> Frame {
+    crate::frame(Command::Send, headers)
 }
 
 fn subscribe(
@@ -52,16 +51,13 @@ const fn invalid(name: &'static str) -> PlanError {
 fn a_subscribe_is_checked_in_the_order_of_rabbitmq() {
     let mut planner = planner();
     subscribe(&mut planner, &[("id", "0"), ("destination", "/queue/other")]).unwrap();
-    let mut headers = Vec::new();
-    for (name, value) in [
+    let mut headers = vec![
         ("durable", "true"),
         ("prefetch-count", "many"),
         ("ack", "never"),
         ("x-expires", "soon"),
         ("x-priority", "high"),
-    ] {
-        set(&mut headers, name, value);
-    }
+    ];
     let temp = "/temp-queue/t";
     let command = Command::Subscribe;
     for (error, name, value) in [

@@ -1,19 +1,19 @@
 //! Destinations and plans: the vectors, faults of real software, and the rules that they do not cover.
 
-#![expect(clippy::panic, clippy::unwrap_used, reason = "a vector that cannot be read is a failure")]
+#![cfg(test)]
 
 mod current;
 mod error;
 mod original;
 
 use serde_json::{Map, Value, json};
-use stomp_proto::codec::{Decoder, DecoderConfig, Item};
 use stomp_proto::destination::{
     Action, Argument, Arguments, ConsumerTag, Destination, PlanError, Planner, PlannerConfig,
     QueueFlags, Scheme, Unnamed, message_destination,
 };
 use stomp_proto::frame::AckMode;
 use stomp_proto::{Command, Frame, Version};
+use stomp_test::decoding::Setup;
 
 const VECTORS: &str = include_str!("../data/destination-vectors.jsonl");
 
@@ -93,8 +93,7 @@ fn a_destination_that_is_empty_or_missing_or_names_nothing_is_an_error() {
                 ("SUBSCRIBE\nid:1\n\n\0", "Missing", "\"SUBSCRIBE\" must include a "),
                 ("SEND\nDestination:/queue/a\n\nx\0", "Missing", "\"SEND\" must include a "),
             ] {
-                let mut planner = planner(scheme);
-                let error = plan_bytes(&mut planner, version, bytes.as_bytes()).unwrap_err();
+                let error = plan_bytes(scheme, version, bytes).unwrap_err();
                 if scheme == Scheme::Current || message == "Missing" {
                     assert_eq!(error.message(), format!("{message} destination"), "{bytes:?}");
                     assert!(error.body().starts_with(body), "{bytes:?}: {:?}", error.body());
@@ -124,13 +123,13 @@ fn slashes_split_before_escapes_are_undone() {
         ("SEND\ndestination:/exchange/logs/eu.%2F\n\nx\0", json!([["publish", "logs", "eu./"]])),
     ] {
         for version in Version::ALL {
-            let plan = plan_bytes(&mut planner(Scheme::Current), version, bytes.as_bytes());
+            let plan = plan_bytes(Scheme::Current, version, bytes);
             assert_eq!(plan.map(Value::Array), Ok(expected.clone()), "{bytes:?}");
         }
     }
     for version in [Version::V1_1, Version::V1_2] {
-        let bytes = b"SEND\ndestination:/queue/a\\cb\\\\c\n\nx\0";
-        let plan = plan_bytes(&mut planner(Scheme::Current), version, bytes);
+        let bytes = "SEND\ndestination:/queue/a\\cb\\\\c\n\nx\0";
+        let plan = plan_bytes(Scheme::Current, version, bytes);
         assert_eq!(plan.map(Value::Array), Ok(queue(r"a:b\c")), "the escapes of STOMP come first");
     }
     for (bytes, body) in [
@@ -140,7 +139,7 @@ fn slashes_split_before_escapes_are_undone() {
         ("SEND\ndestination:/exchange/a/b/c\n\nx\0", "'/a/b/c' is not a valid exchange "),
         ("SEND\ndestination:/amq/queue/a/b\n\nx\0", "'/a/b' is not a valid amqqueue "),
     ] {
-        let plan = plan_bytes(&mut planner(Scheme::Current), Version::V1_2, bytes.as_bytes());
+        let plan = plan_bytes(Scheme::Current, Version::V1_2, bytes);
         assert!(plan.unwrap_err().body().starts_with(body), "{bytes:?}");
     }
 }
@@ -236,16 +235,8 @@ fn unsubscribe(planner: &mut Planner, headers: &[(&str, &str)]) -> Result<Vec<Va
 }
 
 /// Plans for the first frame of a stream.
-fn plan_bytes(
-    planner: &mut Planner,
-    version: Version,
-    bytes: &[u8],
-) -> Result<Vec<Value>, PlanError> {
-    let mut decoder = Decoder::new(DecoderConfig::default());
-    decoder.set_version(version);
-    decoder.push(bytes);
-    let Some(Item::Frame(frame)) = decoder.next_item().unwrap() else { panic!("no frame") };
-    plan(planner, &frame, generated)
+fn plan_bytes(scheme: Scheme, version: Version, bytes: &str) -> Result<Vec<Value>, PlanError> {
+    plan(&mut planner(scheme), &Setup::of(version).frame(bytes), generated)
 }
 
 /// Plans for a frame; the plan as the vectors write it.

@@ -1,21 +1,14 @@
 //! Plans of the original scheme.
 
+use stomp_proto::AckMode;
 use stomp_proto::destination::*;
-use stomp_proto::{AckMode, Command, Frame};
+
+use crate::current::frame;
+use crate::planner;
 
 /// The queue of a subscription to an exchange or topic.
 const ANONYMOUS: QueueFlags =
     QueueFlags { durable: None, exclusive: Some(true), auto_delete: Some(true) };
-
-fn planner() -> Planner {
-    let config = PlannerConfig { scheme: Scheme::Original, ..PlannerConfig::default() };
-    Planner::new(config)
-}
-
-fn frame(headers: &[(&str, &str)]) -> Frame {
-    let start = Frame::builder(Command::Send);
-    headers.iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
-}
 
 #[test]
 fn only_headers_of_the_protocol_are_read() {
@@ -31,7 +24,7 @@ fn only_headers_of_the_protocol_are_read() {
         ("message-id", "1"),
         ("priority", "high"),
     ];
-    let mut planner = planner();
+    let mut planner = planner(Scheme::Original);
     let topic = [&headers[..], &[("destination", "/topic/t")]].concat();
     let plan = planner.subscribe(frame(&topic).headers(), |_| "generated".into()).unwrap();
     let [Action::Declare { queue, flags, .. }, Action::Bind { .. }, consume] = &plan[..] else {
@@ -78,20 +71,23 @@ fn other_destinations_are_unknown() {
     ] {
         let frame = frame(&[("destination", destination)]);
         let error = PlanError::OutsideOriginal(destination.into());
-        let mut planner = planner();
+        let mut planner = planner(Scheme::Original);
         let refused = planner.subscribe(frame.headers(), |_| "generated".into());
         assert_eq!(refused.unwrap_err(), error);
         assert_eq!(planner.send(frame.headers(), |_| "generated".into()).unwrap_err(), error);
     }
     for destination in ["/queue/100%", "/topic/a.*.#", "/exchange/e/k%2f"] {
         let frame = frame(&[("destination", destination)]);
-        assert!(planner().send(frame.headers(), |_| "generated".into()).is_ok(), "{destination}");
+        assert!(
+            planner(Scheme::Original).send(frame.headers(), |_| "generated".into()).is_ok(),
+            "{destination}"
+        );
     }
 }
 
 #[test]
 fn subscriptions_have_an_id_or_a_destination() {
-    let mut planner = planner();
+    let mut planner = planner(Scheme::Original);
     let frame = frame(&[("destination", "/queue/q")]);
     planner.subscribe(frame.headers(), |_| "generated".into()).unwrap();
     let tag = ConsumerTag::of_destination("/queue/q");

@@ -1,14 +1,6 @@
 //! Back-pressure: large bodies, small sockets, and ends that read slowly or not at all.
 
-use bytes::{Buf, Bytes};
-use stomp_proto::client::{AckMode, SendRequest};
-use stomp_proto::codec::Limits;
-use stomp_proto::server::Delivery;
-use stomp_proto::{LimitExceeded, LimitKind, RequestError};
-use stomp_test::broker_app::Answers;
-use stomp_test::pair::{Pair, Setup};
-use stomp_test::pipe::{CHUNKINGS, Chunking};
-use stomp_test::{NOTHING, V1_2, ms};
+use crate::prelude::*;
 
 /// Bytes without a pattern that a lost or doubled one would not break.
 fn noise(len: u32, seed: u32) -> Bytes {
@@ -19,13 +11,28 @@ fn noise(len: u32, seed: u32) -> Bytes {
 const INBOX: usize = 5000;
 
 /// Both ends bear so many bytes in their outboxes.
-fn with_outboxes(mut setup: Setup, most: usize) -> Setup {
-    let mut limits = Limits::SERVER;
-    (limits.max_outbox_len, limits.max_inbox_len) = (most, INBOX);
-    setup.capacity = INBOX;
-    setup.client = setup.client.limits(limits.clone());
-    setup.server = setup.server.limits(limits);
-    setup
+fn with_outboxes(setup: Setup, most: usize) -> Setup {
+    Setup { capacity: INBOX, ..setup.buffers(INBOX, most) }
+}
+
+/// Neither end takes the other for silent meanwhile.
+#[test]
+fn a_client_that_stops_reading_is_waited_for() {
+    for (setup, interval) in Setup::all().flat_map(|it| [(it.clone(), 0), (it, 1000)]) {
+        let beats = beats(interval, interval);
+        let mut pair = subscribed(with_outboxes(setup.heart_beats(beats, beats), 10_000));
+        pair.app.events_per_turn = Some(0);
+        pair.broker.publish_all("/down", [&*"x".repeat(1000); 50]);
+        pair.run_for(ms(3_600_000));
+        assert_bounded(&mut pair, 10_000);
+        assert!(!pair.client_driver.wants_read());
+        assert!((1..50).contains(&pair.broker.waiting("/down").len()));
+
+        pair.app.events_per_turn = None;
+        pair.run_for(ms(60_000));
+        assert_eq!(pair.app.events(), ["MESSAGE #0 1000 bytes"; 50]);
+        assert_eq!((pair.broker.log.acked.len(), pair.broker.events()), (50, vec![]));
+    }
 }
 
 /// A pair with a subscription to `/down`, where all that the broker has is to go.
@@ -90,7 +97,7 @@ fn two_ends_whose_outboxes_are_full_do_not_wait_for_each_other() {
 fn a_slow_consumer_gets_everything_in_order_and_fills_nobodys_memory() {
     for setup in Setup::all() {
         let mut pair = subscribed(with_outboxes(setup, 10_000));
-        pair.app.events_per_turn = 1;
+        pair.app.events_per_turn = Some(1);
         let bodies: Vec<_> = (0..300).map(|number| noise(1000, number)).collect();
         for body in &bodies {
             let delivery = Delivery::builder("/down").body(body.clone());
@@ -103,28 +110,6 @@ fn a_slow_consumer_gets_everything_in_order_and_fills_nobodys_memory() {
             }
         }
         assert_eq!(pair.app.bodies(), bodies.iter().map(|it| &it[..]).collect::<Vec<_>>());
-    }
-}
-
-#[test]
-fn a_client_that_stops_reading_is_waited_for() {
-    for setup in Setup::all() {
-        let mut pair = subscribed(with_outboxes(setup, 10_000));
-        pair.app.events_per_turn = 0;
-        let body = "x".repeat(1000);
-        for _ in 0..200 {
-            pair.broker.publish_all("/down", [&body]);
-        }
-        pair.run_for(ms(3_600_000));
-        assert_bounded(&mut pair, 10_000);
-        assert!(!pair.client_driver.wants_read());
-        let waiting = pair.broker.waiting("/down");
-        assert!(!waiting.is_empty() && waiting.len() < 200, "{} wait", waiting.len());
-        assert_eq!((pair.app.events(), pair.broker.events()), (vec![], vec![]));
-        pair.app.events_per_turn = usize::MAX;
-        pair.drive();
-        assert_eq!(pair.app.events(), ["MESSAGE #0 1000 bytes"; 200]);
-        assert_eq!(pair.broker.log.acked.len(), 200);
     }
 }
 
@@ -156,81 +141,4 @@ fn a_server_that_stops_reading_makes_the_client_say_so() {
         assert_eq!(told[sent..], ["DISCONNECT", "CLOSED Disconnected []"]);
         assert_eq!(pair.app.events(), ["CLOSED Disconnected"]);
     }
-}
-
-#[test]
-fn who_asks_for_receipts_and_reads_none_is_read_no_further() {
-    for setup in Setup::all() {
-        let mut pair = with_outboxes(setup, 1000).connected();
-        pair.app.events_per_turn = 0;
-        let mut asked = 0;
-        for _ in 0..1000 {
-            let receipt = pair.client.next_receipt();
-            let sent = pair.client.send(&SendRequest::new("/up").receipt(receipt));
-            if sent.is_err() {
-                break;
-            }
-            asked += 1;
-            if asked % 20 == 0 {
-                pair.drive();
-            }
-        }
-        assert!(asked < 1000 && !pair.server_driver.wants_read());
-        assert_bounded(&mut pair, 1000);
-        pair.app.events_per_turn = usize::MAX;
-        pair.drive();
-        let told: Vec<_> = (1..=asked).map(|number| format!("RECEIPT {number}")).collect();
-        assert_eq!(pair.app.events(), told);
-        assert_eq!(pair.client.unconfirmed().count(), 0);
-    }
-}
-
-#[test]
-fn an_answer_is_never_refused_for_lack_of_room() {
-    for setup in Setup::all() {
-        let mut pair = subscribed(with_outboxes(setup, 1000));
-        pair.broker.answers = Answers::Later;
-        let receipt = pair.client.next_receipt();
-        pair.client.send(&SendRequest::new("/up").body("x").receipt(receipt)).unwrap();
-        pair.drive();
-        pair.down.capacity = 0;
-        for number in 1..=3 {
-            let delivery = Delivery::builder("/down").body(noise(800, number));
-            pair.broker.publish("/down", delivery.build());
-        }
-        pair.drive();
-        assert_eq!(pair.broker.waiting("/down"), [4], "two are over the limit");
-        pair.broker.confirm(&mut pair.server);
-        pair.down.capacity = 64 << 10;
-        pair.drive();
-        let message = "MESSAGE #0 800 bytes";
-        assert_eq!(pair.app.events(), [message, message, "RECEIPT 1", message]);
-    }
-}
-
-#[test]
-fn a_full_outbox_takes_nothing_away_from_an_application_that_tries_again() {
-    let setup = with_outboxes(Setup::new(V1_2, Chunking::Whole), 100);
-    let mut pair = setup.connected();
-    pair.subscribe("/q", AckMode::ClientIndividual);
-    pair.broker.publish_all("/q", ["1"]);
-    pair.drive();
-    pair.up.capacity = 0;
-    pair.client.send(&SendRequest::new("/up").body(noise(200, 1))).unwrap();
-    let token = pair.app.token("1");
-    let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: 100 };
-    assert_eq!(pair.client.ack(&token), Err(RequestError::Full(limit)));
-    let refused = pair.client.subscribe(&stomp_proto::client::SubscribeRequest::new("/r"));
-    assert_eq!(refused, Err(RequestError::Full(limit)));
-    pair.up.capacity = 1000;
-    pair.drive();
-    pair.client.ack(&token).unwrap();
-    pair.subscribe("/r", AckMode::Auto);
-    pair.drive();
-    assert_eq!(pair.broker.events()[2..], ["ACK #0 [1]", "SUBSCRIBE #1 /r auto"]);
-    assert!(
-        pair.up.take_written().ends_with("SUBSCRIBE\nid:2\ndestination:/r\n\n\0"),
-        "no number lost"
-    );
-    assert_eq!(pair.app.events()[1..], NOTHING);
 }

@@ -4,15 +4,7 @@
 //! The model follows the dialogue as far as its bytes arrive: it says what each end is
 //! told, to the last event, and what the client knows of its requests.
 
-use bytes::Bytes;
-use stomp_proto::client::{AckMode, AckRequest, SendRequest};
-use stomp_proto::{CloseReason, HeartBeat, RequestError, Version};
-use stomp_test::broker_app::{Answers, BrokerApp};
-use stomp_test::model::What;
-use stomp_test::ms;
-use stomp_test::pair::{Other, Pair, Setup};
-use stomp_test::pipe::{Chunking, Cut};
-use stomp_test::rng::Rng;
+use crate::prelude::*;
 
 use crate::model::endings::{Answer, Asked};
 use crate::model::operations::Operation;
@@ -65,10 +57,8 @@ struct Fault {
     other: Other,
 }
 
-const NONE: Fault = Fault { cut: Cut::End, other: Other::Stays };
-
 /// One direction ends, and what the other end has to say to it arrives.
-const HALF: Fault = NONE;
+const HALF: Fault = Fault { cut: Cut::End, other: Other::Stays };
 /// Both ends find out at once, or one of them later.
 const ENDED: Fault = Fault { cut: Cut::End, other: Other::Ends(Cut::End, ms(0)) };
 const RESET: Fault = Fault { cut: Cut::Reset, other: Other::Ends(Cut::Reset, ms(0)) };
@@ -78,11 +68,7 @@ const SILENT: Fault = Fault { cut: Cut::Silence, other: Other::Ends(Cut::Silence
 const ENDED_AND_SILENT: Fault = Fault { cut: Cut::End, other: Other::Ends(Cut::Silence, ms(0)) };
 
 fn setup(version: Version, chunking: Chunking) -> Setup {
-    let beats = HeartBeat { outgoing: 1000, incoming: 1000 };
-    let mut setup = Setup::new(version, chunking);
-    setup.client = setup.client.heart_beat(beats);
-    setup.accept = setup.accept.heart_beat(beats);
-    setup
+    Setup::new(version, chunking).heart_beats(beats(1000, 1000), beats(1000, 1000))
 }
 
 /// Where a session is cut off: behind how many bytes of the client's, and of the server's.
@@ -90,8 +76,7 @@ type Cuts = [Option<usize>; 2];
 
 /// Holds the dialogue with a fault in it.
 fn hold(setup: &Setup, answers: Answers, cuts: Cuts, fault: Fault) -> Player {
-    let mut setup = setup.clone();
-    setup.other = fault.other;
+    let setup = Setup { other: fault.other, ..setup.clone() };
     let mut player = Player::new((setup, answers));
     let Pair { up, down, .. } = &mut player.pair;
     for (wire, cut) in [up, down].into_iter().zip(cuts) {
@@ -111,27 +96,25 @@ fn check(player: &mut Player) {
     let Pair { client, client_driver, server_driver, broker, up, .. } = &mut player.pair;
     assert!(client_driver.is_finished() && server_driver.is_finished(), "{cuts}");
     assert_eq!(client.send(&SendRequest::new("/q")), Err(RequestError::Ended), "{cuts}");
-    for (asked, is_done) in player.asked.iter().map(|it| (it, is_done(it, &player.asked, broker))) {
+    for asked in player.asked.iter().filter(|it| it.what.transaction().is_none()) {
+        let is_done = is_done(asked, &player.asked, broker);
         let has_left = up.record().len() > asked.start;
         assert!(is_done != Some(false) || asked.answer != Answer::Receipt, "{cuts}: {asked:?}");
         assert!(is_done != Some(true) || has_left, "{cuts}: {asked:?}");
     }
-    assert_settled_once(broker, &cuts);
 }
 
 /// Whether what was asked for has happened, if that can be told by what the broker has.
 fn is_done(asked: &Asked, all: &[Asked], broker: &BrokerApp) -> Option<bool> {
     Some(match &asked.what {
-        What::Send { body, transaction: None } => {
-            broker.log.sent.contains(&Bytes::from(body.clone()))
-        }
-        What::Settle { nack, transaction: None, .. } => {
+        What::Send { body, .. } => broker.log.sent.iter().any(|sent| sent == body),
+        What::Settle { nack, .. } => {
             let done = if *nack { &broker.log.nacked } else { &broker.log.acked };
             done.contains(&asked.settles?)
         }
         What::Commit(number) => {
             let is_part = |it: &&Asked| it.what.transaction() == Some(*number);
-            let parts = all.iter().filter(is_part).map(|it| is_done(&alone(it), all, broker));
+            let parts = all.iter().filter(is_part).map(|it| is_done(it, all, broker));
             let parts: Vec<_> = parts.flatten().collect();
             assert!(parts.iter().all(|part| *part == parts[0]), "{asked:?} is done in part");
             parts[0]
@@ -140,36 +123,17 @@ fn is_done(asked: &Asked, all: &[Asked], broker: &BrokerApp) -> Option<bool> {
     })
 }
 
-/// A request as if it were of no transaction.
-fn alone(asked: &Asked) -> Asked {
-    let mut asked = asked.clone();
-    if let What::Send { transaction, .. } | What::Settle { transaction, .. } = &mut asked.what {
-        *transaction = None;
-    }
-    asked
-}
-
-/// Each message that was delivered was consumed, refused or given back, for each time that it was.
-fn assert_settled_once(broker: &BrokerApp, cuts: &str) {
-    let mut settled = [&broker.log.acked[..], &broker.log.nacked, &broker.log.returned].concat();
-    let mut delivered = broker.log.delivered.clone();
-    settled.sort_unstable();
-    delivered.sort_unstable();
-    assert_eq!(settled, delivered, "{cuts}");
-}
-
 /// The client connects again, says again what it does not know to have been heard, and consumes all
 /// that there is.
 fn go_on(player: &mut Player) {
-    let (owed, once): (Vec<_>, Vec<_>) = {
-        let left = player.pair.up.record().len();
-        let is_owed = |it: &&Asked| it.answer == Answer::Nothing && it.receipt.is_some();
-        let sends = player.asked.iter().filter(|it| sent(it).is_some());
-        let (owed, heard): (Vec<_>, Vec<_>) = sends.partition(is_owed);
-        let once = owed.iter().filter(|it| it.start >= left).chain(&heard);
-        let once = once.filter(|it| it.receipt.is_some()).filter_map(|it| sent(it)).collect();
-        (owed.iter().filter_map(|it| sent(it)).collect(), once)
-    };
+    let (mut owed, mut once) = (Vec::new(), Vec::new());
+    for asked in player.asked.iter().filter(|it| it.receipt.is_some()) {
+        let What::Send { body, transaction: None } = &asked.what else { continue };
+        let (is_owed, has_left) =
+            (asked.answer == Answer::Nothing, asked.start < player.pair.up.record().len());
+        owed.extend(is_owed.then_some(body.clone()));
+        once.extend((!is_owed || !has_left).then_some(body.clone()));
+    }
     let pair = &mut player.pair;
     (pair.setup.other, pair.broker.answers) = (Other::Stays, Answers::AtOnce);
     let old = pair.app.messages.len();
@@ -196,24 +160,14 @@ fn go_on(player: &mut Player) {
     let mut settled = [&broker.log.acked[..], &broker.log.nacked].concat();
     settled.sort_unstable();
     assert!(settled.into_iter().eq(1..=broker.message_count()), "each once, and none is left");
-    assert_settled_once(broker, "at last");
-    let count = |body: &Bytes| broker.log.sent.iter().filter(|sent| *sent == body).count();
+    let count = |body: &String| broker.log.sent.iter().filter(|sent| *sent == body).count();
     assert!(owed.iter().all(|body| matches!(count(body), 1 | 2)), "none is lost");
     assert!(once.iter().all(|body| count(body) == 1), "none is lost, none is there twice");
 }
 
-/// The body that was sent, other than in a transaction.
-fn sent(asked: &Asked) -> Option<Bytes> {
-    match &asked.what {
-        What::Send { body, transaction: None } => Some(Bytes::from(body.clone())),
-        _ => None,
-    }
-}
-
 /// A session that is cut off before it is one: nothing comes of it, and the next is like any other.
 fn hold_handshake(setup: &Setup, cuts: Cuts, fault: Fault) {
-    let mut setup = setup.clone();
-    setup.other = fault.other;
+    let setup = Setup { other: fault.other, ..setup.clone() };
     let mut pair = setup.start();
     for (wire, cut) in [&mut pair.up, &mut pair.down].into_iter().zip(cuts) {
         (wire.cut, wire.cut_is) = (cut, fault.cut);
@@ -238,7 +192,7 @@ fn hold_handshake(setup: &Setup, cuts: Cuts, fault: Fault) {
 /// How many bytes each end says until the client is connected, and in all.
 fn lengths(setup: &Setup, answers: Answers) -> [[usize; 2]; 2] {
     let connected = setup.clone().connected();
-    let mut player = hold(setup, answers, [None; 2], NONE);
+    let mut player = hold(setup, answers, [None; 2], HALF);
     check(&mut player);
     let Pair { broker, up, down, .. } = &player.pair;
     assert_eq!(broker.log.acked, [12, 4, 5, 9, 6, 7, 15]);

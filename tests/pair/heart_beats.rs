@@ -1,23 +1,12 @@
 //! Heart-beats: when each end writes them, and when a silent peer ends the session.
 
-use core::time::Duration;
-
-use stomp_proto::HeartBeat;
-use stomp_proto::client::AckMode;
-use stomp_proto::codec::Limits;
-use stomp_test::broker_app::Answers;
-use stomp_test::pair::{Pair, Setup};
-use stomp_test::rng::Rng;
-use stomp_test::{NOTHING, ms};
+use crate::prelude::*;
 
 const HOUR: Duration = ms(3_600_000);
 
 /// Both ends beat, and want to be beaten to, at that interval.
-fn beating(mut setup: Setup, interval: u32) -> Setup {
-    let both = HeartBeat { outgoing: interval, incoming: interval };
-    setup.client = setup.client.heart_beat(both);
-    setup.accept = setup.accept.heart_beat(both);
-    setup
+fn beating(setup: Setup, interval: u32) -> Setup {
+    setup.heart_beats(beats(interval, interval), beats(interval, interval))
 }
 
 fn every_second() -> impl Iterator<Item = Pair> {
@@ -57,13 +46,9 @@ fn a_peer_that_beats_as_agreed_is_never_convicted_however_late_its_beats_arrive(
 fn beats_come_a_quarter_early_and_silence_is_convicted_after_two_and_a_half_seconds() {
     for mut pair in every_second() {
         pair.run_for(HOUR);
-        pair.up.take_written();
-        pair.down.take_written();
+        pair.take_all();
         pair.run_for(ms(7500));
-        assert_eq!(
-            (pair.up.take_written(), pair.down.take_written()),
-            ("\n".repeat(10), "\n".repeat(10))
-        );
+        assert_eq!([pair.up.take_written(), pair.down.take_written()], [&*"\n".repeat(10); 2]);
         let read = pair.down.read_len();
         while pair.down.read_len() == read {
             pair.run_for(ms(1));
@@ -81,10 +66,8 @@ fn beats_come_a_quarter_early_and_silence_is_convicted_after_two_and_a_half_seco
 /// requirements HB-004 to HB-006
 #[test]
 fn each_direction_is_agreed_by_itself() {
-    for mut setup in Setup::all() {
-        setup.client = setup.client.heart_beat(HeartBeat { outgoing: 0, incoming: 1000 });
-        setup.accept = setup.accept.heart_beat(HeartBeat { outgoing: 1000, incoming: 1000 });
-        let mut pair = setup.connected();
+    for setup in Setup::all() {
+        let mut pair = setup.heart_beats(beats(0, 1000), beats(1000, 1000)).connected();
         pair.run_for(HOUR);
         assert_eq!(pair.up.take_written(), "", "a client that cannot is not expected to");
         assert_eq!(pair.down.take_written().len(), 4800);
@@ -94,32 +77,6 @@ fn each_direction_is_agreed_by_itself() {
         pair.down.fall_silent();
         pair.run_for(ms(2500));
         assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
-    }
-}
-
-#[test]
-fn who_does_not_listen_does_not_convict() {
-    let mut limits = Limits::CLIENT;
-    limits.max_inbox_len = 5000;
-    for setup in Setup::all() {
-        let mut setup = beating(setup, 1000);
-        setup.client = setup.client.limits(limits.clone());
-        setup.capacity = 5000;
-        let mut pair = setup.connected();
-        pair.subscribe("/q", AckMode::Auto);
-        pair.drive();
-        pair.app.events_per_turn = 0;
-        let body = "x".repeat(1000);
-        for _ in 0..30 {
-            pair.broker.publish_all("/q", [&body]);
-        }
-        pair.run_for(HOUR);
-        assert!(!pair.client_driver.wants_read());
-        assert_eq!((pair.app.events().len(), pair.broker.events().len()), (0, 1));
-        pair.app.events_per_turn = usize::MAX;
-        pair.run_for(HOUR);
-        assert_eq!(pair.app.events(), ["MESSAGE #0 1000 bytes"; 30]);
-        assert_eq!(pair.broker.events(), NOTHING);
     }
 }
 
@@ -173,9 +130,6 @@ fn nobody_beats_before_connected_nor_the_client_after_disconnect() {
         assert_eq!(pair.app.events()[1..], ["CLOSED Disconnected"]);
         assert_eq!(pair.down.take_written(), "RECEIPT\nreceipt-id:1\n\n\0");
         pair.run_for(HOUR);
-        assert_eq!(
-            (pair.up.take_written(), pair.down.take_written()),
-            (String::new(), String::new())
-        );
+        assert_eq!([pair.up.take_written(), pair.down.take_written()], [""; 2]);
     }
 }

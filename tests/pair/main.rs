@@ -1,13 +1,7 @@
 //! Stories about both ends of a session: a client and a server on a virtual clock, with an
 //! application behind each and a network in between.
 
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "the helpers are part of the tests: what they do not expect fails the test"
-)]
+#![cfg(test)]
 
 extern crate alloc;
 
@@ -15,5 +9,9 @@ mod back_pressure;
 mod cut_off;
 mod heart_beats;
 mod model;
+mod prelude;
+mod properties;
 mod relaying;
 mod session;
+mod silence;
+mod texts;

@@ -1,17 +1,12 @@
 //! What a proxy needs: frames of one session passed on to another, in every pair of versions.
 
-use stomp_proto::client::{AckMode, Event, SendRequest, SubscribeRequest};
-use stomp_proto::server::{AckScope, Delivery, Event as ServerEvent};
-use stomp_proto::{Command, Frame, RequestError, UsageError, Version};
-use stomp_test::client_end::ClientEnd;
-use stomp_test::server_end::ServerEnd;
-use stomp_test::{V1_0, V1_1, V1_2};
+use crate::prelude::*;
 
 /// The SEND that a server of that version reads from these bytes.
 fn received(version: Version, bytes: &str) -> Frame {
     let mut broker = ServerEnd::connected(version);
     broker.feed(bytes);
-    let Some(ServerEvent::Send { frame, responder }) = broker.event() else { panic!("no SEND") };
+    let Some(server::Event::Send { frame, responder }) = broker.event() else { panic!("no SEND") };
     assert_eq!(responder.wants_receipt(), bytes.contains("receipt:"));
     broker.server.confirm(responder);
     frame.into_frame()
@@ -74,7 +69,7 @@ fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_renewed() {
         "SUBSCRIBE\nid:theirs\ndestination:/q\\ca\nack:client\nselector:a = 'b\\cc'\n\
                  receipt:r\n\n\0",
     );
-    let Some(ServerEvent::Subscribe { frame, responder }) = broker.event() else {
+    let Some(server::Event::Subscribe { frame, responder }) = broker.event() else {
         panic!("no SUBSCRIBE")
     };
     assert!(responder.wants_receipt());
@@ -83,7 +78,7 @@ fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_renewed() {
     app.client.subscribe(&SubscribeRequest::relay(frame).header("via", "proxy")).unwrap();
     let lines = "id:1\ndestination:/q:a\nack:client\nselector:a = 'b:c'\nvia:proxy\n";
     assert_eq!(app.written(), [format!("SUBSCRIBE\n{lines}\n\0")]);
-    app.reconnect(stomp_test::client_end::config());
+    app.reconnect(client_end::config());
     assert_eq!(app.written().len(), 1, "CONNECT");
     app.connects("CONNECTED\nversion:1.1\n\n\0");
     let lines = lines.replace("q:a", "q\\ca").replace("b:c", "b\\cc");
@@ -120,20 +115,19 @@ fn an_ack_says_whether_it_is_cumulative() {
     ];
     for (version, mode, scope) in cases {
         let (mut broker, messages) = ServerEnd::with_open(version, mode, 3);
-        broker.ack(&messages[1]);
-        let Some(ServerEvent::Ack { frame, deliveries, .. }) = broker.event() else {
+        broker.feed(messages[1].ack());
+        let Some(server::Event::Ack { frame, deliveries, .. }) = broker.event() else {
             panic!("no ACK")
         };
         let count = if scope == AckScope::Cumulative { 2 } else { 1 };
         assert_eq!((frame.scope(), deliveries.len()), (scope, count));
         broker.feed("BEGIN\ntransaction:t\n\n\0");
-        broker.settle("NACK", &messages[2], "transaction:t\n");
+        broker.feed(messages[2].settle("NACK", "transaction:t\n"));
         broker.feed("COMMIT\ntransaction:t\n\n\0");
-        let Some(ServerEvent::Commit { operations, .. }) = broker.event() else {
+        let Some(server::Event::Commit { operations, .. }) = broker.event() else {
             panic!("no COMMIT")
         };
-        let [stomp_proto::server::TransactionOperation::Nack { frame, .. }] = &operations[..]
-        else {
+        let [server::TransactionOperation::Nack { frame, .. }] = &operations[..] else {
             panic!("no NACK")
         };
         assert_eq!(frame.scope(), scope, "{version} {mode}");

@@ -1,19 +1,6 @@
 //! From CONNECT to the end: what one application says is what the other one learns.
 
-use stomp_proto::client::{
-    AckMode, ConnectCommand, SendRequest, SubscribeRequest, UnsubscribeRequest,
-};
-use stomp_proto::server::{ErrorResponse, Responder};
-use stomp_proto::{ClientConfig, RequestError, Version, VersionSet};
-use stomp_test::broker_app::Answers;
-use stomp_test::pair::{Pair, Setup};
-use stomp_test::pipe::Chunking;
-use stomp_test::words::headers;
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
-
-fn whole(version: Version) -> Setup {
-    Setup::new(version, Chunking::Whole)
-}
+use crate::prelude::*;
 
 /// Every set of versions but the empty one.
 fn sets() -> impl Iterator<Item = VersionSet> {
@@ -48,90 +35,54 @@ fn the_highest_version_in_common_is_spoken_or_none() {
             assert_eq!(pair.app.events(), ["CLOSED by ERROR: unsupported version"]);
             let body =
                 format!("Supported versions are {}\n", spoken.to_string().replace(',', ", "));
-            let head = format!("ERROR\nversion:{spoken}\nmessage:unsupported version\n");
-            let body_head = format!("content-type:text/plain\ncontent-length:{}\n", body.len());
-            assert_eq!(pair.down.take_written(), format!("{head}{body_head}\n{body}\0"));
-            assert!(pair.client_driver.is_finished() && pair.server_driver.is_finished());
+            let error = explained(&format!("version:{spoken}\n"), "unsupported version", &body);
+            assert_eq!(pair.down.take_written(), error);
+            assert!(pair.is_finished());
         }
     }
 }
 
-/// requirements C-004 to C-010, C-014, C-036
+/// requirements C-033, C-034, C-011, C-012, C-004 to C-010, C-014, C-036
 #[test]
 fn both_ends_learn_what_the_other_says_about_itself() {
-    for mut setup in Setup::all() {
-        let version = setup.version;
-        setup.client = setup.client.login("alice").passcode("hu:sh").header("client-id", "c1");
+    let commands = [(ConnectCommand::Connect, "CONNECT"), (ConnectCommand::Stomp, "STOMP")];
+    for (mut setup, (command, name)) in
+        Setup::all().flat_map(|setup| commands.map(|it| (setup.clone(), it)))
+    {
+        let (version, config) = (setup.version, setup.client.connect_command(command));
+        setup.client = config.login("alice").passcode("hu:sh").header("client-id", "c1");
         setup.accept = setup.accept.server("broker/1.0 (x)").header("user-name", "al:ice");
-        let mut pair = setup.connected();
-        let client = pair.broker.client.take().unwrap();
-        assert_eq!(client.host().as_deref(), Some("h").filter(|_| version != V1_0));
-        assert_eq!(client.login().as_deref(), Some("alice"));
-        assert_eq!(client.passcode().as_deref(), Some("hu:sh"));
-        assert_eq!(client.headers().get("client-id").as_deref(), Some("c1"));
-        let connected = pair.app.connected.take().unwrap();
-        assert_eq!(connected.session().as_deref(), Some("s1"));
-        assert_eq!(connected.server().as_deref(), Some("broker/1.0 (x)"));
-        assert_eq!(connected.headers().get("user-name").as_deref(), Some("al:ice"));
-    }
-}
-
-/// requirements C-011, C-012
-#[test]
-fn stomp_opens_a_session_as_connect_does() {
-    for mut setup in Setup::all() {
-        let version = setup.version;
-        setup.client = setup.client.connect_command(ConnectCommand::Stomp);
-        let mut pair = setup.start();
-        pair.drive();
-        let host = if version == V1_0 { "" } else { "host:h\n" };
-        assert_eq!(pair.up.take_written(), format!("STOMP\naccept-version:{version}\n{host}\n\0"));
-        assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
-    }
-}
-
-/// requirements C-033, C-034
-#[test]
-fn nothing_is_asked_for_before_the_answer_has_come() {
-    for setup in Setup::all() {
-        let version = setup.version;
         let mut pair = setup.start();
         pair.broker.answers = Answers::Later;
-        let request = SendRequest::new("/q").body("x");
+        // Nothing is asked for before the answer has come.
         for _ in 0..2 {
-            assert_eq!(pair.client.send(&request), Err(RequestError::NotConnected));
-            assert_eq!(pair.client.begin().unwrap_err(), RequestError::NotConnected);
+            assert_eq!(pair.client.send(&SendRequest::new("/q")), Err(RequestError::NotConnected));
+            assert_eq!(pair.client.begin(), Err(RequestError::NotConnected));
             assert_eq!(pair.client.disconnect(pair.now), Err(RequestError::NotConnected));
             pair.drive();
         }
-        assert_eq!(pair.broker.events(), [format!("CONNECT {version}")], "and nothing else");
+        assert_eq!(pair.broker.events(), [format!("{name} {version}")]);
+        let it = pair.broker.client.take().unwrap();
+        assert_eq!(it.host().as_deref(), Some("h").filter(|_| version != V1_0));
+        let said = [it.login(), it.passcode(), it.headers().get("client-id")];
+        assert_eq!(said.map(Option::unwrap), ["alice", "hu:sh", "c1"]);
         pair.broker.confirm(&mut pair.server);
         pair.drive();
-        assert_eq!(pair.client.send(&request), Ok(()));
-        pair.drive();
-        assert_eq!(pair.broker.events(), ["SEND /q \"x\""]);
+        let it = pair.app.connected.take().unwrap();
+        let said = [it.session(), it.server(), it.headers().get("user-name")];
+        assert_eq!(said.map(Option::unwrap), ["s1", "broker/1.0 (x)", "al:ice"]);
+        pair.send("/q", "now it is taken");
     }
 }
 
 /// requirements W-005, W-013
 #[test]
 fn a_subprotocol_that_one_end_knows_of_settles_the_version() {
-    for version in Version::ALL {
-        let mut setup = whole(version);
-        setup.client = ClientConfig::new("h").subprotocol(version);
-        let mut pair = setup.start();
-        pair.drive();
-        let host = if version == V1_0 { "" } else { "host:h\n" };
-        assert_eq!(
-            pair.up.take_written(),
-            format!("CONNECT\naccept-version:{version}\n{host}\n\0")
-        );
-        assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
-
-        let mut setup = whole(version);
-        setup.client = ClientConfig::new("h");
-        setup.server = setup.server.subprotocol(Some(version));
-        setup.connected();
+    for setup in Setup::all() {
+        let (any, version) = (ClientConfig::new("h"), setup.version);
+        // `connected` asserts the version at both ends.
+        Setup { client: any.clone().subprotocol(version), ..setup.clone() }.connected();
+        Setup { client: any, server: setup.server.subprotocol(version), ..setup }.connected();
     }
 }
 
@@ -157,10 +108,6 @@ const ODD: [(&str, &str, &[Version]); 5] = [
     ("name\r", "v", &[V1_2]),
 ];
 
-fn owned(headers: &[(&str, &str)]) -> Vec<(String, String)> {
-    headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-}
-
 /// requirements S-005, M-006, R-001 to R-006, H-001 to H-012
 #[test]
 fn headers_arrive_as_they_were_sent() {
@@ -171,18 +118,14 @@ fn headers_arrive_as_they_were_sent() {
         let odd = ODD.iter().filter(|it| it.2.contains(&version)).map(|it| (it.0, it.1));
         let sent: Vec<_> = CARRIED.into_iter().chain(odd).collect();
         let request = SendRequest::new("/q:\\").body("x");
-        let add = |request: SendRequest<'static>, it: &(&'static str, &'static str)| {
-            request.header(it.0, it.1)
-        };
-        pair.client.send(&sent.iter().fold(request, add)).unwrap();
+        pair.client.send(&sent.iter().fold(request, |it, (k, v)| it.header(k, v))).unwrap();
         pair.drive();
         let message = pair.app.message("x");
         assert_eq!(message.destination(), "/q:\\");
-        let mut expected = owned(&[("subscription", "1"), ("message-id", "1")]);
-        expected.extend(owned(&[("destination", "/q:\\")]));
-        expected.extend(owned(&sent));
-        expected.extend(owned(&[("content-length", "1")]));
-        assert_eq!(headers(message.headers()), expected);
+        let first = [("subscription", "1"), ("message-id", "1"), ("destination", "/q:\\")];
+        let expected = [&first, &*sent, &[("content-length", "1")]].concat();
+        let found = words::headers(message.headers());
+        assert_eq!(found.iter().map(|(k, v)| (&**k, &**v)).collect::<Vec<_>>(), expected);
         assert_eq!(message.headers().get("plain").as_deref(), Some("x"), "the first counts");
     }
 }
@@ -209,40 +152,19 @@ fn a_destination_is_whatever_the_broker_makes_of_it() {
 /// requirement S-006, SU-008, ER-005
 #[test]
 fn a_request_that_is_refused_ends_the_session_and_names_its_receipt() {
-    type Request = fn(&mut Pair);
-    let requests: [(Request, &str); 3] = [
-        (
-            |pair| {
-                let receipt = pair.client.next_receipt();
-                pair.client.send(&SendRequest::new("/q").body("x").receipt(receipt)).unwrap();
-            },
-            "SEND /q \"x\"",
-        ),
-        (
-            |pair| {
-                let receipt = pair.client.next_receipt();
-                pair.client.subscribe(&SubscribeRequest::new("/q").receipt(receipt)).unwrap();
-            },
-            "SUBSCRIBE #1 /q auto",
-        ),
-        (
-            |pair| {
-                let receipt = pair.client.next_receipt();
-                let subscription = pair.app.subscriptions[0];
-                let request = UnsubscribeRequest::new(subscription).receipt(receipt);
-                pair.client.unsubscribe(request).unwrap();
-            },
-            "UNSUBSCRIBE #0",
-        ),
-    ];
-    for (request, told) in requests {
+    for told in ["SEND /q \"\"", "SUBSCRIBE #1 /q auto", "UNSUBSCRIBE #0"] {
         for setup in Setup::all() {
             let mut pair = setup.connected();
-            pair.subscribe("/other", AckMode::Auto);
+            let other = pair.subscribe("/other", AckMode::Auto);
             pair.drive();
             pair.broker.events();
             pair.broker.answers = Answers::Failing("no such queue");
-            request(&mut pair);
+            let (id, client) = (pair.client.next_receipt(), &mut pair.client);
+            match told.split_once(' ').unwrap().0 {
+                "SEND" => client.send(&SendRequest::new("/q").receipt(id)).unwrap(),
+                "SUBSCRIBE" => _ = client.subscribe(&SubscribeRequest::new("/q").receipt(id)),
+                _ => client.unsubscribe(UnsubscribeRequest::new(other).receipt(id)).unwrap(),
+            }
             pair.drive();
             assert_eq!(pair.broker.events(), [told, "CLOSED Failed: no such queue []"]);
             assert_eq!(
@@ -267,7 +189,7 @@ fn a_client_that_leaves_is_heard_out_and_both_are_done_at_once() {
         let told = ["SEND /q \"last words\"", "DISCONNECT", "CLOSED Disconnected []"];
         assert_eq!(pair.broker.events(), told);
         assert_eq!(pair.app.events(), ["CLOSED Disconnected"]);
-        assert!(pair.client_driver.is_finished() && pair.server_driver.is_finished());
+        assert!(pair.is_finished());
         assert_eq!((pair.client_driver.deadline(), pair.server_driver.deadline()), (None, None));
         assert_eq!(pair.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
         assert_eq!(pair.client.disconnect(pair.now), Err(RequestError::Ended));
@@ -277,55 +199,35 @@ fn a_client_that_leaves_is_heard_out_and_both_are_done_at_once() {
     }
 }
 
-/// How far a session has come when its stream ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
-    Connecting,
-    Connected,
-    Disconnecting,
-}
-
-impl Stage {
-    const ALL: [Self; 3] = [Self::Connecting, Self::Connected, Self::Disconnecting];
-
-    /// A pair that has come so far, and where the broker owes the next answer.
-    fn pair(self, setup: Setup) -> Pair {
-        let mut pair = if self == Self::Connecting { setup.start() } else { setup.connected() };
-        pair.broker.answers = Answers::Later;
-        if self == Self::Disconnecting {
-            pair.client.disconnect(pair.now).unwrap();
-        }
-        pair.drive();
-        pair.broker.events();
-        pair
-    }
-}
-
 /// requirements C-017, D-001, D-009, ER-009
 #[test]
 fn the_end_of_a_stream_means_what_the_stage_says() {
     for setup in Setup::all() {
-        for stage in Stage::ALL {
-            let mut pair = stage.pair(setup.clone());
-            pair.down.shut_down(pair.now);
-            pair.drive();
-            let reason = if stage == Stage::Disconnecting { "Disconnected" } else { "Eof" };
-            assert_eq!(pair.app.events(), [format!("CLOSED {reason}")], "{stage:?}");
-            assert!(pair.client_driver.is_finished(), "there is nothing to wait for");
+        for (owed, reason) in [("CONNECTED", "Eof"), ("", "Eof"), ("RECEIPT", "Disconnected")] {
+            let [mut first, mut second] = [setup.clone(), setup.clone()].map(|setup| {
+                let mut pair = if owed == "CONNECTED" { setup.start() } else { setup.connected() };
+                pair.broker.answers = Answers::Later;
+                if owed == "RECEIPT" {
+                    pair.client.disconnect(pair.now).unwrap();
+                }
+                pair.drive();
+                pair.take_all();
+                pair
+            });
+            first.down.shut_down(first.now);
+            first.drive();
+            assert_eq!(first.app.events(), [format!("CLOSED {reason}")], "{owed}");
+            assert!(first.client_driver.is_finished(), "there is nothing to wait for");
 
-            let mut pair = stage.pair(setup.clone());
-            pair.up.shut_down(pair.now);
-            pair.drive();
-            if stage == Stage::Connecting {
-                assert_eq!(pair.broker.events(), NOTHING, "it is not read before the answer");
-                continue;
+            second.up.shut_down(second.now);
+            second.drive();
+            assert_eq!(second.broker.closed.is_some(), owed.is_empty(), "it may still answer");
+            // The end is not read before CONNECT is answered.
+            if owed != "CONNECTED" {
+                second.run_for(ms(5000));
+                assert_eq!(second.broker.events(), [format!("CLOSED {reason} []")]);
+                assert!(second.server_driver.is_finished());
             }
-            if stage == Stage::Disconnecting {
-                assert_eq!(pair.broker.events(), NOTHING, "the client may still read the answer");
-                pair.run_for(stomp_test::ms(5000));
-            }
-            assert_eq!(pair.broker.events(), [format!("CLOSED {reason} []")], "{stage:?}");
-            assert!(pair.server_driver.is_finished());
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use stomp_proto::client::{AckMode, VersionMismatch};
 use stomp_proto::frame::{Role, name};
-use stomp_proto::{CloseReason, Command, Frame, ProtocolError, RequestError};
+use stomp_proto::{CloseReason, Command, Frame, ProtocolError};
 
 use crate::drive::ended_well;
 use crate::recording::{self, Recording};
@@ -35,8 +35,8 @@ fn the_only_brokers_to_break_the_protocol_relay_a_probe() {
 fn stomp_broker_js_chooses_a_version_that_was_not_offered() {
     let mut unoffered = Vec::new();
     for recording in recording::all() {
-        let config = user::config_of(&recording).version_mismatch(VersionMismatch::Fatal);
-        let outcome = user::replay_with(&recording, config, usize::MAX);
+        let config = user::config_of(recording).version_mismatch(VersionMismatch::Fatal);
+        let outcome = user::replay_with(recording, config, usize::MAX);
         let Some(CloseReason::Protocol(error)) = outcome.closed else { continue };
         if let ProtocolError::VersionNotOffered(version) = error {
             assert_eq!((&*version, outcome.frames.len()), ("1.1", 0));
@@ -125,40 +125,22 @@ fn messages_are_acknowledged_in_the_words_of_the_recorded_client() {
 
 #[test]
 fn a_client_refuses_only_what_comes_after_the_end() {
-    use Command::{Abort, Ack, Begin, Commit, Disconnect, Send, Unsubscribe};
     let mut refused = Vec::new();
-    for_all(|recording, outcome| {
-        if !outcome.refused.is_empty() && !recording.capture.starts_with("raw-error-") {
-            refused.push((recording.name(), outcome.refused.clone()));
+    for recording in recording::all().filter(|it| !it.capture.starts_with("raw-error-")) {
+        for run in user::replay(recording).refused.chunk_by(|a, b| a.1 == b.1) {
+            let commands: Vec<_> = run.iter().map(|it| it.0.as_str()).collect();
+            refused.push(format!("{}, {:?}: {}", recording.name(), run[0].1, commands.join(" ")));
         }
-    });
-    let each = |name: &str, error: RequestError, commands: &[Command]| {
-        let refused = commands.iter().map(|command| (*command, error.clone()));
-        (name.to_owned(), refused.collect::<Vec<_>>())
-    };
-    assert_eq!(
-        refused,
-        [
-            each(
-                "perl-net-stomp-1.1-activemq 1",
-                RequestError::Ended,
-                &[Begin, Send, Abort, Ack, Unsubscribe]
-            ),
-            each("raw-disconnect-no-wait-1.2-activemq 1", RequestError::NotConnected, &[Send]),
-            each("raw-disconnect-no-wait-1.2-rabbitmq 1", RequestError::NotConnected, &[Send]),
-            each("raw-ws-session-1.2-activemq 1", RequestError::Ended, &[Send; 4]),
-            each(
-                "stomp.py-1.1-coilmq 1",
-                RequestError::Ended,
-                &[Begin, Send, Commit, Ack, Unsubscribe, Disconnect]
-            ),
-            each(
-                "stompest-1.1-coilmq 1",
-                RequestError::Ended,
-                &[Begin, Commit, Unsubscribe, Disconnect]
-            ),
-        ]
-    );
+    }
+    let expected = [
+        "perl-net-stomp-1.1-activemq 1, Ended: BEGIN SEND ABORT ACK UNSUBSCRIBE",
+        "raw-disconnect-no-wait-1.2-activemq 1, NotConnected: SEND",
+        "raw-disconnect-no-wait-1.2-rabbitmq 1, NotConnected: SEND",
+        "raw-ws-session-1.2-activemq 1, Ended: SEND SEND SEND SEND",
+        "stomp.py-1.1-coilmq 1, Ended: BEGIN SEND COMMIT ACK UNSUBSCRIBE DISCONNECT",
+        "stompest-1.1-coilmq 1, Ended: BEGIN COMMIT UNSUBSCRIBE DISCONNECT",
+    ];
+    assert_eq!(refused, expected);
 }
 
 #[test]
@@ -172,18 +154,13 @@ fn events_do_not_depend_on_how_bytes_arrive() {
 
 fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
     for recording in recording::all() {
-        check(&recording, &user::replay(&recording));
+        check(recording, &user::replay(recording));
     }
 }
 
 /// The frames that events are made of: all up to an ERROR.
 fn events_of(recording: &Recording, outcome: &Outcome) -> Vec<Frame> {
-    let mut has_failed = false;
-    let frames = eventful(recording).take_while(|frame| {
-        let is_behind = has_failed;
-        has_failed |= frame.command() == Command::Error;
-        !is_behind
-    });
+    let frames = recording::through(Command::Error, eventful(recording)).into_iter();
     // A DISCONNECT asks for a receipt of the session's own naming, which is one of the recorded ones
     // by chance alone. Then it is the end.
     let frames = frames.filter(|frame| {

@@ -7,6 +7,7 @@
 //! To add a section, add its first line and run the test. To regenerate all of them, run it too:
 //! where a file is not as it should be, the test writes the one that should be and says where.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -25,14 +26,19 @@ fn events_are_as_expected() {
 
 #[test]
 fn each_client_broker_and_version_is_there_and_both_ends() {
-    let (captures, sections) = (recording::captures(), sections());
+    let (captures, sections) =
+        (recording::all().map(|it| it.capture.clone()).collect::<HashSet<_>>(), sections());
     for end in ["client", "server"] {
         let of_end = sections.iter().filter(|section| section.1 == end);
-        let shown: Vec<_> = of_end.map(|section| section.0.clone()).collect();
+        let shown = of_end.map(|section| section.0.clone()).collect();
         assert_eq!(kinds(&shown), kinds(&captures), "{end}");
         assert_eq!(brokers(&shown), brokers(&captures), "{end}");
     }
-    assert_eq!(distinct(sections.iter()).len(), sections.len(), "none is there twice");
+    assert_eq!(
+        sections.iter().collect::<HashSet<_>>().len(),
+        sections.len(),
+        "none is there twice"
+    );
 }
 
 /// What a file has otherwise than it should, in words.
@@ -58,7 +64,7 @@ fn regenerate(file: &str) -> String {
 /// The events of a section.
 fn events(title: &str) -> Vec<String> {
     let (capture, end) = capture_and_end(title);
-    let recordings = recording::of(capture);
+    let recordings = recording::starting_with(&format!("{capture} "));
     let [recording] = &recordings[..] else { panic!("{capture}: not one connection") };
     match end {
         "client" => user::replay(recording).record.told,
@@ -73,30 +79,23 @@ fn capture_and_end(title: &str) -> (&str, &str) {
 }
 
 /// Client, version and broker of each capture whose name tells them; all probes are one client.
-fn kinds(captures: &[String]) -> Vec<(&str, &str, &str)> {
+fn kinds(captures: &HashSet<String>) -> HashSet<(&str, &str, &str)> {
     let kinds = captures.iter().filter_map(|capture| {
         let (rest, broker) = capture.rsplit_once('-')?;
         let (client, version) = rest.rsplit_once('-')?;
         let client = if client.starts_with("raw-") { "raw" } else { without_setting(client) };
         version.starts_with("1.").then_some((client, version, broker))
     });
-    distinct(kinds)
+    kinds.collect::<HashSet<_>>()
 }
 
-fn brokers(captures: &[String]) -> Vec<&str> {
-    distinct(captures.iter().filter_map(|capture| Some(capture.rsplit_once('-')?.1)))
+fn brokers(captures: &HashSet<String>) -> HashSet<&str> {
+    captures.iter().filter_map(|capture| Some(capture.rsplit_once('-')?.1)).collect()
 }
 
 fn without_setting(client: &str) -> &str {
     let settings = ["_heartbeat", "_binary", "_deflate", "_split"];
     settings.iter().find_map(|setting| client.strip_suffix(setting)).unwrap_or(client)
-}
-
-fn distinct<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
-    let mut items: Vec<_> = items.collect();
-    items.sort();
-    items.dedup();
-    items
 }
 
 /// The capture and the end of each section.

@@ -1,14 +1,9 @@
 //! Recorded heart-beats: what was agreed on, and that it keeps both ends alive.
 
-use core::time::Duration;
-
-use bytes::Bytes;
-use stomp_proto::Frame;
-use stomp_proto::frame::name;
+use stomp_test::ms;
 
 use crate::drive::ended_well;
-use crate::recording::{self, Recording};
-use crate::{broker, user};
+use crate::{broker, recording, user};
 
 /// Recordings with heart-beats: the longest pause that client and server may make, in milliseconds,
 /// and how many beats a session of ours writes in place of either.
@@ -37,79 +32,30 @@ const AGREED: [(&str, [u64; 2], [usize; 2]); 22] = [
     ("stompjs_ws_heartbeat-1.2-rabbitmq 1", [1000, 1000], [4, 4]),
 ];
 
-/// requirements HB-005, HB-006
-#[test]
-fn both_ends_agree_on_what_the_recorded_headers_say() {
-    let mut agreed = Vec::new();
-    for recording in recording::all() {
-        let user = user::replay(&recording).agreement;
-        let broker = broker::replay(&recording).agreement;
-        let pauses = pauses(&recording);
-        assert_eq!([user.outgoing, user.incoming], pauses, "{}", recording.name());
-        assert_eq!([broker.incoming, broker.outgoing], pauses, "{}", recording.name());
-        if pauses != [None, None] {
-            let pauses = pauses.map(|pause| pause.unwrap_or_default().as_millis());
-            agreed.push((recording.name(), pauses));
-        }
-    }
-    let expected = AGREED.map(|(name, pauses, _)| (name.to_owned(), pauses.map(u128::from)));
-    assert_eq!(agreed, expected);
-}
-
-/// requirements HB-010, HB-011
-#[test]
-fn no_end_falls_silent_for_the_other_unless_it_sends_nothing() {
-    for (recording, [client, _], _) in agreed() {
-        let (user, broker) = (user::replay(&recording), broker::replay(&recording));
-        assert!(ended_well(user.closed.as_ref()), "{}", recording.name());
-        if recording.capture.starts_with("raw-heartbeat-silent-client-") {
-            // CONNECT came at 0 ms.
-            let end = format!("{} CLOSED PeerSilent []", 2 * client + 500);
-            assert_eq!(broker.record.told.last(), Some(&end));
-        } else {
-            assert!(ended_well(broker.closed.as_ref()), "{}", recording.name());
-        }
-    }
-}
-
-/// requirement HB-007
+/// requirements HB-010, HB-011, HB-005, HB-006, HB-007
 #[test]
 fn a_session_beats_often_enough() {
-    for (recording, pauses, beats) in agreed() {
-        let records = [user::replay(&recording).record, broker::replay(&recording).record];
-        let written = records.map(|record| record.written);
-        assert_eq!(written.each_ref().map(|written| count(written)), beats, "{}", recording.name());
-        for (written, pause) in written.iter().zip(pauses).filter(|(_, pause)| *pause > 0) {
-            let gaps = written.windows(2).map(|pair| pair[1].0.saturating_sub(pair[0].0));
-            let longest = gaps.max().unwrap_or_default();
-            assert!(longest < Duration::from_millis(pause), "{}: {longest:?}", recording.name());
+    let mut table = AGREED.into_iter().peekable();
+    for recording in recording::all() {
+        let (name, user, broker) =
+            (recording.name(), user::replay(recording), broker::replay(recording));
+        let (_, pauses, beats) = table.next_if(|row| row.0 == name).unwrap_or_default();
+        let agreed = pauses.map(|pause| (pause > 0).then_some(ms(pause)));
+        assert_eq!([user.agreement.outgoing, user.agreement.incoming], agreed, "{name}");
+        assert_eq!([broker.agreement.incoming, broker.agreement.outgoing], agreed, "{name}");
+        for (end, written) in [&user.record.written, &broker.record.written].iter().enumerate() {
+            assert_eq!(written.iter().filter(|it| it.1 == "\n").count(), beats[end], "{name}");
+            let is_kept = |pause| written.windows(2).all(|it| it[1].0 < it[0].0 + pause);
+            assert!(agreed[end].is_none_or(is_kept), "{name}");
+        }
+        // No end falls silent for the other, unless it sends nothing behind its CONNECT at 0 ms.
+        assert!(pauses == [0; 2] || ended_well(user.closed.as_ref()), "{name}");
+        if name.starts_with("raw-heartbeat-silent-client-") {
+            let end = format!("{} CLOSED PeerSilent []", 2 * pauses[0] + 500);
+            assert_eq!(broker.record.told.last(), Some(&end));
+        } else {
+            assert!(pauses == [0; 2] || ended_well(broker.closed.as_ref()), "{name}");
         }
     }
-}
-
-/// The recordings of the table.
-fn agreed() -> impl Iterator<Item = (Recording, [u64; 2], [usize; 2])> {
-    AGREED.into_iter().map(|(name, pauses, beats)| {
-        let (capture, _) = name.split_once(' ').expect("a capture and a connection");
-        (recording::of(capture).remove(0), pauses, beats)
-    })
-}
-
-/// What the recorded headers say of client and server (STOMP 1.2, "Heart-beating").
-fn pauses(recording: &Recording) -> [Option<Duration>; 2] {
-    let (client, server) = (offer(recording.connect()), offer(recording.answer()));
-    [(client[0], server[1]), (server[0], client[1])].map(|(outgoing, incoming)| {
-        let both = outgoing > 0 && incoming > 0;
-        both.then(|| Duration::from_millis(outgoing.max(incoming)))
-    })
-}
-
-fn offer(frame: &Frame) -> [u64; 2] {
-    let value = frame.header(name::HEART_BEAT).unwrap_or("0,0".into());
-    let (outgoing, incoming) = value.split_once(',').expect("two numbers");
-    [outgoing, incoming].map(|number| number.parse().expect("a number"))
-}
-
-fn count(written: &[(Duration, Bytes)]) -> usize {
-    written.iter().filter(|(_, bytes)| bytes == "\n").count()
+    assert_eq!(table.next(), None);
 }

@@ -3,27 +3,18 @@
 //!
 //! `../captures/README.md` says where the captures are from.
 
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
-    reason = "the helpers are part of the tests: what they do not expect fails the test"
-)]
+#![cfg(test)]
 
 mod broker;
 mod client;
 mod drive;
 mod events;
 mod heart_beats;
+#[path = "../../examples/inspect/main.rs"]
+#[expect(dead_code, reason = "what is above its decoding has tests of its own")]
+mod inspect;
 mod raw_errors;
-#[path = "../captures/recorded.rs"]
-mod recorded;
 mod recording;
 mod server;
-#[path = "../../examples/inspect/stream.rs"]
-#[expect(dead_code, reason = "`inspect` also reads what is no capture")]
-mod stream;
-#[path = "../../examples/inspect/transcript.rs"]
-#[expect(dead_code, reason = "as above")]
-mod transcript;
+mod streams;
 mod user;

@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use stomp_proto::frame::Role;
 use stomp_proto::{Command, Frame, Version};
 
-use crate::recorded::{self, Connection};
-use crate::stream::{self, Entry, Stream, VersionSource};
-use crate::transcript;
+use crate::inspect::stream::{self, Entry, Stream, VersionSource};
+use crate::inspect::transcript::{Line, Reader};
 
 const CAPTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/captures");
 
@@ -35,31 +35,41 @@ pub(crate) struct Read {
 }
 
 /// All connections of all captures.
-pub(crate) fn all() -> Vec<Recording> {
-    captures().iter().flat_map(|capture| of(capture)).collect()
+pub(crate) fn all() -> impl Iterator<Item = &'static Recording> {
+    static ALL: LazyLock<Vec<Recording>> = LazyLock::new(|| {
+        let files = fs::read_dir(CAPTURES).expect("captures").map(|it| it.expect("a file").path());
+        let files = files.filter(|path| path.extension() == Some("txt".as_ref()));
+        let mut all: Vec<_> = files.flat_map(connections).collect();
+        all.sort_by_key(|it| it.capture.clone());
+        all.iter_mut().for_each(Recording::decode);
+        all
+    });
+    ALL.iter()
 }
 
-/// Those of the captures whose names start so.
-pub(crate) fn starting_with(prefix: &str) -> Vec<Recording> {
-    let captures = captures().into_iter().filter(|capture| capture.starts_with(prefix));
-    captures.flat_map(|capture| of(&capture)).collect()
+/// Those whose names start so.
+pub(crate) fn starting_with(prefix: &str) -> Vec<&'static Recording> {
+    all().filter(|it| it.name().starts_with(prefix)).collect()
 }
 
-/// The connections of a capture.
-pub(crate) fn of(capture: &str) -> Vec<Recording> {
-    let file = fs::read(Path::new(CAPTURES).join(format!("{capture}.txt"))).expect(capture);
-    let connections = recorded::connections(&file).expect(capture);
-    connections.into_iter().map(|connection| Recording::new(capture, connection)).collect()
-}
-
-/// The names of all captures, sorted.
-pub(crate) fn captures() -> Vec<String> {
-    let entries = fs::read_dir(CAPTURES).expect("the captures");
-    let files = entries.map(|entry| entry.expect("a file").file_name());
-    let names = files.filter_map(|file| Some(file.to_str()?.strip_suffix(".txt")?.to_owned()));
-    let mut names: Vec<String> = names.collect();
-    names.sort();
-    names
+fn connections(path: PathBuf) -> Vec<Recording> {
+    let capture = path.file_stem().expect("a name").to_string_lossy().into_owned();
+    let file = fs::read(path).expect(&capture);
+    let (mut reader, mut all) = (Reader::new(&*file), Vec::new());
+    while let Some(line) = reader.next_line().unwrap_or_else(|_| panic!("{capture} is malformed")) {
+        match line {
+            Line::Connection(title) => {
+                let (capture, connection) = (capture.clone(), title.name);
+                all.push(Recording { capture, connection, version: None, reads: Vec::new() });
+            }
+            Line::Read(it) => {
+                let at = Duration::from_millis(it.at_ms);
+                let read = Read { at, from: it.from, bytes: it.bytes, frames: Vec::new() };
+                all.last_mut().expect("a connection").reads.push(read);
+            }
+        }
+    }
+    all
 }
 
 /// What a stream says in those bytes.
@@ -69,26 +79,35 @@ pub(crate) fn decode(from: Role, version: Option<Version>, bytes: &[u8]) -> Vec<
     entries.iter().filter_map(Entry::frame).cloned().collect()
 }
 
+/// The frames up to and with the first of that command.
+pub(crate) fn through<'a>(last: Command, all: impl Iterator<Item = &'a Frame>) -> Vec<&'a Frame> {
+    let all: Vec<_> = all.collect();
+    all.split_inclusive(|frame| frame.command() == last).next().unwrap_or_default().to_vec()
+}
+
 /// The value of a header.
 pub(crate) fn header(frame: &Frame, name: &str) -> Option<String> {
     frame.header(name).map(String::from)
 }
 
 impl Recording {
-    fn new(capture: &str, connection: Connection) -> Self {
-        let version = agreed_version(&connection);
-        let mut client = Decoding::new(Role::Client, version);
-        let mut server = Decoding::new(Role::Server, version);
-        let reads = connection.reads.into_iter().map(|read| match read.from {
-            Role::Client => client.take(read),
-            Role::Server => server.take(read),
-        });
-        Self {
-            capture: capture.to_owned(),
-            connection: connection.name,
-            version,
-            reads: reads.collect(),
+    /// Finds the version, and the frames of each read.
+    fn decode(&mut self) {
+        let answers = decode(Role::Server, None, &self.bytes(Role::Server));
+        let connected = answers.iter().find(|frame| frame.command() == Command::Connected);
+        self.version = connected.and_then(stream::negotiated);
+        for from in [Role::Client, Role::Server] {
+            let mut stream = Stream::new(from, VersionSource::Agreed(self.version));
+            for read in self.reads.iter_mut().filter(|read| read.from == from) {
+                let mut entries = Vec::new();
+                stream.receive(&read.bytes, None, &mut entries);
+                read.frames = entries.iter().filter_map(Entry::frame).cloned().collect();
+            }
         }
+    }
+
+    pub(crate) fn bytes(&self, from: Role) -> Vec<u8> {
+        self.reads.iter().filter(|it| it.from == from).flat_map(|it| it.bytes.clone()).collect()
     }
 
     /// What tells it from all others.
@@ -110,34 +129,4 @@ impl Recording {
     pub(crate) fn answer(&self) -> &Frame {
         self.frames(Role::Server).next().expect("a first frame")
     }
-}
-
-/// One direction of a connection, as far as it was decoded.
-struct Decoding {
-    stream: Stream,
-    entries: Vec<Entry>,
-}
-
-impl Decoding {
-    fn new(from: Role, version: Option<Version>) -> Self {
-        Self { stream: Stream::new(from, VersionSource::Agreed(version)), entries: Vec::new() }
-    }
-
-    fn take(&mut self, read: transcript::Read) -> Read {
-        let known = self.entries.len();
-        self.stream.receive(&read.bytes, None, &mut self.entries);
-        let entries = self.entries.iter().skip(known);
-        let frames = entries.filter_map(Entry::frame).cloned().collect();
-        let transcript::Read { at_ms, from, bytes, .. } = read;
-        Read { at: Duration::from_millis(at_ms), from, bytes, frames }
-    }
-}
-
-/// The version that CONNECTED settles, for either direction.
-fn agreed_version(connection: &Connection) -> Option<Version> {
-    let reads = connection.reads.iter().filter(|read| read.from == Role::Server);
-    let bytes = reads.map(|read| &*read.bytes).collect::<Vec<_>>().concat();
-    let frames = decode(Role::Server, None, &bytes);
-    let connected = frames.iter().find(|frame| frame.command() == Command::Connected)?;
-    stream::negotiated(connected)
 }

@@ -16,13 +16,10 @@ const WRONG_PASSCODE: &str =
     "failed by the application: \"User name [system] or password is invalid.\"";
 const NO_LOGIN: &str = "failed by the application: \"User name [null] or password is invalid.\"";
 
-/// Recordings that a server ends before the client does, and how.
+/// Recordings that a server ends before the client does, and the last words of the reason.
 const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
     // It acknowledges what is no message: `ACK\nmessage-id:\n\n\0`. ActiveMQ answers ERROR, too.
-    (
-        "perl-net-stomp-1.1-activemq 1",
-        "protocol error: acknowledges no open delivery: never made, or settled already",
-    ),
+    ("perl-net-stomp-1.1-activemq 1", "no open delivery: never made, or settled already"),
     // Requirement C-016: the recorded broker refused the login.
     ("raw-auth-bad-activemq_auth_42211 1", WRONG_PASSCODE),
     ("raw-auth-bad-activemq_auth_42212 1", WRONG_PASSCODE),
@@ -32,43 +29,26 @@ const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
     ("raw-heartbeat-silent-client-1.2-activemq 1", "peer fell silent"),
     ("raw-heartbeat-silent-client-1.2-rabbitmq 1", "peer fell silent"),
     // `BOGUS\n\n\0`
-    (
-        "raw-ws-session-1.2-activemq 1",
-        "protocol error: unknown command at byte 2 of its line (stream offset 520)",
-    ),
-    (
-        "raw-ws-session-1.2-rabbitmq 1",
-        "protocol error: unknown command at byte 2 of its line (stream offset 509)",
-    ),
-    (
-        "raw-ws-session-1.2-rabbitmq_binframe 1",
-        "protocol error: unknown command at byte 2 of its line (stream offset 581)",
-    ),
-    (
-        "raw-ws-session-1.2-stompbrokerjs 1",
-        "protocol error: unknown command at byte 2 of its line (stream offset 549)",
-    ),
+    ("raw-ws-session-1.2-activemq 1", "at byte 2 of its line (stream offset 520)"),
+    ("raw-ws-session-1.2-rabbitmq 1", "at byte 2 of its line (stream offset 509)"),
+    ("raw-ws-session-1.2-rabbitmq_binframe 1", "at byte 2 of its line (stream offset 581)"),
+    ("raw-ws-session-1.2-stompbrokerjs 1", "at byte 2 of its line (stream offset 549)"),
     // Requirement F-033: its DISCONNECT has no blank line.
-    (
-        "stomper-1.1-activemq 1",
-        "protocol error: header line 2 has a NUL at byte 1, before the end of the head (stream offset 345)",
-    ),
-    (
-        "stomper-1.1-rabbitmq 1",
-        "protocol error: header line 2 has a NUL at byte 1, before the end of the head (stream offset 333)",
-    ),
+    ("stomper-1.1-activemq 1", "NUL at byte 1, before the end of the head (stream offset 345)"),
+    ("stomper-1.1-rabbitmq 1", "NUL at byte 1, before the end of the head (stream offset 333)"),
 ];
 
 #[test]
 fn a_server_ends_nearly_no_session_of_a_recorded_client() {
-    let mut ended = Vec::new();
+    let mut expected = ENDED_BY_THE_SERVER.iter();
     for_all(|recording, outcome| {
-        let reason = outcome.closed.as_ref();
-        if !ended_well(reason) {
-            ended.push((recording.name(), reason.expect("an end").to_string()));
+        if !ended_well(outcome.closed.as_ref()) {
+            let reason = outcome.closed.as_ref().expect("an end").to_string();
+            let is_it = |it: &(&str, &str)| it.0 == recording.name() && reason.ends_with(it.1);
+            assert!(expected.next().is_some_and(is_it), "{}: {reason}", recording.name());
         }
     });
-    assert_eq!(ended, ENDED_BY_THE_SERVER.map(|(name, how)| (name.to_owned(), how.to_owned())));
+    assert_eq!(expected.next(), None);
 }
 
 #[test]
@@ -128,34 +108,23 @@ fn messages_are_written_as_the_recorded_broker_wrote_them() {
 #[test]
 fn events_do_not_depend_on_how_bytes_arrive() {
     for recording in recording::all() {
-        let (whole, split) = (broker::replay(&recording), broker::replay_in(&recording, 1));
+        let (whole, split) = (broker::replay(recording), broker::replay_in(recording, 1));
         assert_eq!(split.record.told, whole.record.told, "{}", recording.name());
-        let [split, whole] =
-            [split, whole].map(|outcome| without_late_receipt(outcome.record.written));
-        assert_eq!(split, whole, "{}", recording.name());
+        // An ERROR about a malformed frame leaves at once. It names the receipt only if that line was
+        // before the malformed one, or came in the same read.
+        let is_malformed = whole.record.told.iter().any(|it| it.contains("Protocol(Decode("));
+        let late = if is_malformed { "ERROR\nreceipt-id:e1\n" } else { "ERROR\n" };
+        let text =
+            |(at, it): (_, Bytes)| (at, String::from_utf8_lossy(&it).replace(late, "ERROR\n"));
+        let [split, whole] = [split, whole].map(|it| it.record.written.into_iter().map(text));
+        assert!(split.eq(whole), "{}", recording.name());
     }
-}
-
-/// The frames that were written. An ERROR about a malformed frame leaves at once: it names the receipt
-/// that the frame asks for if that line was before the malformed one, or came in the same read.
-fn without_late_receipt<T>(written: Vec<(T, Bytes)>) -> Vec<(T, Bytes)> {
-    let start = b"ERROR\nreceipt-id:e1\n".len();
-    let is_late = |frame: &Bytes| {
-        ["malformed frame", "unknown command"].iter().any(|message| {
-            let head = format!("ERROR\nreceipt-id:e1\nmessage:{message}\n");
-            frame.starts_with(head.as_bytes())
-        })
-    };
-    let head = |frame: &Bytes| [b"ERROR\n", frame.get(start..).unwrap_or_default()].concat().into();
-    let frames = written.into_iter();
-    frames.map(|(at, frame)| (at, if is_late(&frame) { head(&frame) } else { frame })).collect()
 }
 
 /// All recordings but those of [`raw_errors`](super::raw_errors).
 fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
-    let recordings = recording::all().into_iter();
-    for recording in recordings.filter(|it| !it.capture.starts_with("raw-error-")) {
-        check(&recording, &broker::replay(&recording));
+    for recording in recording::all().filter(|it| !it.capture.starts_with("raw-error-")) {
+        check(recording, &broker::replay(recording));
     }
 }
 
@@ -170,13 +139,7 @@ fn assert_told<T: core::fmt::Debug + PartialEq>(recording: &Recording, told: &[T
 
 /// What the recorded client sent, up to the end of its session.
 fn requests(recording: &Recording) -> Vec<&Frame> {
-    let mut has_left = false;
-    let frames = recording.frames(Role::Client).take_while(|frame| {
-        let is_behind = has_left;
-        has_left |= frame.command() == Command::Disconnect;
-        !is_behind
-    });
-    frames.collect()
+    recording::through(Command::Disconnect, recording.frames(Role::Client))
 }
 
 /// The frames that events are made of: those of a transaction when it is committed.
@@ -218,10 +181,8 @@ fn written(recording: &Recording, outcome: &Outcome, command: Command) -> Vec<Fr
 /// which not every broker writes, and what `RabbitMQ` copies out of a SEND.
 fn without_extras(message: &Frame) -> (Vec<(String, String)>, &[u8]) {
     let extras = [name::CONTENT_LENGTH, name::RECEIPT, name::TRANSACTION];
-    let headers = message.headers().iter();
-    let headers = headers.filter(|header| !extras.contains(&&*header.name()));
-    let headers = headers.map(|header| (header.name().into_owned(), header.value().into_owned()));
-    let mut headers: Vec<_> = headers.collect();
+    let mut headers = stomp_test::words::headers(message.headers());
+    headers.retain(|(name, _)| !extras.contains(&&**name));
     headers.sort();
     (headers, message.body())
 }

@@ -12,7 +12,7 @@ use stomp_proto::{
     HeartBeatIntervals, RequestError, Version, VersionSet,
 };
 use stomp_test::client_app::ClientApp;
-use stomp_test::words;
+use stomp_test::{With, words};
 
 use crate::drive::{Application, Record, drive};
 use crate::recording::{Recording, header};
@@ -55,26 +55,17 @@ pub(crate) fn config_of(recording: &Recording) -> ClientConfig {
     let offer = connect.header(name::ACCEPT_VERSION);
     // `aiostomp` names no host, not even on 1.1. This client has to.
     let host = header(connect, name::HOST).unwrap_or_else(|| "no-host".to_owned());
-    let mut config = ClientConfig::new(host)
+    let heart_beat = connect.header(name::HEART_BEAT).map(|it| HeartBeat::parse(&it).expect("two"));
+    let stomp = (connect.command() == Command::Stomp).then_some(ConnectCommand::Stomp);
+    // That broker answers 1.1 to everybody (requirement C-025).
+    let mismatch = recording.capture.ends_with("stompbrokerjs").then_some(VersionMismatch::Allowed);
+    ClientConfig::new(host)
         .versions(VersionSet::accepted(offer.as_deref(), EmptyAcceptVersion::Means1_0))
-        .connect_command(match connect.command() {
-            Command::Stomp => ConnectCommand::Stomp,
-            _ => ConnectCommand::Connect,
-        });
-    if let Some(login) = connect.header(name::LOGIN) {
-        config = config.login(login);
-    }
-    if let Some(passcode) = connect.header(name::PASSCODE) {
-        config = config.passcode(passcode);
-    }
-    if let Some(heart_beat) = connect.header(name::HEART_BEAT) {
-        config = config.heart_beat(HeartBeat::parse(&heart_beat).expect("two numbers"));
-    }
-    if recording.capture.ends_with("stompbrokerjs") {
-        // It answers 1.1 to everybody (requirement C-025).
-        config = config.version_mismatch(VersionMismatch::Allowed);
-    }
-    config
+        .with(stomp, ClientConfig::connect_command)
+        .with(connect.header(name::LOGIN), ClientConfig::login)
+        .with(connect.header(name::PASSCODE), ClientConfig::passcode)
+        .with(heart_beat, ClientConfig::heart_beat)
+        .with(mismatch, ClientConfig::version_mismatch)
 }
 
 /// Replays what the recorded broker sent.
@@ -169,10 +160,8 @@ impl User {
         // A mode that there is not, no request can ask for.
         let Some(mode) = mode else { return client.send_frame(frame) };
         let headers = headers_but(frame, &[name::ID, name::DESTINATION, name::ACK]);
-        let mut request = SubscribeRequest::new(&destination).ack_mode(mode);
-        if let Some(id) = &id {
-            request = request.id(id);
-        }
+        let request = SubscribeRequest::new(&destination).ack_mode(mode);
+        let mut request = request.with(id.as_deref(), SubscribeRequest::id);
         for (name, value) in &headers {
             request = request.header(name, value);
         }
@@ -237,7 +226,6 @@ fn renamed(frame: &Frame) -> Frame {
 fn headers_but(frame: &Frame, own: &[&str]) -> Vec<(String, String)> {
     // A receipt is the session's to name, and Ruby's client counts the bytes of no body.
     let never = [name::RECEIPT, name::CONTENT_LENGTH];
-    let headers = frame.headers().iter();
-    let headers = headers.map(|header| (header.name().into_owned(), header.value().into_owned()));
+    let headers = words::headers(frame.headers()).into_iter();
     headers.filter(|(name, _)| !own.contains(&&**name) && !never.contains(&&**name)).collect()
 }

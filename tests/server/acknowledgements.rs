@@ -1,35 +1,29 @@
 //! ACK and NACK: what each names and settles, in every version, mode and after the end of a
 //! subscription.
 
-use stomp_proto::UsageError;
-use stomp_proto::server::{Delivery, Dialect, Event};
-use stomp_test::server_end::{ServerEnd, named, refused, speaking};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
+use crate::prelude::*;
 
-use crate::errors::assert_refusal;
+/// Two subscriptions, each with a delivery under the message-id `m`.
+fn namesakes(version: Version) -> (ServerEnd, [Message; 2]) {
+    let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"; 2]);
+    let messages = [broker.send(0, &named("m"), 1), broker.send(1, &named("m"), 2)];
+    (broker, messages)
+}
 
 /// requirements A-001 to A-003, SU-011, SU-012, NK-003
 #[test]
 fn an_ack_in_client_mode_covers_what_was_delivered_before_in_its_subscription() {
     for command in ["ACK", "NACK"] {
-        for version in [V1_0, V1_1, V1_2] {
-            let mut broker = ServerEnd::connected(version);
-            broker.subscribe("a", "client");
-            broker.subscribe("b", "client");
-            let messages: Vec<_> = [(0, 1), (1, 2), (0, 3), (0, 4)]
-                .map(|(of, value)| broker.deliver(of, value))
-                .into();
-            broker.settle(command, &messages[2], "receipt:r\n");
-            assert_eq!(broker.events(), [format!("{command} #0 [1, 3]")]);
-            assert_eq!(broker.server.unacknowledged(), 2);
-            assert_eq!(broker.written(), NOTHING);
-            broker.confirm();
-            assert_eq!(broker.written(), [receipt("r")]);
-            broker.settle(command, &messages[3], "");
-            broker.settle(command, &messages[1], "");
-            let rest = [format!("{command} #0 [4]"), format!("{command} #1 [2]")];
-            assert_eq!(broker.events(), rest);
-            assert_eq!(broker.server.unacknowledged(), 0);
+        for version in Version::ALL {
+            let mut broker = ServerEnd::subscribed(LENIENT, version, &["client"; 2]);
+            let messages = [(0, 1), (1, 2), (0, 3), (0, 4)].map(|(of, it)| broker.deliver(of, it));
+            for (index, settled, left) in [(2, "#0 [1, 3]", 2), (3, "#0 [4]", 1), (1, "#1 [2]", 0)]
+            {
+                let frame = messages[index].settle(command, "receipt:r\n");
+                assert_eq!(broker.hears(frame), [format!("{command} {settled}")]);
+                assert_eq!((broker.server.unacknowledged(), broker.written()), (left, vec![]));
+                assert_eq!(broker.confirmed(), [receipt("r")]);
+            }
         }
     }
 }
@@ -41,7 +35,7 @@ fn an_individual_ack_covers_one_message_in_any_order() {
         for version in [V1_0, V1_1, V1_2] {
             let (mut broker, messages) = ServerEnd::with_open(version, "client-individual", 4);
             for number in [2, 0, 3, 1] {
-                broker.settle(command, &messages[number], "");
+                broker.feed(messages[number].settle(command, ""));
                 assert_eq!(broker.events(), [format!("{command} #0 [{}]", number + 1)]);
             }
             assert_eq!(broker.server.unacknowledged(), 0);
@@ -53,40 +47,33 @@ fn an_individual_ack_covers_one_message_in_any_order() {
 #[test]
 fn nack_covers_the_earlier_ones_that_are_still_open() {
     let (mut broker, messages) = ServerEnd::with_open(V1_1, "client", 3);
-    broker.ack(&messages[0]);
-    broker.settle("NACK", &messages[2], "requeue:false\n");
+    broker.feed(messages[0].ack());
+    broker.feed(messages[2].settle("NACK", "requeue:false\n"));
     assert_eq!(broker.next_event().as_deref(), Some("ACK #0 [1]"));
     let Some(Event::Nack { frame, .. }) = broker.event() else { panic!("no NACK") };
     assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"), "requirement A-014");
 }
 
+/// The case: 1.1 needs subscription too; `Net::Stomp` leaves it out, see the dialects
+/// The case: server reads or writes the wrong header
 /// requirements A-001 to A-003
 #[test]
 fn each_version_requires_its_own_headers() {
-    let subscription = r#"name: "subscription""#;
-    let message_id = r#"name: "message-id""#;
-    for (version, lines, missing) in [
-        (V1_0, "id:1\n", message_id),
-        (V1_0, "subscription:0\n", message_id),
-        (V1_1, "id:1\n", message_id),
-        (V1_1, "subscription:0\n", message_id),
-        (V1_1, "message-id:m\n", subscription),
-        (V1_2, "message-id:m\nsubscription:0\n", r#"name: "id""#),
-        (V1_2, "ack:t\n", r#"name: "id""#),
+    for (dialect, version, lines, missing) in [
+        (LENIENT, V1_0, "id:1\n", "message-id"),
+        (LENIENT, V1_0, "subscription:0\n", "message-id"),
+        (SPEC, V1_1, "id:1\n", "message-id"),
+        (SPEC, V1_1, "subscription:0\n", "message-id"),
+        (SPEC, V1_1, "message-id:m\n", "subscription"),
+        (SPEC, V1_2, "message-id:m\nsubscription:0\n", "id"),
+        (SPEC, V1_2, "ack:t\n", "id"),
+        (LENIENT, V1_2, "message-id:t\n", "id"),
+        (LENIENT, V1_2, "ack:t\n", "id"),
     ] {
-        for (command, shown) in [("ACK", "Ack"), ("NACK", "Nack")] {
-            // NACK on 1.0 is another matter.
-            let strict = version != V1_0;
-            let dialect = if strict { Dialect::SPEC } else { Dialect::LENIENT };
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-            broker.subscribe("0", "client");
-            broker.send(0, &named("m"), 1);
-            broker.feed(format!("{command}\n{lines}receipt:r\n\n\0"));
-            let closed =
-                format!("CLOSED Protocol(MissingHeader {{ command: {shown}, {missing} }}) [1]");
-            assert_eq!(broker.events(), [closed], "{version} {lines}");
-            let name = missing.trim_start_matches("name: ").trim_matches('"');
-            assert_eq!(broker.written(), [broker.refusal_for("r", &format!("missing {name}"))]);
+        for command in ["ACK", "NACK"] {
+            let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
+            broker.send(0, &named("m").with_ack_id("t"), 1);
+            broker.misses(format!("{command}\n{lines}receipt:r\n\n\0"), missing);
         }
     }
 }
@@ -94,19 +81,14 @@ fn each_version_requires_its_own_headers() {
 /// requirements A-009, A-013
 #[test]
 fn an_id_that_was_never_issued_is_an_error_in_every_dialect() {
-    for dialect in [Dialect::SPEC, Dialect::LENIENT, Dialect::KUBEMQ] {
-        for (version, lines) in [
-            (V1_0, "message-id:nope\n"),
-            (V1_1, "subscription:0\nmessage-id:nope\n"),
-            (V1_2, "id:nope\n"),
-            (V1_2, "id:\n"),
-        ] {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-            broker.subscribe("0", "client");
-            broker.send(0, &named("m"), 1);
-            broker.feed(format!("ACK\n{lines}receipt:r\n\n\0"));
-            assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"], "{lines}");
-            assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
+    for dialect in PRESETS {
+        for version in Version::ALL {
+            // Also the id of the subscription, and what only looks like the ids of the delivery.
+            for id in ["nope", "", "0", "01-0", "a01-0", "a1-00", "a001-000"] {
+                let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
+                broker.deliver(0, 1);
+                broker.refuses_ack(format!("ACK\nid:{id}\nsubscription:0\nmessage-id:{id}\n\n\0"));
+            }
         }
     }
 }
@@ -114,22 +96,19 @@ fn an_id_that_was_never_issued_is_an_error_in_every_dialect() {
 /// requirement A-010
 #[test]
 fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
-    for dialect in [Dialect::SPEC, Dialect::LENIENT, Dialect::KUBEMQ] {
+    for dialect in PRESETS {
         for (version, lines) in [
             (V1_0, "message-id:1\n"),
             (V1_1, "subscription:0\nmessage-id:1\n"),
             (V1_2, "id:1\n"),
             (V1_2, "id:a1\n"),
         ] {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-            broker.subscribe("0", "auto");
+            let mut broker = ServerEnd::subscribed(dialect, version, &["auto"]);
             let message = broker.deliver(0, 1);
             // What it is acknowledged by, where the dialect has one, is none of these.
-            let ack = (dialect == Dialect::KUBEMQ && version == V1_2).then_some("c1");
+            let ack = (dialect == KUBEMQ && version == V1_2).then_some("c1");
             assert_eq!((message.header("message-id"), message.header("ack")), (Some("1"), ack));
-            broker.feed(format!("ACK\n{lines}\n\0"));
-            assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-            assert_refusal(&broker.written(), &broker, "", "unknown ack id");
+            broker.refuses_ack(format!("ACK\n{lines}\n\0"));
         }
     }
 }
@@ -140,12 +119,8 @@ fn an_ack_of_auto_mode_settles_nothing_where_the_dialect_writes_it() {
     let uuid = "0e1f8a7e-6d4c-4b43-9d6f-5a2f0e3b7c11";
     for chosen in [None, Some(uuid)] {
         // Not even where an ACK of a settled delivery is an error.
-        let mut broker = ServerEnd::connected_with(speaking(Dialect::KUBEMQ), V1_2);
-        broker.subscribe("0", "auto");
-        broker.subscribe("1", "client-individual");
-        let delivery = || Delivery::builder("/q").body("x").build();
-        let chosen_one = chosen.map_or_else(delivery, |id| delivery().with_ack_id(id));
-        let message = broker.send(0, &chosen_one, 1);
+        let mut broker = ServerEnd::subscribed(KUBEMQ, V1_2, &["auto", "client-individual"]);
+        let message = broker.send(0, &plain().with(chosen, Delivery::with_ack_id), 1);
         let ack = message.header("ack").unwrap().to_owned();
         assert_eq!(ack, chosen.unwrap_or("c1"));
         let open = broker.deliver(1, 2);
@@ -153,8 +128,7 @@ fn an_ack_of_auto_mode_settles_nothing_where_the_dialect_writes_it() {
         broker.feed(format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{ack}\ntransaction:t\n\n\0"));
         assert!(broker.events().is_empty(), "nothing was open");
         assert_eq!(broker.written(), [receipt("a"), receipt("n")]);
-        broker.ack(&open);
-        assert_eq!(broker.events(), ["ACK #1 [2]"]);
+        assert_eq!(broker.hears(open.ack()), ["ACK #1 [2]"]);
         broker.feed("ACK\nid:c9\n\n\0");
         assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"], "never written");
     }
@@ -162,86 +136,53 @@ fn an_ack_of_auto_mode_settles_nothing_where_the_dialect_writes_it() {
 
 #[test]
 fn an_ack_of_auto_mode_is_none_that_is_open() {
-    let mut broker = ServerEnd::connected_with(speaking(Dialect::KUBEMQ), V1_2);
-    broker.subscribe("0", "auto");
-    broker.subscribe("1", "client");
-    let chosen = |id: &str| Delivery::builder("/q").body("x").build().with_ack_id(id);
+    let mut broker = ServerEnd::subscribed(KUBEMQ, V1_2, &["auto", "client"]);
+    let chosen = |id: &str| plain().with_ack_id(id);
     broker.send(1, &chosen("t"), 1);
-    let refusal = refused(broker.try_deliver(0, &chosen("t"), 2), 2);
+    let refusal = broker.cannot_deliver(0, &chosen("t"));
     assert_eq!(refusal, UsageError::DuplicateAckId.into());
     // Of the form of ours.
     broker.send(1, &chosen("c3"), 3);
     let ours = broker.deliver(0, 4);
     assert_eq!(ours.header("ack"), Some("c4"));
-    broker.feed("ACK\nid:c3\n\n\0");
-    assert_eq!(broker.events(), ["ACK #1 [1, 3]"]);
-}
-
-/// requirement A-011
-#[test]
-fn on_1_1_message_and_subscription_must_belong_together() {
-    // LENIENT looks at the message-id alone.
-    for dialect in [Dialect::SPEC, Dialect::KUBEMQ] {
-        for chosen in [false, true] {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), V1_1);
-            broker.subscribe("0", "client");
-            broker.subscribe("1", "client");
-            let message =
-                if chosen { broker.send(0, &named("m"), 1) } else { broker.deliver(0, 1) };
-            let id = message.header("message-id").unwrap();
-            broker.feed(format!("ACK\nsubscription:1\nmessage-id:{id}\n\n\0"));
-            assert_eq!(broker.events(), ["CLOSED Protocol(WrongSubscription(Ack)) [1]"]);
-            assert_refusal(&broker.written(), &broker, "", "unknown ack id");
-        }
-    }
+    assert_eq!(broker.hears("ACK\nid:c3\n\n\0"), ["ACK #1 [1, 3]"]);
 }
 
 /// requirement M-003: unique within a subscription, not within the connection
 #[test]
 fn on_1_1_the_pair_tells_two_deliveries_of_one_id_apart() {
-    let mut broker = ServerEnd::connected(V1_1);
-    broker.subscribe("0", "client");
-    broker.subscribe("1", "client");
-    broker.send(0, &named("m"), 1);
-    let second = broker.send(1, &named("m"), 2);
-    broker.ack(&second);
-    assert_eq!(broker.events(), ["ACK #1 [2]"]);
-    broker.feed("ACK\nsubscription:0\nmessage-id:m\n\n\0");
-    assert_eq!(broker.events(), ["ACK #0 [1]"]);
+    let (mut broker, [first, second]) = namesakes(V1_1);
+    assert_eq!(broker.hears(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
 }
 
 /// requirement A-012
 #[test]
 fn on_1_0_the_oldest_delivery_of_that_id_is_meant() {
-    let mut broker = ServerEnd::connected_with(speaking(Dialect::SPEC), V1_0);
+    let mut broker = ServerEnd::connected_with(speaking(SPEC), V1_0);
     broker.subscribe("a", "client");
     broker.subscribe("b", "client");
     broker.send(1, &named("7"), 1);
     broker.send(0, &named("7"), 2);
     let ack = "ACK\nmessage-id:7\nsubscription:a\n\n\0";
-    broker.feed(ack);
-    assert_eq!(broker.events(), ["ACK #1 [1]"], "whatever subscription is named");
-    broker.feed(ack);
-    assert_eq!(broker.events(), ["ACK #0 [2]"]);
-    broker.feed(ack);
-    assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
+    assert_eq!(broker.hears(ack), ["ACK #1 [1]"], "whatever subscription is named");
+    assert_eq!(broker.hears(ack), ["ACK #0 [2]"]);
+    assert_eq!(broker.hears(ack), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
+/// The case: the 1.2 ACK id comes from MESSAGE.ack, not message-id
 /// requirement A-013
 #[test]
 fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
-    let mut broker = ServerEnd::connected_with(speaking(Dialect::SPEC), V1_2);
-    broker.subscribe("0", "client-individual");
+    let mut broker = ServerEnd::subscribed(SPEC, V1_2, &["client-individual"]);
     let ours = broker.deliver(0, 1);
     assert_ne!(ours.header("ack"), ours.header("message-id"));
     let uuid = "3f2c:8\\";
-    let delivery = Delivery::builder("/q").message_id("ID:A").ack_id(uuid).body("x").build();
+    let delivery = named("ID:A").with_ack_id(uuid);
     let theirs = broker.send(0, &delivery, 2);
     assert_eq!(theirs.header("message-id"), Some("ID\\cA"));
     assert_eq!(theirs.header("ack"), Some("3f2c\\c8\\\\"));
-    broker.ack(&theirs);
-    broker.ack(&ours);
-    assert_eq!(broker.events(), ["ACK #0 [2]", "ACK #0 [1]"]);
+    broker.feed(theirs.ack());
+    assert_eq!(broker.hears(ours.ack()), ["ACK #0 [2]", "ACK #0 [1]"]);
     let third = broker.deliver(0, 3);
     let message_id = third.header("message-id").unwrap();
     broker.feed(format!("ACK\nid:{message_id}\n\n\0"));
@@ -261,33 +202,24 @@ fn a_peer_that_leaves_a_colon_unescaped_names_the_same_delivery() {
 
 #[test]
 fn an_id_of_the_applications_is_open_once_in_a_subscription() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client");
-    broker.subscribe("1", "client");
-    let delivery = |message: &str, ack: &str| {
-        Delivery::builder("/q").message_id(message).ack_id(ack).body("x").build()
-    };
-    let first = broker.send(0, &delivery("m", "t"), 1);
-    let again = broker.try_deliver(0, &delivery("m", "u"), 2);
-    assert_eq!(refused(again, 2), UsageError::DuplicateMessageId.into());
-    let again = broker.try_deliver(1, &delivery("m", "t"), 3);
-    assert_eq!(refused(again, 3), UsageError::DuplicateAckId.into());
-    broker.send(1, &delivery("m", "u"), 4);
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"; 2]);
+    let acked_by = |id| named("m").with_ack_id(id);
+    let first = broker.send(0, &acked_by("t"), 1);
+    assert_eq!(broker.cannot_deliver(0, &acked_by("u")), UsageError::DuplicateMessageId.into());
+    assert_eq!(broker.cannot_deliver(1, &acked_by("t")), UsageError::DuplicateAckId.into());
+    broker.send(1, &acked_by("u"), 4);
     assert_eq!(broker.server.unacknowledged(), 2);
-    broker.ack(&first);
-    assert_eq!(broker.events(), ["ACK #0 [1]"]);
-    broker.send(0, &delivery("m", "t"), 5);
-    broker.feed("ACK\nid:t\n\n\0ACK\nid:u\n\n\0");
-    assert_eq!(broker.events(), ["ACK #0 [5]", "ACK #1 [4]"]);
+    assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
+    broker.send(0, &acked_by("t"), 5);
+    assert_eq!(broker.hears("ACK\nid:t\n\n\0ACK\nid:u\n\n\0"), ["ACK #0 [5]", "ACK #1 [4]"]);
 }
 
 #[test]
 fn an_id_of_ours_stays_clear_of_those_that_were_chosen() {
     for version in [V1_1, V1_2] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "client-individual");
+        let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
         // What another session of ours would call its third delivery, passed on by a bridge.
-        let chosen = Delivery::builder("/q").message_id("3-2").ack_id("a3-2").body("x").build();
+        let chosen = named("3-2").with_ack_id("a3-2");
         let chosen = broker.send(0, &chosen, 1);
         let ours: Vec<_> = (2..=4).map(|value| broker.deliver(0, value)).collect();
         for message in &ours {
@@ -296,87 +228,73 @@ fn an_id_of_ours_stays_clear_of_those_that_were_chosen() {
                 message.header("ack").is_none() || message.header("ack") != chosen.header("ack")
             );
         }
-        broker.ack(&chosen);
-        assert_eq!(broker.events(), ["ACK #0 [1]"], "{version}");
+        assert_eq!(broker.hears(chosen.ack()), ["ACK #0 [1]"], "{version}");
         for (message, value) in ours.iter().zip(2..) {
-            broker.ack(message);
-            assert_eq!(broker.events(), [format!("ACK #0 [{value}]")], "{version}");
+            assert_eq!(broker.hears(message.ack()), [format!("ACK #0 [{value}]")], "{version}");
         }
     }
 }
 
 #[test]
 fn a_number_is_passed_over_only_for_an_id_of_ours() {
-    let both = |message_id: &str, ack_id: &str| {
-        Delivery::builder("/q").message_id(message_id).ack_id(ack_id).body("x").build()
-    };
-    let ours = || Delivery::builder("/q").body("x").build();
-    for (of, delivery, tag) in
-        [(0, both("m", "t"), "2"), (0, named("m"), "3"), (0, ours(), "3"), (1, ours(), "2")]
-    {
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.subscribe("0", "client-individual");
-        broker.subscribe("1", "auto");
-        broker.send(0, &both("2-1", "a2-1"), 1);
-        let delivered = broker.try_deliver(of, &delivery, 2).unwrap();
-        assert_eq!(delivered.tag.to_string(), tag, "{of} {delivery:?}");
+    let both = named("m").with_ack_id("t");
+    let cases = [(0, both, "2"), (0, named("m"), "3"), (0, plain(), "3"), (1, plain(), "2")];
+    for (of, delivery, tag) in cases {
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual", "auto"]);
+        broker.send(0, &named("2-1").with_ack_id("a2-1"), 1);
+        assert_eq!(broker.try_deliver(of, &delivery, 2).unwrap().tag.to_string(), tag);
+        assert_eq!(broker.hears("ACK\nid:a2-1\n\n\0"), ["ACK #0 [1]"]);
     }
 }
 
 /// Of two deliveries of one name an ACK means the one that no transaction settles.
+/// requirement A-009
 #[test]
 fn an_ack_leaves_alone_what_a_transaction_holds() {
-    for first in ["0", "1"] {
-        let mut broker = ServerEnd::connected(V1_1);
-        for id in ["0", "1"] {
-            broker.subscribe(id, "client-individual");
-        }
-        broker.send(0, &named("m"), 1);
-        broker.send(1, &named("m"), 2);
-        broker.feed("BEGIN\ntransaction:t\n\n\0");
-        broker.feed(format!("ACK\nsubscription:{first}\nmessage-id:m\ntransaction:t\n\n\0"));
-        broker.feed("ACK\nmessage-id:m\n\n\0");
-        let other = if first == "0" { "ACK #1 [2]" } else { "ACK #0 [1]" };
-        assert_eq!(broker.events(), [other]);
+    for (held, other) in [(0, "ACK #1 [2]"), (1, "ACK #0 [1]")] {
+        let hears = |ack: &str| {
+            let (mut broker, messages) = namesakes(V1_1);
+            broker.feed("BEGIN\ntransaction:t\n\n\0");
+            broker.hears(messages[held].settle("ACK", "transaction:t\n") + ack)
+        };
+        assert_eq!(hears("ACK\nmessage-id:m\n\n\0"), [other]);
+        let of_held = format!("ACK\nsubscription:{held}\nmessage-id:m\n\n\0");
+        assert_eq!(hears(&of_held), ["CLOSED Protocol(UnknownDelivery) [1, 2]"]);
     }
-}
-
-#[test]
-fn an_ack_id_of_ours_stays_clear_of_a_chosen_one_also_under_a_chosen_message_id() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client-individual");
-    let chosen = Delivery::builder("/q").message_id("m1").ack_id("a2-1").body("x").build();
-    broker.send(0, &chosen, 1);
-    let second = broker.send(0, &named("m2"), 2);
-    assert_ne!(second.header("ack"), Some("a2-1"));
-    broker.ack(&second);
-    broker.feed("ACK\nid:a2-1\n\n\0");
-    assert_eq!(broker.events(), ["ACK #0 [2]", "ACK #0 [1]"]);
 }
 
 #[test]
 fn an_id_that_only_looks_like_one_of_ours_is_another() {
-    for id in ["a01-0", "a1-00", "a001-000"] {
-        let (mut broker, _) = ServerEnd::with_open(V1_2, "client", 1);
-        broker.feed(format!("ACK\nid:{id}\n\n\0"));
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"], "{id}");
-    }
     let (mut broker, _) = ServerEnd::with_open(V1_0, "client", 1);
     broker.subscribe("1", "client");
     let chosen = broker.send(1, &named("01-0"), 2);
-    broker.ack(&chosen);
-    assert_eq!(broker.events(), ["ACK #1 [2]"], "not the older one, which is 1-0");
+    assert_eq!(broker.hears(chosen.ack()), ["ACK #1 [2]"], "not the older one, which is 1-0");
 }
 
 #[test]
 fn an_ack_id_counts_only_where_it_is_written() {
     for (version, mode) in [(V1_0, "client"), (V1_1, "client"), (V1_2, "auto")] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", mode);
+        let mut broker = ServerEnd::subscribed(LENIENT, version, &[mode]);
         let delivery = Delivery::builder("/q").ack_id("t").body("x").build();
         for value in 1..=2 {
             let message = broker.send(0, &delivery, value);
             assert_eq!(message.header("ack"), None, "{version}: nothing to be in use");
         }
+    }
+}
+
+/// requirement A-009
+#[test]
+fn a_message_id_alone_names_a_delivery_only_if_no_other_open_one_has_it() {
+    for (version, ack, error) in [
+        (V1_1, "ACK\nsubscription:none\nmessage-id:m\nreceipt:r\n\n\0", "WrongSubscription(Ack)"),
+        (V1_2, "ACK\nid:m\nreceipt:r\n\n\0", "AckByMessageId(Ack)"),
+    ] {
+        namesakes(version).0.refuses(ack, error, "unknown ack id");
+
+        let (mut broker, [first, _]) = namesakes(version);
+        assert_eq!(broker.hears(first.ack() + ack), ["ACK #0 [1]", "ACK #1 [2]"]);
+        assert_eq!((broker.hears(ack), broker.written()), (vec![], vec![receipt("r")]), "late");
+        broker.refuses_ack(ack.replace("id:m", "id:never"));
     }
 }

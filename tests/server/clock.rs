@@ -1,24 +1,18 @@
 //! A clock at its end: deadlines behind it are never reached, and nothing overflows.
 
-use core::time::Duration;
-
-use stomp_proto::server::{ConnectResponse, ServerConfig};
-use stomp_proto::{HeartBeat, Io, Server};
-use stomp_test::receipt;
-use stomp_test::server_end::ServerEnd;
+use crate::prelude::*;
 
 /// requirement SE-005
 #[test]
 fn a_session_works_at_the_end_of_its_clock() {
     for margin in [Duration::ZERO, Duration::from_millis(1), Duration::from_secs(7)] {
         let now = Duration::MAX.saturating_sub(margin);
-        let mut broker = ServerEnd::new(ServerConfig::default());
+        let mut broker = ServerEnd::default();
         broker.server = Server::new(ServerConfig::default(), now);
         broker.now = now;
         broker.feed("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,1000\n\n\0");
         assert_eq!(broker.events(), ["CONNECT 1.2"]);
-        let beats = HeartBeat { outgoing: 5000, incoming: 5000 };
-        broker.accept(&ConnectResponse::new("s").heart_beat(beats));
+        broker.accept(&ConnectResponse::new("s").heart_beat(beats(5000, 5000)));
         assert_eq!(broker.written().len(), 1);
         let subscription = broker.subscribe("0", "client");
         broker.deliver(subscription, 1);
@@ -29,10 +23,8 @@ fn a_session_works_at_the_end_of_its_clock() {
             assert!(!is_due, "not due at once, for ever");
         }
         broker.now = Duration::MAX;
-        broker.feed("DISCONNECT\nreceipt:bye\n\n\0");
-        assert_eq!(broker.events(), ["DISCONNECT"]);
-        broker.confirm();
-        assert_eq!(broker.written(), [receipt("bye")]);
+        assert_eq!(broker.hears("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
+        assert_eq!(broker.confirmed(), [receipt("bye")]);
         assert_eq!(broker.events(), ["CLOSED Disconnected [1]"]);
         while broker.server.poll_io(broker.now) == Io::CloseWrite {}
         broker.server.handle_eof();
@@ -42,7 +34,7 @@ fn a_session_works_at_the_end_of_its_clock() {
 
 #[test]
 fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
-    let mut broker = ServerEnd::connected(stomp_test::V1_2);
+    let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("a", "client");
     broker.feed("BEGIN\ntransaction:t\n\n\0SEND\ndestination:/q\ntransaction:t\n\nx\0");
     // An idle session gives memory back.
@@ -62,6 +54,6 @@ fn a_server_without_parameters_runs_on_the_clock_of_std() {
     }
     let now = std::time::Instant::now();
     let mut connection = Connection { server: Server::new(ServerConfig::new(), now) };
-    let deadline = Some(now + stomp_proto::Limits::SERVER.connect_timeout);
+    let deadline = Some(now + Limits::SERVER.connect_timeout);
     assert_eq!(connection.server.poll_io(now), Io::Wait { read: true, write: false, deadline });
 }

@@ -1,9 +1,6 @@
 //! How many frames went in and out.
 
-use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Responder};
-use stomp_proto::{HeartBeat, ServerConfig};
-use stomp_test::V1_2;
-use stomp_test::server_end::ServerEnd;
+use crate::prelude::*;
 
 fn counts(broker: &ServerEnd) -> (u64, u64) {
     let stats = broker.server.stats();
@@ -12,55 +9,37 @@ fn counts(broker: &ServerEnd) -> (u64, u64) {
 
 #[test]
 fn every_frame_counts_and_no_heart_beat() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
+    let mut broker = ServerEnd::default();
     assert_eq!(counts(&broker), (0, 0));
-    broker.feed("\n\n");
-    broker.events();
+    broker.hears("\n\n");
     assert_eq!(counts(&broker), (0, 0), "line ends are no frames");
 
     let mut broker = ServerEnd::connected(V1_2);
     assert_eq!(counts(&broker), (1, 1), "CONNECT and CONNECTED");
-    broker.feed("\nBEGIN\ntransaction:t\nreceipt:b\n\n\0\nABORT\ntransaction:t\n\n\0\nSEND\n");
-    broker.events();
+    broker.hears("\nBEGIN\ntransaction:t\nreceipt:b\n\n\0\nABORT\ntransaction:t\n\n\0\nSEND\n");
     assert_eq!(counts(&broker), (3, 2), "what makes no event, and not half a frame");
-    broker.feed("destination:/q\n\n\0");
-    broker.events();
+    broker.hears("destination:/q\n\n\0");
     assert_eq!(counts(&broker), (4, 2));
-}
-
-#[test]
-fn what_was_queued_counts_whether_it_was_written_or_not() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client");
-    let (received, queued) = counts(&broker);
-    broker.try_deliver(0, &Delivery::builder("/q").body("x").build(), 1).unwrap();
-    assert_eq!(counts(&broker), (received, queued + 1));
-    broker.server.fail(None::<Responder>, &ErrorResponse::new("x"));
-    assert_eq!(counts(&broker), (received, queued + 2));
-    broker.written();
-    assert_eq!(counts(&broker), (received, queued + 2));
+    broker.fail(&ErrorResponse::new("x"));
+    assert_eq!(counts(&broker), (4, 3), "what is queued counts before it is written");
 }
 
 #[test]
 fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    assert_eq!(broker.server.stats(), stomp_proto::Stats::default());
+    let mut broker = ServerEnd::default();
+    assert_eq!(broker.server.stats(), Stats::default());
     let connect = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:0,1000\n\n\0";
-    broker.feed(connect);
-    broker.events();
-    let beats = HeartBeat { outgoing: 1000, incoming: 0 };
-    broker.accept(&ConnectResponse::new("s").heart_beat(beats));
+    broker.hears(connect);
+    broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 0)));
     broker.events();
     let connected = broker.written().concat().len();
-    broker.feed("\n");
-    broker.events();
+    broker.hears("\n");
     broker.subscribe("0", "client");
     for value in 1..=3 {
-        broker.try_deliver(0, &Delivery::builder("/q").body("x").build(), value).unwrap();
+        broker.try_deliver(0, &plain(), value).unwrap();
     }
     let deliveries = broker.written().concat().len();
-    broker.feed("ACK\nid:a3-2\n\n\0\n\n");
-    assert_eq!(broker.events(), ["ACK #0 [1, 2, 3]"]);
+    assert_eq!(broker.hears("ACK\nid:a3-2\n\n\0\n\n"), ["ACK #0 [1, 2, 3]"]);
     broker.confirm();
     broker.at(1);
     broker.at(1000);
@@ -71,8 +50,7 @@ fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
     assert_eq!((stats.line_ends_received, stats.heart_beats_queued), (3, 1));
     assert_eq!((stats.max_outbox_len, stats.max_unacknowledged, stats.errors), (deliveries, 3, 0));
     assert_eq!(stats.max_inbox_len, connect.len());
-    broker.feed("BOGUS\n\n\0");
-    broker.events();
+    broker.hears("BOGUS\n\n\0");
     let stats = broker.server.stats();
     assert_eq!((stats.errors, stats.max_unacknowledged), (1, 3), "after the end too");
     let sent = connect.len() + "\nSUBSCRIBE\nid:0\ndestination:/q\nack:client\n\n\0".len();

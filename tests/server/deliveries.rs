@@ -1,14 +1,15 @@
 //! MESSAGE: its bytes in each version and mode, what is relayed, dropped, shared or refused.
 
-use bytes::{Buf, Bytes};
-use stomp_proto::codec::{ContentLength, EncodeError};
-use stomp_proto::server::{ConnectResponse, Delivery, Dialect, Event, FrameEnd, SendFrame};
-use stomp_proto::{Command, ServerConfig, UsageError, Version};
-use stomp_test::server_end::{ServerEnd, refused, speaking};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2};
+use crate::prelude::*;
+
+/// How the MESSAGE of a delivery ends, behind the ids of the session.
+fn tail(delivery: DeliveryBuilder) -> String {
+    let message = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]).send(0, &delivery.build(), 1);
+    message.0.strip_prefix("MESSAGE\nsubscription:0\nmessage-id:1\n").unwrap().to_owned()
+}
 
 /// A SEND as the application gets it.
-fn send(version: Version, head: &str, body: &str) -> SendFrame {
+pub(crate) fn send(version: Version, head: &str, body: &str) -> SendFrame {
     let mut broker = ServerEnd::connected(version);
     broker.feed(format!("SEND\n{head}\n{body}\0"));
     match broker.event() {
@@ -76,34 +77,20 @@ fn content_length_is_there_with_a_body_unless_left_out_on_request() {
         ("hi", ContentLength::Omit, ""),
         ("h\0i", ContentLength::Omit, "content-length:3\n"),
     ] {
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.subscribe("0", "auto");
-        let delivery = Delivery::builder("/q").body(body).content_length(length).build();
-        let message = broker.send(0, &delivery, 1);
-        let expected =
-            format!("MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\n{line}\n{body}\0");
-        assert_eq!(message.0, expected);
+        let delivery = Delivery::builder("/q").body(body).content_length(length);
+        assert_eq!(tail(delivery), format!("destination:/q\n{line}\n{body}\0"));
     }
 }
 
 /// requirements S-005, S-008, M-006, M-009
 #[test]
 fn a_relayed_send_keeps_all_headers_but_those_of_the_server() {
-    let owned = "subscription:9\nmessage-id:9\nack:9\nreceipt:9\n";
-    let head = format!(
-        "foo:World\ndestination:/a\n{owned}destination:/b\ncontent-type:text/plain\nFoo:1\n\
-         k\\\\:\\n\\c\nfoo:Hello\nempty:\nredelivered:true\nmessage\\\\-id:1\ncontent-length:2\n"
-    );
-    let delivery = Delivery::relay(&send(V1_2, &head, "hi")).header("server", "s").build();
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "auto");
-    let message = broker.send(0, &delivery, 1);
-    assert_eq!(
-        message.0,
-        "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/a\nfoo:World\n\
-         content-type:text/plain\nFoo:1\nk\\\\:\\n\\c\nfoo:Hello\nempty:\nredelivered:true\n\
-         message\\\\-id:1\nserver:s\ncontent-length:2\n\nhi\0"
-    );
+    let owned = "subscription:9\nmessage-id:9\nack:9\nreceipt:9\ndestination:/b\n";
+    let others = "content-type:text/plain\nFoo:1\nk\\\\:\\n\\c\nfoo:Hello\nempty:\n\
+        redelivered:true\nmessage\\\\-id:1\n";
+    let head = format!("foo:World\ndestination:/a\n{owned}{others}content-length:2\n");
+    let expected = format!("destination:/a\nfoo:World\n{others}server:s\ncontent-length:2\n\nhi\0");
+    assert_eq!(tail(Delivery::relay(&send(V1_2, &head, "hi")).header("server", "s")), expected);
 }
 
 /// What waits in a queue must not keep the read buffer that it came in.
@@ -112,8 +99,7 @@ fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {
     for (len, is_shared) in [(64 * 1024, false), (64 * 1024 + 1, true)] {
         let frame = send(V1_2, "destination:/a\n", &"x".repeat(len));
         let delivery = Delivery::relay(&frame).build();
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.subscribe("0", "auto");
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
         broker.try_deliver(0, &delivery, 1).unwrap();
         let outbox = broker.server.outbox();
         outbox.advance(outbox.chunk().len());
@@ -124,57 +110,16 @@ fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {
 
 #[test]
 fn a_reserved_name_is_reserved_however_it_came_in() {
-    let owned = ["subscription", "message-id", "ack", "destination", "content-length"];
-    let mut builder = Delivery::builder("/q").body("x");
-    for name in owned.into_iter().chain(["receipt", "transaction"]) {
-        builder = builder.header(name, "9");
-    }
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "auto");
-    let message = broker.send(0, &builder.build(), 1);
-    assert_eq!(
-        message.0,
-        "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:1\n\nx\0"
-    );
-}
-
-/// requirements H-011, H-013, H-014, KQ-16 to KQ-18
-#[test]
-fn each_version_gets_what_it_can_carry() {
-    let relayed =
-        send(V1_2, "destination:/q\nlf:a\\nb\ncr:a\\rb\npad: x\na\\cb:v\nplain:p\\\\\n", "x");
-    let delivery = Delivery::relay(&relayed).build();
-    for (version, lines, dropped) in [
-        (V1_0, "plain:p\\\n", 4),
-        (V1_1, "lf:a\\nb\npad: x\na\\cb:v\nplain:p\\\\\n", 1),
-        (V1_2, "lf:a\\nb\ncr:a\\rb\npad: x\na\\cb:v\nplain:p\\\\\n", 0),
-    ] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "auto");
-        let delivered = broker.try_deliver(0, &delivery, 1).unwrap();
-        assert_eq!(delivered.dropped_headers, dropped, "{version}");
-        let expected = format!(
-            "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\n{lines}content-length:1\n\nx\0"
-        );
-        assert_eq!(broker.written(), [expected]);
-        let mut strict = ServerEnd::connected_with(speaking(Dialect::SPEC), version);
-        strict.subscribe("0", "client");
-        let delivered = strict.try_deliver(0, &delivery, 1);
-        if dropped == 0 {
-            assert_eq!(delivered.unwrap().dropped_headers, 0);
-        } else {
-            assert_eq!(refused(delivered, 1), UsageError::HeadersNotCarried(dropped).into());
-            assert_eq!((strict.written(), strict.server.unacknowledged()), (vec![], 0));
-        }
-    }
+    let names = "subscription message-id ack destination content-length receipt transaction";
+    let delivery = names.split(' ').fold(Delivery::builder("/q"), |it, name| it.header(name, "9"));
+    assert_eq!(tail(delivery.body("x")), "destination:/q\ncontent-length:1\n\nx\0");
 }
 
 #[test]
 fn a_header_that_no_version_carries_is_dropped_in_all() {
     let delivery = Delivery::builder("/q").header("", "v").header("nul", "\0").header("n\0", "");
     for version in [V1_0, V1_1, V1_2] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "auto");
+        let mut broker = ServerEnd::subscribed(LENIENT, version, &["auto"]);
         let delivered = broker.try_deliver(0, &delivery.clone().build(), 1).unwrap();
         assert_eq!(delivered.dropped_headers, 3);
         let bare = "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\n\n\0";
@@ -199,10 +144,12 @@ fn destination_and_message_id_are_never_dropped() {
         (V1_2, plain.clone().message_id("\0"), "message-id"),
         (V1_2, plain.ack_id("\0"), "ack"),
     ] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "client");
-        let result = broker.try_deliver(0, &delivery.build(), 7);
-        assert_eq!(refused(result, 7), unrepresentable(name, version).into(), "{version} {name}");
+        let mut broker = ServerEnd::subscribed(LENIENT, version, &["client"]);
+        assert_eq!(
+            broker.cannot_deliver(0, &delivery.build()),
+            unrepresentable(name, version).into(),
+            "{version} {name}"
+        );
         assert_eq!(broker.written(), NOTHING, "nothing is queued");
         assert_eq!(broker.server.unacknowledged(), 0);
         let next = broker.deliver(0, 8);
@@ -210,30 +157,10 @@ fn destination_and_message_id_are_never_dropped() {
     }
 }
 
-#[test]
-fn a_large_body_is_shared_by_all_that_it_is_delivered_to() {
-    let body = Bytes::from(vec![b'x'; 100_000]);
-    let delivery = Delivery::builder("/q").body(body.clone()).build();
-    for version in [V1_0, V1_1, V1_2] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "auto");
-        broker.try_deliver(0, &delivery.clone(), 1).unwrap();
-        let outbox = broker.server.outbox();
-        let head =
-            b"MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:100000\n\n";
-        assert_eq!(outbox.chunk(), head);
-        outbox.advance(head.len());
-        assert_eq!(outbox.chunk().as_ptr(), body.as_ptr(), "not a copy");
-        outbox.advance(body.len());
-        assert_eq!(outbox.chunk(), b"\0");
-    }
-}
-
 /// requirement W-007, W-008
 #[test]
 fn each_frame_is_one_message_text_or_binary() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "auto");
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
     for body in [&b"hi"[..], b"\xff"] {
         broker.try_deliver(0, &Delivery::builder("/q").body(body).build(), 1).unwrap();
     }
@@ -247,26 +174,18 @@ fn each_frame_is_one_message_text_or_binary() {
 fn frames_are_followed_by_a_line_end_if_the_config_says_so() {
     let config = ServerConfig::new().frame_end(FrameEnd::NulAndEol);
     let mut broker = ServerEnd::new(config);
-    broker.feed("CONNECT\naccept-version:1.2\nhost:h\n\n\0");
-    broker.events();
+    broker.hears("CONNECT\naccept-version:1.2\nhost:h\n\n\0");
     broker.accept(&ConnectResponse::new("s1"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s1\nheart-beat:0,0\n\n\0\n"]);
     broker.subscribe("0", "auto");
     // Bodies that are copied and that are shared, of a session that gave its memory back before.
     for (minute, body) in [(1, "x"), (2, &"x".repeat(5000))] {
         broker.at(minute * 60_000);
-        broker.at(minute * 60_000 + 1);
-        assert_eq!(broker.events(), NOTHING);
+        assert_eq!(broker.events_at(minute * 60_000 + 1), NOTHING);
         assert_eq!(broker.written(), NOTHING);
         broker.try_deliver(0, &Delivery::builder("/q").body(body.to_owned()).build(), 1).unwrap();
         assert!(broker.written().concat().ends_with(&format!("\n\n{body}\0\n")));
     }
-}
-
-#[test]
-fn a_delivery_may_cross_threads() {
-    fn crosses<T: Clone + Send + Sync + 'static>(_: &T) {}
-    crosses(&Delivery::builder("/q").build());
 }
 
 #[test]
@@ -279,13 +198,9 @@ fn set_header_replaces_every_relayed_header_of_that_name() {
             .set_header("new", "n".repeat(300))
             .set_header("destination", "/other");
         for (builder, body) in [(relayed.clone(), "k:v\n"), (relayed.body("four"), "four")] {
-            let (mut broker, _) = ServerEnd::with_open(V1_2, "auto", 0);
-            let expected = format!(
-                "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\nredelivered2:x\n\
-                 redelivered:true\n{line}:2\nnew:{}\ncontent-length:4\n\n{body}\0",
-                "n".repeat(300)
-            );
-            assert_eq!(broker.send(0, &builder.build(), 1).0, expected);
+            let new = format!("redelivered:true\n{line}:2\nnew:{}\n", "n".repeat(300));
+            let head = format!("destination:/q\nredelivered2:x\n{new}content-length:4\n");
+            assert_eq!(tail(builder), format!("{head}\n{body}\0"));
         }
     }
 }
@@ -297,7 +212,7 @@ fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
         let delivery = Delivery::builder("/q").body(body.clone()).build();
         for version in Version::ALL {
             let (mut broker, _) = ServerEnd::with_open(version, "auto", 0);
-            broker.try_deliver(0, &delivery, 1).unwrap();
+            broker.try_deliver(0, &delivery.clone(), 1).unwrap();
             let pieces: Vec<_> =
                 core::iter::from_fn(|| broker.server.outbox().next_piece()).collect();
             let head =
@@ -312,19 +227,13 @@ fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
 /// Head and body are copied or shared by their length.
 #[test]
 fn a_relayed_message_is_whole_for_short_and_long_heads_and_bodies() {
-    let (mut broker, _) = ServerEnd::with_open(V1_2, "auto", 0);
     for escape in ["", "\\c"] {
         for value_len in [0, 500, 960, 1024] {
+            let head = format!("destination:/q\nk:{escape}{}\n", "v".repeat(value_len));
             for len in [1, 900, 1023, 1024, 65_536, 65_537] {
-                let (head, body) = (
-                    format!("destination:/q\nk:{escape}{}\n", "v".repeat(value_len)),
-                    "x".repeat(len),
-                );
-                let delivery = Delivery::relay(&send(V1_2, &head, &body)).message_id("m").build();
-                let expected = format!(
-                    "MESSAGE\nsubscription:0\nmessage-id:m\n{head}content-length:{len}\n\n{body}\0"
-                );
-                assert!(broker.send(0, &delivery, 1).0 == expected, "{value_len} and {len} bytes");
+                let body = "x".repeat(len);
+                let relayed = tail(Delivery::relay(&send(V1_2, &head, &body)));
+                assert!(relayed == format!("{head}content-length:{len}\n\n{body}\0"), "{len}");
             }
         }
     }

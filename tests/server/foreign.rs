@@ -1,59 +1,56 @@
 //! Clients of other protocols on the port of a server: named, and answered if that does no harm.
 
-use stomp_proto::codec::DecodeErrorKind;
-use stomp_proto::server::Event;
-use stomp_proto::{CloseReason, ForeignProtocol, ProtocolError, ServerConfig};
-use stomp_test::rng::Rng;
-use stomp_test::server_end::ServerEnd;
-use stomp_test::{NOTHING, V1_2};
+use stomp_proto::ForeignProtocol::*;
+
+use crate::prelude::*;
 
 /// How clients of other protocols begin.
 const CLIENTS: &[(&[u8], ForeignProtocol)] = &[
-    (b"GET /stomp HTTP/1.1\r\nHost: h\r\n\r\n", ForeignProtocol::Http),
-    (b"POST /login?token=secret HTTP/1.1\r\n", ForeignProtocol::Http),
-    (b"CONNECT h:61613 HTTP/1.1\r\nHost: h\r\n\r\n", ForeignProtocol::Http),
-    (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", ForeignProtocol::Http2),
-    (b"\x16\x03\x01\x00\xc0\x01\x00\x00", ForeignProtocol::Tls),
-    (b"SSH-2.0-OpenSSH_9.6\r\n", ForeignProtocol::Ssh),
-    (b"AMQP\x00\x00\x09\x01", ForeignProtocol::Amqp),
-    (b"AMQP\x00\x01\x00\x00", ForeignProtocol::Amqp),
-    (b"AMQP\x03\x01\x00\x00", ForeignProtocol::Amqp),
-    (b"\0\0\x01\xf0\x01ActiveMQ\0\0\0\x0c", ForeignProtocol::OpenWire),
-    (b"ARTEMIS\0\0\0\x35", ForeignProtocol::ArtemisCore),
-    (b"HORNETQ\0\0\0\x35", ForeignProtocol::ArtemisCore),
-    (b"\x10\x69\0\x04MQTT\x04\xc2\0\x0a", ForeignProtocol::Mqtt),
-    (b"\x10\x8e\x01\0\x04MQTT\x05\x02\0\x3c", ForeignProtocol::Mqtt),
-    (b"\x10\x12\0\x06MQIsdp\x03\x02\0\x3c", ForeignProtocol::Mqtt),
-    (b"\0\0\0\x2b\0\x12\0\x03\0\0\0\x01", ForeignProtocol::Kafka),
-    (b"\0\0\0\x1d\0\x03\0\x09\0\0\0\x01", ForeignProtocol::Kafka),
-    (b"\0\0\0\x0c\0\x11\0\x01\0\0\0\x01", ForeignProtocol::RabbitMqStream),
-    (b"CONNECT {\"verbose\":false}\r\nPING\r\n", ForeignProtocol::Nats),
-    (b"*1\r\n$4\r\nPING\r\n", ForeignProtocol::Redis),
-    (b"*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n", ForeignProtocol::Redis),
-    (b"EHLO h\r\n", ForeignProtocol::Smtp),
-    (b"HELO h\r\n", ForeignProtocol::Smtp),
-    (b"\x05\x01\x00", ForeignProtocol::Socks),
-    (b"\x04\x01\xf0\xad\x7f\0\0\x01\0", ForeignProtocol::Socks),
-    (b"\x82\xa0abcd", ForeignProtocol::WebSocket),
-    (b"\x81\xfe\x01\0abcd", ForeignProtocol::WebSocket),
-    (b"\x89\x80abcd", ForeignProtocol::WebSocket),
-    (b"\x1f\x8b\x08\0", ForeignProtocol::Gzip),
-    (b"PROXY TCP4 192.0.2.1 192.0.2.2 56324 61613\r\nCONNECT\n", ForeignProtocol::ProxyProtocol),
-    (b"PROXY UNKNOWN\r\n", ForeignProtocol::ProxyProtocol),
-    (b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c", ForeignProtocol::ProxyProtocol),
-    (b"[\"CONNECT\\naccept-version:1.2\\n\\n\\u0000\"]", ForeignProtocol::SockJs),
-    (b"\xff\xfeC\0O\0N\0", ForeignProtocol::Utf16),
-    (b"\xfe\xff\0C\0O\0N", ForeignProtocol::Utf16),
-    (b"C\0O\0N\0N\0", ForeignProtocol::Utf16),
-    (b"\0C\0O\0N\0N", ForeignProtocol::Utf16),
-    (b"\xef\xbb\xbfCONNECT\n", ForeignProtocol::ByteOrderMark),
-    (b"\xff\xf4\xff\xfd\x06", ForeignProtocol::Telnet),
-    (b"\xff\xfd\x18\xff\xfd\x20", ForeignProtocol::Telnet),
-    (b"\xff\xfe\x01", ForeignProtocol::Telnet),
-    (b"<stream:stream to='h'>", ForeignProtocol::Xml),
-    (b"<policy-file-request/>\0", ForeignProtocol::Xml),
-    (b"{\"type\":\"connection_init\"}", ForeignProtocol::Json),
-    (b"[{\"channel\":\"/meta/handshake\"}]", ForeignProtocol::Json),
+    (b"GET /stomp HTTP/1.1\r\nHost: h\r\n\r\n", Http),
+    (b"POST /login?token=secret HTTP/1.1\r\n", Http),
+    (b"CONNECT h:61613 HTTP/1.1\r\nHost: h\r\n\r\n", Http),
+    (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", Http2),
+    (b"\x16\x03\x01\x00\xc0\x01\x00\x00", Tls),
+    (b"SSH-2.0-OpenSSH_9.6\r\n", Ssh),
+    (b"AMQP\x00\x00\x09\x01", Amqp),
+    (b"AMQP\x00\x01\x00\x00", Amqp),
+    (b"AMQP\x03\x01\x00\x00", Amqp),
+    (b"\0\0\x01\xf0\x01ActiveMQ\0\0\0\x0c", OpenWire),
+    (b"ARTEMIS\0\0\0\x35", ArtemisCore),
+    (b"HORNETQ\0\0\0\x35", ArtemisCore),
+    (b"\x10\x69\0\x04MQTT\x04\xc2\0\x0a", Mqtt),
+    (b"\x10\x8e\x01\0\x04MQTT\x05\x02\0\x3c", Mqtt),
+    (b"\x10\x12\0\x06MQIsdp\x03\x02\0\x3c", Mqtt),
+    (b"\0\0\0\x2b\0\x12\0\x03\0\0\0\x01", Kafka),
+    (b"\0\0\0\x1d\0\x03\0\x09\0\0\0\x01", Kafka),
+    (b"\0\0\0\x0c\0\x11\0\x01\0\0\0\x01", RabbitMqStream),
+    (b"CONNECT {\"verbose\":false}\r\nPING\r\n", Nats),
+    (b"*1\r\n$4\r\nPING\r\n", Redis),
+    (b"*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n", Redis),
+    (b"EHLO h\r\n", Smtp),
+    (b"HELO h\r\n", Smtp),
+    (b"\x05\x01\x00", Socks),
+    (b"\x04\x01\xf0\xad\x7f\0\0\x01\0", Socks),
+    (b"\x82\xa0abcd", WebSocket),
+    (b"\x81\xfe\x01\0abcd", WebSocket),
+    (b"\x89\x80abcd", WebSocket),
+    (b"\x1f\x8b\x08\0", Gzip),
+    (b"PROXY TCP4 192.0.2.1 192.0.2.2 56324 61613\r\nCONNECT\n", ProxyProtocol),
+    (b"PROXY UNKNOWN\r\n", ProxyProtocol),
+    (b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c", ProxyProtocol),
+    (b"[\"CONNECT\\naccept-version:1.2\\n\\n\\u0000\"]", SockJs),
+    (b"\xff\xfeC\0O\0N\0", Utf16),
+    (b"\xfe\xff\0C\0O\0N", Utf16),
+    (b"C\0O\0N\0N\0", Utf16),
+    (b"\0C\0O\0N\0N", Utf16),
+    (b"\xef\xbb\xbfCONNECT\n", ByteOrderMark),
+    (b"\xff\xf4\xff\xfd\x06", Telnet),
+    (b"\xff\xfd\x18\xff\xfd\x20", Telnet),
+    (b"\xff\xfe\x01", Telnet),
+    (b"<stream:stream to='h'>", Xml),
+    (b"<policy-file-request/>\0", Xml),
+    (b"{\"type\":\"connection_init\"}", Json),
+    (b"[{\"channel\":\"/meta/handshake\"}]", Json),
 ];
 
 /// How the session ends when these bytes come one piece after the other.
@@ -68,44 +65,23 @@ fn ends(broker: &mut ServerEnd, pieces: &[&[u8]]) -> ProtocolError {
     panic!("does not end: {pieces:?}");
 }
 
-fn is_answered(foreign: &ForeignProtocol) -> bool {
-    matches!(
-        foreign,
-        ForeignProtocol::ProxyProtocol
-            | ForeignProtocol::SockJs
-            | ForeignProtocol::Utf16
-            | ForeignProtocol::ByteOrderMark
-            | ForeignProtocol::Telnet
-            | ForeignProtocol::Xml
-            | ForeignProtocol::Json
-    )
-}
-
 /// requirement F-030
 #[test]
 fn other_protocols_are_named_and_answered_if_that_does_no_harm() {
     for (bytes, foreign) in CLIENTS {
-        let mut broker = ServerEnd::new(ServerConfig::default());
+        let mut broker = ServerEnd::default();
         let error = ends(&mut broker, &[bytes]);
         assert_eq!(error, ProtocolError::Foreign(foreign.clone()), "{}", bytes.escape_ascii());
         let written = broker.written().concat();
-        if is_answered(foreign) {
+        if matches!(foreign, ProxyProtocol | SockJs | Utf16 | ByteOrderMark | Telnet | Xml | Json) {
             let answer = format!("ERROR\nmessage:{}", foreign.to_string().replace(':', " "));
             assert!(written.starts_with(&answer), "{written}");
         } else {
             assert_eq!(written, "", "{foreign:?}");
         }
         assert!(broker.has_closed_write());
-    }
-}
-
-#[test]
-fn a_protocol_is_named_alike_however_its_first_bytes_come() {
-    for (bytes, foreign) in CLIENTS {
-        for cut in 1..bytes.len() {
-            let (start, rest) = bytes.split_at(cut);
-            let error = ends(&mut ServerEnd::new(ServerConfig::default()), &[start, rest]);
-            assert_eq!(error, ProtocolError::Foreign(foreign.clone()), "{}", start.escape_ascii());
+        for (start, rest) in (1..bytes.len()).map(|cut| bytes.split_at(cut)) {
+            assert_eq!(ends(&mut ServerEnd::default(), &[start, rest]), error);
         }
     }
 }
@@ -114,14 +90,12 @@ fn a_protocol_is_named_alike_however_its_first_bytes_come() {
 #[test]
 fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
     let answer = |bytes: &[u8], len| {
-        let mut broker = ServerEnd::new(ServerConfig::default());
+        let mut broker = ServerEnd::default();
         let mut told = Vec::new();
         for read in bytes.chunks(len) {
-            broker.feed(read);
-            told.extend(broker.events());
+            told.extend(broker.hears(read));
         }
-        broker.server.handle_eof();
-        told.extend(broker.events());
+        told.extend(broker.hears_eof());
         (told, broker.written())
     };
     let mut rng = Rng::new(1);
@@ -143,18 +117,9 @@ fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
 
 #[test]
 fn bytes_that_tell_too_little_are_judged_when_the_time_for_connect_is_over() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("P");
-    assert_eq!((broker.events(), broker.deadline()), (vec![], Some(10_000)));
-    broker.at(10_000);
-    assert_eq!(broker.events(), ["CLOSED Protocol(Foreign(Http)) []"]);
-}
-
-fn kind(error: &ProtocolError) -> Option<DecodeErrorKind> {
-    match error {
-        ProtocolError::Decode(error) => Some(error.kind),
-        _ => None,
-    }
+    let mut broker = ServerEnd::default();
+    assert_eq!((broker.hears("P"), broker.deadline()), (vec![], Some(10_000)));
+    assert_eq!(broker.events_at(10_000), ["CLOSED Protocol(Foreign(Http)) []"]);
 }
 
 #[test]
@@ -184,10 +149,11 @@ fn what_only_begins_like_another_protocol_is_an_unknown_command() {
         b"220 h ESMTP\r\n",
         b" CONNECT\n",
     ] {
-        let mut broker = ServerEnd::new(ServerConfig::default());
+        let mut broker = ServerEnd::default();
         let error = ends(&mut broker, &[bytes]);
         let label = bytes.escape_ascii();
-        assert_eq!(kind(&error), Some(DecodeErrorKind::UnknownCommand), "{label}: {error}");
+        let ProtocolError::Decode(error) = error else { panic!("{label}: {error}") };
+        assert_eq!(error.kind, DecodeErrorKind::UnknownCommand, "{label}");
         assert!(broker.written().concat().starts_with("ERROR\nmessage:unknown command"), "{label}");
         assert_eq!(broker.server.rejected_bytes(), bytes, "{label}");
     }
@@ -198,8 +164,7 @@ fn what_only_begins_like_another_protocol_is_an_unknown_command() {
 fn behind_connect_nothing_is_another_protocol() {
     for (bytes, foreign) in CLIENTS {
         let mut broker = ServerEnd::connected(V1_2);
-        broker.feed(bytes);
-        let told = broker.events().concat();
+        let told = broker.hears(bytes).concat();
         assert!(!told.contains("Foreign"), "{foreign:?}: {told}");
     }
 }
@@ -207,27 +172,45 @@ fn behind_connect_nothing_is_another_protocol() {
 #[test]
 fn rejected_bytes_stay_readable_and_are_shown_by_nothing() {
     let request = b"GET /stomp?access_token=secret HTTP/1.1\r\nAuthorization: secret\r\n\r\n";
-    let mut broker = ServerEnd::new(ServerConfig::default());
+    let mut broker = ServerEnd::default();
     let error = ends(&mut broker, &[request]);
     assert_eq!(broker.server.rejected_bytes(), request);
     let shown = format!("{error} {error:?} {:?}", broker.server);
     assert!(!shown.contains("secret"), "{shown}");
 
-    let mut broker = ServerEnd::new(ServerConfig::default());
+    let mut broker = ServerEnd::default();
     ends(&mut broker, &[&b"x".repeat(1000)]);
     assert_eq!(broker.server.rejected_bytes(), b"x".repeat(128), "no more than that");
 
     let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("SEND\ndestination:/q\ncontent-length:1\n\nx\0rest of a body\0");
-    broker.events();
+    broker.hears("SEND\ndestination:/q\ncontent-length:1\n\nx\0rest of a body\0");
     assert_eq!(broker.server.rejected_bytes(), b"rest of a body\0");
 
     for connect in ["CONNECT\npasscode:secret\nx\n\n\0", "CONNECT\npasscode:sec\0"] {
-        let mut broker = ServerEnd::new(ServerConfig::default());
-        broker.feed(connect);
-        assert_eq!(broker.events().len(), 1);
+        let mut broker = ServerEnd::default();
+        assert_eq!(broker.hears(connect).len(), 1);
         assert_eq!(broker.server.rejected_bytes(), b"", "half a frame may hold a passcode");
     }
     assert_eq!(ServerEnd::connected(V1_2).server.rejected_bytes(), b"");
-    assert_eq!(ServerEnd::connected(V1_2).events(), NOTHING);
+}
+
+/// requirement F-030
+#[test]
+fn another_protocol_is_told_at_its_first_bytes_and_gets_no_answer() {
+    let http = ["GET ", "POST /x", "PUT ", "HEAD ", "OPTIONS *", "PATCH ", "DELETE ", "TRACE "];
+    for (bytes, foreign) in http.map(|it| (it, "Http")).into_iter().chain([("\x16\x03", "Tls")]) {
+        let mut broker = ServerEnd::default();
+        assert_eq!(broker.hears(bytes), [format!("CLOSED Protocol(Foreign({foreign})) []")]);
+        assert_eq!((broker.written(), broker.has_closed_write()), (vec![], true));
+    }
+}
+
+#[test]
+fn a_stream_that_ends_in_its_first_byte_is_cut_off_and_not_foreign() {
+    let mut broker = ServerEnd::default();
+    broker.feed("D");
+    broker.server.handle_eof();
+    let truncated = "DecodeError { kind: Truncated, offset: 1, position: CommandLine { byte: 2 } }";
+    assert_eq!(broker.events(), [format!("CLOSED Protocol(Decode({truncated})) []")]);
+    assert_eq!(broker.written(), [broker.refusal("malformed frame")]);
 }

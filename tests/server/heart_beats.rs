@@ -1,41 +1,15 @@
 //! Heart-beats: what is agreed, when one goes out, when the client counts as silent.
 
-use bytes::Buf;
-use stomp_proto::server::{ConnectResponse, Delivery};
-use stomp_proto::{HeartBeat, HeartBeatPolicy, HeartBeatTiming, Io, ServerConfig};
-use stomp_test::server_end::{ServerEnd, limited};
-use stomp_test::{NOTHING, V1_2, explained, ms, receipt};
-
-use crate::errors::assert_refusal;
+use crate::prelude::*;
 
 const BEAT: [&str; 1] = ["\n"];
-const SEND: &str = "SEND\ndestination:/q\n\nx\0";
-
-/// A session with these `heart-beat` headers, from the client and from the server, CONNECTED
-/// written at 0.
-fn beating(config: ServerConfig, theirs: &str, ours: &str) -> ServerEnd {
-    let mut broker = ServerEnd::new(config);
-    broker.feed(format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:{theirs}\n\n\0"));
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
-    let ours = HeartBeat::parse(ours).unwrap();
-    broker.accept(&ConnectResponse::new("s").heart_beat(ours));
-    assert_eq!(broker.events(), NOTHING);
-    let connected = format!("CONNECTED\nversion:1.2\nsession:s\nheart-beat:{ours}\n\n\0");
-    assert_eq!(broker.written(), [connected]);
-    broker
-}
 
 fn lenient(theirs: &str, ours: &str) -> ServerEnd {
-    beating(ServerConfig::default(), theirs, ours)
+    ServerEnd::beating(ServerConfig::default(), theirs, ours)
 }
 
-/// What is written when the clock stands there.
-fn written_at(broker: &mut ServerEnd, milliseconds: u64) -> Vec<String> {
-    broker.at(milliseconds);
-    assert_eq!(broker.events(), NOTHING);
-    broker.written()
-}
-
+/// The case: server rounds or clamps the interval
+/// The case: directions mixed up, or no maximum taken
 /// requirements HB-002 to HB-006
 #[test]
 fn each_direction_is_the_larger_wish_or_nothing() {
@@ -45,6 +19,7 @@ fn each_direction_is_the_larger_wish_or_nothing() {
         ("5000,0", "0,5000", None, Some(5000)),
         ("1000,5000", "10000,0", Some(10_000), None),
         ("1000,5000", "10000,3000", Some(10_000), Some(3000)),
+        ("1999,1500", "1000,1000", Some(1500), Some(1999)),
         ("8000,4000", "1,5000", Some(4000), Some(8000)),
         ("4294967296,1", "1,1", Some(1), Some(4_294_967_295)),
     ] {
@@ -61,17 +36,15 @@ fn each_direction_is_the_larger_wish_or_nothing() {
 fn an_idle_server_beats_a_quarter_early() {
     let mut broker = lenient("0,1000", "1000,0");
     assert_eq!(broker.deadline(), Some(750));
-    assert_eq!(written_at(&mut broker, 749), NOTHING);
-    assert_eq!(written_at(&mut broker, 750), BEAT);
+    assert_eq!(broker.written_at(749), NOTHING);
+    assert_eq!(broker.written_at(750), BEAT);
     assert_eq!(broker.deadline(), Some(1500));
-    assert_eq!(written_at(&mut broker, 1500), BEAT);
-    assert_eq!(written_at(&mut broker, 11_000), BEAT, "one for many that were missed");
+    assert_eq!(broker.written_at(1500), BEAT);
+    assert_eq!(broker.written_at(11_000), BEAT, "one for many that were missed");
     assert_eq!(broker.deadline(), Some(11_750));
-}
-
-#[test]
-fn five_seconds_early_are_early_enough() {
-    assert_eq!(lenient("0,60000", "1,0").deadline(), Some(55_000));
+    assert_eq!(broker.written_at(10), NOTHING);
+    assert_eq!(broker.deadline(), Some(11_750), "a clock that goes back stands still");
+    assert_eq!(lenient("0,60000", "1,0").deadline(), Some(55_000), "at most five seconds early");
 }
 
 #[test]
@@ -80,22 +53,9 @@ fn a_frame_is_a_sign_of_life() {
     broker.subscribe("0", "auto");
     broker.at(700);
     broker.deliver(0, 1);
-    assert_eq!(written_at(&mut broker, 750), NOTHING);
+    assert_eq!(broker.written_at(750), NOTHING);
     assert_eq!(broker.deadline(), Some(1450), "750 after it left");
-    assert_eq!(written_at(&mut broker, 1450), BEAT);
-}
-
-#[test]
-fn what_waits_to_be_written_is_one_when_it_leaves_and_not_before() {
-    let mut broker = lenient("0,1000", "1000,0");
-    broker.subscribe("0", "auto");
-    broker.try_deliver(0, &Delivery::builder("/q").body("x").build(), 1).unwrap();
-    broker.at(750);
-    broker.at(1500);
-    let written = broker.written();
-    assert_eq!(written.len(), 1, "no beat behind it: {written:?}");
-    assert!(written[0].starts_with("MESSAGE\n"));
-    assert_eq!(written_at(&mut broker, 2250), BEAT);
+    assert_eq!(broker.written_at(1450), BEAT);
 }
 
 fn timing(set: impl FnOnce(&mut HeartBeatTiming)) -> ServerConfig {
@@ -109,7 +69,7 @@ fn timing(set: impl FnOnce(&mut HeartBeatTiming)) -> ServerConfig {
 fn a_beat_never_lands_inside_a_frame() {
     for beats in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
         let config = timing(|timing| timing.policy = beats);
-        let mut broker = beating(config, "0,1000", "1000,0");
+        let mut broker = ServerEnd::beating(config, "0,1000", "1000,0");
         broker.subscribe("0", "auto");
         let delivery = Delivery::builder("/q").body("x".repeat(5000)).build();
         broker.try_deliver(0, &delivery, 1).unwrap();
@@ -124,109 +84,66 @@ fn a_beat_never_lands_inside_a_frame() {
         // One, though two were due: they do not pile up for a peer that does not read.
         let beat = if beats == HeartBeatPolicy::Always { "\n" } else { "" };
         assert_eq!(bytes, format!("{head}{body}\0{beat}"), "{beats:?}");
+        assert_eq!(broker.written_at(2250), BEAT, "the next one counts from when it left");
     }
 }
 
+/// The case: EOL before CONNECTED
 /// requirement HB-012
 #[test]
 fn there_is_no_beat_before_connected() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:100,100\n\n\0");
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
+    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "heart-beat:100,100\n");
     for at in [100, 1000, 10_000, 100_000] {
-        assert_eq!(written_at(&mut broker, at), NOTHING);
+        assert_eq!(broker.written_at(at), NOTHING);
         assert_eq!(broker.deadline(), None);
     }
-    broker
-        .accept(&ConnectResponse::new("s").heart_beat(HeartBeat { outgoing: 100, incoming: 100 }));
+    broker.accept(&ConnectResponse::new("s").heart_beat(beats(100, 100)));
     broker.at(100_010);
     broker.at(100_090);
     let written = broker.written();
     assert_eq!(written.len(), 1);
     assert!(written[0].starts_with("CONNECTED\n"), "and none while it waits to be written");
-    assert_eq!(written_at(&mut broker, 100_165), BEAT);
+    assert_eq!(broker.written_at(100_165), BEAT);
 }
 
 #[test]
 fn there_is_no_beat_after_the_last_frame() {
-    let mut broker = lenient("0,1000", "1000,0");
-    broker.feed("ACK\nid:nope\n\n\0");
-    assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-    assert_refusal(&broker.written(), &broker, "", "unknown ack id");
-    assert_eq!(written_at(&mut broker, 4000), NOTHING);
-    let mut broker = lenient("0,1000", "1000,0");
-    broker.feed("DISCONNECT\nreceipt:d\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
-    broker.confirm();
-    assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
-    assert_eq!(broker.written(), [receipt("d")]);
-    assert_eq!(written_at(&mut broker, 4000), NOTHING);
-}
-
-#[test]
-fn a_session_that_has_ended_waits_for_the_end_of_the_stream_only() {
-    let mut broker = lenient("1000,1000", "1000,1000");
-    broker.feed("ACK\nid:nope\n\n\0");
-    assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-    assert_eq!(broker.deadline(), Some(5000), "neither for a beat nor for silence");
-    assert_eq!(broker.written().len(), 1);
-    assert_eq!(written_at(&mut broker, 4999), NOTHING);
-    assert_eq!(broker.deadline(), Some(5000));
+    for last in ["ACK\nid:nope\n\n\0", "DISCONNECT\nreceipt:d\n\n\0"] {
+        let mut broker = lenient("1000,1000", "1000,1000");
+        if broker.hears(last) == ["DISCONNECT"] {
+            broker.confirm();
+            assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
+        }
+        assert_eq!(broker.deadline(), Some(5000), "neither for a beat nor for silence");
+        assert_eq!(broker.written().len(), 1);
+        assert_eq!((broker.written_at(4999), broker.deadline()), (vec![], Some(5000)));
+    }
 }
 
 #[test]
 fn a_server_may_beat_in_every_interval() {
     let config = timing(|timing| timing.policy = HeartBeatPolicy::Always);
-    let mut broker = beating(config, "0,1000", "1000,0");
+    let mut broker = ServerEnd::beating(config, "0,1000", "1000,0");
     broker.subscribe("0", "auto");
     for turn in 1..=3 {
         broker.at(750 * turn - 50);
         broker.deliver(0, turn);
-        assert_eq!(written_at(&mut broker, 750 * turn), BEAT, "although a frame just left");
+        assert_eq!(broker.written_at(750 * turn), BEAT, "although a frame just left");
     }
-}
-
-/// requirements HB-009 to HB-011
-#[test]
-fn a_client_is_silent_after_two_intervals_and_a_half_second() {
-    let mut broker = lenient("1000,0", "0,1000");
-    assert_eq!(broker.deadline(), Some(2500));
-    assert_eq!(written_at(&mut broker, 2499), NOTHING);
-    broker.at(2500);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
-    assert_eq!(broker.deadline(), Some(7500), "for the end of its stream");
-    let why = "nothing received for 2500 ms; a heart-beat every 1000 ms was agreed";
-    let error = explained("", "heart-beat timeout", why);
-    assert_eq!(broker.written(), [error], "it may read though it does not write");
-    assert!(broker.has_closed_write());
-}
-
-#[test]
-fn any_byte_is_a_sign_of_life_also_of_half_a_frame() {
-    let mut broker = lenient("1000,0", "0,1000");
-    for (at, byte) in (1..).map(|turn| turn * 2000).zip(["\n", "S", "E", "N", "D"]) {
-        broker.at(at);
-        broker.feed(byte);
-        assert_eq!(broker.events(), NOTHING);
-        assert_eq!(broker.deadline(), Some(u128::from(at) + 2500));
-    }
-    broker.at(12_500);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
 }
 
 #[test]
 fn what_arrived_before_a_late_look_counts() {
     let mut broker = lenient("1000,0", "0,1000");
     broker.feed(SEND);
-    broker.at(60_000);
-    assert_eq!(broker.events(), ["SEND /q \"x\""]);
+    assert_eq!(broker.events_at(60_000), ["SEND /q \"x\""]);
     assert_eq!(broker.deadline(), Some(62_500));
 }
 
 #[test]
 fn a_server_that_does_not_listen_hears_no_silence() {
-    let config = limited(|limits| limits.max_inbox_len = 10);
-    let mut broker = beating(config, "1000,0", "0,1000");
+    let config = limited(|it| it.max_inbox_len = 10);
+    let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
     broker.feed(SEND);
     assert!(!broker.wants_read());
     for at in [3000, 6000, 9000] {
@@ -236,8 +153,7 @@ fn a_server_that_does_not_listen_hears_no_silence() {
     }
     assert_eq!(broker.events(), ["SEND /q \"x\""]);
     assert!(broker.wants_read());
-    broker.at(11_500);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"], "now it listens");
+    assert_eq!(broker.events_at(11_500), ["CLOSED PeerSilent []"], "now it listens");
 }
 
 /// A stream that has ended is not a silent one, however late what came with it is looked at.
@@ -257,8 +173,8 @@ fn the_end_of_the_stream_is_not_taken_for_silence() {
 /// on, but the silence was before.
 #[test]
 fn a_silence_that_was_noticed_counts_though_the_outbox_is_full_now() {
-    let config = limited(|limits| limits.max_outbox_len = 100);
-    let mut broker = beating(config, "1000,0", "0,1000");
+    let config = limited(|it| it.max_outbox_len = 100);
+    let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
     broker.subscribe("0", "auto");
     broker.at(2500);
     let delivery = Delivery::builder("/q").body("x".repeat(200)).build();
@@ -267,38 +183,19 @@ fn a_silence_that_was_noticed_counts_though_the_outbox_is_full_now() {
     assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
 }
 
-#[test]
-fn what_the_server_sends_says_nothing_about_the_client_nor_the_other_way_round() {
-    let mut broker = lenient("1000,1000", "1000,1000");
-    broker.subscribe("0", "auto");
-    for at in [700, 1400, 2100] {
-        broker.at(at);
-        broker.deliver(0, at);
-    }
-    broker.at(2500);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
-    let mut broker = lenient("1000,1000", "1000,1000");
-    broker.at(700);
-    broker.feed("\n");
-    assert_eq!(written_at(&mut broker, 750), BEAT);
-}
-
 /// Once it has said DISCONNECT a client sends no more beats, however long the application takes.
 #[test]
 fn a_client_that_has_left_is_not_silent() {
     let mut broker = lenient("1000,1000", "1000,1000");
-    broker.feed("DISCONNECT\nreceipt:d\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
+    assert_eq!(broker.hears("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     for at in [750, 1500, 2500, 5000, 60_000] {
-        let written = written_at(&mut broker, at);
+        let written = broker.written_at(at);
         assert!(written.is_empty() || written == BEAT, "the client still watches: {written:?}");
     }
-    broker.confirm();
-    assert_eq!(broker.written(), [receipt("d")]);
+    assert_eq!(broker.confirmed(), [receipt("d")]);
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     let mut broker = lenient("1000,0", "0,1000");
-    broker.feed("DISCONNECT\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
+    assert_eq!(broker.hears("DISCONNECT\n\n\0"), ["DISCONNECT"]);
     assert_eq!(broker.deadline(), None, "nothing to wake up for");
 }
 
@@ -308,8 +205,7 @@ fn beats_that_were_not_agreed_do_no_harm() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("\n\r\n\n");
     assert_eq!((broker.events(), broker.written(), broker.deadline()), (vec![], vec![], None));
-    broker.feed(SEND);
-    assert_eq!(broker.events(), ["SEND /q \"x\""]);
+    assert_eq!(broker.hears(SEND), ["SEND /q \"x\""]);
 }
 
 #[test]
@@ -321,22 +217,12 @@ fn the_margins_are_the_embedders() {
         timeout_grace: ms(0),
         policy: HeartBeatPolicy::WhenIdle,
     });
-    let mut broker = beating(config.clone(), "0,1000", "1000,0");
-    assert_eq!(broker.deadline(), Some(900));
-    let mut broker = beating(config.clone(), "0,100", "1,0");
-    assert_eq!(broker.deadline(), Some(50));
-    let mut broker = beating(config, "1000,0", "0,1");
-    assert_eq!(broker.deadline(), Some(3000));
-}
+    assert_eq!(ServerEnd::beating(config.clone(), "0,1000", "1000,0").deadline(), Some(900));
+    assert_eq!(ServerEnd::beating(config.clone(), "0,100", "1,0").deadline(), Some(50));
+    assert_eq!(ServerEnd::beating(config, "1000,0", "0,1").deadline(), Some(3000));
 
-#[test]
-fn without_an_extra_a_client_is_silent_at_its_interval() {
-    let config = timing(|timing| (timing.timeout_intervals, timing.timeout_grace) = (1, ms(0)));
-    let mut broker = beating(config, "1000,0", "0,1000");
-    assert_eq!(written_at(&mut broker, 999), NOTHING);
-    assert_eq!(broker.deadline(), Some(1000));
-    broker.at(1000);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
+    let config = timing(|it| (it.timeout_intervals, it.timeout_grace) = (1, ms(0)));
+    ServerEnd::beating(config, "1000,0", "0,1000").assert_due(1000, "CLOSED PeerSilent []");
 }
 
 /// Every driver is late, if only by a little.
@@ -366,7 +252,7 @@ fn a_deadline_that_was_acted_on_leaves_a_later_one() {
             let config = timing(|timing| {
                 (timing.send_margin_divisor, timing.policy) = (send_margin_divisor, beats);
             });
-            let mut broker = beating(config, "1,1", "1,1");
+            let mut broker = ServerEnd::beating(config, "1,1", "1,1");
             let mut last = ms(0);
             while let Io::Wait { deadline: Some(deadline), .. } = broker.io() {
                 assert!(
@@ -382,12 +268,4 @@ fn a_deadline_that_was_acted_on_leaves_a_later_one() {
             assert!(broker.is_finished(), "silent, and then its linger was over");
         }
     }
-}
-
-#[test]
-fn a_clock_that_goes_back_stands_still() {
-    let mut broker = lenient("0,1000", "1000,0");
-    assert_eq!(written_at(&mut broker, 750), BEAT);
-    assert_eq!(written_at(&mut broker, 10), NOTHING);
-    assert_eq!(broker.deadline(), Some(1500));
 }

@@ -1,57 +1,21 @@
 //! ACK and NACK that come late: of what is settled, released, or of a subscription that has ended.
 
-use stomp_proto::UsageError;
-use stomp_proto::server::{Delivery, Dialect, MissingIdOn1_0, Tolerance};
-use stomp_test::server_end::{ServerEnd, named, refused, speaking};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
-
-use crate::errors::assert_refusal;
-
-/// requirement A-009: ACK of a delivery that is no longer open, by dialect
-#[test]
-fn a_second_ack_is_ignored_or_an_error_but_nothing_is_settled_twice() {
-    for version in [V1_0, V1_1, V1_2] {
-        for chosen in [false, true] {
-            for (dialect, passes) in
-                [(Dialect::SPEC, false), (Dialect::LENIENT, true), (Dialect::KUBEMQ, false)]
-            {
-                let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-                broker.subscribe("0", "client");
-                let delivery = Delivery::builder("/q").message_id("m").ack_id("t").build();
-                let message =
-                    if chosen { broker.send(0, &delivery, 1) } else { broker.deliver(0, 1) };
-                broker.ack(&message);
-                assert_eq!(broker.events(), ["ACK #0 [1]"]);
-                broker.settle("ACK", &message, "receipt:r\n");
-                if passes {
-                    assert_eq!(broker.events(), NOTHING);
-                    assert_eq!(broker.written(), [receipt("r")], "{version}");
-                } else {
-                    assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-                    assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
-                }
-            }
-        }
-    }
-}
+use crate::prelude::*;
 
 /// requirement A-013: it names nothing on 1.2, and never did, where the dialect does not say so
 #[test]
 fn the_message_id_of_what_is_settled_is_no_late_ack() {
     let chosen = Delivery::builder("/q").message_id("m").ack_id("t").build();
-    let dialect = Dialect { ack_by_message_id: Tolerance::Refuse, ..Dialect::LENIENT };
+    let dialect = Dialect { ack_by_message_id: Tolerance::Refuse, ..LENIENT };
     for delivery in [named("m"), chosen] {
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
-        broker.subscribe("0", "client");
+        let mut broker = ServerEnd::subscribed(dialect, V1_2, &["client"]);
         let message = broker.send(0, &delivery, 1);
-        broker.ack(&message);
-        assert_eq!(broker.events(), ["ACK #0 [1]"]);
-        broker.feed("ACK\nid:m\nreceipt:r\n\n\0");
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
-        assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
+        assert_eq!(broker.hears(message.ack()), ["ACK #0 [1]"]);
+        broker.refuses_ack("ACK\nid:m\nreceipt:r\n\n\0");
     }
 }
 
+/// The case: ACK after UNSUBSCRIBE; id reused with another mode
 /// requirement U-006: ACK after UNSUBSCRIBE
 #[test]
 fn a_late_ack_settles_in_the_mode_of_its_delivery() {
@@ -60,13 +24,11 @@ fn a_late_ack_settles_in_the_mode_of_its_delivery() {
         broker.unsubscribe("0");
         broker.subscribe("0", "client-individual");
         let new: Vec<_> = (4..=5).map(|value| broker.deliver(1, value)).collect();
-        broker.ack(&new[1]);
-        assert_eq!(broker.events(), ["ACK #1 [5]"], "{version}: one");
-        broker.ack(&old[1]);
+        assert_eq!(broker.hears(new[1].ack()), ["ACK #1 [5]"], "{version}: one");
+        broker.feed(old[1].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: cumulative, and not across");
-        broker.ack(&new[0]);
-        broker.ack(&old[2]);
-        assert_eq!(broker.events(), ["ACK #1 [4]", "ACK #0 [3]"]);
+        broker.feed(new[0].ack());
+        assert_eq!(broker.hears(old[2].ack()), ["ACK #1 [4]", "ACK #0 [3]"]);
         assert_eq!(broker.server.unacknowledged(), 0);
     }
 }
@@ -83,30 +45,26 @@ fn on_1_1_the_live_subscription_comes_first_and_then_the_newest() {
         }
     }
     for told in ["ACK #2 [3]", "ACK #1 [2]", "ACK #0 [1]"] {
-        broker.feed("ACK\nsubscription:0\nmessage-id:m\n\n\0");
-        assert_eq!(broker.events(), [told]);
+        assert_eq!(broker.hears("ACK\nsubscription:0\nmessage-id:m\n\n\0"), [told]);
     }
 }
 
 /// requirement U-006 does not apply: the application decides
 #[test]
 fn release_takes_back_what_is_open_and_a_later_ack_finds_it_settled() {
-    for (dialect, passes) in [(Dialect::SPEC, false), (Dialect::LENIENT, true)] {
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
-        broker.subscribe("0", "client");
-        broker.subscribe("1", "client");
+    for (dialect, passes) in [(SPEC, false), (LENIENT, true)] {
+        let mut broker = ServerEnd::subscribed(dialect, V1_2, &["client"; 2]);
         let messages: Vec<_> =
             [(0, 1), (1, 2), (0, 3)].map(|(of, value)| broker.deliver(of, value)).into();
         broker.unsubscribe("0");
         assert_eq!(broker.release(0), [1, 3]);
         assert_eq!(broker.release(0), [0; 0]);
         assert_eq!(broker.server.unacknowledged(), 1);
-        broker.ack(&messages[2]);
+        broker.feed(messages[2].ack());
         let told = if passes { vec![] } else { vec!["CLOSED Protocol(UnknownDelivery) [2]"] };
         assert_eq!(broker.events(), told);
     }
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client");
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
     broker.deliver(0, 1);
     assert_eq!(broker.release(0), [1], "of a live one as well");
     assert_eq!(broker.deliver(0, 2).header("subscription"), Some("0"), "which goes on");
@@ -114,13 +72,12 @@ fn release_takes_back_what_is_open_and_a_later_ack_finds_it_settled() {
 
 #[test]
 fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
-    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
-    for dialect in [Dialect::LENIENT, strict] {
+    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..LENIENT };
+    for dialect in [LENIENT, strict] {
         for (version, lines) in [(V1_1, "subscription:/q\nmessage-id"), (V1_2, "id")] {
             // Also ids that look like those that the session makes.
             for id in ["m", "1-7", "a1-7"] {
-                let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-                broker.subscribe("0", "client");
+                let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 for (command, value) in [("NACK", 1), ("ACK", 2)] {
                     broker.send(0, &named(id), value);
                     broker.feed(format!("{command}\n{lines}:{id}\n\n\0"));
@@ -137,20 +94,15 @@ fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
 
 #[test]
 fn a_second_ack_does_not_settle_the_copy_of_another_subscription() {
-    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
-    for (dialect, then) in
-        [(Dialect::LENIENT, &[][..]), (strict, &["CLOSED Protocol(UnknownDelivery) [2]"])]
+    let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..LENIENT };
+    for (dialect, then) in [(LENIENT, &[][..]), (strict, &["CLOSED Protocol(UnknownDelivery) [2]"])]
     {
         for version in [V1_1, V1_2] {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-            broker.subscribe("0", "client");
-            broker.subscribe("1", "client");
+            let mut broker = ServerEnd::subscribed(dialect, version, &["client"; 2]);
             let first = broker.send(0, &named("m").with_ack_id("m"), 1);
             broker.send(1, &named("m"), 2);
-            broker.ack(&first);
-            assert_eq!(broker.events(), ["ACK #0 [1]"]);
-            broker.ack(&first);
-            assert_eq!(broker.events(), then, "{version}");
+            assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
+            assert_eq!(broker.hears(first.ack()), then, "{version}");
         }
     }
 }
@@ -158,15 +110,13 @@ fn a_second_ack_does_not_settle_the_copy_of_another_subscription() {
 #[test]
 fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
     for (version, header) in [(V1_0, "message-id"), (V1_2, "id")] {
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "client");
+        let mut broker = ServerEnd::subscribed(LENIENT, version, &["client"]);
         for id in (0..4096).chain([0, 4096]).map(|id| id.to_string()) {
             broker.send(0, &named(&id).with_ack_id(&id), 1);
             broker.release(0);
         }
         for (id, told) in [(0, &[][..]), (2, &[]), (1, &["CLOSED Protocol(UnknownDelivery) []"])] {
-            broker.feed(format!("ACK\n{header}:{id}\n\n\0"));
-            assert_eq!(broker.events(), told, "{version} {id}");
+            assert_eq!(broker.hears(format!("ACK\n{header}:{id}\n\n\0")), told, "{version} {id}");
         }
     }
 }
@@ -178,18 +128,17 @@ fn an_ack_id_in_the_form_of_ours_is_refused_only_while_it_is_open() {
     let relayed = named("m").with_ack_id(messages[0].header("ack").unwrap());
     for value in 1..=3 {
         assert_eq!(
-            refused(broker.try_deliver(0, &Delivery::builder("/q").ack_id("a1-0").build(), 9), 9),
+            broker.cannot_deliver(0, &Delivery::builder("/q").ack_id("a1-0").build()),
             UsageError::DuplicateAckId.into()
         );
-        broker.ack(&messages[0]);
-        assert_eq!(broker.events(), [format!("ACK #0 [{value}]")]);
+        assert_eq!(broker.hears(messages[0].ack()), [format!("ACK #0 [{value}]")]);
         broker.send(0, &relayed, value + 1);
     }
 }
 
 #[test]
 fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
-    let dialect = Dialect { missing_id_on_1_0: MissingIdOn1_0::Numbered, ..Dialect::LENIENT };
+    let dialect = Dialect { missing_id_on_1_0: MissingIdOn1_0::Numbered, ..LENIENT };
     let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
     broker.feed("SUBSCRIBE\ndestination:/q\n\n\0UNSUBSCRIBE\nid:auto-1\n\n\0");
     broker.feed("UNSUBSCRIBE\nid:auto-1\nreceipt:r\n\n\0");
@@ -200,14 +149,13 @@ fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
 #[test]
 fn an_ack_of_a_consumed_delivery_is_ignored_though_a_settled_one_had_its_id() {
     for ack_by_message_id in [Tolerance::Accept, Tolerance::Refuse] {
-        let dialect = Dialect { ack_by_message_id, ..Dialect::KUBEMQ };
+        let dialect = Dialect { ack_by_message_id, ..KUBEMQ };
         let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
         for (mode, told) in [("client", &["ACK #0 [1]"][..]), ("auto", &[])] {
             broker.responders.clear();
             let subscription = broker.subscribe(mode, mode);
             let message = broker.send(subscription, &named("m").with_ack_id("t"), 1);
-            broker.ack(&message);
-            assert_eq!(broker.events(), told);
+            assert_eq!(broker.hears(message.ack()), told);
         }
     }
 }

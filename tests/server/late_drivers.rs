@@ -1,14 +1,8 @@
 //! Random drivers that are late, with both ends: no healthy peer is cut off, and every other one is.
 
-use core::time::Duration;
-
-use bytes::Buf;
-use stomp_proto::server::{ConnectResponse, Event};
-use stomp_proto::{CloseReason, HeartBeat, Io, ServerConfig, Session, client};
 use stomp_test::client_end::{ClientEnd, config};
-use stomp_test::ms;
-use stomp_test::rng::Rng;
-use stomp_test::server_end::ServerEnd;
+
+use crate::prelude::*;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const LONGEST_SLEEP: Duration = Duration::from_secs(15);
@@ -50,7 +44,7 @@ const BEATS: Peer = Peer { byte: b'\n', every: INTERVAL, until: Duration::MAX };
 const DRIPS: Peer = Peer { byte: b'x', every: Duration::from_millis(900), until: Duration::MAX };
 
 /// When and why a session has ended; `None`: it lives after five minutes.
-type End = Option<(Duration, CloseReason)>;
+type Ending = Option<(Duration, String)>;
 
 fn drivers() -> impl Iterator<Item = Driver> {
     let selects = [Select::ReadsFirst, Select::WritesFirst, Select::Unbiased];
@@ -60,23 +54,20 @@ fn drivers() -> impl Iterator<Item = Driver> {
 }
 
 impl Driver {
-    fn run<S: Session<Instant = Duration>>(
-        self,
-        session: &mut S,
-        peer: Peer,
-        reason: fn(S::Event) -> CloseReason,
-    ) -> End {
+    fn run(self, mut end: impl End, peer: Peer) -> Ending {
         let mut rng = Rng::new(self.seed);
         let (mut now, mut next_byte) = (Duration::ZERO, peer.every);
         while now < ms(300_000) {
             for place in [Sleeps::InHandlers, Sleeps::BeforePollIo] {
-                if let Some(event) = session.poll_event(now) {
-                    return Some((now, reason(event)));
+                *end.parts().2 = now;
+                if let Some(event) = end.next_event() {
+                    return Some((now, event));
                 }
                 if self.sleeps == place && rng.below(6) == 0 {
                     now += Duration::from_nanos(rng.below(LONGEST_SLEEP.as_secs() * 1_000_000_000));
                 }
             }
+            let session = end.parts().0;
             let Io::Wait { read, write, deadline } = session.poll_io(now) else {
                 panic!("{self:?}")
             };
@@ -100,51 +91,35 @@ impl Driver {
         None
     }
 
-    fn server(self, mut broker: ServerEnd, peer: Peer) -> End {
-        self.run(&mut broker.server, peer, |event| match event {
-            Event::Closed { reason, .. } => reason,
-            event => panic!("{event:?}"),
-        })
-    }
-
-    fn client(self, mut app: ClientEnd, peer: Peer) -> End {
-        self.run(&mut app.client, peer, |event| match event {
-            client::Event::Closed(reason) => reason,
-            event => panic!("{event:?}"),
-        })
-    }
-
     /// A prompt driver ends the session at `due`. A late one needs no more than its eight looks.
-    fn assert_ends(self, end: End, due: Duration, expected: &CloseReason) {
+    fn assert_ends(self, end: Ending, due: Duration, expected: &str) {
         let (at, reason) = end.unwrap_or_else(|| panic!("{self:?}: no end"));
         let late = if self.sleeps == Sleeps::Never { ms(0) } else { (LONGEST_SLEEP + ms(100)) * 9 };
-        assert_eq!(reason, *expected, "{self:?}");
+        assert_eq!(reason.split(' ').nth(1), Some(expected), "{self:?}");
         assert!((due..=due + late).contains(&at), "{self:?}: {at:?}");
     }
 }
 
 /// A server with heart-beats in both directions, which has received `start` behind CONNECT.
 fn server(start: &str) -> ServerEnd {
-    let mut broker = ServerEnd::new(ServerConfig::new());
-    broker.feed(format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:5000,5000\n\n\0{start}"));
-    broker.events();
-    broker.accept(&ConnectResponse::new("s").heart_beat(HeartBeat::every(INTERVAL)));
+    let mut broker = ServerEnd::beating(ServerConfig::new(), "5000,5000", "5000,5000");
+    broker.feed(start);
     broker
 }
 
 /// The same for a client.
 fn client(start: &str) -> ClientEnd {
-    let mut app = ClientEnd::new(config().heart_beat(HeartBeat::every(INTERVAL)));
-    app.connects(format!("CONNECTED\nversion:1.2\nheart-beat:5000,5000\n\n\0{start}"));
+    let mut app = ClientEnd::beating(config().heart_beat(HeartBeat::every(INTERVAL)), "5000,5000");
+    app.feed(start);
     app
 }
 
 #[test]
 fn a_peer_that_beats_as_agreed_or_drips_a_body_is_never_cut_off() {
     for driver in drivers() {
-        assert_eq!(driver.server(server(""), BEATS), None, "{driver:?}");
-        assert_eq!(driver.client(client(""), BEATS), None, "{driver:?}");
-        assert_eq!(driver.server(server("SEND\n\n"), DRIPS), None, "{driver:?}");
+        assert_eq!(driver.run(server(""), BEATS), None, "{driver:?}");
+        assert_eq!(driver.run(client(""), BEATS), None, "{driver:?}");
+        assert_eq!(driver.run(server("SEND\n\n"), DRIPS), None, "{driver:?}");
     }
 }
 
@@ -152,8 +127,8 @@ fn a_peer_that_beats_as_agreed_or_drips_a_body_is_never_cut_off() {
 fn a_peer_that_falls_silent_is_found_out() {
     let peer = Peer { until: ms(30_000), ..BEATS };
     for driver in drivers() {
-        for end in [driver.server(server(""), peer), driver.client(client(""), peer)] {
-            driver.assert_ends(end, ms(40_500), &CloseReason::PeerSilent);
+        for end in [driver.run(server(""), peer), driver.run(client(""), peer)] {
+            driver.assert_ends(end, ms(40_500), "PeerSilent");
         }
     }
 }
@@ -161,11 +136,11 @@ fn a_peer_that_falls_silent_is_found_out() {
 #[test]
 fn a_peer_that_drips_does_not_stretch_a_total_limit() {
     for driver in drivers() {
-        let mut broker = ServerEnd::new(ServerConfig::new());
+        let mut broker = ServerEnd::default();
         broker.feed("CONNECT\nlogin:");
-        driver.assert_ends(driver.server(broker, DRIPS), ms(10_000), &CloseReason::TimedOut);
+        driver.assert_ends(driver.run(broker, DRIPS), ms(10_000), "TimedOut");
         let mut app = client("MESSAGE\n\n");
         app.disconnect();
-        driver.assert_ends(driver.client(app, DRIPS), ms(60_000), &CloseReason::TimedOut);
+        driver.assert_ends(driver.run(app, DRIPS), ms(60_000), "TimedOut");
     }
 }

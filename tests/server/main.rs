@@ -1,15 +1,7 @@
 //! Stories about the server's end of a session: an application that follows a script, a virtual
 //! clock, and every byte that goes in or comes out.
 
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "the helpers are part of the tests: what they do not expect fails the test"
-)]
-
-extern crate alloc;
+#![cfg(test)]
 
 mod acknowledgements;
 mod any_order;
@@ -28,6 +20,7 @@ mod negotiation;
 mod opened;
 mod other_sessions;
 mod patience;
+mod prelude;
 mod receipts;
 mod shutdown;
 mod states;

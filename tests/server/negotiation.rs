@@ -1,25 +1,37 @@
 //! CONNECT and CONNECTED: which version, what is required, what is answered.
 
-use stomp_proto::server::{ConnectEscapes, ConnectResponse, Dialect, ErrorResponse, Event, Server};
-use stomp_proto::{HeartBeat, ServerConfig, UsageError, Version, VersionSet};
-use stomp_test::server_end::{ServerEnd, error, speaking};
-use stomp_test::{NOTHING, PRESETS, V1_0, V1_1, V1_2, explained, ms};
+use crate::prelude::*;
 
-/// What becomes of a CONNECT with these header lines.
-fn connect(config: &ServerConfig, lines: &str) -> Result<Version, Vec<String>> {
+/// The version that a CONNECT with these header lines agrees on, or the ERROR that it gets.
+fn connect(config: &ServerConfig, lines: &str) -> Result<Version, String> {
     let mut broker = ServerEnd::new(config.clone());
-    broker.feed(format!("CONNECT\n{lines}\n\0"));
-    broker.events();
-    let refused = broker.written();
-    if refused.is_empty() { Ok(broker.server.version().unwrap()) } else { Err(refused) }
+    broker.hears(format!("CONNECT\n{lines}\n\0"));
+    let error = broker.written().concat();
+    assert_eq!(broker.has_closed_write(), !error.is_empty());
+    broker.server.version().ok_or(error)
 }
 
+fn unsupported(versions: &str, body: &str) -> Result<Version, String> {
+    Err(explained(&format!("version:{versions}\n"), "unsupported version", body))
+}
+
+/// These bytes as the application gets them.
+fn frame_of(connect_escapes: ConnectEscapes, bytes: &str) -> ConnectFrame {
+    let mut broker = ServerEnd::new(speaking(Dialect { connect_escapes, ..LENIENT }));
+    broker.hears(bytes);
+    broker.client.unwrap()
+}
+
+/// The case: misspelt negotiation header
 /// requirements C-019, C-020, C-022, KQ-01 to KQ-06
 #[test]
 fn the_highest_common_version_is_spoken() {
     for dialect in PRESETS {
         for (lines, version) in [
             ("host:h\n", V1_0),
+            ("accepted-version:1.2\nhost:/\n", V1_0),
+            ("version:1.2\nhost:/\n", V1_0),
+            ("Accept-Version:1.2\nhost:/\n", V1_0),
             ("accept-version:1.0\nhost:h\n", V1_0),
             ("accept-version:1.1\nhost:h\n", V1_1),
             ("accept-version:1.2\nhost:h\n", V1_2),
@@ -34,26 +46,19 @@ fn the_highest_common_version_is_spoken() {
     }
 }
 
+/// The case: no common version
 /// requirements C-021, H-023, KQ-04
 #[test]
 fn no_common_version_is_an_error_that_lists_ours() {
-    let refusal = |ours: VersionSet, text: &str| {
-        let len = text.len();
-        format!(
-            "ERROR\nversion:{ours}\nmessage:unsupported version\ncontent-type:text/plain\n\
-             content-length:{len}\n\n{text}\0"
-        )
-    };
-    let all = refusal(VersionSet::ALL, "Supported versions are 1.0, 1.1, 1.2\n");
-    for lines in ["accept-version:2.1\nhost:h\n", "accept-version:1.2;1.1\n", "accept-version:1\n"]
-    {
+    let all = unsupported("1.0,1.1,1.2", "Supported versions are 1.0, 1.1, 1.2\n");
+    for offer in ["2.1", "2.0,2.1", "1.2;1.1", "1"] {
         for dialect in PRESETS {
-            assert_eq!(connect(&speaking(dialect), lines), Err(vec![all.clone()]), "{lines}");
+            assert_eq!(connect(&speaking(dialect), &format!("accept-version:{offer}\n")), all);
         }
     }
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2]));
-    let newer = refusal(VersionSet::of(&[V1_1, V1_2]), "Supported versions are 1.1, 1.2\n");
-    assert_eq!(connect(&config, "login:u\n"), Err(vec![newer]), "1.0 is not spoken here");
+    let newer = unsupported("1.1,1.2", "Supported versions are 1.1, 1.2\n");
+    assert_eq!(connect(&config, "login:guest\npasscode:guest\n"), newer, "a client of 1.0");
     assert_eq!(connect(&config, "accept-version:1.0,1.1\n"), Ok(V1_1));
 }
 
@@ -77,49 +82,22 @@ fn a_websocket_subprotocol_narrows_the_choice() {
 /// requirements C-021, W-005, W-013
 #[test]
 fn an_error_about_a_subprotocol_names_what_this_connection_can_speak_and_why() {
-    let agreed = |name: &str, can: &str| {
-        format!("subprotocol {name} was agreed, so this connection can only speak {can}")
-    };
-    for (subprotocol, accept, versions, body) in [
-        (
-            V1_0,
-            "accept-version:1.2\n",
-            "1.0",
-            format!("CONNECT offers STOMP 1.2; {}", agreed("v10.stomp", "1.0")),
-        ),
-        (
-            V1_2,
-            "accept-version:1.0,1.1\n",
-            "1.2",
-            format!("CONNECT offers STOMP 1.0,1.1; {}", agreed("v12.stomp", "1.2")),
-        ),
-        // Without the header it is 1.0 that a client offers.
-        (V1_1, "", "1.1", format!("CONNECT offers STOMP 1.0; {}", agreed("v11.stomp", "1.1"))),
-        (
-            V1_2,
-            "accept-version:3.0\n",
-            "1.2",
-            format!(
-                "CONNECT offers no STOMP version that is known here; {}",
-                agreed("v12.stomp", "1.2")
-            ),
-        ),
+    for (version, name, lines, offer) in [
+        (V1_0, "v10.stomp", "accept-version:1.2\n", "STOMP 1.2"),
+        (V1_2, "v12.stomp", "accept-version:1.0,1.1\n", "STOMP 1.0,1.1"),
+        (V1_1, "v11.stomp", "", "STOMP 1.0"),
+        (V1_2, "v12.stomp", "accept-version:3.0\n", "no STOMP version that is known here"),
     ] {
-        let mut broker = ServerEnd::new(ServerConfig::new().subprotocol(subprotocol));
-        broker.feed(format!("CONNECT\n{accept}host:h\n\n\0"));
-        broker.events();
-        let error = explained("", "unsupported version", &body);
-        let error = error.replacen("ERROR\n", &format!("ERROR\nversion:{versions}\n"), 1);
-        assert_eq!(broker.written(), [error], "{subprotocol} {accept}");
-        assert_eq!(broker.wrong, body, "a log says the same");
+        let why = format!("{name} was agreed, so this connection can only speak {version}");
+        let body = format!("CONNECT offers {offer}; subprotocol {why}");
+        let config = ServerConfig::new().subprotocol(version);
+        assert_eq!(connect(&config, lines), unsupported(version.as_str(), &body));
     }
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2])).subprotocol(V1_0);
-    let mut broker = ServerEnd::new(config);
-    broker.feed("CONNECT\naccept-version:1.0,1.2\nhost:h\n\n\0");
-    broker.events();
     let body = "CONNECT offers STOMP 1.0,1.2; subprotocol v10.stomp was agreed, which this server \
-                is not configured for";
-    assert_eq!(broker.written(), [explained("", "unsupported version", body)], "no version at all");
+        is not configured for";
+    let error = explained("", "unsupported version", body);
+    assert_eq!(connect(&config, "accept-version:1.0,1.2\n"), Err(error), "no version at all");
 }
 
 /// requirements C-006, C-009, C-036
@@ -137,20 +115,8 @@ fn the_application_sees_the_whole_connect() {
     assert_eq!(frame.login().as_deref(), Some("u"));
     assert_eq!(frame.passcode().as_deref(), Some("a:b\\n"), "never unescaped");
     assert_eq!(frame.headers().get("client-id").as_deref(), Some("c1"));
-    assert_eq!(frame.heart_beat(), HeartBeat { outgoing: 1000, incoming: 2000 });
+    assert_eq!(frame.heart_beat(), beats(1000, 2000));
     assert_eq!(server.version(), Some(V1_2), "to be shown before it is answered");
-}
-
-/// The CONNECT of a client with this passcode, read under that choice: its `passcode()`, and both
-/// readings.
-fn passcode(escapes: ConnectEscapes, version: Version, passcode: &str) -> [String; 3] {
-    let dialect = Dialect { connect_escapes: escapes, ..Dialect::default() };
-    let mut server = Server::<_, u64>::new(speaking(dialect), ms(0));
-    let head = format!("CONNECT\naccept-version:{version}\nhost:h\npasscode:{passcode}\n\n\0");
-    server.receive(head.as_bytes());
-    let Some(Event::Connect { frame, .. }) = server.poll_event(ms(0)) else { panic!("refused") };
-    let (literal, unescaped) = (frame.literal("passcode"), frame.unescaped("passcode"));
-    [frame.passcode(), literal, unescaped].map(|it| it.unwrap().into_owned())
 }
 
 /// requirement H-017
@@ -170,26 +136,20 @@ fn escapes_in_connect_are_read_by_choice_and_never_fatal() {
         (V1_2, "pa:ss", "pa:ss"),
         (V1_2, "", ""),
     ] {
-        let literal = passcode(ConnectEscapes::Literal, version, written);
-        assert_eq!(literal, [written, written, unescaped], "{version} {written}");
-        let chosen = passcode(ConnectEscapes::Unescape, version, written);
-        assert_eq!(chosen, [unescaped, written, unescaped], "{version} {written}");
+        let lines = ["host", "login", "passcode"].map(|it| format!("{it}:{written}\n")).concat();
+        for (escapes, read) in
+            [(ConnectEscapes::Literal, written), (ConnectEscapes::Unescape, unescaped)]
+        {
+            let it = frame_of(escapes, &format!("CONNECT\naccept-version:{version}\n{lines}\n\0"));
+            assert_eq!([it.host(), it.login(), it.passcode()].map(Option::unwrap), [read; 3]);
+            let ways = [it.literal("login"), it.headers().get("login"), it.unescaped("login")];
+            assert_eq!(ways.map(Option::unwrap), [written, written, unescaped], "{version}");
+            assert_eq!(it.unescaped("absent"), None);
+        }
     }
     for dialect in PRESETS {
         assert_eq!(dialect.connect_escapes, ConnectEscapes::Literal);
     }
-}
-
-#[test]
-fn a_login_and_a_host_are_read_as_the_passcode_is() {
-    let dialect = Dialect { connect_escapes: ConnectEscapes::Unescape, ..Dialect::default() };
-    let mut server = Server::<_, u64>::new(speaking(dialect), ms(0));
-    server.receive(b"STOMP\naccept-version:1.2\nhost:h\\c1\nlogin:u\\c2\nx:y\\c3\n\n\0");
-    let Some(Event::Connect { frame, .. }) = server.poll_event(ms(0)) else { panic!("refused") };
-    assert_eq!(frame.host().as_deref(), Some("h:1"));
-    assert_eq!(frame.login().as_deref(), Some("u:2"));
-    assert_eq!((frame.passcode(), frame.unescaped("passcode")), (None, None));
-    assert_eq!(frame.headers().get("x").as_deref(), Some("y\\c3"), "as it is");
 }
 
 /// requirements C-003, C-013, C-014, C-015
@@ -197,14 +157,12 @@ fn a_login_and_a_host_are_read_as_the_passcode_is() {
 fn connected_is_written_byte_by_byte() {
     let accept = ConnectResponse::new("s:1\\")
         .server("broker/1.0 (test)")
-        .heart_beat(HeartBeat { outgoing: 10_000, incoming: 0 })
+        .heart_beat(beats(10_000, 0))
         .header("user-name", "u:1");
     for (version, beats) in
         [(V1_0, ""), (V1_1, "heart-beat:10000,0\n"), (V1_2, "heart-beat:10000,0\n")]
     {
-        let mut broker = ServerEnd::new(ServerConfig::default());
-        broker.feed(format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0"));
-        assert_eq!(broker.events(), [format!("CONNECT {version}")]);
+        let mut broker = ServerEnd::answering(ServerConfig::new(), version, "");
         broker.accept(&accept);
         let connected = format!(
             "CONNECTED\nversion:{version}\nsession:s:1\\\nserver:broker/1.0 (test)\n{beats}\
@@ -217,27 +175,23 @@ fn connected_is_written_byte_by_byte() {
 
 #[test]
 fn what_connected_cannot_carry_is_refused_and_the_reply_comes_back() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("CONNECT\naccept-version:1.2\nhost:h\n\n\0");
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
+    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "");
     let mut responder = broker.connect.take().unwrap();
-    for (accept, owned) in [
-        (ConnectResponse::new("a\nb"), None),
-        (ConnectResponse::new("s").server("a\r"), None),
-        (ConnectResponse::new("s").header("a:b", "c"), None),
-        (ConnectResponse::new("s").header("", "c"), None),
-        (ConnectResponse::new("s").header("version", "1.1"), Some("version")),
-        (ConnectResponse::new("s").header("session", "t"), Some("session")),
-        (ConnectResponse::new("s").header("server", "t"), Some("server")),
-        (ConnectResponse::new("s").header("heart-beat", "1,1"), Some("heart-beat")),
-        (ConnectResponse::new("s").header("content-length", "5"), Some("content-length")),
-    ] {
+    let (command, version, accept) = (Command::Connected, V1_2, || ConnectResponse::new("s"));
+    let cannot = |name: &str| EncodeError::Unrepresentable { name: name.into(), command, version };
+    let unwritable = [
+        (ConnectResponse::new("a\nb"), cannot("session")),
+        (ConnectResponse::new("\0"), cannot("session")),
+        (accept().server("a\r"), cannot("server")),
+        (accept().header("a:b", "c"), cannot("a:b")),
+        (accept().header("", "c"), EncodeError::EmptyName),
+    ];
+    let unwritable = unwritable.map(|(accept, error)| (accept, UsageError::Encode(error)));
+    let owned = ["version", "session", "server", "heart-beat", "content-length"];
+    let owned = owned.map(|it| (accept().header(it, "1"), UsageError::OwnedHeader(it.into())));
+    for (accept, error) in unwritable.into_iter().chain(owned) {
         let refused = broker.server.accept(responder, &accept).unwrap_err();
-        match (&refused.error, owned) {
-            (UsageError::Encode(_), None) => {}
-            (UsageError::OwnedHeader(name), Some(owned)) => assert_eq!(*name, *owned),
-            other => panic!("{other:?}"),
-        }
+        assert_eq!(refused.error, error);
         responder = refused.value;
         assert_eq!(broker.written(), NOTHING);
     }
@@ -249,14 +203,14 @@ fn what_connected_cannot_carry_is_refused_and_the_reply_comes_back() {
 #[test]
 fn a_connect_with_a_body_is_one_of_1_0() {
     for version in [V1_1, V1_2] {
-        let mut broker = ServerEnd::new(ServerConfig::default());
-        broker.feed(format!("CONNECT\naccept-version:{version}\nhost:h\n\nbody\0"));
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnexpectedBody(Connect)) []"]);
-        assert_eq!(broker.written(), [broker.refusal("body on CONNECT")]);
+        let mut broker = ServerEnd::default();
+        broker.refuses(
+            format!("CONNECT\naccept-version:{version}\nhost:h\n\nbody\0"),
+            "UnexpectedBody(Connect)",
+            "body on CONNECT",
+        );
     }
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("CONNECT\nlogin: u\n\nbody\0");
-    let Some(Event::Connect { frame, .. }) = broker.event() else { panic!("no CONNECT") };
+    let frame = frame_of(ConnectEscapes::Literal, "CONNECT\nlogin: u\n\nbody\0");
     assert_eq!(frame.login().as_deref(), Some("u"), "padded as on 1.0");
     assert!(frame.as_frame().body().is_empty(), "dropped");
 }
@@ -264,9 +218,8 @@ fn a_connect_with_a_body_is_one_of_1_0() {
 /// requirements H-018, H-019
 #[test]
 fn blanks_before_a_value_are_data_from_1_1_on() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("CONNECT\naccept-version:1.1\nhost: h\nlogin: u\n\n\0");
-    let Some(Event::Connect { frame, .. }) = broker.event() else { panic!("no CONNECT") };
+    let frame =
+        frame_of(ConnectEscapes::Literal, "CONNECT\naccept-version:1.1\nhost: h\nlogin: u\n\n\0");
     assert_eq!(frame.host().as_deref(), Some(" h"));
     assert_eq!(frame.login().as_deref(), Some(" u"));
 }
@@ -275,9 +228,7 @@ fn blanks_before_a_value_are_data_from_1_1_on() {
 #[test]
 fn a_refused_login_is_an_error_that_any_version_reads_alike() {
     for version in [V1_0, V1_1, V1_2] {
-        let mut broker = ServerEnd::new(ServerConfig::default());
-        broker.feed(format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0"));
-        assert_eq!(broker.events(), [format!("CONNECT {version}")]);
+        let mut broker = ServerEnd::answering(ServerConfig::new(), version, "");
         let responder = broker.connect.take().unwrap();
         broker.server.fail(responder, &ErrorResponse::new("access refused: u\\v\nno"));
         assert_eq!(broker.events(), ["CLOSED Failed: access refused  u v no []"]);
@@ -287,42 +238,35 @@ fn a_refused_login_is_an_error_that_any_version_reads_alike() {
     }
 }
 
+/// The case: session and server are optional; ours always sends `session`, `server` only on request
 /// requirement C-031
 #[test]
 fn connect_has_no_receipt() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed("CONNECT\naccept-version:1.2\nhost:h\nreceipt:r\n\n\0");
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
+    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "receipt:r\n");
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
-    let mut broker = ServerEnd::new(speaking(Dialect::SPEC));
-    broker.feed("CONNECT\naccept-version:1.2\nreceipt:r\n\n\0");
-    broker.events();
+    let mut broker = ServerEnd::new(speaking(SPEC));
+    broker.hears("CONNECT\naccept-version:1.2\nreceipt:r\n\n\0");
     assert_eq!(broker.written(), [broker.refusal("missing host")]);
 }
 
 /// requirement HB-001
 #[test]
 fn a_heart_beat_that_is_no_pair_of_numbers_is_an_error() {
-    let values = [
-        "",
-        "5",
-        "10000",
-        "-1,0",
-        "1e3,0",
-        "0,0,0",
-        "0, 0, 0",
-        "1 0,0",
-        "a,b",
-        ",",
-        " , ",
-        "18446744073709551616,0",
-    ];
-    for (dialect, value) in PRESETS.iter().flat_map(|dialect| values.map(|it| (*dialect, it))) {
-        let mut broker = ServerEnd::new(speaking(dialect));
-        broker.feed(format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:{value}\n\n\0"));
-        let closed = r#"CLOSED Protocol(InvalidHeader { command: Connect, name: "heart-beat", line: 3 }) []"#;
-        assert_eq!(broker.events(), [closed], "{value}");
-        assert_eq!(broker.written(), [broker.refusal("invalid heart-beat")]);
+    let not_two = ["", "5", "5000", "10000", "0,0,0", "0, 0, 0", ",", " , "];
+    let no_numbers = ["-1,0", "1e3,0", "1 0,0", "a,b", "18446744073709551616,0"];
+    let of_real_clients = ["0:00:00.000000,0:00:00.000000", "'44444,10000'"];
+    for value in [&not_two[..], &no_numbers, &of_real_clients].concat() {
+        for dialect in PRESETS {
+            assert_invalid_heart_beat(dialect, value);
+        }
     }
+}
+
+pub(crate) fn assert_invalid_heart_beat(dialect: Dialect, value: &str) {
+    let frame = format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:{value}\n\n\0");
+    let error = r#"InvalidHeader { command: Connect, name: "heart-beat", line: 3 }"#;
+    let body =
+        "header line 3 (heart-beat) of CONNECT is not two numbers of milliseconds, as in 0,0";
+    assert_eq!(ServerEnd::new(speaking(dialect)).refuses(frame, error, "invalid heart-beat"), body);
 }

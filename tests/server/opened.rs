@@ -1,9 +1,6 @@
 //! Subscriptions that the broker opens of its own accord, for replies.
 
-use stomp_proto::server::{Delivery, Event, ServerConfig};
-use stomp_proto::{LimitExceeded, LimitKind, RequestError, UsageError};
-use stomp_test::server_end::{ServerEnd, limited};
-use stomp_test::{V1_0, V1_1, V1_2};
+use crate::prelude::*;
 
 #[test]
 fn a_message_comes_by_it_at_once_and_the_client_may_end_it() {
@@ -33,7 +30,7 @@ fn a_message_comes_by_it_at_once_and_the_client_may_end_it() {
 
 #[test]
 fn it_is_refused_where_no_message_can_come_by_it() {
-    let mut broker = ServerEnd::new(ServerConfig::default());
+    let mut broker = ServerEnd::default();
     assert_eq!(broker.server.open_subscription("r"), Err(RequestError::NotConnected));
 
     let mut broker = ServerEnd::connected(V1_0);

@@ -2,25 +2,18 @@
 
 use std::time::Instant;
 
-use bytes::Buf;
-use core::time::Duration;
-use stomp_proto::server::{Delivery, Event};
-use stomp_proto::{HeartBeat, HeartBeatTiming, Io, Server, ServerConfig};
-use stomp_test::server_end::{ServerEnd, limited};
-use stomp_test::{NOTHING, V1_2, receipt};
+use crate::prelude::*;
 
 const KIB: usize = 1024;
 
 /// A broker that has queued ten messages and the last RECEIPT.
 fn leaving() -> ServerEnd {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "auto");
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
     let delivery = Delivery::builder("/q").body(vec![b'x'; KIB]).build();
     for value in 0..10 {
         broker.try_deliver(0, &delivery, value).unwrap();
     }
-    broker.feed("DISCONNECT\nreceipt:77\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
+    assert_eq!(broker.hears("DISCONNECT\nreceipt:77\n\n\0"), ["DISCONNECT"]);
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     broker
@@ -59,16 +52,14 @@ fn a_client_that_stops_reading_has_its_time_from_then_on() {
 /// It has ended its stream, and what is queued is more than is allowed: no frame is read any more.
 #[test]
 fn a_client_that_has_left_and_reads_nothing_is_not_waited_for_for_ever() {
-    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = KIB), V1_2);
+    let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = KIB), V1_2);
     broker.subscribe("0", "client");
     let delivery = Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build();
     broker.try_deliver(0, &delivery, 1).unwrap();
     broker.feed("SEND\ndestination:/q\n\nlast\0");
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), NOTHING, "a RECEIPT would find no room");
+    assert_eq!(broker.hears_eof(), NOTHING, "a RECEIPT would find no room");
     assert_eq!(broker.deadline(), Some(5000));
-    broker.at(5000);
-    assert_eq!(broker.events(), ["SEND /q \"last\"", "CLOSED Lost [1]"]);
+    assert_eq!(broker.events_at(5000), ["SEND /q \"last\"", "CLOSED Lost [1]"]);
     assert!(broker.is_finished());
 }
 
@@ -78,31 +69,18 @@ fn what_a_silent_client_sent_is_delivered_before_it_is_convicted() {
     let mut broker = beating(ServerConfig::new());
     broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0");
     broker.at(1);
-    broker.at(2501);
-    let told = broker.events();
+    let told = broker.events_at(2501);
     assert_eq!(told, ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent []"]);
 }
 
 #[test]
 fn a_driver_that_overslept_may_read_first() {
     let mut broker = beating(ServerConfig::new());
-    broker.at(60_000);
-    assert_eq!(broker.events(), NOTHING, "its beats may lie in the socket");
+    assert_eq!(broker.events_at(60_000), NOTHING, "its beats may lie in the socket");
     assert_eq!(broker.deadline(), Some(60_100));
     broker.feed("\n");
-    broker.at(60_500);
-    assert_eq!(broker.events(), NOTHING);
-    broker.at(63_000);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
-}
-
-#[test]
-fn a_driver_that_overslept_and_has_nothing_to_read_waits_once() {
-    let mut broker = beating(ServerConfig::new());
-    broker.at(60_000);
-    assert_eq!(broker.events(), NOTHING);
-    broker.at(60_100);
-    assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
+    assert_eq!(broker.events_at(60_500), NOTHING);
+    assert_eq!(broker.events_at(63_000), ["CLOSED PeerSilent []"]);
 }
 
 /// `Duration::MAX` is a natural way to say "never", and more than a clock can add.
@@ -123,10 +101,8 @@ fn no_time_is_too_long_for_a_clock() {
     let Some(Event::Connect { responder, .. }) = server.poll_event(now) else {
         panic!("no CONNECT")
     };
-    let beats = HeartBeat { outgoing: u32::MAX, incoming: u32::MAX };
-    server
-        .accept(responder, &stomp_proto::server::ConnectResponse::new("s").heart_beat(beats))
-        .unwrap();
+    let beats = beats(u32::MAX, u32::MAX);
+    server.accept(responder, &ConnectResponse::new("s").heart_beat(beats)).unwrap();
     assert!(server.poll_event(now).is_none());
     let Io::Wait { deadline: Some(deadline), .. } = server.poll_io(now) else {
         panic!("heart-beats were agreed on")
@@ -138,14 +114,7 @@ fn no_time_is_too_long_for_a_clock() {
 
 /// A client that promised a byte a second.
 fn beating(config: ServerConfig) -> ServerEnd {
-    let mut broker = ServerEnd::new(config);
-    broker.feed("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,0\n\n\0");
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
-    let beats = HeartBeat { outgoing: 0, incoming: 1000 };
-    broker.accept(&stomp_proto::server::ConnectResponse::new("s1").heart_beat(beats));
-    assert_eq!(broker.events(), NOTHING);
-    broker.written();
-    broker
+    ServerEnd::beating(config, "1000,0", "0,1000")
 }
 
 /// Such a client, with a full outbox.
@@ -156,26 +125,16 @@ fn not_reading(set: impl FnOnce(ServerConfig) -> ServerConfig) -> ServerEnd {
     broker
 }
 
-/// Waits from deadline to deadline until there are events.
-fn next_events(broker: &mut ServerEnd) -> (u64, Vec<String>) {
-    loop {
-        let deadline = u64::try_from(broker.deadline().unwrap()).unwrap();
-        broker.at(deadline);
-        let told = broker.events();
-        if !told.is_empty() || deadline > 1_000_000 {
-            return (deadline, told);
-        }
-    }
-}
-
 #[test]
 fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout() {
     let mut broker = not_reading(|config| config);
     broker.feed("SEND\ndestination:/q\n\nlast\0");
     assert!(!broker.wants_read());
-    let (at, told) = next_events(&mut broker);
-    assert_eq!(told, ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
-    assert_eq!((at, broker.written(), broker.is_finished()), (60_000, vec![], true));
+    assert_eq!(broker.events_at(59_999), NOTHING);
+    // The reason stays, however often the driver asks.
+    broker.at(60_000);
+    assert_eq!(broker.events_at(60_001), ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
+    assert_eq!((broker.written(), broker.is_finished()), (vec![], true));
 }
 
 #[test]
@@ -187,7 +146,7 @@ fn each_byte_that_the_socket_takes_starts_the_write_timeout_anew() {
         broker.take(1);
         assert_eq!((broker.events(), broker.wants_read()), (vec![], false));
     }
-    assert_eq!(next_events(&mut broker).0, 67_000);
+    assert_eq!((broker.events_at(66_999).len(), broker.events_at(67_000).len()), (0, 2));
 }
 
 #[test]
@@ -195,8 +154,7 @@ fn a_client_that_takes_nothing_stays_while_its_heart_beats_are_read() {
     let mut broker = not_reading(|config| config);
     for second in 0..600 {
         broker.at(second * 1000);
-        broker.feed("\n");
-        assert_eq!((broker.events(), broker.wants_read()), (vec![], true));
+        assert_eq!((broker.hears("\n"), broker.wants_read()), (vec![], true));
     }
 }
 
@@ -205,9 +163,8 @@ fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
     broker.server.handle_write_failed();
     assert_eq!((broker.events(), broker.wants_read()), (vec![], true));
-    broker.ack(&messages[0]);
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
+    broker.feed(messages[0].ack());
+    assert_eq!(broker.hears_eof(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
     assert!(broker.is_finished());
 }
 
@@ -220,14 +177,4 @@ fn the_write_timeout_does_not_run_for_an_application_that_only_does_not_poll() {
         broker.at(at);
     }
     assert_eq!(broker.events(), ["SEND /q \"last\""]);
-}
-
-#[test]
-fn the_write_timeout_stays_the_reason_however_often_the_driver_asks() {
-    let mut broker = not_reading(|config| config);
-    broker.feed("SEND\ndestination:/q\n\nlast\0");
-    for at in [0, 60_000, 60_001] {
-        broker.at(at);
-    }
-    assert_eq!(broker.events(), ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
 }

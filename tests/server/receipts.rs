@@ -1,11 +1,8 @@
 //! RECEIPT: one for each request that asks, when it was carried out, with the client's own bytes.
 
-use stomp_proto::server::ErrorResponse;
-use stomp_proto::server::Responder;
-use stomp_test::server_end::{ServerEnd, error_for};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
+use crate::prelude::*;
 
-/// requirements B-020, RC-001, RC-002, RC-004
+/// requirements D-004, B-020, RC-001, RC-002, RC-004
 #[test]
 fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
     for version in [V1_0, V1_1, V1_2] {
@@ -14,61 +11,36 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
         broker.feed(format!("SEND\ndestination:/q\n{asks}\nx\0"));
         broker.feed(format!("SUBSCRIBE\nid:1\ndestination:/q\n{asks}\n\0"));
         broker.feed(format!("UNSUBSCRIBE\nid:1\n{asks}\n\0"));
-        broker.settle("ACK", &messages[0], asks);
-        broker.settle("NACK", &messages[1], asks);
+        broker.feed(messages[0].settle("ACK", asks));
+        broker.feed(messages[1].settle("NACK", asks));
         broker.feed("BEGIN\ntransaction:t\n\n\0");
         broker.feed(format!("COMMIT\ntransaction:t\n{asks}\n\0"));
-        broker.feed(format!("DISCONNECT\n{asks}\n\0"));
-        assert_eq!(broker.events().len(), 7);
+        assert_eq!(broker.hears(format!("DISCONNECT\n{asks}\n\0")).len(), 7);
         for _ in 0..7 {
-            assert_eq!(broker.written(), NOTHING);
-            broker.confirm();
-            assert_eq!(broker.written(), [receipt("r")]);
+            assert_eq!((broker.written(), broker.has_closed_write()), (vec![], false));
+            assert_eq!(broker.confirmed(), [receipt("r")]);
         }
     }
-}
-
-#[test]
-fn a_request_that_asks_for_none_is_confirmed_in_silence() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("SEND\ndestination:/q\n\nx\0BEGIN\ntransaction:t\n\n\0ABORT\ntransaction:t\n\n\0");
-    assert_eq!(broker.events(), ["SEND /q \"x\""]);
-    broker.confirm();
-    assert_eq!(broker.written(), NOTHING);
 }
 
 /// requirement B-021: the same bytes come back
 #[test]
 fn the_value_comes_back_as_it_was_written() {
-    let both = ["", "77", "a:b", " padded ", "ü", "with blanks"];
-    let escaped = ["a\\cb\\nc\\\\d", "\\c"];
-    for version in [V1_1, V1_2] {
-        for value in both.iter().chain(&escaped) {
-            let mut broker = ServerEnd::connected(version);
-            broker.feed(format!("BEGIN\ntransaction:t\nreceipt:{value}\n\n\0"));
-            assert_eq!(broker.events(), NOTHING);
-            assert_eq!(broker.written(), [receipt(value)], "{version}");
-        }
+    let assert_echo = |version, asked: &str, id: &str| {
+        let mut broker = ServerEnd::connected(version);
+        assert_eq!(broker.hears(format!("BEGIN\ntransaction:t\nreceipt:{asked}\n\n\0")), NOTHING);
+        assert_eq!(broker.written(), [receipt(id)], "{version}");
+    };
+    for id in ["", "77", "a:b", " padded ", "ü", "with blanks", "a\\cb\\nc\\\\d", "\\c"] {
+        assert_echo(V1_1, id, id);
+        assert_echo(V1_2, id, id);
     }
-    for value in ["a\\cb\\nc\\\\d", "a\\rb", "C:\\temp\\", "a\rb"] {
-        let mut broker = ServerEnd::connected(V1_0);
-        broker.feed(format!("BEGIN\ntransaction:t\nreceipt: {value}\n\n\0"));
-        assert_eq!(broker.events(), NOTHING);
-        assert_eq!(broker.written(), [receipt(value)], "literal, without the padding");
+    for id in ["a\\cb\\nc\\\\d", "a\\rb", "C:\\temp\\", "a\rb"] {
+        assert_echo(V1_0, &format!(" {id}"), id);
     }
-    let mut broker = ServerEnd::connected(V1_2);
-    broker
-        .feed("BEGIN\ntransaction:t\nreceipt:a\\rb\n\n\0BEGIN\ntransaction:u\nreceipt:c\r\n\r\n\0");
-    assert_eq!(broker.events(), NOTHING);
-    assert_eq!(broker.written(), [receipt("a\\rb"), receipt("c")]);
-}
-
-#[test]
-fn of_repeated_receipt_headers_the_first_counts() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("BEGIN\ntransaction:t\nreceipt:1\nreceipt:2\n\n\0");
-    assert_eq!(broker.events(), NOTHING);
-    assert_eq!(broker.written(), [receipt("1")]);
+    assert_echo(V1_2, "a\\rb", "a\\rb");
+    assert_echo(V1_2, "c\r", "c");
+    assert_echo(V1_2, "first\nreceipt:second", "first");
 }
 
 /// requirement RC-011
@@ -109,8 +81,7 @@ fn an_error_has_one_line_and_may_explain_in_a_body() {
         [(V1_0, "a:b\\c\u{e9}  d"), (V1_1, "a\\cb\\\\c\u{e9}  d"), (V1_2, "a\\cb\\\\c\u{e9}  d")]
     {
         let mut broker = ServerEnd::connected(version);
-        broker.feed("SEND\ndestination:/q\nreceipt:r\n\n\0");
-        assert_eq!(broker.events(), ["SEND /q \"\""]);
+        assert_eq!(broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0"), ["SEND /q \"\""]);
         let failure = ErrorResponse::new(" \ta:b\\c\u{e9}\r\nd").explanation("more\nof: it\0");
         broker.fail(&failure);
         let expected = format!(
@@ -119,18 +90,4 @@ fn an_error_has_one_line_and_may_explain_in_a_body() {
         );
         assert_eq!(broker.written(), [expected]);
     }
-}
-
-/// requirement D-004: a receipt of an earlier request may still be confirmed
-#[test]
-fn requests_before_disconnect_are_confirmed_before_it() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("SEND\ndestination:/q\nreceipt:s\n\n\0DISCONNECT\nreceipt:d\n\n\0");
-    assert_eq!(broker.events(), ["SEND /q \"\"", "DISCONNECT"]);
-    broker.confirm();
-    assert!(!broker.has_closed_write());
-    broker.confirm();
-    assert_eq!(broker.written(), [receipt("s"), receipt("d")]);
-    assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
-    assert!(broker.has_closed_write());
 }

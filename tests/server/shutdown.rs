@@ -1,9 +1,6 @@
 //! The end of a session: output first, then our end of the stream, then theirs, and silence.
 
-use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event, Responder, Server};
-use stomp_proto::{RequestError, ServerConfig};
-use stomp_test::server_end::{ServerEnd, error, limited, refused};
-use stomp_test::{NOTHING, V1_2, ms, receipt};
+use crate::prelude::*;
 
 fn failed() -> ServerEnd {
     let mut broker = ServerEnd::connected(V1_2);
@@ -11,28 +8,30 @@ fn failed() -> ServerEnd {
     broker
 }
 
+/// The case: ERROR lost because the close came first
+/// The case: ERROR without closing
 /// requirement ER-002
 #[test]
 fn error_leaves_before_the_stream_is_ended() {
-    let mut broker = failed();
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
+    broker.server.fail(None::<Responder>, &ErrorResponse::new("going down"));
+    assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended);
     assert!(!broker.has_closed_write());
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
-    assert!(!broker.has_closed_write(), "still to be written");
-    assert_eq!(broker.take(5), "ERROR");
-    assert!(!broker.has_closed_write(), "half of it is");
-    assert_eq!(broker.written(), ["\nmessage:going down\n\n\0"]);
+    for byte in error("going down").chars() {
+        assert!(!broker.has_closed_write() && !broker.is_finished());
+        assert_eq!(broker.take(1), byte.to_string());
+    }
     assert!(broker.has_closed_write() && !broker.is_finished());
     assert!(broker.wants_read(), "until the peer ends its stream");
-    broker.feed("SEND\ndestination:/q\n\nlate\0");
-    assert_eq!(broker.events(), NOTHING);
+    assert_eq!(broker.hears(SEND), NOTHING);
     broker.server.handle_eof();
     assert!(broker.is_finished() && !broker.wants_read());
 }
 
 #[test]
 fn a_peer_that_does_not_end_its_stream_has_its_time() {
-    let mut broker =
-        ServerEnd::connected_with(limited(|limits| limits.close_timeout = ms(700)), V1_2);
+    let mut broker = ServerEnd::connected_with(limited(|it| it.close_timeout = ms(700)), V1_2);
     broker.now = ms(100);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("x"));
     assert_eq!(broker.events(), ["CLOSED Failed: x []"]);
@@ -45,40 +44,27 @@ fn a_peer_that_does_not_end_its_stream_has_its_time() {
     assert_eq!(broker.deadline(), None);
 }
 
-#[test]
-fn a_peer_that_reads_nothing_has_no_longer() {
-    let mut broker = failed();
-    assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
-    broker.at(5000);
-    assert_eq!(broker.written(), NOTHING);
-    assert!(broker.is_finished());
-}
-
 /// There is no drain rule: the deadline is there as soon as the last event is.
 #[test]
 fn the_last_event_comes_with_its_deadline() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.now = ms(300);
-    broker.feed("ACK\nid:nope\n\n\0");
-    assert_eq!(broker.next_event().as_deref(), Some("CLOSED Protocol(UnknownDelivery) []"));
-    assert_eq!(broker.deadline(), Some(5300));
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.now = ms(300);
-    broker.feed("GET / HTTP/1.1\r\n");
-    assert_eq!(broker.next_event().as_deref(), Some("CLOSED Protocol(Foreign(Http)) []"));
-    assert_eq!(broker.deadline(), Some(5300));
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.at(10_000);
-    assert_eq!(broker.next_event().as_deref(), Some("CLOSED TimedOut []"));
-    assert_eq!(broker.deadline(), Some(15_000));
+    for (mut broker, bytes) in [
+        (ServerEnd::connected(V1_2), "ACK\nid:nope\n\n\0"),
+        (ServerEnd::default(), "GET / HTTP/1.1\r\n"),
+        (ServerEnd::new(limited(|it| it.connect_timeout = ms(300))), ""),
+    ] {
+        assert_eq!(broker.events_at(299), NOTHING);
+        broker.at(300);
+        broker.feed(bytes);
+        assert!(broker.next_event().unwrap().starts_with("CLOSED"));
+        assert_eq!(broker.deadline(), Some(5300));
+    }
 }
 
 #[test]
 fn an_end_that_the_peer_made_needs_only_what_is_to_be_written() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["CLOSED Eof []"]);
+    assert_eq!(broker.hears_eof(), ["CLOSED Eof []"]);
     assert!(!broker.is_finished(), "the receipt is still to be written");
     assert_eq!(broker.written(), [receipt("b")]);
     assert!(broker.is_finished() && broker.has_closed_write());
@@ -88,15 +74,14 @@ fn an_end_that_the_peer_made_needs_only_what_is_to_be_written() {
 #[test]
 fn disconnect_ends_the_session_when_it_is_confirmed() {
     for (line, written) in [("", vec![]), ("receipt:77\n", vec![receipt("77")])] {
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.subscribe("0", "client");
-        let delivery = Delivery::builder("/q").body("x").build();
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
+        let delivery = plain();
         broker.try_deliver(0, &delivery, 1).unwrap();
         broker.feed(format!("SEND\ndestination:/q\n\nx\0DISCONNECT\n{line}\n\0SEND\n"));
         assert_eq!(broker.events(), ["SEND /q \"x\"", "DISCONNECT"]);
         broker.confirm();
         assert!(!broker.has_closed_write());
-        assert_eq!(refused(broker.try_deliver(0, &delivery, 2), 2), RequestError::Ended);
+        assert_eq!(broker.cannot_deliver(0, &delivery), RequestError::Ended);
         broker.confirm();
         assert_eq!(broker.events(), ["CLOSED Disconnected [1]"]);
         let mut all = broker.written();
@@ -107,50 +92,14 @@ fn disconnect_ends_the_session_when_it_is_confirmed() {
 }
 
 #[test]
-fn a_disconnect_may_fail() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("DISCONNECT\nreceipt:d\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
-    broker.fail(&ErrorResponse::new("work was lost"));
-    assert_eq!(broker.events(), ["CLOSED Failed: work was lost []"]);
-    assert_eq!(broker.written(), ["ERROR\nreceipt-id:d\nmessage:work was lost\n\n\0"]);
-}
-
-/// requirement F-026
-#[test]
-fn a_stream_that_ends_inside_a_frame_is_no_clean_end() {
-    for (bytes, offset, position) in [
-        ("SEND\ndestination:/q\n\nhal", 24, "Body { byte: 4 }"),
-        ("SEN", 3, "CommandLine { byte: 4 }"),
-        ("SEND\ndestination:/q\r\n", 21, "HeaderLine { line: 2, name: None, byte: 1 }"),
-    ] {
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.feed(bytes);
-        broker.server.handle_eof();
-        let connect = "CONNECT\naccept-version:1.2\nhost:h\n\n\0".len();
-        let offset = connect + offset;
-        let truncated =
-            format!("DecodeError {{ kind: Truncated, offset: {offset}, position: {position} }}");
-        assert_eq!(broker.events(), [format!("CLOSED Protocol(Decode({truncated})) []")]);
-        assert_eq!(broker.written(), [broker.refusal("malformed frame")], "it may still read");
-    }
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed("\n\n\r");
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["CLOSED Eof []"], "line ends are no frame");
-}
-
-#[test]
 fn a_dead_transport_takes_all_output_with_it() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client");
-    broker.try_deliver(0, &Delivery::builder("/q").body("x").build(), 1).unwrap();
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
+    broker.try_deliver(0, &plain(), 1).unwrap();
     broker.feed("SEND\ndestination:/q\nreceipt:r\n\nx\0BEGIN\ntransaction:t\nreceipt:b\n\n\0");
     broker.server.handle_lost();
     assert_eq!(broker.written(), NOTHING);
     assert_eq!(broker.next_event().as_deref(), Some("SEND /q \"x\""), "what came before counts");
-    broker.confirm();
-    assert_eq!(broker.written(), NOTHING, "the peer is gone");
+    assert_eq!(broker.confirmed(), NOTHING, "the peer is gone");
     assert_eq!(broker.events(), ["CLOSED Lost [1]"]);
     assert!(broker.is_finished() && !broker.has_closed_write());
     assert_eq!(broker.written(), NOTHING);
@@ -163,19 +112,16 @@ fn the_first_end_counts() {
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
     let mut broker = failed();
     broker.server.handle_eof();
-    broker.at(1_000_000);
-    assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
+    assert_eq!(broker.events_at(1_000_000), ["CLOSED Failed: going down []"]);
     let mut broker = ServerEnd::connected(V1_2);
     broker.server.handle_eof();
     broker.server.handle_lost();
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["CLOSED Lost []"]);
+    assert_eq!(broker.hears_eof(), ["CLOSED Lost []"]);
 }
 
 #[test]
 fn closed_comes_once_and_then_there_is_silence() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client");
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("going down"));
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
     assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
@@ -202,8 +148,7 @@ fn closed_lists_what_is_open_in_the_order_of_the_deliveries() {
     let first: Vec<_> = [(0, 1), (1, 2), (2, 3), (1, 4), (0, 5)]
         .map(|(of, value)| broker.deliver(of, value))
         .into();
-    broker.ack(&first[0]);
-    assert_eq!(broker.events(), ["ACK #0 [1]"]);
+    assert_eq!(broker.hears(first[0].ack()), ["ACK #0 [1]"]);
     broker.unsubscribe("a");
     broker.deliver(0, 6);
     broker.feed("ACK\nid:nope\n\n\0");
@@ -224,48 +169,24 @@ fn what_is_shown_is_how_things_stand() {
     assert_eq!(format!("{accept:?}"), shown);
 }
 
-/// requirement C-009
-#[test]
-fn no_credential_is_ever_shown() {
-    let connect = "CONNECT\naccept-version:9\nlogin:u\npasscode:hush1\nAuthorization:hush2\n\n\0";
-    let mut broker = ServerEnd::new(ServerConfig::default());
-    broker.feed(connect);
-    assert!(!format!("{:?}", broker.server).contains("hush"), "{:?}", broker.server);
-    let event = broker.event().unwrap();
-    assert!(!format!("{event:?}").contains("hush"), "{event:?}");
-    let written = broker.written();
-    assert!(!written[0].contains("hush"), "{written:?}");
-
-    let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
-    server.receive(connect.replace(":9", ":1.2").as_bytes());
-    let event = server.poll_event(ms(0)).unwrap();
-    let shown = format!("{event:?} {server:?}");
-    assert!(shown.contains(r#""passcode": "…""#) && !shown.contains("hush"), "{shown}");
-    let Event::Connect { frame, .. } = event else { panic!("no CONNECT") };
-    assert_eq!(frame.passcode().as_deref(), Some("hush1"), "only the application reads it");
-    // Half a CONNECT, in the inbox.
-    let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
-    server.receive(b"CONNECT\npasscode:hush");
-    assert!(server.poll_event(ms(0)).is_none());
-    assert!(!format!("{server:?}").contains("hush"), "{server:?}");
-}
-
 #[test]
 fn a_client_that_has_ended_its_stream_gets_late_answers() {
-    let mut broker = ServerEnd::new(ServerConfig::new());
+    let mut broker = ServerEnd::default();
     broker
         .feed("CONNECT\naccept-version:1.2\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:1\n\n\0");
     broker.feed("BEGIN\ntransaction:t\nreceipt:0\n\n\0SEND\ndestination:/q\nreceipt:2\n\nx\0");
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["CONNECT 1.2"]);
+    assert_eq!(broker.hears_eof(), ["CONNECT 1.2"]);
     broker.at(1000);
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.deadline(), Some(1000), "the driver is told to poll");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", r#"SEND /q "x""#]);
     broker.confirm();
     assert_eq!(broker.events(), NOTHING);
-    let late = broker.try_deliver(0, &Delivery::builder("/q").build(), 1);
-    assert_eq!(refused(late, 1), RequestError::Ended, "it would count as consumed");
+    assert_eq!(
+        broker.cannot_deliver(0, &Delivery::builder("/q").build()),
+        RequestError::Ended,
+        "it would count as consumed"
+    );
     broker.confirm();
     assert_eq!(broker.deadline(), Some(1000));
     assert_eq!(broker.events(), ["CLOSED Eof []"]);
@@ -275,16 +196,14 @@ fn a_client_that_has_ended_its_stream_gets_late_answers() {
 #[test]
 fn answers_behind_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
     for (mut broker, frame, closed) in [
-        (ServerEnd::new(ServerConfig::new()), "CONNECT\n\n\0", "CLOSED Eof []"),
+        (ServerEnd::default(), "CONNECT\n\n\0", "CLOSED Eof []"),
         (ServerEnd::connected(V1_2), "SEND\ndestination:/q\nreceipt:r\n\n\0", "CLOSED Eof []"),
         (ServerEnd::connected(V1_2), "DISCONNECT\nreceipt:r\n\n\0", "CLOSED Disconnected []"),
     ] {
         broker.feed(frame);
-        broker.server.handle_eof();
-        assert_eq!(broker.events().len(), 1);
+        assert_eq!(broker.hears_eof().len(), 1);
         assert_eq!(broker.deadline(), Some(5000));
-        broker.at(5000);
-        assert_eq!(broker.events(), [closed]);
+        assert_eq!(broker.events_at(5000), [closed]);
         assert_eq!(broker.written(), NOTHING);
     }
 }
@@ -294,8 +213,7 @@ fn a_write_that_fails_behind_the_end_of_the_stream_does_not_change_the_reason() 
     for (last, reason) in [("SEND\ndestination:/q", "Eof"), ("DISCONNECT", "Disconnected")] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(format!("SEND\ndestination:/q\nreceipt:1\n\n\0{last}\nreceipt:2\n\n\0"));
-        broker.server.handle_eof();
-        assert_eq!(broker.events().len(), 2);
+        assert_eq!(broker.hears_eof().len(), 2);
         broker.confirm();
         broker.server.handle_write_failed();
         assert_eq!(broker.events(), [format!("CLOSED {reason} []")]);

@@ -1,10 +1,6 @@
 //! BEGIN, COMMIT, ABORT: what is held, handed over as one, or given back.
 
-use stomp_proto::server::{ErrorResponse, Event, TransactionOperation};
-use stomp_test::server_end::{ServerEnd, error_for};
-use stomp_test::{NOTHING, V1_0, V1_1, V1_2, receipt};
-
-use crate::errors::assert_refusal;
+use crate::prelude::*;
 
 const BEGIN: &str = "BEGIN\ntransaction:t\n\n\0";
 const COMMIT: &str = "COMMIT\ntransaction:t\nreceipt:c\n\n\0";
@@ -18,8 +14,8 @@ fn commit_hands_the_frames_over_as_one_in_their_order() {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
         broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
         broker.feed("SEND\ndestination:/a\ntransaction:t\nreceipt:s1\n\none\0");
-        broker.settle("ACK", &messages[1], "transaction:t\nreceipt:s2\n");
-        broker.settle("NACK", &messages[2], "transaction:t\nreceipt:s3\n");
+        broker.feed(messages[1].settle("ACK", "transaction:t\nreceipt:s2\n"));
+        broker.feed(messages[2].settle("NACK", "transaction:t\nreceipt:s3\n"));
         broker.feed("SEND\ndestination:/b\ntransaction:t\nreceipt:s4\n\ntwo\0");
         assert_eq!(broker.events(), NOTHING, "{version}");
         let receipts = ["b", "s1", "s2", "s3", "s4"].map(receipt);
@@ -30,8 +26,7 @@ fn commit_hands_the_frames_over_as_one_in_their_order() {
         assert_eq!(broker.events(), [commit]);
         assert_eq!(broker.server.unacknowledged(), 0);
         assert_eq!(broker.written(), NOTHING, "its receipt waits for its effect");
-        broker.confirm();
-        assert_eq!(broker.written(), [receipt("c")]);
+        assert_eq!(broker.confirmed(), [receipt("c")]);
     }
 }
 
@@ -57,11 +52,10 @@ fn abort_drops_the_sends_and_gives_the_deliveries_back() {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
-        broker.settle("ACK", &messages[0], IN_T);
-        broker.feed(ABORT);
-        assert_eq!(broker.events(), NOTHING, "the application never sees it");
+        broker.feed(messages[0].settle("ACK", IN_T));
+        assert_eq!(broker.hears(ABORT), NOTHING, "the application never sees it");
         assert_eq!(broker.written(), [receipt("a")]);
-        broker.ack(&messages[1]);
+        broker.feed(messages[1].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: both are open again");
     }
 }
@@ -72,15 +66,11 @@ fn what_a_transaction_settles_is_settled_by_nothing_else() {
     for version in [V1_0, V1_1, V1_2] {
         for command in ["ACK", "NACK"] {
             for lines in ["", "transaction:u\n"] {
-                let mut broker = ServerEnd::connected(version);
-                broker.subscribe("0", "client-individual");
+                let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
                 let message = broker.deliver(0, 1);
                 broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
-                broker.settle("ACK", &message, IN_T);
-                assert_eq!(broker.events(), NOTHING);
-                broker.settle(command, &message, &format!("{lines}receipt:r\n"));
-                assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) [1]"]);
-                assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "unknown ack id");
+                assert_eq!(broker.hears(message.settle("ACK", IN_T)), NOTHING);
+                broker.refuses_ack(message.settle(command, &format!("{lines}receipt:r\n")));
             }
         }
     }
@@ -90,15 +80,12 @@ fn what_a_transaction_settles_is_settled_by_nothing_else() {
 fn a_cumulative_ack_passes_over_what_a_transaction_holds() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 5);
     broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
-    broker.settle("ACK", &messages[1], IN_T);
-    broker.settle("NACK", &messages[2], "transaction:u\n");
-    broker.ack(&messages[3]);
-    assert_eq!(broker.events(), ["ACK #0 [4]"]);
+    broker.feed(messages[1].settle("ACK", IN_T));
+    broker.feed(messages[2].settle("NACK", "transaction:u\n"));
+    assert_eq!(broker.hears(messages[3].ack()), ["ACK #0 [4]"]);
     broker.feed("ABORT\ntransaction:u\n\n\0");
-    broker.ack(&messages[4]);
-    assert_eq!(broker.events(), ["ACK #0 [3, 5]"], "not 1 and 2");
-    broker.feed(COMMIT);
-    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1, 2]"]);
+    assert_eq!(broker.hears(messages[4].ack()), ["ACK #0 [3, 5]"], "not 1 and 2");
+    assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [1, 2]"]);
 }
 
 #[test]
@@ -106,25 +93,15 @@ fn what_is_given_back_is_in_the_order_of_delivery_again() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 6);
         broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
-        broker.settle("ACK", &messages[0], IN_T);
-        broker.settle("ACK", &messages[1], "transaction:u\n");
-        broker.settle("ACK", &messages[3], IN_T);
-        broker.settle("ACK", &messages[4], "transaction:u\n");
-        broker.feed("ABORT\ntransaction:u\n\n\0ABORT\ntransaction:t\n\n\0");
-        assert_eq!(broker.events(), NOTHING);
-        broker.ack(&messages[2]);
-        broker.ack(&messages[5]);
+        broker.feed(messages[0].settle("ACK", IN_T));
+        broker.feed(messages[1].settle("ACK", "transaction:u\n"));
+        broker.feed(messages[3].settle("ACK", IN_T));
+        broker.feed(messages[4].settle("ACK", "transaction:u\n"));
+        assert_eq!(broker.hears("ABORT\ntransaction:u\n\n\0ABORT\ntransaction:t\n\n\0"), NOTHING);
+        broker.feed(messages[2].ack());
+        broker.feed(messages[5].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2, 3]", "ACK #0 [4, 5, 6]"], "{version}");
     }
-}
-
-#[test]
-fn the_application_is_given_back_what_was_delivered_in_order() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
-    broker.feed(BEGIN);
-    broker.settle("ACK", &messages[0], IN_T);
-    broker.feed("ABORT\ntransaction:t\n\n\0");
-    assert_eq!(broker.release(0), [1, 2, 3]);
 }
 
 /// requirement U-008
@@ -132,67 +109,36 @@ fn the_application_is_given_back_what_was_delivered_in_order() {
 fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
     broker.feed(BEGIN);
-    broker.settle("ACK", &messages[1], IN_T);
-    assert_eq!(broker.events(), NOTHING);
+    assert_eq!(broker.hears(messages[1].settle("ACK", IN_T)), NOTHING);
     assert_eq!(broker.release(0), [1, 3], "all but that which the transaction settles");
     broker.unsubscribe("0");
-    broker.feed(COMMIT);
-    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [2]"]);
+    assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [2]"]);
     assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
 }
 
-#[test]
-fn an_aborted_settlement_of_an_ended_subscription_is_open_again() {
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.subscribe("0", "client-individual");
-    let message = broker.deliver(0, 1);
-    broker.feed(BEGIN);
-    broker.settle("ACK", &message, IN_T);
-    broker.unsubscribe("0");
-    broker.feed(ABORT);
-    broker.ack(&message);
-    assert_eq!(broker.events(), ["ACK #0 [1]"]);
-}
-
+/// The case: unknown transaction
 /// requirements T-001, T-006, T-007, S-007
 #[test]
 fn a_frame_names_a_transaction_that_is_open() {
-    for version in [V1_0, V1_1, V1_2] {
-        for (frame, command) in [
-            ("BEGIN\nreceipt:r\n\n\0", "Begin"),
-            ("COMMIT\nreceipt:r\n\n\0", "Commit"),
-            ("ABORT\nreceipt:r\n\n\0", "Abort"),
-        ] {
-            let mut broker = ServerEnd::connected(version);
-            broker.feed(frame);
-            let missing = format!("MissingHeader {{ command: {command}, name: \"transaction\" }}");
-            assert_eq!(broker.events(), [format!("CLOSED Protocol({missing}) []")]);
-            assert_eq!(broker.written(), [broker.refusal_for("r", "missing transaction")]);
-        }
+    for version in Version::ALL {
+        let open = || ServerEnd::with_open(version, "client", 2);
+        let (_, messages) = open();
         for frame in [
             "COMMIT\ntransaction:u\n\n\0",
             "ABORT\ntransaction:u\n\n\0",
             "SEND\ndestination:/q\ntransaction:u\n\nx\0",
             "SEND\ndestination:/q\ntransaction:\n\nx\0",
+            &messages[1].settle("ACK", "transaction:u\nreceipt:r\n"),
+            // Also what would settle nothing.
+            &messages[0].settle("ACK", "transaction:u\n"),
         ] {
-            let mut broker = ServerEnd::connected(version);
-            broker.feed(BEGIN);
-            broker.feed(frame);
-            assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) []"], "{frame}");
-            assert_refusal(&broker.written(), &broker, "", "no such transaction");
+            let (mut broker, _) = open();
+            assert_eq!(broker.hears(messages[0].ack() + BEGIN), ["ACK #0 [1]"]);
+            broker.refuses(frame, "UnknownTransaction", "no such transaction");
         }
-        let mut broker = ServerEnd::connected(version);
-        broker.subscribe("0", "client");
-        let message = broker.deliver(0, 1);
-        broker.settle("ACK", &message, "transaction:u\nreceipt:r\n");
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) [1]"]);
-        assert_refusal(&broker.written(), &broker, "receipt-id:r\n", "no such transaction");
-        // Also what would settle nothing.
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 1);
-        broker.ack(&messages[0]);
-        assert_eq!(broker.events(), ["ACK #0 [1]"]);
-        broker.settle("ACK", &messages[0], "transaction:u\n");
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnknownTransaction) []"]);
+        for command in ["BEGIN", "COMMIT", "ABORT"] {
+            open().0.misses(format!("{command}\nreceipt:r\n\n\0"), "transaction");
+        }
     }
 }
 
@@ -203,12 +149,13 @@ fn a_name_is_taken_while_the_transaction_is_open_and_free_afterwards() {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(BEGIN);
         broker.feed(end);
-        broker.feed(BEGIN);
-        assert_eq!(broker.events(), told);
+        assert_eq!(broker.hears(BEGIN), told);
         broker.written();
-        broker.feed("BEGIN\ntransaction:t\nreceipt:r\n\n\0");
-        assert_eq!(broker.events(), ["CLOSED Protocol(DuplicateTransaction) []"]);
-        assert_eq!(broker.written(), [broker.refusal_for("r", "transaction was begun already")]);
+        broker.refuses(
+            "BEGIN\ntransaction:t\nreceipt:r\n\n\0",
+            "DuplicateTransaction",
+            "transaction was begun already",
+        );
     }
 }
 
@@ -217,16 +164,14 @@ fn a_name_is_taken_while_the_transaction_is_open_and_free_afterwards() {
 fn a_frame_inside_is_checked_at_once() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(BEGIN);
-    broker.feed("SEND\ntransaction:t\nreceipt:r\n\nx\0");
-    let closed = r#"CLOSED Protocol(MissingHeader { command: Send, name: "destination" }) []"#;
-    assert_eq!(broker.events(), [closed]);
-    assert_eq!(broker.written(), [broker.refusal_for("r", "missing destination")]);
+    broker.misses("SEND\ntransaction:t\nreceipt:r\n\nx\0", "destination");
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(BEGIN);
     broker.feed("ACK\nid:nope\ntransaction:t\n\n\0");
     assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
+/// The case: client call order under pipelining
 #[test]
 fn transactions_side_by_side_hold_their_own() {
     let mut broker = ServerEnd::connected(V1_2);
@@ -251,25 +196,21 @@ fn every_end_of_the_session_gives_back_what_was_tentative() {
         let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
-        broker.settle("ACK", &messages[0], IN_T);
-        assert_eq!(broker.events(), NOTHING);
+        assert_eq!(broker.hears(messages[0].settle("ACK", IN_T)), NOTHING);
         broker
     };
     let mut broker = begun();
-    broker.feed("DISCONNECT\nreceipt:d\n\n\0");
-    assert_eq!(broker.events(), ["DISCONNECT"]);
+    assert_eq!(broker.hears("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     assert_eq!(broker.release(0), [1, 2], "aborted, and open again");
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     assert_eq!(broker.written(), [receipt("d")]);
 
     let mut broker = begun();
-    broker.server.handle_eof();
-    assert_eq!(broker.events(), ["CLOSED Eof [1, 2]"]);
+    assert_eq!(broker.hears_eof(), ["CLOSED Eof [1, 2]"]);
 
     let mut broker = begun();
-    broker.feed(COMMIT);
-    assert_eq!(broker.events(), [r#"COMMIT t: SEND /a "one", ACK #0 [1]"#]);
+    assert_eq!(broker.hears(COMMIT), [r#"COMMIT t: SEND /a "one", ACK #0 [1]"#]);
     broker.fail(&ErrorResponse::new("disk full"));
     assert_eq!(
         broker.events(),
@@ -285,10 +226,9 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
         broker.feed(BEGIN);
         for message in [1, 0, 1] {
-            broker.settle("ACK", &messages[message], "transaction:t\nreceipt:r\n");
+            broker.feed(messages[message].settle("ACK", "transaction:t\nreceipt:r\n"));
         }
-        broker.feed(COMMIT);
-        assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
+        assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
         assert_eq!(broker.written(), ["r"; 3].map(receipt));
     }
 }
@@ -298,16 +238,14 @@ fn release_after_unsubscribe_also_gives_what_a_transaction_holds() {
     for (end, told) in [(ABORT, &[][..]), (COMMIT, &["COMMIT t: "])] {
         let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
         broker.feed(BEGIN);
-        broker.settle("ACK", &messages[1], IN_T);
+        broker.feed(messages[1].settle("ACK", IN_T));
         broker.unsubscribe("0");
         assert_eq!(broker.release(0), [1, 2, 3]);
         // They take the places of the old subscription and its deliveries.
         broker.subscribe("0", "client");
         let new = [4, 5, 6].map(|value| broker.deliver(1, value));
-        broker.feed(end);
-        assert_eq!(broker.events(), told);
-        broker.ack(&new[2]);
-        assert_eq!(broker.events(), ["ACK #1 [4, 5, 6]"]);
+        assert_eq!(broker.hears(end), told);
+        assert_eq!(broker.hears(new[2].ack()), ["ACK #1 [4, 5, 6]"]);
         assert_eq!(broker.server.unacknowledged(), 0);
     }
 }

@@ -3,22 +3,17 @@
 //!
 //! One thread and one loop of timers drive all sessions; the allocator counts what they hold.
 
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
-    reason = "the helpers are part of the tests: what they do not expect fails the test"
-)]
+#![cfg(test)]
 
 extern crate alloc;
 
-mod app;
 mod broker;
 #[expect(dead_code, reason = "what is held is of interest here, not every allocation")]
 #[path = "../allocations/counting.rs"]
 mod counting;
 mod pair;
 mod plan;
+mod work;
 mod world;
 
 use core::time::Duration;

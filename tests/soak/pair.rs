@@ -10,9 +10,9 @@ use stomp_test::pace::Pace;
 use stomp_test::pipe::{Chunking, Cut, Pipe};
 use stomp_test::rng::Rng;
 
-use crate::app::ClientApp;
 use crate::broker::{Broker, Counts};
 use crate::plan::Plan;
+use crate::work::Work;
 use crate::{Client, Server};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -27,7 +27,7 @@ pub(crate) struct Pair {
     client_driver: Driver,
     pub(crate) server: Server,
     server_driver: Driver,
-    pub(crate) app: ClientApp,
+    pub(crate) work: Work,
     pub(crate) broker: Broker,
     /// From the client to the server.
     pub(crate) up: Pipe,
@@ -53,7 +53,7 @@ impl Pair {
         let client = Client::new(config(&plan), now).expect("a sound configuration");
         let server = Server::new(server_config(&plan), now);
         let [up, down] = pipes(&plan, &mut rng);
-        let (broker, app) = (Broker::new(&plan), ClientApp::new(&plan));
+        let (broker, work) = (Broker::new(&plan), Work::new(&plan));
         // All have their first messages in the first minutes.
         let happens = now + Duration::from_millis(1000 + rng.below(600_000));
         Self {
@@ -63,7 +63,7 @@ impl Pair {
             client_driver: Driver::NEW,
             server,
             server_driver: Driver::NEW,
-            app,
+            work,
             broker,
             up,
             down,
@@ -84,16 +84,16 @@ impl Pair {
         }
         if self.paused_until.is_some_and(|at| at <= now) {
             self.paused_until = None;
-            self.app.is_paused = false;
+            self.work.is_paused = false;
         }
-        if self.app.flush_at.is_some_and(|at| at <= now) {
-            self.app.flush(&mut self.client);
+        if self.work.flush_at.is_some_and(|at| at <= now) {
+            self.work.flush(&mut self.client);
         }
         if self.happens <= now {
             self.happen(now);
         }
         while self.turn_of_client(now) | self.turn_of_server(now) {}
-        let is_over = self.app.closed.is_some() && self.broker.app.closed.is_some();
+        let is_over = self.work.app.closed.is_some() && self.broker.app.closed.is_some();
         if is_over && self.reconnect_at.is_none() {
             self.ended += 1;
             self.reconnect_at = Some(now + Duration::from_millis(1 + self.rng.below(5000)));
@@ -107,19 +107,19 @@ impl Pair {
         let up = self.up.next_arrival().filter(|_| self.server_driver.wants_read());
         let down = self.down.next_arrival().filter(|_| self.client_driver.wants_read());
         let deadlines = [self.client_driver.deadline(), self.server_driver.deadline()];
-        let own = [self.paused_until, self.reconnect_at, self.app.flush_at];
+        let own = [self.paused_until, self.reconnect_at, self.work.flush_at];
         let others = [up, down].into_iter().chain(deadlines).chain(own);
         others.flatten().fold(self.happens, Duration::min)
     }
 
     fn turn_of_client(&mut self, now: Duration) -> bool {
-        let (was_connected, was_closed) = (self.app.is_connected, self.app.closed.is_some());
-        let Self { client, client_driver, app, up, down, .. } = self;
-        let is_busy = turn(client, client_driver, app, down, up, now);
-        if let Some(reason) = self.app.closed.clone().filter(|_| !was_closed) {
+        let (was_connected, was_closed) = (self.work.is_connected, self.work.app.closed.is_some());
+        let Self { client, client_driver, work, up, down, .. } = self;
+        let is_busy = turn(client, client_driver, work, down, up, now);
+        if let Some(reason) = self.work.app.closed.clone().filter(|_| !was_closed) {
             self.check_end_of_client(&reason, now);
         }
-        if self.app.is_connected && !was_connected {
+        if self.work.is_connected && !was_connected {
             let interval = self.client.heart_beat().outgoing;
             self.up.pace = interval.map(|interval| Pace::new(interval, now));
         }
@@ -131,7 +131,7 @@ impl Pair {
         let Self { server, server_driver, broker, up, down, .. } = self;
         let is_busy = turn(server, server_driver, broker, up, down, now);
         for number in self.broker.count() {
-            assert!(self.app.has_settled(number), "nobody settled {number}");
+            assert!(self.work.has_settled(number), "nobody settled {number}");
         }
         if self.broker.app.client.take().is_some() {
             let interval = self.server.heart_beat().outgoing;
@@ -155,7 +155,7 @@ impl Pair {
             self.silence_ends += 1;
         }
         for row in [0, 1] {
-            let first = self.app.first_not_written(&self.client, row).unwrap_or(u64::MAX);
+            let first = self.work.not_written[row].take().unwrap_or(u64::MAX);
             assert!(first > self.broker.highest[row], "{first} arrived but was not written");
         }
         self.up.pace = None;
@@ -165,20 +165,20 @@ impl Pair {
 
     fn happen(&mut self, now: Duration) {
         self.happens = self.later(now);
-        if !self.app.is_connected || self.paused_until.is_some() {
+        if !self.work.is_connected || self.paused_until.is_some() {
             return;
         }
-        self.app.send(&mut self.client);
+        self.work.send(&mut self.client);
         match self.rng.below(8) {
             _ if self.plan.renews => (0..9).for_each(|of| {
-                self.app.renew(&mut self.client, of % 3);
+                self.work.renew(&mut self.client, of % 3);
             }),
             1..=3 if self.plan.is_slow => {
                 for _ in 0..8 {
-                    self.app.send(&mut self.client);
+                    self.work.send(&mut self.client);
                 }
                 self.paused_until = Some(now + Duration::from_secs(10 + self.rng.below(110)));
-                self.app.is_paused = true;
+                self.work.is_paused = true;
             }
             4..=7 if self.plan.is_flaky => self.lose(now),
             _ => {}
@@ -206,14 +206,14 @@ impl Pair {
         // Some of it has left, and some of it has come.
         self.turn_of_client(now);
         match self.rng.below(4) {
-            0 => self.app.leave(&mut self.client, now),
+            0 => self.work.leave(&mut self.client, now),
             1 | 3 if self.plan.may_fall_silent => {
                 self.is_silenced = true;
                 self.up.fall_silent();
                 self.down.fall_silent();
             }
             2 => {
-                self.app.send(&mut self.client);
+                self.work.send(&mut self.client);
                 self.client.handle_lost();
                 self.up.cut_in_half(now, Cut::Reset);
                 self.down.fall_silent();
@@ -232,20 +232,16 @@ impl Pair {
         (self.client_driver, self.server_driver) = (Driver::NEW, Driver::NEW);
         [self.up, self.down] = pipes(&self.plan, &mut self.rng);
         self.broker.app.start_session();
-        (self.app.closed, self.reconnect_at, self.is_silenced) = (None, None, false);
+        (self.work.app.closed, self.reconnect_at, self.is_silenced) = (None, None, false);
     }
 
     // ---- at rest
 
     /// Nothing is under way and nothing is owed; both ends agree on what was settled.
     pub(crate) fn rest(&mut self, now: Duration) {
-        for session_is_quiet in
-            [self.client.poll_event(now).is_none(), self.server.poll_event(now).is_none()]
-        {
-            assert!(session_is_quiet, "{:?}", self.plan);
-        }
+        assert!(self.client.poll_event(now).is_none() && self.server.poll_event(now).is_none());
         assert!(self.client.outbox().is_empty() && self.server.outbox().is_empty());
-        assert!(self.app.is_connected && self.paused_until.is_none(), "{self:?}");
+        assert!(self.work.is_connected && self.paused_until.is_none(), "{self:?}");
         assert_eq!((self.client.unconfirmed().count(), self.server.unacknowledged()), (0, 0));
         for pipe in [&mut self.up, &mut self.down] {
             pipe.rest();
@@ -253,7 +249,7 @@ impl Pair {
             assert!(is_on_time, "a heart-beat is missing");
         }
         self.broker.rest();
-        let [sent, received, settled] = self.app.rest();
+        let [sent, received, settled] = self.work.rest();
         let Counts { taken, again, delivered, acked, nacked, .. } = self.broker.counts;
         assert_eq!(sent + again, taken, "{:?}", self.plan);
         assert_eq!(settled, acked + nacked, "{:?}", self.plan);

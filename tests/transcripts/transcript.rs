@@ -1,93 +1,60 @@
-//! Reads a transcript.
+//! The format of a transcript: steps, settings, and events as JSON.
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use stomp_proto::{CloseReason, Frame, HeartBeat, Version, VersionSet};
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/transcripts");
 
 /// A transcript, as its file has it.
-pub(crate) struct Transcript {
-    pub(crate) id: String,
-    content: Value,
-}
+pub(crate) struct Transcript(pub(crate) Value);
 
-/// One step: its keyword, what the keyword says, and the whole object.
+/// One step. Its keyword is `who`, or `who-what`.
 pub(crate) struct Step<'a> {
-    pub(crate) keyword: &'a str,
+    pub(crate) who: &'a str,
+    pub(crate) what: &'a str,
     pub(crate) argument: &'a Value,
     pub(crate) whole: &'a Value,
 }
 
-impl Step<'_> {
-    /// Whether the end writes the rest of its output later.
-    pub(crate) fn is_partial(&self) -> bool {
-        self.whole.get("more").is_some()
-    }
-}
-
 impl Transcript {
-    pub(crate) fn read(id: &str) -> Self {
-        let text = fs::read_to_string(format!("{DIRECTORY}/{id}.json")).expect(id);
-        let content: Value = serde_json::from_str(&text).expect(id);
-        assert_eq!(content["id"].as_str(), Some(&*id.to_uppercase()));
-        Self { id: id.to_owned(), content }
-    }
-
-    /// The configuration of an end, if the transcript has that end.
-    pub(crate) fn end(&self, name: &str) -> Option<&Value> {
-        self.content.get(name)
-    }
-
-    /// The subprotocols that are negotiated, if it is a session over WebSocket.
-    pub(crate) fn websocket(&self) -> Option<&Value> {
-        self.content.get("websocket")
+    pub(crate) fn all() -> Vec<Self> {
+        let files = fs::read_dir(DIRECTORY).expect("the transcripts").map(|entry| {
+            let path = entry.expect("a file").path();
+            let it: Value = serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
+            assert!(path.ends_with(need(&it, "id").to_lowercase() + ".json"));
+            Self(it)
+        });
+        files.collect()
     }
 
     pub(crate) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
-        let steps = self.content["steps"].as_array().expect("steps");
-        steps.iter().map(|whole| {
-            let step = whole.as_object().expect("a step");
-            let is_keyword = |name: &&String| !matches!(name.as_str(), "refused" | "more");
-            let keyword = step.keys().find(is_keyword).expect("a keyword");
-            Step { keyword, argument: &step[keyword], whole }
+        self.0["steps"].as_array().expect("steps").iter().map(|whole| {
+            let mut keys = whole.as_object().expect("a step").keys();
+            let keyword = keys.find(|it| *it != "refused" && *it != "more").expect("a keyword");
+            let (who, what) = keyword.split_once('-').unwrap_or((keyword, "acts"));
+            Step { who, what, argument: &whole[keyword], whole }
         })
     }
-}
 
-/// A transcript with one expectation changed or left out.
-pub(crate) struct Changed {
-    pub(crate) what: String,
-    pub(crate) transcript: Transcript,
-}
-
-impl Transcript {
     /// This transcript with each expectation changed, and each event and each write left out.
-    pub(crate) fn changes(&self) -> Vec<Changed> {
-        let mut changes = Vec::new();
-        for (number, step) in self.steps().enumerate() {
-            let Some((end, kind)) = step.keyword.split_once('-') else { continue };
-            if self.end(end).is_none() {
-                // What an end writes that is not played is input, and some input changes nothing.
-                continue;
+    pub(crate) fn changes(&self) -> Vec<(String, Self)> {
+        let mut all = Vec::new();
+        // What an end writes that is not played is input, and some input changes nothing.
+        let steps = self.steps().enumerate().filter(|(_, it)| self.0.get(it.who).is_some());
+        for (number, Step { who, what, whole, .. }) in steps {
+            let [mut without, mut changed] = [self.0.clone(), self.0.clone()];
+            if matches!(what, "event" | "writes") {
+                without["steps"].as_array_mut().expect("steps").remove(number);
+                all.push((format!("the removal of {whole}"), Self(without)));
             }
-            if matches!(kind, "event" | "writes") {
-                let mut content = self.content.clone();
-                content["steps"].as_array_mut().expect("steps").remove(number);
-                changes.push(self.changed(content, format!("the removal of {}", step.whole)));
-            }
-            if kind != "closes" {
-                let mut content = self.content.clone();
-                if change(&mut content["steps"][number][step.keyword]) {
-                    changes.push(self.changed(content, format!("the change of {}", step.whole)));
-                }
+            let expected = &mut changed["steps"][number][format!("{who}-{what}")];
+            if !matches!(what, "closes" | "acts") && change(expected) {
+                all.push((format!("the change of {whole}"), Self(changed)));
             }
         }
-        changes
-    }
-
-    fn changed(&self, content: Value, what: String) -> Changed {
-        Changed { what, transcript: Self { id: self.id.clone(), content } }
+        all
     }
 }
 
@@ -106,30 +73,37 @@ fn change(value: &mut Value) -> bool {
     true
 }
 
-/// The ids of all transcripts, sorted.
-pub(crate) fn files() -> Vec<String> {
-    let entries = fs::read_dir(DIRECTORY).expect("the transcripts");
-    let names = entries.map(|entry| entry.expect("a file").file_name().into_string());
-    let names = names.map(|name| name.expect("text"));
-    let mut ids: Vec<_> =
-        names.map(|name| name.strip_suffix(".json").expect("a transcript").to_owned()).collect();
-    ids.sort();
-    ids
-}
-
 /// A text of an object.
 pub(crate) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     object.get(name).and_then(Value::as_str)
 }
 
 /// The names and values of `headers`, which are pairs in an array.
-pub(crate) fn headers(object: &Value) -> Vec<(&str, &str)> {
-    let pairs = object.get("headers").and_then(Value::as_array);
-    let pair = |pair| -> (&str, &str) {
-        let pair: &Value = pair;
-        (pair[0].as_str().expect("a name"), pair[1].as_str().expect("a value"))
-    };
-    pairs.into_iter().flatten().map(pair).collect()
+pub(crate) fn headers(object: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = object["headers"].as_array().into_iter().flatten();
+    pairs.map(|pair| (pair[0].as_str().expect("a name"), pair[1].as_str().expect("a value")))
+}
+
+/// A text that an object must have.
+pub(crate) fn need<'a>(object: &'a Value, name: &str) -> &'a str {
+    text(object, name).expect(name)
+}
+
+pub(crate) fn versions(end: &Value) -> Option<VersionSet> {
+    end["versions"].as_array()?.iter().map(|it| Version::parse(it.as_str()?)).collect()
+}
+
+pub(crate) fn heart_beat(end: &Value) -> Option<HeartBeat> {
+    HeartBeat::parse(&format!("{},{}", end["heart-beat"][0], end["heart-beat"][1]))
+}
+
+/// The fields of an event, with the body of its frame and the first value of each header.
+pub(crate) fn with_frame(mut fields: Value, frame: &Frame) -> Value {
+    fields["body"] = json!(String::from_utf8_lossy(frame.body()));
+    for header in frame.headers().iter() {
+        fields["headers"][&*header.name()] = json!(frame.header(&header.name()));
+    }
+    fields
 }
 
 /// Whether `actual` has everything that `expected` has. It may have more.
@@ -143,5 +117,20 @@ pub(crate) fn contains(actual: &Value, expected: &Value) -> bool {
                 && actual.iter().zip(expected).all(|(actual, expected)| contains(actual, expected))
         }
         _ => actual == expected,
+    }
+}
+
+/// How a session ended, in words that are no crate's own.
+pub(crate) fn because(reason: &CloseReason) -> &'static str {
+    match reason {
+        CloseReason::Disconnected => "disconnect",
+        CloseReason::Eof => "end of stream",
+        CloseReason::Lost => "lost",
+        CloseReason::TimedOut => "timeout",
+        CloseReason::PeerSilent => "silent",
+        CloseReason::Protocol(_) => "protocol error",
+        CloseReason::Error { .. } => "error",
+        CloseReason::Failed { .. } => "failed by the application",
+        reason => panic!("unknown reason {reason:?}"),
     }
 }

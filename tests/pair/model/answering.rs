@@ -1,7 +1,8 @@
 //! What the broker and the network do in the name of an operation.
 
 use stomp_proto::RequestError;
-use stomp_proto::server::{Delivery, ErrorResponse, Responder};
+use stomp_proto::server::{Delivery, DeliveryBuilder, ErrorResponse, Responder};
+use stomp_test::With;
 use stomp_test::pair::Pair;
 
 use super::operations::{ACK_IDS, MESSAGE_IDS};
@@ -25,13 +26,8 @@ impl Player {
         let ack_id = ack_id.map(|place| ACK_IDS[place % ACK_IDS.len()]);
         let number = self.pair.broker.message_count() + 1;
         let destination = self.reference.subscriptions[of].destination.clone();
-        let mut delivery = Delivery::builder(destination).body(number.to_string());
-        if let Some(id) = message_id {
-            delivery = delivery.message_id(id);
-        }
-        if let Some(id) = ack_id {
-            delivery = delivery.ack_id(id);
-        }
+        let delivery = Delivery::builder(destination).with(message_id, DeliveryBuilder::message_id);
+        let delivery = delivery.with(ack_id, DeliveryBuilder::ack_id).body(number.to_string());
         self.pair.broker.publish("/nowhere", delivery.build());
         let Pair { broker, server, .. } = &mut self.pair;
         let delivered = broker.deliver_to(server, of, number);
@@ -42,7 +38,7 @@ impl Player {
         };
         assert_eq!(delivered, expected);
         if expected.is_ok() {
-            self.expect(Expected::Message { number, of });
+            self.expected.push_back(Expected::Message { number, of });
         }
     }
 
@@ -71,7 +67,7 @@ impl Player {
         if self.server == Stage::Closed {
             return;
         }
-        self.expect(Expected::Words("CLOSED by ERROR: enough".to_owned()));
+        self.expect("CLOSED by ERROR: enough");
         self.close_server("Failed: enough");
         self.pair.turn();
     }
@@ -84,7 +80,7 @@ impl Player {
             self.close_server("Lost");
         }
         if !self.has_client_closed {
-            self.expected.push_back(Expected::Words("CLOSED Lost".to_owned()));
+            self.expect("CLOSED Lost");
         }
     }
 }

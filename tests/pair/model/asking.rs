@@ -6,11 +6,12 @@ use stomp_proto::client::{
     UnsubscribeRequest,
 };
 use stomp_proto::{RequestError, UsageError};
+use stomp_test::With;
 use stomp_test::model::What;
 
 use super::endings::{Answer, Asked};
 use super::operations::{MODES, NAMES};
-use super::player::{Player, Request, Subscribed, Token, Usage};
+use super::player::{Player, Subscribed, Token, Usage};
 
 impl Player {
     /// Notes a request, or checks why it was refused.
@@ -25,29 +26,13 @@ impl Player {
             (false, Some(_)) => Some(RequestError::NotConnected),
             (false, None) => None,
         };
-        match asked {
-            Ok(asked) => {
-                assert_eq!(refusal, None, "{what:?} was taken");
-                let settles = match &what {
-                    What::Settle { ids, .. } => self.tokens.iter().find(|it| it.ids == *ids),
-                    _ => None,
-                };
-                self.asked.push(Asked {
-                    what: what.clone(),
-                    settles: settles.map(|token| token.number),
-                    receipt,
-                    start: self.start,
-                    answer: Answer::Nothing,
-                });
-                let end = self.said();
-                self.requests.push_back(Request { what, receipt, end });
-                Some(asked)
-            }
-            Err(error) => {
-                assert_eq!(Some(error), refusal, "{what:?}");
-                None
-            }
-        }
+        assert_eq!(asked.as_ref().err(), refusal.as_ref(), "{what:?}");
+        let value = asked.ok()?;
+        let is_settled = |it: &&Token| matches!(&what, What::Settle { ids, .. } if it.ids == *ids);
+        let settles = self.tokens.iter().find(is_settled).map(|token| token.number);
+        let (start, end) = (self.start, self.said());
+        self.asked.push(Asked { what, settles, receipt, start, end, answer: Answer::Nothing });
+        Some(value)
     }
 
     /// The bytes that the client has said, be they written or not.
@@ -78,13 +63,8 @@ impl Player {
         if !unchecked && !is_allowed {
             return;
         }
-        let mut request = SubscribeRequest::new(&destination).ack_mode(mode);
-        if name.is_some() {
-            request = request.id(&text);
-        }
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
+        let request = SubscribeRequest::new(&destination).with(name, |it, _| it.id(&text));
+        let request = request.ack_mode(mode).with(receipt, SubscribeRequest::receipt);
         let asked = self.pair.client.subscribe(&request);
         drop(request);
         let is_taken = self.subscriptions.iter().any(|it| it.is_live && it.name == text);
@@ -103,10 +83,7 @@ impl Player {
         let Some(place) = place.checked_rem(self.subscriptions.len()) else { return };
         let receipt = self.receipt(receipt);
         let Subscribed { id, name, is_live, .. } = self.subscriptions[place].clone();
-        let mut request = UnsubscribeRequest::new(id);
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
+        let request = UnsubscribeRequest::new(id).with(receipt, UnsubscribeRequest::receipt);
         let asked = self.pair.client.unsubscribe(request);
         if !is_live && !self.has_client_closed && self.disconnected.is_none() {
             assert_eq!(asked, Err(UsageError::UnknownSubscription.into()));
@@ -134,13 +111,9 @@ impl Player {
         let receipt = self.receipt(receipt);
         let transaction = self.transaction(transaction).map(|place| &self.transactions[place]);
         let body = format!("request {}", self.asked.len());
-        let mut request = SendRequest::new("/sent").body(body.clone());
-        if let Some((_, transaction)) = transaction {
-            request = request.transaction(transaction);
-        }
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
+        let request =
+            SendRequest::new("/sent").body(body.clone()).with(receipt, SendRequest::receipt);
+        let request = request.with(transaction.map(|it| &it.1), SendRequest::transaction);
         let transaction = transaction.map(|it| it.0);
         let asked = self.pair.client.send(&request);
         drop(request);
@@ -163,13 +136,8 @@ impl Player {
         let receipt = self.receipt(receipt);
         let transaction = self.transaction(transaction).map(|place| &self.transactions[place]);
         let Token { ids, of_client: ack_token, .. } = self.tokens[token].clone();
-        let mut request = AckRequest::new(&ack_token);
-        if let Some((_, transaction)) = transaction {
-            request = request.transaction(transaction);
-        }
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
+        let request = AckRequest::new(&ack_token).with(receipt, AckRequest::receipt);
+        let request = request.with(transaction.map(|it| &it.1), AckRequest::transaction);
         let transaction = transaction.map(|it| it.0);
         let client = &mut self.pair.client;
         let asked = if nack { client.nack(request) } else { client.ack(request) };
@@ -206,10 +174,7 @@ impl Player {
         let Some(place) = self.transaction(Some(place)) else { return };
         let receipt = self.receipt(receipt);
         let (number, transaction) = self.transactions.remove(place);
-        let mut request = EndTransaction::new(transaction);
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
+        let request = EndTransaction::new(transaction).with(receipt, EndTransaction::receipt);
         let client = &mut self.pair.client;
         let asked = if commit { client.commit(request) } else { client.abort(request) };
         let what = if commit { What::Commit(number) } else { What::Abort(number) };

@@ -15,8 +15,9 @@ pub(crate) struct Asked {
     /// The message that it settles.
     pub(crate) settles: Option<u64>,
     pub(crate) receipt: Option<ReceiptId>,
-    /// The bytes that go out before it.
+    /// Its place in the bytes that the client writes.
     pub(crate) start: usize,
+    pub(crate) end: usize,
     pub(crate) answer: Answer,
 }
 

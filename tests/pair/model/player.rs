@@ -14,15 +14,6 @@ use stomp_test::{V1_0, ms};
 use super::endings::Asked;
 use super::operations::{NAMES, Operation};
 
-/// A request of the client, under way.
-#[derive(Clone, Debug)]
-pub(super) struct Request {
-    pub(super) what: What,
-    pub(super) receipt: Option<ReceiptId>,
-    /// The bytes that the client has written when it is whole.
-    pub(super) end: usize,
-}
-
 /// An event that the client has to get.
 #[derive(Clone, Debug)]
 pub(super) enum Expected {
@@ -82,8 +73,8 @@ pub(crate) enum Stage {
 pub(crate) struct Player {
     pub(crate) pair: Pair,
     pub(super) reference: Model,
-    /// Under way to the server.
-    pub(super) requests: VecDeque<Request>,
+    /// How many of `asked` the server has read.
+    arrived: usize,
     /// Requests that the application has not answered.
     pub(super) pending: VecDeque<(Option<ReceiptId>, Effect)>,
     /// The events that the application behind the server has to get.
@@ -117,7 +108,7 @@ impl Player {
         Self {
             pair,
             reference,
-            requests: VecDeque::new(),
+            arrived: 0,
             pending: VecDeque::new(),
             expected_events: Vec::new(),
             expected: VecDeque::new(),
@@ -190,7 +181,7 @@ impl Player {
         }
         self.play(&Operation::Wait(30_000));
         assert!(self.has_client_closed && self.server == Stage::Closed);
-        assert!(self.pair.client_driver.is_finished() && self.pair.server_driver.is_finished());
+        assert!(self.pair.is_finished());
         let Pair { client, server, .. } = &mut self.pair;
         assert!(!client.outbox().has_remaining() && !server.outbox().has_remaining());
     }
@@ -200,23 +191,18 @@ impl Player {
     /// Compares both ends with the model, as far as the bytes have arrived.
     pub(super) fn observe(&mut self) {
         while self.server != Stage::Closed {
-            let has_come = |it: &Request| it.end <= self.pair.up.read_len();
-            if !self.requests.front().is_some_and(has_come) {
-                break;
-            }
-            if let Some(request) = self.requests.pop_front() {
-                self.process(&request);
-            }
+            let next = self.asked.get(self.arrived).filter(|it| it.end <= self.pair.up.read_len());
+            let Some(request) = next.cloned() else { break };
+            self.arrived += 1;
+            self.process(&request);
         }
         let told = self.pair.broker.events();
         if let Some(reason) = self.end_of_server(&told) {
             if reason.starts_with("Protocol") {
-                let words = "CLOSED by ERROR: malformed frame";
-                self.expect(Expected::Words(words.to_owned()));
+                self.expect("CLOSED by ERROR: malformed frame");
             }
             if reason == "PeerSilent" {
-                let words = "CLOSED by ERROR: heart-beat timeout";
-                self.expect(Expected::Words(words.to_owned()));
+                self.expect("CLOSED by ERROR: heart-beat timeout");
             }
             self.close_server(&reason);
         }
@@ -228,7 +214,7 @@ impl Player {
         self.check_unconfirmed();
     }
 
-    fn process(&mut self, request: &Request) {
+    fn process(&mut self, request: &Asked) {
         let place = self.reference.subscriptions.len();
         match self.reference.process(&request.what) {
             Outcome::Silent => self.apply(request.receipt, Effect::Nothing),
@@ -236,7 +222,7 @@ impl Player {
             Outcome::Fault(reason, message) => {
                 let about = request.receipt.map(|receipt| format!(" about {receipt}"));
                 let about = about.unwrap_or_default();
-                self.expect(Expected::Words(format!("CLOSED by ERROR{about}: {message}")));
+                self.expect(format!("CLOSED by ERROR{about}: {message}"));
                 self.close_server(&format!("Protocol({reason})"));
             }
             Outcome::Told(words) => {
@@ -260,20 +246,20 @@ impl Player {
     /// A request was confirmed.
     pub(super) fn apply(&mut self, receipt: Option<ReceiptId>, effect: Effect) {
         if let Some(receipt) = receipt {
-            self.expect(Expected::Words(format!("RECEIPT {receipt}")));
+            self.expect(format!("RECEIPT {receipt}"));
         }
         match effect {
             Effect::Nothing => {}
             Effect::Live(place) => self.reference.subscriptions[place].is_confirmed = true,
             Effect::End => {
-                self.expect(Expected::Words("CLOSED Disconnected".to_owned()));
+                self.expect("CLOSED Disconnected");
                 self.close_server("Disconnected");
             }
         }
     }
 
-    pub(super) fn expect(&mut self, expected: Expected) {
-        self.expected.push_back(expected);
+    pub(super) fn expect(&mut self, event: impl Into<String>) {
+        self.expected.push_back(Expected::Words(event.into()));
     }
 
     pub(super) fn close_server(&mut self, reason: &str) {
@@ -320,13 +306,8 @@ impl Player {
         let token = message.token();
         assert_eq!(token.is_some(), *mode != AckMode::Auto, "{message:?}");
         self.reference.learn(number, &ids);
-        self.tokens.extend(token.map(|token| Token {
-            of_client: token,
-            ids,
-            number,
-            of,
-            usage: Usage::None,
-        }));
+        let usage = Usage::None;
+        self.tokens.extend(token.map(|of_client| Token { of_client, ids, number, of, usage }));
     }
 
     /// Whether nothing but the destination tells whose a message is.

@@ -11,7 +11,7 @@ use stomp_proto::server::{
     ConnectFrame, ConnectResponder, ConnectResponse, Delivery, ErrorResponse, Event, Responder,
     SubscriptionId, TransactionOperation, UnackedDelivery,
 };
-use stomp_proto::{CloseReason, Command, Frame, Instant, RequestError};
+use stomp_proto::{AckMode, CloseReason, Command, Frame, Instant, RequestError};
 
 use crate::driver::Application;
 use crate::words;
@@ -44,6 +44,7 @@ pub struct Subscriber {
     /// The `id` that the client gave.
     pub id: Option<String>,
     pub destination: String,
+    pub mode: AckMode,
     is_confirmed: bool,
     pub has_ended: bool,
 }
@@ -158,6 +159,7 @@ impl BrokerApp {
                     subscription: frame.subscription(),
                     id: frame.as_frame().header(name::ID).map(String::from),
                     destination: frame.destination().into_owned(),
+                    mode: frame.ack_mode(),
                     is_confirmed: false,
                     has_ended: false,
                 });

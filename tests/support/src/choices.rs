@@ -3,6 +3,14 @@
 /// How many bytes of an input are choices if the rest is data.
 const SCRIPT_LEN: usize = 32;
 
+/// The name of something that happens, and a number that decides its details.
+pub type Step = (&'static str, usize);
+
+/// A list in which each name stands as often as its weight says.
+pub fn weighted(weights: &[(usize, &[&'static str])]) -> Vec<&'static str> {
+    weights.iter().flat_map(|(weight, names)| names.repeat(*weight)).collect()
+}
+
 /// Choices that a fuzzer makes.
 #[derive(Clone, Debug)]
 pub struct Choices<'a> {

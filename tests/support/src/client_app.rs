@@ -2,41 +2,29 @@
 
 use core::time::Duration;
 
-use stomp_proto::client::{AckToken, Connected, Event, Message, SubscriptionHandle};
+use stomp_proto::client::{
+    Connected, Event, Message, ReceiptId, SubscribeRequest, SubscriptionHandle,
+};
 use stomp_proto::frame::name;
-use stomp_proto::{Client, CloseReason, Command, Frame};
+use stomp_proto::{Client, CloseReason, Command, Frame, RequestError};
 
 use crate::driver::Application;
 use crate::words;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ClientApp {
-    /// How many events it takes in one turn.
-    pub events_per_turn: usize,
+    /// How many events it takes in one turn. `None`: all.
+    pub events_per_turn: Option<usize>,
     taken: usize,
     /// In the order in which they were made; `#0` is the first.
     pub subscriptions: Vec<SubscriptionHandle>,
     pub connected: Option<Connected>,
     pub messages: Vec<Message>,
+    pub receipts: Vec<ReceiptId>,
     pub closed: Option<CloseReason>,
     /// The frames of all events; of a RECEIPT only its id.
     pub frames: Vec<Frame>,
     told: Vec<String>,
-}
-
-impl Default for ClientApp {
-    fn default() -> Self {
-        Self {
-            events_per_turn: usize::MAX,
-            taken: 0,
-            subscriptions: Vec::new(),
-            connected: None,
-            messages: Vec::new(),
-            closed: None,
-            frames: Vec::new(),
-            told: Vec::new(),
-        }
-    }
 }
 
 impl ClientApp {
@@ -67,7 +55,10 @@ impl ClientApp {
                 self.frames.push(message.as_frame().clone());
                 self.messages.push(message);
             }
-            Event::Receipt(id) => self.frames.push(receipt(&id.to_string()).build()),
+            Event::Receipt(id) => {
+                self.frames.push(receipt(&id.to_string()).build());
+                self.receipts.push(id);
+            }
             Event::UnknownReceipt(id) => self.frames.push(receipt(&id).build()),
             Event::ReceiptOverdue(id) => panic!("{id} has no deadline"),
             Event::Closed(reason) => {
@@ -79,15 +70,19 @@ impl ClientApp {
         }
     }
 
+    /// Subscribes, and keeps the handle.
+    pub fn subscribe(
+        &mut self,
+        client: &mut Client<Duration>,
+        request: &SubscribeRequest<'_>,
+    ) -> Result<SubscriptionHandle, RequestError> {
+        client.subscribe(request).inspect(|handle| self.subscriptions.push(*handle))
+    }
+
     /// The last message with that body.
     pub fn message(&self, body: &str) -> &Message {
         let message = self.messages.iter().rfind(|message| *message.body() == body);
         message.unwrap_or_else(|| panic!("no message {body:?}"))
-    }
-
-    /// What acknowledges that message.
-    pub fn token(&self, body: &str) -> AckToken {
-        self.message(body).token().expect("a message that is acknowledged")
     }
 
     pub fn bodies(&self) -> Vec<&[u8]> {
@@ -103,7 +98,7 @@ impl ClientApp {
 
 impl Application<Client<Duration>> for ClientApp {
     fn takes_events(&self) -> bool {
-        self.taken < self.events_per_turn
+        self.events_per_turn.is_none_or(|most| self.taken < most)
     }
 
     fn handle(&mut self, _: &mut Client<Duration>, event: Event, _: Duration) {

@@ -1,16 +1,18 @@
-//! A client alone, moved by hand, with a clock that moves on request.
+//! A client alone, moved call by call, with a clock that moves on request.
 
 use core::time::Duration;
 
 use stomp_proto::client::{
-    AckMode, AckToken, Connected, Event, Message, SubscribeRequest, SubscriptionHandle, Unconfirmed,
+    AckMode, AckToken, Connected, Event, Message, ReceiptId, SendRequest, SubscribeRequest,
+    SubscriptionHandle, Unconfirmed,
 };
-use stomp_proto::codec::Limits;
-use stomp_proto::{Client, ClientConfig, CloseReason, Io, Version, VersionSet};
+use stomp_proto::codec::{DecodeErrorKind, Limits};
+use stomp_proto::{Client, ClientConfig, CloseReason, ProtocolError, Version, VersionSet};
 
+use crate::NOTHING;
 use crate::driver::Driver;
+use crate::end::End;
 use crate::words::client_event;
-use crate::{NOTHING, ms};
 
 /// A configuration for the host `h`.
 pub fn config() -> ClientConfig {
@@ -38,6 +40,18 @@ pub struct ClientEnd {
     pub client: Client<Duration>,
     pub now: Duration,
     driver: Driver,
+}
+
+impl End for ClientEnd {
+    type Session = Client<Duration>;
+
+    fn parts(&mut self) -> (&mut Self::Session, &mut Driver, &mut Duration) {
+        (&mut self.client, &mut self.driver, &mut self.now)
+    }
+
+    fn next_event(&mut self) -> Option<String> {
+        Some(client_event(&self.event()?, |message| message.message_id().into_owned()))
+    }
 }
 
 impl ClientEnd {
@@ -75,62 +89,19 @@ impl ClientEnd {
         app
     }
 
-    /// Bytes from the broker.
-    pub fn feed(&mut self, bytes: impl AsRef<[u8]>) {
-        self.client.receive(bytes.as_ref());
+    /// A session with the subscription `0` in that mode.
+    pub fn subscribed(version: Version, mode: AckMode) -> Self {
+        let mut app = Self::connected(version);
+        app.subscribe("0", mode);
+        app
     }
 
-    /// The clock moves, and the deadlines that have passed are acted on.
-    pub fn at(&mut self, milliseconds: u64) {
-        self.now = ms(milliseconds);
-        let _ = self.io();
-    }
-
-    /// What the driver does next. `CloseWrite` is done here.
-    pub fn io(&mut self) -> Io<Duration> {
-        self.driver.io(&mut self.client, self.now)
-    }
-
-    /// The next deadline in milliseconds.
-    pub fn deadline(&mut self) -> Option<u128> {
-        let _ = self.io();
-        self.driver.deadline().map(|deadline| deadline.as_millis())
-    }
-
-    pub fn wants_read(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.wants_read()
-    }
-
-    pub fn has_closed_write(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.has_closed_write()
-    }
-
-    pub fn is_finished(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.is_finished()
-    }
-
-    /// Whether the driver has something to wait for.
-    pub fn can_wait(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.can_wait()
-    }
-
-    pub fn event(&mut self) -> Option<Event> {
-        self.client.poll_event(self.now)
-    }
-
-    /// All events, each as a line of text.
-    pub fn events(&mut self) -> Vec<String> {
-        core::iter::from_fn(|| self.event()).map(|event| words(&event)).collect()
-    }
-
-    /// The events of these bytes, each as a line of text.
-    pub fn hears(&mut self, bytes: impl AsRef<[u8]>) -> Vec<String> {
-        self.feed(bytes);
-        self.events()
+    /// A session of 1.2 whose CONNECTED had that `heart-beat` header.
+    pub fn beating(config: ClientConfig, theirs: &str) -> Self {
+        let mut app = Self::new(config);
+        let connected = format!("CONNECTED\nversion:1.2\nheart-beat:{theirs}\n\n\0");
+        assert_eq!(app.hears(connected), ["CONNECTED 1.2"]);
+        app
     }
 
     /// The reason with which these bytes end the session.
@@ -139,6 +110,14 @@ impl ClientEnd {
         let Some(Event::Closed(reason)) = self.event() else { panic!("does not end") };
         assert_eq!(self.events(), NOTHING, "the end is the last event");
         reason
+    }
+
+    /// The kind of decoding error with which these bytes end the session.
+    pub fn defect(&mut self, bytes: impl AsRef<[u8]>) -> DecodeErrorKind {
+        match self.ends(bytes) {
+            CloseReason::Protocol(ProtocolError::Decode(error)) => error.kind,
+            reason => panic!("{reason:?}"),
+        }
     }
 
     /// The CONNECTED event of these bytes; later events are not polled.
@@ -161,12 +140,6 @@ impl ClientEnd {
         self.message(bytes).token().expect("acknowledged by the client")
     }
 
-    /// Takes all frames from the outbox.
-    pub fn written(&mut self) -> Vec<String> {
-        let frames = core::iter::from_fn(|| self.client.outbox().next_frame());
-        frames.map(|frame| String::from_utf8(frame.bytes.to_vec()).expect("text")).collect()
-    }
-
     /// Subscribes to `/q`; the SUBSCRIBE has been taken from the outbox.
     pub fn subscribe(&mut self, id: &str, ack: AckMode) -> SubscriptionHandle {
         let request = SubscribeRequest::new("/q").id(id).ack_mode(ack);
@@ -180,6 +153,28 @@ impl ClientEnd {
         self.client.subscribe(&SubscribeRequest::new(destination).ack_mode(ack)).unwrap()
     }
 
+    /// Makes a subscription and ends it. Both frames are taken from the outbox.
+    pub fn subscribe_and_end(&mut self, id: &str, ack: AckMode) {
+        let subscription = self.subscribe(id, ack);
+        self.client.unsubscribe(subscription).unwrap();
+        self.written();
+    }
+
+    /// Queues a SEND that asks for the next receipt.
+    pub fn send_with_receipt(&mut self) -> ReceiptId {
+        let receipt = self.client.next_receipt();
+        self.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
+        receipt
+    }
+
+    /// Queues that many, and takes all frames from the outbox.
+    pub fn ask(&mut self, count: usize) {
+        for _ in 0..count {
+            self.send_with_receipt();
+        }
+        self.written();
+    }
+
     /// Disconnects and takes DISCONNECT from the outbox; the receipt that it asks for.
     pub fn disconnect(&mut self) -> String {
         self.client.disconnect(self.now).unwrap();
@@ -189,8 +184,4 @@ impl ClientEnd {
         let receipt = written.strip_prefix("DISCONNECT\nreceipt:").unwrap();
         receipt.strip_suffix("\n\n\0").unwrap().to_owned()
     }
-}
-
-fn words(event: &Event) -> String {
-    client_event(event, |message| message.message_id().into_owned())
 }

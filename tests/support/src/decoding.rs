@@ -3,7 +3,7 @@
 use core::iter::once;
 
 use stomp_proto::codec::{self, DecodeError, Decoder, DecoderConfig, Scanner, Step};
-use stomp_proto::{Command, FrameRef, Version};
+use stomp_proto::{Command, Frame, FrameRef, Version};
 
 /// Under which rules a stream is decoded.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +50,18 @@ impl From<FrameRef<'_>> for Item {
 }
 
 impl Setup {
+    pub fn of(version: impl Into<Option<Version>>) -> Self {
+        Self { version: version.into(), ..Self::default() }
+    }
+
+    /// The frame with which these bytes begin.
+    pub fn frame(&self, bytes: impl AsRef<[u8]>) -> Frame {
+        let mut decoder = self.decoder();
+        decoder.push(bytes.as_ref());
+        let Ok(Some(codec::Item::Frame(frame))) = decoder.next_item() else { panic!("no frame") };
+        frame
+    }
+
     pub fn decoder(&self) -> Decoder {
         let mut decoder = Decoder::new(self.config.clone());
         if let Some(version) = self.version {

@@ -10,21 +10,21 @@ pub const ANY: [Option<Version>; 4] =
     [None, Some(Version::V1_0), Some(Version::V1_1), Some(Version::V1_2)];
 
 /// What becomes of `bytes` where malformed header lines are fatal.
-pub fn reject(version: impl Into<Option<Version>>, bytes: &[u8]) -> Outcome {
-    Setup { version: version.into(), ..Setup::default() }.outcome(bytes)
+pub fn reject(version: impl Into<Option<Version>>, bytes: impl AsRef<[u8]>) -> Outcome {
+    Setup::of(version).outcome(bytes.as_ref())
 }
 
 /// What becomes of `bytes` where malformed header lines are kept apart.
-pub fn keep(version: impl Into<Option<Version>>, bytes: &[u8]) -> Outcome {
-    let mut setup = Setup { version: version.into(), ..Setup::default() };
+pub fn keep(version: impl Into<Option<Version>>, bytes: impl AsRef<[u8]>) -> Outcome {
+    let mut setup = Setup::of(version);
     setup.config.malformed_header = MalformedHeader::Keep;
-    setup.outcome(bytes)
+    setup.outcome(bytes.as_ref())
 }
 
 /// What becomes of `bytes` whatever is done about malformed header lines.
-pub fn either(version: impl Into<Option<Version>>, bytes: &[u8]) -> Outcome {
+pub fn either(version: impl Into<Option<Version>>, bytes: impl AsRef<[u8]>) -> Outcome {
     let version = version.into();
-    let outcome = reject(version, bytes);
+    let outcome = reject(version, &bytes);
     assert_eq!(keep(version, bytes), outcome, "kept instead of rejected, {version:?}");
     outcome
 }

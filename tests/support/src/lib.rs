@@ -3,16 +3,16 @@
 //! | file | what it is | who uses it |
 //! |---|---|---|
 //! | `rng` | seeded random numbers | `pipe`, `pair`, `soak` |
-//! | `choices` | the bytes of a fuzz input as choices | fuzz targets |
+//! | `choices` | the bytes of a fuzz input as choices; weighted steps | fuzz targets, properties |
 //! | `driver` | the driver loop, and what must hold of each answer of a session | all below, `replay`, fuzz targets |
 //! | `pipe`, `pace` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
 //! | `words` | events and ends as lines of text | all below, `replay` |
-//! | `client_end`, `server_end` | one end alone, moved call by call | `client`, `server`, `every_order` |
-//! | `client_app`, `broker_app` | the client and the broker of the tests | `pair`, `soak`, `replay`, `transcripts`, `loopback`, `examples` |
+//! | `end`, `client_end`, `server_end` | one end alone, moved call by call | `client`, `server`, `every_order` |
+//! | `client_app`, `broker_app` | the client and the broker of the tests | `pair`, `soak`, `replay`, `transcripts`, `sockets` |
 //! | `model` | what a server does with deliveries, on plain lists | `pair`, `every_order` |
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
-//! | `peer` | a scripted peer on a real socket | `drive`, `examples`, `programs` |
+//! | `peer` | a scripted peer on a real socket | `drive`, `sockets`, `programs` |
 
 extern crate alloc;
 
@@ -22,6 +22,7 @@ pub mod client_app;
 pub mod client_end;
 pub mod decoding;
 pub mod driver;
+pub mod end;
 pub mod expect;
 pub mod model;
 pub mod naive;
@@ -35,8 +36,8 @@ pub mod words;
 
 use core::time::Duration;
 
-use stomp_proto::Version;
 use stomp_proto::server::Dialect;
+use stomp_proto::{HeartBeat, Version};
 
 pub const V1_0: Version = Version::V1_0;
 pub const V1_1: Version = Version::V1_1;
@@ -51,6 +52,22 @@ pub const NOTHING: [&str; 0] = [];
 pub const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
+
+pub const fn beats(outgoing: u32, incoming: u32) -> HeartBeat {
+    HeartBeat { outgoing, incoming }
+}
+
+/// Sets an option of a builder, if there is a value for it.
+pub trait With: Sized {
+    fn with<T>(self, value: Option<T>, set: impl FnOnce(Self, T) -> Self) -> Self {
+        match value {
+            Some(value) => set(self, value),
+            None => self,
+        }
+    }
+}
+
+impl<B> With for B {}
 
 /// A RECEIPT.
 pub fn receipt(id: &str) -> String {

@@ -117,16 +117,8 @@ pub struct Model {
 
 impl Model {
     pub fn new(version: Version, dialect: Dialect) -> Self {
-        let (subscriptions, made, transactions) = (Vec::new(), Vec::new(), Vec::new());
-        Self {
-            version,
-            dialect,
-            subscriptions,
-            made,
-            gone: Vec::new(),
-            consumed: Vec::new(),
-            transactions,
-        }
+        let (subscriptions, made, gone, consumed, transactions) = Default::default();
+        Self { version, dialect, subscriptions, made, gone, consumed, transactions }
     }
 
     pub fn process(&mut self, what: &What) -> Outcome {

@@ -4,7 +4,6 @@
 //! earliest byte causes. An error in a header line is reported when its LF is read.
 
 use stomp_proto::codec::{DecodeError, DecodeErrorKind, MalformedHeader, Position};
-use stomp_proto::frame::name;
 use stomp_proto::{Command, Version};
 
 use crate::decoding::{Item, Outcome, Plain, Setup};
@@ -74,30 +73,12 @@ fn place(before: &[u8], line: usize) -> Position {
     if line == 0 {
         return Position::CommandLine { byte };
     }
-    let names = [
-        name::ACCEPT_VERSION,
-        name::ACK,
-        name::CONTENT_LENGTH,
-        name::CONTENT_TYPE,
-        name::DESTINATION,
-        name::HEART_BEAT,
-        name::HOST,
-        name::ID,
-        name::LOGIN,
-        name::MESSAGE,
-        name::MESSAGE_ID,
-        name::PASSCODE,
-        name::RECEIPT,
-        name::RECEIPT_ID,
-        name::SELECTOR,
-        name::SERVER,
-        name::SESSION,
-        name::SUBSCRIPTION,
-        name::TRANSACTION,
-        name::VERSION,
-    ];
+    // The names of the STOMP texts. Any other could be a part of a secret.
+    let names = "accept-version ack content-length content-type destination heart-beat host id login \
+        message message-id passcode receipt receipt-id selector server session subscription \
+        transaction version";
     let text = String::from_utf8_lossy(before);
-    let name = names.into_iter().find(|name| text.starts_with(&format!("{name}:")));
+    let name = names.split(' ').find(|name| text.starts_with(&format!("{name}:")));
     Position::HeaderLine { line, name, byte }
 }
 

@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest, SubscriptionHandle};
-use stomp_proto::server::{ConnectResponse, Delivery, Dialect};
-use stomp_proto::{Client, ClientConfig, Server, ServerConfig, Version};
+use stomp_proto::server::{ConnectResponse, Dialect};
+use stomp_proto::{Client, ClientConfig, HeartBeat, Limits, Server, ServerConfig, Version};
 
 use crate::broker_app::BrokerApp;
 use crate::client_app::ClientApp;
@@ -70,6 +70,17 @@ impl Setup {
         self
     }
 
+    pub fn heart_beats(self, client: HeartBeat, server: HeartBeat) -> Self {
+        let accept = self.accept.heart_beat(server);
+        Self { client: self.client.heart_beat(client), accept, ..self }
+    }
+
+    /// Both ends have these limits on their inbox and outbox.
+    pub fn buffers(self, max_inbox_len: usize, max_outbox_len: usize) -> Self {
+        let limits = || Limits { max_inbox_len, max_outbox_len, ..Limits::SERVER };
+        Self { client: self.client.limits(limits()), server: self.server.limits(limits()), ..self }
+    }
+
     /// A pair with CONNECT still to be written.
     pub fn start(self) -> Pair {
         let now = Duration::ZERO;
@@ -99,31 +110,6 @@ impl Setup {
         pair.drive();
         assert_eq!(pair.broker.events(), [format!("CONNECT {version}")]);
         assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
-        pair.take_all();
-        pair
-    }
-
-    /// A connected pair with subscription `#0` to `/q`, and messages of these bodies, numbered from 1
-    /// on, without events that were not taken.
-    pub fn delivered<const N: usize>(self, mode: AckMode, bodies: [&str; N]) -> Pair {
-        let mut pair = self.connected();
-        pair.subscribe("/q", mode);
-        pair.broker.publish_all("/q", bodies);
-        pair.drive();
-        pair.take_all();
-        pair
-    }
-
-    /// A connected pair with subscriptions `#0` to `/a` and `#1` to `/b`, and a message of each: `/a`
-    /// and `/b`, numbered 1 and 2, under the same message-id.
-    pub fn delivered_with_one_id(self) -> Pair {
-        let mut pair = self.connected();
-        for destination in ["/a", "/b"] {
-            pair.subscribe(destination, AckMode::ClientIndividual);
-            let delivery = Delivery::builder(destination).message_id("m").body(destination);
-            pair.broker.publish(destination, delivery.build());
-        }
-        pair.drive();
         pair.take_all();
         pair
     }
@@ -188,11 +174,7 @@ impl Pair {
 
     /// Runs for that long.
     pub fn run_for(&mut self, time: Duration) {
-        self.run_until(self.now + time);
-    }
-
-    /// Runs until that time.
-    pub fn run_until(&mut self, end: Duration) {
+        let end = self.now + time;
         loop {
             if self.turn() {
                 continue;
@@ -204,6 +186,10 @@ impl Pair {
                 _ => return,
             }
         }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.client_driver.is_finished() && self.server_driver.is_finished()
     }
 
     /// Takes all events and all bytes that were written.
@@ -247,29 +233,12 @@ impl Pair {
     // ---- requests of the client
 
     pub fn subscribe(&mut self, destination: &str, ack: AckMode) -> SubscriptionHandle {
-        self.subscribe_with(&SubscribeRequest::new(destination).ack_mode(ack))
-    }
-
-    pub fn subscribe_with(&mut self, request: &SubscribeRequest<'_>) -> SubscriptionHandle {
-        let subscription = self.client.subscribe(request).expect("subscribed");
-        self.app.subscriptions.push(subscription);
-        subscription
+        let request = SubscribeRequest::new(destination).ack_mode(ack);
+        self.app.subscribe(&mut self.client, &request).expect("subscribed")
     }
 
     pub fn send(&mut self, destination: &str, body: &'static str) {
         self.client.send(&SendRequest::new(destination).body(body)).expect("sent");
-    }
-
-    /// Acknowledges the message with that body.
-    pub fn ack(&mut self, body: &str) {
-        let token = self.app.token(body);
-        self.client.ack(&token).expect("acknowledged");
-    }
-
-    /// Sends NACK for the message with that body.
-    pub fn nack(&mut self, body: &str) {
-        let token = self.app.token(body);
-        self.client.nack(&token).expect("refused");
     }
 }
 

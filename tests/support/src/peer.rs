@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
 use socket2::SockRef;
 
@@ -39,6 +39,12 @@ pub const LEAVES: [Leave; 4] = [Leave::Close, Leave::Reset, Leave::HalfClose, Le
 
 /// What a broker that agrees on heart-beats answers to CONNECT.
 pub const CONNECTED: &[u8] = b"CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
+
+/// Both ends of a connection.
+pub fn sockets() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0)
+}
 
 /// Plays the broker up to `point`.
 pub fn play(socket: &mut TcpStream, point: Point) -> io::Result<()> {
@@ -94,5 +100,36 @@ pub fn assert_ended(socket: &mut TcpStream) {
         .and_then(|()| socket.read_to_end(&mut Vec::new()));
     if let Err(error) = ended {
         assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "the stream is still open");
+    }
+}
+
+/// Asserts that this is how a session ends whose peer has left so.
+pub fn assert_reason(reason: &str, point: Point, how: Leave, case: &str) {
+    const EOF: &str = "peer closed the connection";
+    // The end of a stream in the middle of a frame.
+    const CUT_OFF: &str = "protocol error: stream ended inside a frame";
+    const LOST: &str = "connection was lost";
+    let reasons: &[&str] = match how {
+        Leave::Close | Leave::HalfClose if point == Point::MidFrame => &[CUT_OFF],
+        // A socket that is closed with input unread resets the connection.
+        Leave::Close => &[EOF, LOST],
+        Leave::Reset => &[LOST],
+        Leave::HalfClose => &[EOF],
+        Leave::Silence if point < Point::Connected => &["peer did not answer in time"],
+        Leave::Silence => &["peer fell silent"],
+    };
+    assert!(reasons.iter().any(|it| reason.starts_with(it)), "{case}: {reason}");
+}
+
+/// An output that fails in one way.
+pub struct Failing(pub io::ErrorKind);
+
+impl Write for Failing {
+    fn write(&mut self, _: &[u8]) -> io::Result<usize> {
+        Err(self.0.into())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Err(self.0.into())
     }
 }

@@ -178,11 +178,6 @@ impl Pipe {
         }
     }
 
-    /// Adds bytes that the writer has not written, after what it has.
-    pub fn inject(&mut self, bytes: &[u8], now: Duration) {
-        self.send(Bytes::copy_from_slice(bytes), now);
-    }
-
     fn send(&mut self, mut bytes: Bytes, now: Duration) {
         if let Some(record) = &mut self.record {
             record.extend_from_slice(&bytes);
@@ -324,11 +319,6 @@ impl Pipe {
     /// All bytes that were ever written.
     pub fn record(&self) -> &[u8] {
         self.record.as_deref().expect("a pipe with a record")
-    }
-
-    /// How many bytes were ever written.
-    pub fn written_len(&self) -> usize {
-        self.written
     }
 
     /// The bytes that were read.

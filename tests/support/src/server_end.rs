@@ -1,22 +1,18 @@
-//! A server alone, moved by hand, with a clock that moves on request.
+//! A server alone, moved call by call, with a clock that moves on request.
 
 use core::time::Duration;
 
-use bytes::Buf;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{
-    ConnectResponder, ConnectResponse, Delivered, Delivery, Dialect, ErrorResponse, Event,
-    Responder, SubscriptionId,
+    ConnectFrame, ConnectResponder, ConnectResponse, Delivered, Delivery, Dialect, ErrorResponse,
+    Event, Responder, SubscriptionId,
 };
-use stomp_proto::{CloseReason, Io, Refused, RequestError, Server, ServerConfig, Version};
+use stomp_proto::{CloseReason, HeartBeat, Refused, RequestError, Server, ServerConfig, Version};
 
 use crate::driver::Driver;
+use crate::end::End;
 use crate::words::{server_event, values};
-use crate::{NOTHING, V1_0, V1_1, V1_2, explained, ms};
-
-/// The ERROR of a server that speaks all versions, none of them the client's.
-pub const UNSUPPORTED_VERSION: &str = "ERROR\nversion:1.0,1.1,1.2\nmessage:unsupported version\ncontent-type:text/plain\n\
-     content-length:37\n\nSupported versions are 1.0, 1.1, 1.2\n\0";
+use crate::{NOTHING, V1_0, V1_1, V1_2, explained};
 
 pub fn speaking(dialect: Dialect) -> ServerConfig {
     ServerConfig::new().dialect(dialect)
@@ -26,6 +22,11 @@ pub fn limited(set: impl FnOnce(&mut Limits)) -> ServerConfig {
     let mut limits = Limits::SERVER;
     set(&mut limits);
     ServerConfig::new().limits(limits)
+}
+
+/// A message that gets its ids from the session.
+pub fn plain() -> Delivery {
+    Delivery::builder("/q").body("x").build()
 }
 
 /// A message under that `message-id`.
@@ -49,15 +50,17 @@ pub struct ServerEnd {
     /// In the order in which they came; `#0` is the first.
     pub subscriptions: Vec<SubscriptionId>,
     pub connect: Option<ConnectResponder>,
+    /// The CONNECT of the client.
+    pub client: Option<ConnectFrame>,
     pub responders: Vec<Responder>,
     driver: Driver,
     /// The text of the error with which the session has ended.
     pub wrong: String,
 }
 
-/// A MESSAGE as it was written.
+/// A MESSAGE as it was written, and the version of its session.
 #[derive(Debug)]
-pub struct Message(pub String);
+pub struct Message(pub String, Version);
 
 impl Message {
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -66,17 +69,42 @@ impl Message {
         headers.find(|header| header.0 == name).map(|header| header.1)
     }
 
-    /// The header lines that acknowledge it on that version.
-    fn acknowledged_on(&self, version: Version) -> String {
+    /// Its ACK, in the form of the version.
+    pub fn ack(&self) -> String {
+        self.settle("ACK", "")
+    }
+
+    /// Its ACK or NACK, with more header lines.
+    pub fn settle(&self, command: &str, more: &str) -> String {
         let header = |name| self.header(name).unwrap_or_else(|| panic!("no {name}: {self:?}"));
-        match version {
-            V1_0 => format!("message-id:{}\n", header("message-id")),
-            V1_1 => {
-                let (of, id) = (header("subscription"), header("message-id"));
-                format!("subscription:{of}\nmessage-id:{id}\n")
-            }
-            V1_2 => format!("id:{}\n", header("ack")),
-        }
+        let id = header("message-id");
+        let lines = match self.1 {
+            V1_0 => format!("message-id:{id}"),
+            V1_1 => format!("subscription:{}\nmessage-id:{id}", header("subscription")),
+            V1_2 => format!("id:{}", header("ack")),
+        };
+        format!("{command}\n{lines}\n{more}\n\0")
+    }
+}
+
+impl End for ServerEnd {
+    type Session = Server<Duration, u64>;
+
+    fn parts(&mut self) -> (&mut Self::Session, &mut Driver, &mut Duration) {
+        (&mut self.server, &mut self.driver, &mut self.now)
+    }
+
+    fn next_event(&mut self) -> Option<String> {
+        let event = self.event()?;
+        let words = server_event(&event, &mut |subscription| self.number(subscription));
+        self.keep(event);
+        Some(words)
+    }
+}
+
+impl Default for ServerEnd {
+    fn default() -> Self {
+        Self::new(ServerConfig::new())
     }
 }
 
@@ -87,10 +115,28 @@ impl ServerEnd {
             now: Duration::ZERO,
             subscriptions: Vec::new(),
             connect: None,
+            client: None,
             responders: Vec::new(),
             driver: Driver::NEW,
             wrong: String::new(),
         }
+    }
+
+    /// A session that has yet to answer a CONNECT with these further header lines.
+    pub fn answering(config: ServerConfig, version: Version, lines: &str) -> Self {
+        let mut broker = Self::new(config);
+        let connect = format!("CONNECT\naccept-version:{version}\nhost:h\n{lines}\n\0");
+        assert_eq!(broker.hears(connect), [format!("CONNECT {version}")]);
+        broker
+    }
+
+    /// A session of 1.2 with these `heart-beat` headers. CONNECTED was written at 0 ms.
+    pub fn beating(config: ServerConfig, theirs: &str, ours: &str) -> Self {
+        let mut broker = Self::answering(config, V1_2, &format!("heart-beat:{theirs}\n"));
+        broker.accept(&ConnectResponse::new("s").heart_beat(HeartBeat::parse(ours).unwrap()));
+        let connected = format!("CONNECTED\nversion:1.2\nsession:s\nheart-beat:{ours}\n\n\0");
+        assert_eq!((broker.events(), broker.written()), (vec![], vec![connected]));
+        broker
     }
 
     /// A session of that version, with nothing to write.
@@ -99,9 +145,7 @@ impl ServerEnd {
     }
 
     pub fn connected_with(config: ServerConfig, version: Version) -> Self {
-        let mut broker = Self::new(config);
-        broker.feed(format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0"));
-        assert_eq!(broker.events(), [format!("CONNECT {version}")]);
+        let mut broker = Self::answering(config, version, "");
         broker.accept(&ConnectResponse::new("s1"));
         let beats = if version == V1_0 { "" } else { "heart-beat:0,0\n" };
         let connected = format!("CONNECTED\nversion:{version}\nsession:s1\n{beats}\n\0");
@@ -111,84 +155,70 @@ impl ServerEnd {
 
     /// A session with the subscription `#0` in that mode, and its deliveries 1 to `count` open.
     pub fn with_open(version: Version, mode: &str, count: u64) -> (Self, Vec<Message>) {
-        let mut broker = Self::connected(version);
-        broker.subscribe("0", mode);
+        let mut broker = Self::subscribed(Dialect::LENIENT, version, &[mode]);
         let messages = (1..=count).map(|value| broker.deliver(0, value)).collect();
         (broker, messages)
     }
 
-    /// Bytes from the client.
-    pub fn feed(&mut self, bytes: impl AsRef<[u8]>) {
-        self.server.receive(bytes.as_ref());
+    /// A session with a subscription in each of these modes. Their ids are `0`, `1` and so on.
+    pub fn subscribed(dialect: Dialect, version: Version, modes: &[&str]) -> Self {
+        let mut broker = Self::connected_with(speaking(dialect), version);
+        for (id, mode) in modes.iter().enumerate() {
+            broker.subscribe(&id.to_string(), mode);
+        }
+        broker
     }
 
-    /// The clock moves, and the deadlines that have passed are acted on.
-    pub fn at(&mut self, milliseconds: u64) {
-        self.now = ms(milliseconds);
-        let _ = self.io();
+    /// Asserts that a frame ends the session with that protocol error, and that all open deliveries
+    /// come back. The client gets one ERROR with that `message` and its receipt; returns the body.
+    #[track_caller]
+    pub fn refuses(&mut self, frame: impl AsRef<str>, error: &str, message: &str) -> String {
+        let (frame, unacknowledged) = (frame.as_ref(), self.server.unacknowledged());
+        self.feed(frame);
+        let Some(Event::Closed { reason: CloseReason::Protocol(found), open }) = self.event()
+        else {
+            panic!("{frame:?} is no protocol error")
+        };
+        assert_eq!((&*format!("{found:?}"), open.len()), (error, unacknowledged), "{frame:?}");
+        let receipt = frame.lines().find_map(|line| line.strip_prefix("receipt:"));
+        let receipt = receipt.map(|id| format!("receipt-id:{id}\n")).unwrap_or_default();
+        let written = self.written().concat();
+        let body = written.split_once("\n\n").expect("an ERROR").1.trim_end_matches('\0');
+        assert_eq!(written, explained(&receipt, message, body), "{frame:?}");
+        // A log says what the body says, except where the body has the words of another broker.
+        assert!(body.ends_with(&found.to_string()) || body == "id header required", "{body}");
+        assert!(self.event().is_none() && self.has_closed_write());
+        body.to_owned()
     }
 
-    /// What the driver does next. `CloseWrite` is done here.
-    pub fn io(&mut self) -> Io<Duration> {
-        self.driver.io(&mut self.server, self.now)
+    /// The same for a frame that lacks a header.
+    #[track_caller]
+    pub fn misses(&mut self, frame: impl AsRef<str>, name: &str) {
+        let command = frame.as_ref().lines().next().expect("a command");
+        let variant = command[..1].to_owned() + &command[1..].to_lowercase();
+        let error = format!("MissingHeader {{ command: {variant}, name: {name:?} }}");
+        let (message, body) = match (command, name) {
+            ("SUBSCRIBE", "id") => ("invalid subscription".into(), "id header required".into()),
+            _ => (format!("missing {name}"), format!("{command} without {name}")),
+        };
+        assert_eq!(self.refuses(&frame, &error, &message), body);
     }
 
-    /// The next deadline in milliseconds.
-    pub fn deadline(&mut self) -> Option<u128> {
-        let _ = self.io();
-        self.driver.deadline().map(|deadline| deadline.as_millis())
+    /// The same for an ACK or NACK that names no delivery.
+    #[track_caller]
+    pub fn refuses_ack(&mut self, frame: impl AsRef<str>) {
+        self.refuses(frame, "UnknownDelivery", "unknown ack id");
     }
 
-    pub fn wants_read(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.wants_read()
-    }
-
-    pub fn has_closed_write(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.has_closed_write()
-    }
-
-    pub fn is_finished(&mut self) -> bool {
-        let _ = self.io();
-        self.driver.is_finished()
-    }
-
-    pub fn event(&mut self) -> Option<Event<u64>> {
-        self.server.poll_event(self.now)
+    /// Why a delivery is refused. Its value has to come back.
+    #[track_caller]
+    pub fn cannot_deliver(&mut self, subscription: usize, delivery: &Delivery) -> RequestError {
+        refused(self.try_deliver(subscription, delivery, 99), 99)
     }
 
     /// The ERROR about what the client did wrong. Its body is the text of the error.
     pub fn refusal(&self, message: &str) -> String {
         explained("", message, &self.wrong)
-    }
-
-    /// The same, about a frame with a receipt.
-    pub fn refusal_for(&self, receipt: &str, message: &str) -> String {
-        explained(&format!("receipt-id:{receipt}\n"), message, &self.wrong)
-    }
-
-    /// The next event in words.
-    pub fn next_event(&mut self) -> Option<String> {
-        let event = self.event()?;
-        Some(self.note(event))
-    }
-
-    /// All events that there are, in words.
-    pub fn events(&mut self) -> Vec<String> {
-        core::iter::from_fn(|| self.next_event()).collect()
-    }
-
-    /// All that is to be written, frame by frame.
-    pub fn written(&mut self) -> Vec<String> {
-        let frames = core::iter::from_fn(|| self.server.outbox().next_frame());
-        frames.map(|frame| String::from_utf8(frame.bytes.to_vec()).expect("text")).collect()
-    }
-
-    /// That many bytes of what is to be written.
-    pub fn take(&mut self, count: usize) -> String {
-        let bytes = self.server.outbox().copy_to_bytes(count).to_vec();
-        String::from_utf8(bytes).expect("text")
     }
 
     pub fn accept(&mut self, accept: &ConnectResponse) {
@@ -200,6 +230,12 @@ impl ServerEnd {
     pub fn confirm(&mut self) {
         let responder = self.responders.remove(0);
         self.server.confirm(responder);
+    }
+
+    /// Confirms it, and takes all frames from the outbox.
+    pub fn confirmed(&mut self) -> Vec<String> {
+        self.confirm();
+        self.written()
     }
 
     /// Fails the oldest request that is owed an answer.
@@ -239,35 +275,17 @@ impl ServerEnd {
         self.try_deliver(subscription, delivery, value).expect("delivered");
         let mut written = self.written();
         assert_eq!(written.len(), 1, "{written:?}");
-        Message(written.remove(0))
+        Message(written.remove(0), self.server.version().expect("connected"))
     }
 
     /// A delivery of `x` under an id of the session's.
     pub fn deliver(&mut self, subscription: usize, value: u64) -> Message {
-        self.send(subscription, &Delivery::builder("/q").body("x").build(), value)
-    }
-
-    /// The client acknowledges a MESSAGE, in the form of the version.
-    pub fn ack(&mut self, message: &Message) {
-        self.settle("ACK", message, "");
-    }
-
-    pub fn settle(&mut self, command: &str, message: &Message, more: &str) {
-        let version = self.server.version().expect("connected");
-        let lines = message.acknowledged_on(version);
-        self.feed(format!("{command}\n{lines}{more}\n\0"));
+        self.send(subscription, &plain(), value)
     }
 
     /// The values of what `release` gives back.
     pub fn release(&mut self, subscription: usize) -> Vec<u64> {
         values(&self.server.release(self.subscriptions[subscription]))
-    }
-
-    /// Keeps what the application needs of an event; the event in words.
-    pub fn note(&mut self, event: Event<u64>) -> String {
-        let words = server_event(&event, &mut |subscription| self.number(subscription));
-        self.keep(event);
-        words
     }
 
     /// Keeps what the application needs of an event.
@@ -276,7 +294,9 @@ impl ServerEnd {
             self.subscriptions.push(frame.subscription());
         }
         match event {
-            Event::Connect { responder, .. } => self.connect = Some(responder),
+            Event::Connect { frame, responder } => {
+                (self.client, self.connect) = (Some(frame), Some(responder));
+            }
             Event::Closed { reason: CloseReason::Protocol(error), .. } => {
                 self.wrong = error.to_string();
             }

@@ -25,58 +25,36 @@ pub fn server_event(
     name: &mut impl FnMut(SubscriptionId) -> String,
 ) -> String {
     use server::Event;
+    let send = |it: &server::SendFrame| format!("SEND {} {}", it.destination(), body(it.body()));
+    let mut settled = |command, frame: &server::AckFrame, deliveries: &[UnackedDelivery<u64>]| {
+        assert!(deliveries.iter().all(|it| it.subscription == frame.subscription()));
+        format!("{command} {} {:?}", name(frame.subscription()), values(deliveries))
+    };
     match event {
         Event::Connect { frame, .. } => {
             format!("{} {}", frame.as_frame().command(), frame.version())
         }
-        Event::Send { frame, .. } => {
-            format!("SEND {} {}", frame.destination(), body(frame.body()))
-        }
+        Event::Send { frame, .. } => send(frame),
         Event::Subscribe { frame, .. } => {
             let (name, destination) = (name(frame.subscription()), frame.destination());
             format!("SUBSCRIBE {name} {destination} {}", frame.ack_mode())
         }
         Event::Unsubscribe { frame, .. } => format!("UNSUBSCRIBE {}", name(frame.subscription())),
-        Event::Ack { frame, deliveries, .. } => {
-            settled("ACK", &name(frame.subscription()), frame.subscription(), deliveries)
-        }
-        Event::Nack { frame, deliveries, .. } => {
-            settled("NACK", &name(frame.subscription()), frame.subscription(), deliveries)
-        }
+        Event::Ack { frame, deliveries, .. } => settled("ACK", frame, deliveries),
+        Event::Nack { frame, deliveries, .. } => settled("NACK", frame, deliveries),
         Event::Commit { transaction, operations, .. } => {
-            let operations: Vec<_> = operations.iter().map(|it| operation(it, name)).collect();
-            format!("COMMIT {transaction}: {}", operations.join(", "))
+            let operations = operations.iter().map(|operation| match operation {
+                TransactionOperation::Send(frame) => send(frame),
+                TransactionOperation::Ack { frame, deliveries: all } => settled("ACK", frame, all),
+                TransactionOperation::Nack { frame, deliveries: all } => {
+                    settled("NACK", frame, all)
+                }
+            });
+            format!("COMMIT {transaction}: {}", operations.collect::<Vec<_>>().join(", "))
         }
         Event::Disconnect { .. } => "DISCONNECT".to_owned(),
         Event::Closed { reason, open } => format!("CLOSED {} {:?}", end(reason), values(open)),
     }
-}
-
-fn operation(
-    operation: &TransactionOperation<u64>,
-    name: &mut impl FnMut(SubscriptionId) -> String,
-) -> String {
-    match operation {
-        TransactionOperation::Send(frame) => {
-            format!("SEND {} {}", frame.destination(), body(frame.body()))
-        }
-        TransactionOperation::Ack { frame, deliveries } => {
-            settled("ACK", &name(frame.subscription()), frame.subscription(), deliveries)
-        }
-        TransactionOperation::Nack { frame, deliveries } => {
-            settled("NACK", &name(frame.subscription()), frame.subscription(), deliveries)
-        }
-    }
-}
-
-fn settled(
-    command: &str,
-    name: &str,
-    subscription: SubscriptionId,
-    deliveries: &[UnackedDelivery<u64>],
-) -> String {
-    assert!(deliveries.iter().all(|it| it.subscription == subscription), "{deliveries:?}");
-    format!("{command} {name} {:?}", values(deliveries))
 }
 
 /// How a session ended.

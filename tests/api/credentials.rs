@@ -1,0 +1,196 @@
+//! What is for debugging shows no credential, whatever holds one, nor does an ERROR that a server writes by
+//! itself.
+
+use core::fmt::Debug;
+use core::time::Duration;
+
+use stomp_proto::client::{AckRequest, SendRequest, SubscribeRequest};
+use stomp_proto::codec::{Decoder, DecoderConfig, Scanner, Step};
+use stomp_proto::destination::{Planner, PlannerConfig};
+use stomp_proto::server::{ConnectResponse, Delivery, Event, ServerConfig};
+use stomp_proto::{Client, ClientConfig, CloseReason, Command, Frame, MalformedHeader, Server};
+use stomp_test::end::End;
+use stomp_test::server_end::ServerEnd;
+
+const LOGIN: &str = "hush-login";
+const PASSCODE: &str = "hush-passcode";
+/// In the spellings that a careless client may use.
+const HEADERS: [(&str, &str); 6] = [
+    ("login", LOGIN),
+    ("passcode", PASSCODE),
+    ("Login", LOGIN),
+    ("PassCode", PASSCODE),
+    ("passcode ", PASSCODE),
+    ("Authorization", PASSCODE),
+];
+
+#[track_caller]
+fn check(what: impl Debug) {
+    for shown in [format!("{what:?}"), format!("{what:#?}")] {
+        assert!(!shown.contains("hush"), "{shown}");
+        // As a list of numbers.
+        assert!(!shown.replace(char::is_whitespace, "").contains("104,117,115,104"), "{shown}");
+    }
+}
+
+fn frame(command: Command) -> Frame {
+    let start = Frame::builder(command).header("destination", "/topic/a");
+    HEADERS.iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
+}
+
+fn bytes(command: Command) -> Vec<u8> {
+    let lines = HEADERS.map(|(name, value)| format!("{name}:{value}\n")).concat();
+    format!("{command}\ndestination:/topic/a\naccept-version:1.2\n{lines}\n\0").into_bytes()
+}
+
+#[test]
+fn frames_and_their_headers() {
+    for command in [Command::Connect, Command::Stomp, Command::Send, Command::Message] {
+        let frame = frame(command);
+        check(&frame);
+        check(frame.headers());
+        frame.headers().iter().for_each(|header| check(header));
+        let start = Frame::builder(command);
+        check(HEADERS.iter().fold(start, |it, (name, value)| it.header(name, value)));
+        check(CloseReason::Error { frame: Box::new(frame), receipt: None });
+    }
+}
+
+#[test]
+fn decoders_with_and_without_a_whole_frame() {
+    let bytes = bytes(Command::Connect);
+    for end in 0..=bytes.len() {
+        let mut decoder = Decoder::new(DecoderConfig::default());
+        decoder.push(&bytes[..end]);
+        check(&decoder);
+        check(decoder.next_item());
+        check(&decoder);
+        let mut scanner = Scanner::new(DecoderConfig::default());
+        if let Ok(Step::Frame { frame, .. }) = scanner.advance(&bytes[..end]) {
+            check(frame);
+        }
+        check(scanner.advance(&bytes[..end]));
+    }
+}
+
+#[test]
+fn malformed_lines_that_are_kept() {
+    let config =
+        DecoderConfig { malformed_header: MalformedHeader::Keep, ..DecoderConfig::default() };
+    let mut decoder = Decoder::new(config);
+    decoder.push(b"CONNECTED\npasscode hush-passcode\n:hush-passcode\nlogin:hush-login\xff\n\n\0");
+    let item = decoder.next_item().unwrap();
+    assert!(item.is_some());
+    check(item);
+}
+
+#[test]
+fn requests_and_configurations() {
+    let config = ClientConfig::new("h").login(LOGIN).passcode(PASSCODE);
+    let config = HEADERS[2..].iter().fold(config, |it, (name, value)| it.header(*name, *value));
+    check(&config);
+    let mut client = Client::new(config, Duration::ZERO).unwrap();
+    check(&client);
+    check(client.outbox());
+    check(client.outbox().next_frame());
+    let mut send = SendRequest::new("/topic/a");
+    let mut subscribe =
+        SubscribeRequest::new("/topic/a").ack_mode(stomp_proto::client::AckMode::Client);
+    for (name, value) in HEADERS {
+        send = send.header(name, value);
+        subscribe = subscribe.header(name, value);
+    }
+    check(send);
+    check(&subscribe);
+    client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    check(client.poll_event(Duration::ZERO));
+    client.subscribe(&subscribe).unwrap();
+    let message = bytes(Command::Message);
+    let message = String::from_utf8(message).unwrap();
+    let ours = "MESSAGE\nsubscription:1\nmessage-id:1\nack:1\n";
+    client.receive(message.replace("MESSAGE\n", ours).as_bytes());
+    let event = client.poll_event(Duration::ZERO);
+    check(&event);
+    let Some(stomp_proto::client::Event::Message(message)) = event else { panic!("no message") };
+    check(message.headers());
+    let token = message.token().unwrap();
+    check(HEADERS.iter().fold(AckRequest::new(&token), |it, (name, value)| it.header(name, value)));
+}
+
+#[test]
+fn what_a_server_makes_of_them() {
+    let mut server = Server::<_, ()>::new(ServerConfig::default(), Duration::ZERO);
+    server.receive(&bytes(Command::Connect));
+    let event = server.poll_event(Duration::ZERO);
+    check(&event);
+    assert!(format!("{event:?}").contains(r#""passcode": "…""#));
+    let Some(Event::Connect { responder, .. }) = event else { panic!("no CONNECT") };
+    let accept = HEADERS
+        .iter()
+        .fold(ConnectResponse::new("s"), |it, (name, value)| it.header(*name, *value));
+    check(&accept);
+    server.accept(responder, &ConnectResponse::new("s")).unwrap();
+    server.receive(&bytes(Command::Send));
+    let event = server.poll_event(Duration::ZERO);
+    check(&event);
+    let Some(Event::Send { frame, responder }) = event else { panic!("no SEND") };
+    server.confirm(responder);
+    check(Delivery::relay(&frame));
+    check(Delivery::relay(&frame).build());
+    let mut planner = Planner::new(PlannerConfig::default());
+    check(planner.send(frame.headers(), |_| String::new()));
+    check(planner);
+    check(server.outbox());
+    check(server);
+}
+
+fn check_refusal(mut broker: ServerEnd, wrong: &[u8]) {
+    broker.feed(wrong);
+    check(&broker.server);
+    check((broker.events(), &broker.server));
+    check((broker.hears_eof(), &broker.wrong));
+    let error = broker.written().concat();
+    assert!(error.starts_with("ERROR\n") && error.contains("\nmessage:"), "{error}");
+    check(error);
+}
+
+/// The case: ERROR without message header, or with secrets
+///
+/// requirement C-009
+#[test]
+fn what_an_error_says_about_a_wrong_frame() {
+    let credentials = bytes(Command::Connect);
+    for wrong in [
+        &credentials[..credentials.len() - 3],
+        b"hush-passcode\npasscode:hush-passcode\n\n\0",
+        b"CONNECT hush-login\n\n\0",
+        b"CONNECT\naccept-version:7\npasscode:hush\nlogin:hush\nAuthorization:hush\n\n\0",
+        b"CONNECT\naccept-version:1.2\nhost:h\npasscode:hush\n\nhush\0",
+        b"CONNECT\npasscode:hush\0",
+        b"SEND\npasscode:hush\n\nhush\0",
+        b"CONNECT\naccept-version:hush-login\n\n\0",
+        b"CONNECT\nheart-beat:hush-login\naccept-version:1.2\n\n\0",
+        // A passcode with a line end: what follows looks like a header line.
+        b"CONNECT\npasscode:a\nhush-passcode\n\n\0",
+        b"CONNECT\npasscode:a\nhush-passcode:\xff\n\n\0",
+        b"CONNECT\npasscode:a\nhush-passcode:\0\n\n\0",
+        b"CONNECT\npasscode:hush-passcode\xff\n\n\0",
+        b"CONNECT\ncontent-length:hush-passcode\n\n\0",
+    ] {
+        check_refusal(ServerEnd::default(), wrong);
+    }
+    for wrong in [
+        &credentials[..],
+        b"hush-passcode\n\n\0",
+        b"SEND\npasscode:hush-passcode\n\n\0",
+        b"SEND\npasscode:hush\\passcode\n\n\0",
+        b"SEND\nhush\\passcode:a\n\n\0",
+        b"SEND\ndestination:a\ntransaction:hush-passcode\n\n\0",
+        b"SUBSCRIBE\nid:0\ndestination:a\nack:hush-passcode\n\n\0",
+        b"UNSUBSCRIBE\nid:hush-passcode\n\n\0",
+        b"ACK\nid:hush-passcode\n\n\0",
+        b"BEGIN\ntransaction:a\n\nhush-passcode\0",
+    ] {
+        check_refusal(ServerEnd::connected(stomp_test::V1_2), wrong);
+    }
+}

@@ -1,0 +1,13 @@
+//! What the tests of this suite use.
+
+pub(crate) use core::time::Duration;
+
+pub(crate) use bytes::{Buf, BytesMut};
+pub(crate) use stomp_proto::codec::{ContentLength, DecodeErrorKind, EncodeError, encode};
+pub(crate) use stomp_proto::{client::*, *};
+pub(crate) use stomp_test::{client_end::*, end::End, *};
+
+/// How a MESSAGE without that header ends a session.
+pub(crate) fn missing(name: &'static str) -> CloseReason {
+    CloseReason::Protocol(ProtocolError::MissingHeader { command: Command::Message, name })
+}

@@ -1,0 +1,104 @@
+//! Faults of real STOMP software in escapes: which there are, where they hold, how they are undone.
+
+use crate::prelude::*;
+
+const EXEMPT: [Command; 3] = [Command::Connect, Command::Stomp, Command::Connected];
+
+#[test]
+fn backslash_r_is_an_escape_on_1_2_only() {
+    for command in Command::ALL.into_iter().filter(|command| !EXEMPT.contains(command)) {
+        let bytes = format!("{command}\nid:1\nk:a\\rb\n\n\0");
+        let with = |value| whole([frame(command, &[("id", "1"), ("k", value)], b"")]);
+        assert_eq!(either(V1_2, &bytes), with("a\rb"));
+        let at = bytes.find('\\').unwrap() as u64;
+        assert_eq!(reject(V1_1, &bytes), failed([], InvalidEscape, at));
+        let kept = frame_with_malformed(command, &[("id", "1")], &[b"k:a\\rb"], b"");
+        assert_eq!(keep(V1_1, &bytes), whole([kept]));
+        assert_eq!(either(V1_0, &bytes), with("a\\rb"));
+        assert_eq!(either(None, &bytes), with("a\\rb"));
+        let carriage_return = Frame::builder(command).header("k", "a\rb").build();
+        assert_eq!(written(&carriage_return, V1_2), Ok(format!("{command}\nk:a\\rb\n\n\0")));
+        for version in [V1_0, V1_1] {
+            let refusal = EncodeError::Unrepresentable { name: "k".into(), command, version };
+            assert_eq!(written(&carriage_return, version), Err(refusal));
+        }
+    }
+}
+
+#[test]
+fn a_peer_that_never_escapes_is_understood_until_it_writes_an_undefined_escape() {
+    let destination = ("destination", "/topic/a:b");
+    for version in [None, Some(V1_0)] {
+        let send = frame(Command::Send, &[destination, ("k", "C:\\temp")], b"x");
+        assert_eq!(
+            either(version, "SEND\ndestination:/topic/a:b\nk:C:\\temp\n\nx\0"),
+            whole([send])
+        );
+    }
+    for version in [V1_1, V1_2] {
+        for colon in [":", "\\c"] {
+            let outcome = either(version, format!("SEND\ndestination:/topic/a{colon}b\n\nx\0"));
+            assert_eq!(outcome, whole([frame(Command::Send, &[destination], b"x")]));
+        }
+    }
+    let at_an_end = [r"k:\", r"k:a\", r"k\:v", r"k:\\\"];
+    let undefined = [r"k:C:\temp", r"k:\N", r"k:\ n", r"k:\:", r"k:\é"];
+    let behind_others = [r"k:\n\t", r"k:n\t", r"k:\\\t"];
+    for line in [&at_an_end[..], &undefined, &behind_others].concat() {
+        assert_malformed(
+            &[Some(V1_1), Some(V1_2)],
+            line.as_bytes(),
+            InvalidEscape,
+            line.rfind('\\').unwrap(),
+        );
+    }
+}
+
+#[test]
+fn escapes_are_undone_in_one_pass_in_names_and_values() {
+    for version in [V1_1, V1_2] {
+        for (escaped, plain) in [
+            ("a\\\\cb", "a\\cb"),
+            ("a\\\\nb", "a\\nb"),
+            ("a\\\\rb", "a\\rb"),
+            ("\\\\\\\\n", "\\\\n"),
+            ("\\\\\\n", "\\\n"),
+            ("\\\\\\c\\\\c", "\\:\\c"),
+            ("\\n\\c\\\\", "\n:\\"),
+        ] {
+            let bytes = format!("SEND\n{escaped}:{escaped}\n\nx\0");
+            let send = frame(Command::Send, &[(plain, plain)], b"x");
+            assert_eq!(either(version, &bytes), whole([send]));
+            let send = Frame::builder(Command::Send).header(plain, plain).build();
+            assert_eq!(written(&send, version), Ok(format!("SEND\n{escaped}:{escaped}\n\n\0")));
+        }
+    }
+}
+
+#[test]
+fn frames_that_open_a_session_know_no_escapes_in_any_version() {
+    for command in EXEMPT {
+        for passcode in ["p\"w\\9x:y\\c", "a\\tb", "\\", "\\n\\r\\\\", "C:\\temp\\"] {
+            let bytes = format!("{command}\nhost:/\npasscode:{passcode}\n\n\0");
+            for version in ANY {
+                let opened = frame(command, &[("host", "/"), ("passcode", passcode)], b"");
+                assert_eq!(either(version, &bytes), whole([opened]));
+            }
+            let opened = Frame::builder(command).header("host", "/").header("passcode", passcode);
+            let opened = opened.build();
+            for version in Version::ALL {
+                assert_eq!(written(&opened, version), Ok(bytes.clone()));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_error_before_login_is_read_literally_and_never_becomes_a_second_error() {
+    for message in ["bad CONNECT\\c no such host", "bad \\x", "no\\", "a\\nb"] {
+        let bytes = format!("ERROR\nversion:1.0,1.1,1.2\nmessage:{message}\n\nwhy\\q\0");
+        let headers = [("version", "1.0,1.1,1.2"), ("message", message)];
+        let error = frame(Command::Error, &headers, b"why\\q");
+        assert_eq!(either(None, &bytes), whole([error]));
+    }
+}

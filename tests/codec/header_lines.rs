@@ -1,0 +1,117 @@
+//! Faults of real STOMP software in header lines: how one splits, what is malformed, which of two counts.
+
+use crate::prelude::*;
+
+#[test]
+fn a_carriage_return_before_a_line_end_is_stripped_in_every_version() {
+    for version in ANY {
+        let send = frame(Command::Send, &[("destination", "/queue/a"), ("x", "y")], b"body");
+        for bytes in [
+            "SEND\ndestination:/queue/a\r\nx:y\r\n\r\nbody\0",
+            "SEND\r\ndestination:/queue/a\nx:y\r\n\nbody\0",
+            "SEND\ndestination:/queue/a\nx:y\n\r\nbody\0",
+        ] {
+            assert_eq!(either(version, bytes), whole([send.clone()]));
+        }
+        let body = frame(Command::Send, &[], b"a\r\n");
+        let outcome = either(version, b"SEND\n\na\r\n\0");
+        assert_eq!(outcome, whole([body]), "in a body it is data");
+    }
+}
+
+#[test]
+fn a_line_without_colon_is_never_skipped_or_glued_to_its_neighbour() {
+    for line in ["broken", "\r", " ", "content-length"] {
+        assert_malformed(&ANY, line.as_bytes(), MissingColon, line.len());
+    }
+    for version in ANY {
+        for command in Command::ALL {
+            let bytes = format!("{command}\nbroken\n\n\0");
+            assert_eq!(reject(version, &bytes), failed([], MissingColon, bytes.len() as u64 - 3));
+            let kept = frame_with_malformed(command, &[], &[b"broken"], b"");
+            assert_eq!(keep(version, bytes), whole([kept]));
+        }
+    }
+}
+
+#[test]
+fn a_header_without_a_name_is_malformed() {
+    for line in [":header-value", ":", "::", ": ", ":content-length:5"] {
+        assert_malformed(&ANY, line.as_bytes(), EmptyName, 0);
+    }
+}
+
+#[test]
+fn an_empty_value_is_a_value() {
+    for version in ANY {
+        for eol in ["\n", "\r\n"] {
+            let bytes = format!("MESSAGE{eol}type:{eol}correlation-id:{eol}{eol}x\0");
+            let headers = [("type", ""), ("correlation-id", "")];
+            let message = frame(Command::Message, &headers, b"x");
+            assert_eq!(either(version, &bytes), whole([message]));
+        }
+    }
+}
+
+#[test]
+fn blanks_belong_to_names_and_values_save_before_a_value_on_1_0() {
+    let bytes = b"ERROR\nmessage:malformed frame received\nmy key: \tpadded \t\n\n\0";
+    let error = |padded| {
+        let headers = [("message", "malformed frame received"), ("my key", padded)];
+        whole([frame(Command::Error, &headers, b"")])
+    };
+    for version in [None, Some(V1_1), Some(V1_2)] {
+        assert_eq!(either(version, bytes), error(" \tpadded \t"));
+    }
+    assert_eq!(either(V1_0, bytes), error("padded \t"));
+}
+
+#[test]
+fn of_repeated_headers_the_first_counts_and_all_are_kept_in_order() {
+    let bytes =
+        b"MESSAGE\nreply-to:/queue/temp.x\nid:1\nreply-to:/temp-queue/local\nreply-to:\n\n\0";
+    let all = ["/queue/temp.x", "/temp-queue/local", ""];
+    for version in ANY {
+        let message = Setup::of(version).frame(bytes);
+        assert_eq!(message.header("reply-to").as_deref(), Some(all[0]));
+        assert_eq!(message.headers().get_all("reply-to").collect::<Vec<_>>(), all);
+        assert_eq!(message.headers().len(), 4);
+        let mut scanner = Setup::of(version).scanner();
+        let Ok(Step::Frame { frame, .. }) = scanner.advance(bytes) else { panic!("no frame") };
+        assert_eq!(frame.header("reply-to").as_deref(), Some(all[0]));
+        assert_eq!(frame.to_frame(), message);
+    }
+    for version in [V1_1, V1_2] {
+        let send = Setup::of(version).frame(b"SEND\na\\cb:1\na\\cb:2\n\n\0");
+        assert_eq!(send.header("a:b").as_deref(), Some("1"), "names compare unescaped");
+        assert_eq!(send.headers().get_all("a:b").collect::<Vec<_>>(), ["1", "2"]);
+        assert_eq!(send.header("a\\cb"), None);
+    }
+}
+
+#[test]
+fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
+    for (line, valid) in [
+        (&b"k:\xff\xfe"[..], 2),
+        (b"k:ok\xe2\x82", 4),
+        (b"k:\xc0\xaf", 2),
+        (b"k:\xed\xa0\x80", 2),
+        (b"k:caf\xe9", 5),
+        (b"k:\xc3\xa9\xff", 4),
+        (b"\x80:v", 0),
+        (b"key\xe2\x82:\xac", 3),
+    ] {
+        assert_malformed(&ANY, line, NotUtf8, valid);
+    }
+}
+
+#[test]
+fn a_line_splits_at_its_first_colon() {
+    for version in ANY {
+        for command in Command::ALL {
+            let bytes = format!("{command}\nsession:ID:host-1-2:3\nurl::\n\n\0");
+            let expected = frame(command, &[("session", "ID:host-1-2:3"), ("url", ":")], b"");
+            assert_eq!(either(version, &bytes), whole([expected]));
+        }
+    }
+}

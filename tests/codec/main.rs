@@ -1,0 +1,17 @@
+//! The codec: vectors, properties, its errors, and a test for each known fault of other software.
+
+#![cfg(test)]
+
+mod content_length;
+mod encoder;
+mod errors;
+mod escapes;
+mod framing;
+mod header_lines;
+mod limits;
+mod prelude;
+mod properties;
+mod streams;
+mod vectors;
+mod websocket;
+mod writer;

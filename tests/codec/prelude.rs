@@ -1,0 +1,29 @@
+//! What the tests of this suite use.
+
+pub(crate) use core::iter::once;
+
+pub(crate) use bytes::{Buf, BytesMut};
+pub(crate) use stomp_proto::codec::{self, DecodeErrorKind::*, *};
+pub(crate) use stomp_proto::frame::name;
+pub(crate) use stomp_proto::{Command, Frame, Version};
+pub(crate) use stomp_test::decoding::{Item, Item::Eol, Outcome, Plain, Setup, take_items};
+pub(crate) use stomp_test::{expect::*, *};
+
+pub(crate) use crate::errors::assert_malformed;
+
+pub(crate) fn written(frame: &Frame, version: Version) -> Result<String, EncodeError> {
+    written_as(frame, version, ContentLength::Automatic)
+}
+
+/// What is written behind what was there before; if it is refused, that is all there is.
+pub(crate) fn written_as(
+    frame: &Frame,
+    version: Version,
+    content_length: ContentLength,
+) -> Result<String, EncodeError> {
+    let mut out = BytesMut::from("before");
+    let result = encode(frame.as_frame_ref(), version, content_length, &mut out);
+    let behind = out.strip_prefix(b"before");
+    assert_eq!(behind.is_some_and(<[u8]>::is_empty), result.is_err(), "{out:?}");
+    result.map(|()| String::from_utf8_lossy(behind.unwrap_or_default()).into_owned())
+}

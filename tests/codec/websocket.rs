@@ -1,0 +1,119 @@
+//! Faults of real STOMP software in WebSocket: messages are no frames, subprotocols are chosen with care.
+
+use stomp_proto::VersionSet;
+use stomp_proto::client::SendRequest;
+use stomp_proto::websocket::{Answer, offer, select, verify};
+use stomp_test::client_end::{ClientEnd, config};
+use stomp_test::end::End;
+
+use crate::prelude::*;
+
+#[test]
+fn one_message_can_hold_several_frames_and_one_frame_take_several_messages() {
+    let bytes = b"MESSAGE\nmessage-id:21\ncontent-length:1\n\n0\0\n\
+        MESSAGE\nmessage-id:22\ncontent-length:1\n\n1\0";
+    for version in ANY {
+        let message = |id, body: &[u8]| {
+            frame(Command::Message, &[("message-id", id), ("content-length", "1")], body)
+        };
+        let expected = whole([message("21", b"0"), Eol, message("22", b"1")]);
+        assert_eq!(either(version, bytes), expected, "messages cut anywhere");
+    }
+}
+
+#[test]
+fn text_and_binary_messages_can_mix_inside_a_frame() {
+    for version in ANY {
+        let text = "SEND\ndestination:/q\ncontent-length:4\n\nh\u{e9}".as_bytes();
+        let setup = Setup::of(version);
+        let outcome = setup.decode([text, &b"\xff"[..], b"\0", b"\n"]);
+        let headers = [("destination", "/q"), ("content-length", "4")];
+        let send = frame(Command::Send, &headers, b"h\xc3\xa9\xff");
+        assert_eq!(outcome, whole([send, Eol]));
+    }
+}
+
+#[test]
+fn a_frame_goes_as_text_if_all_of_it_is_utf_8_and_as_binary_if_not() {
+    let mut client = ClientEnd::connected(V1_2).client;
+    for (k, body, is_text) in [
+        ("v", &b"hi"[..], true),
+        ("\u{e9}", "\u{20ac}\0".as_bytes(), true),
+        ("\u{e9}", b"caf\xe9", false),
+        ("v", b"\xff\xfe", false),
+        ("v", b"\xe2\x82", false),
+    ] {
+        client.send(&SendRequest::new("/q").header("k", k).body(body.to_vec())).unwrap();
+        assert_eq!(client.outbox().next_frame().map(|frame| frame.is_text), Some(is_text));
+        assert!(client.outbox().next_frame().is_none(), "one message");
+    }
+}
+
+#[test]
+fn a_message_that_lost_its_nul_is_incomplete_and_is_not_mended() {
+    for version in ANY {
+        let cut = b"CONNECTED\nversion:1.2\n\n";
+        assert_eq!(either(version, cut), waiting([], cut, cut.len() as u64));
+        let counted = b"MESSAGE\ncontent-length:2\n\nhi";
+        assert_eq!(either(version, counted), waiting([], counted, counted.len() as u64));
+    }
+}
+
+#[test]
+fn a_subprotocol_is_one_that_was_offered_the_best_both_speak_or_none() {
+    let all = VersionSet::ALL;
+    assert_eq!(offer(all), "v12.stomp, v11.stomp, v10.stomp");
+    for (lines, chosen) in [
+        (&["v10.stomp, v11.stomp, v12.stomp"][..], Some(V1_2)),
+        (&["v10.stomp", "v11.stomp"], Some(V1_1)),
+        (&["v11.stomp,v10.stomp"], Some(V1_1)),
+        (&["mqtt", " \tv10.stomp , soap"], Some(V1_0)),
+        (&["V12.STOMP, v12.stompx, v1.2.stomp, stomp"], None),
+        (&["mqtt, amqp"], None),
+        (&[""], None),
+        (&[], None),
+    ] {
+        assert_eq!(select(lines.iter().copied(), all), chosen, "{lines:?}");
+    }
+    let old = VersionSet::of(&[V1_0, V1_1]);
+    assert_eq!(select([offer(all).as_str()], old), Some(V1_1));
+    assert_eq!(select(["v12.stomp"], old), None, "never one that the server does not speak");
+    for version in Version::ALL {
+        let answer = Some(version.subprotocol());
+        assert_eq!(verify(all, answer), Answer::Negotiated(version));
+        let others: VersionSet = all.iter().filter(|other| *other != version).collect();
+        assert_eq!(verify(others, answer), Answer::NotOffered(version));
+        assert_eq!(verify(VersionSet::EMPTY, answer), Answer::Unsolicited(Some(version)));
+    }
+    assert_eq!(verify(all, None), Answer::None);
+    assert_eq!(verify(all, Some("v12.stomp, v11.stomp")), Answer::Unknown, "one, not a list");
+    assert_eq!(verify(all, Some("V12.STOMP")), Answer::Unknown);
+    assert_eq!(verify(VersionSet::EMPTY, Some("mqtt")), Answer::Unsolicited(None));
+}
+
+#[test]
+fn the_wrappers_of_sockjs_are_no_stomp() {
+    for version in ANY {
+        for message in
+            ["o", "h", "a[\"CONNECTED\\nversion:1.2\\n\\n\\u0000\"]", "c[3000,\"Go away!\"]"]
+        {
+            assert_eq!(either(version, message.as_bytes()), failed([], UnknownCommand, 0));
+            let behind = [b"\n", message.as_bytes()].concat();
+            assert_eq!(either(version, &behind), failed([Eol], UnknownCommand, 1));
+        }
+    }
+}
+
+#[test]
+fn a_beat_is_a_message_that_holds_a_line_end_and_messages_without_bytes_are_none() {
+    let mut app = ClientEnd::beating(config().heart_beat(beats(1000, 1000)), "1000,1000");
+    for (turn, message) in (1..).zip([["\n"; 10], ["\r\n"; 10]].concat().into_iter().chain([""; 2]))
+    {
+        app.feed(message);
+        assert_eq!(app.events_at(750 * turn), NOTHING);
+        let beat = app.client.outbox().next_frame().unwrap();
+        assert_eq!((&beat.bytes[..], beat.is_text), (&b"\n"[..], true), "data, and no ping");
+        assert_eq!(app.written(), NOTHING);
+    }
+    app.assert_due(750 * 20 + 2500, "CLOSED PeerSilent");
+}

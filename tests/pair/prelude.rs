@@ -1,0 +1,11 @@
+//! What the stories of this suite use.
+
+pub(crate) use core::time::Duration;
+
+pub(crate) use bytes::{Buf, Bytes};
+pub(crate) use stomp_proto::server::{
+    AckScope, ConnectResponse, Delivery, ErrorResponse, Responder,
+};
+pub(crate) use stomp_proto::{client::*, *};
+pub(crate) use stomp_test::{broker_app::*, model::What, pair::*, pipe::*, rng::Rng, *};
+pub(crate) use stomp_test::{client_end::ClientEnd, end::End, server_end::ServerEnd};

@@ -1,0 +1,108 @@
+//! Both ends together under any operations in any order. The fuzz target `pair` plays the same.
+
+use proptest::prelude::*;
+use stomp_proto::server::Dialect;
+use stomp_test::choices::weighted;
+
+use crate::model::chaos::{STEPS, run};
+use crate::model::operations::{MODES, NAMES, Operation, prologue};
+use crate::model::play;
+use crate::prelude::*;
+
+pub(crate) fn cases(cases: u32) -> ProptestConfig {
+    ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
+}
+
+fn operations() -> impl Strategy<Value = Vec<Operation>> {
+    let place = 0..100_usize;
+    let rarely = || prop::option::weighted(0.3, 0..100_usize);
+    let unchecked = || prop::bool::weighted(0.03);
+    let subscribe = (prop::option::of(0..NAMES.len()), 0..MODES.len(), any::<bool>(), unchecked());
+    let settle = (any::<bool>(), place.clone(), rarely(), any::<bool>(), unchecked());
+    let deliver = (place.clone(), prop::option::of(0..100_usize), rarely(), unchecked());
+    let operation = prop_oneof![
+        3 => subscribe.prop_map(|(name, mode, receipt, unchecked)| {
+            Operation::Subscribe { name, mode, receipt, unchecked }
+        }),
+        12 => settle.prop_map(|(nack, token, transaction, receipt, unchecked)| {
+            Operation::Settle { nack, token, transaction, receipt, unchecked }
+        }),
+        1 => (place.clone(), any::<bool>())
+            .prop_map(|(place, receipt)| Operation::Unsubscribe { place, receipt }),
+        2 => place.clone().prop_map(Operation::Renew),
+        3 => (rarely(), any::<bool>())
+            .prop_map(|(transaction, receipt)| Operation::Send { transaction, receipt }),
+        3 => Just(Operation::Begin),
+        3 => (any::<bool>(), place.clone(), any::<bool>())
+            .prop_map(|(commit, place, receipt)| Operation::End { commit, place, receipt }),
+        14 => deliver.prop_map(|(to, message_id, ack_id, unchecked)| {
+            Operation::Deliver { to, message_id, ack_id, unchecked }
+        }),
+        8 => place.clone().prop_map(Operation::Confirm),
+        2 => place.prop_map(Operation::Release),
+        6 => Just(Operation::Turn),
+        12 => Just(Operation::Drive),
+        3 => (1..2000_u64).prop_map(Operation::Wait),
+    ];
+    // What ends the session comes once and late, or there would be little else.
+    let end = prop_oneof![
+        Just(Operation::Disconnect),
+        Just(Operation::Fail),
+        Just(Operation::Lose),
+        Just(Operation::CutUp),
+        Just(Operation::CutDown),
+    ];
+    let tail = prop::collection::vec(operation.clone(), 0..15);
+    (prop::collection::vec(operation, 10..100), end, tail).prop_map(|(middle, end, tail)| {
+        let mut all = prologue().to_vec();
+        all.extend(middle);
+        all.push(end);
+        all.extend(tail);
+        all
+    })
+}
+
+fn setups() -> impl Strategy<Value = (Setup, Answers)> {
+    let version = prop::sample::select(Version::ALL.to_vec());
+    let dialects = [Dialect::LENIENT, Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ];
+    let dialect = prop::sample::select(dialects.to_vec());
+    let chunking = prop_oneof![
+        Just(Chunking::Whole),
+        Just(Chunking::Bytes),
+        any::<u64>().prop_map(Chunking::Random),
+    ];
+    let latencies = prop::array::uniform2((0..60_u64).prop_map(ms));
+    let intervals = prop::array::uniform4(prop_oneof![Just(0), 300..3000_u32]);
+    (version, dialect, chunking, latencies, intervals, any::<bool>()).prop_map(
+        |(version, dialect, chunking, latencies, [a, b, c, d], is_late)| {
+            let setup = Setup::new(version, chunking).dialect(dialect);
+            let mut setup = setup.heart_beats(beats(a, b), beats(c, d));
+            setup.latencies = latencies;
+            (setup, if is_late { Answers::Later } else { Answers::AtOnce })
+        },
+    )
+}
+
+proptest! {
+    #![proptest_config(cases(600))]
+
+    /// Each request does what the model says: which messages it settles and in which
+    /// order, what a transaction holds, carries out or gives back, what is left open at the end; and
+    /// what is against the rules, for which there is no other ERROR and no other end.
+    #[test]
+    fn both_ends_do_what_the_model_says(case in (setups(), operations())) {
+        play(case);
+    }
+
+    #[test]
+    fn whatever_happens_sessions_end_and_the_counts_agree(
+        version in prop::sample::select(&Version::ALL),
+        chunking in prop_oneof![Just(Chunking::Whole), any::<u64>().prop_map(Chunking::Random)],
+        [a, b, c, d] in prop::array::uniform4(prop_oneof![Just(0), 1..3000_u32]),
+        (inbox, outbox) in (50..5000_usize, 50..5000_usize),
+        steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..3000usize), 0..80),
+    ) {
+        let setup = Setup::new(version, chunking).heart_beats(beats(a, b), beats(c, d));
+        run(setup.buffers(inbox, outbox), &steps);
+    }
+}

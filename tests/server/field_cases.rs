@@ -1,0 +1,193 @@
+//! Faults that other STOMP servers have had, with the bytes of each case. Where a test of another
+//! file has the same bytes, its comment names the case.
+
+use crate::prelude::*;
+
+/// The case: CONNECT without accept-version
+#[test]
+fn a_plain_1_0_client_is_let_in() {
+    let mut broker = ServerEnd::default();
+    assert_eq!(broker.hears("CONNECT\nlogin:guest\npasscode:guest\n\n\0"), ["CONNECT 1.0"]);
+    broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
+    assert_eq!(broker.written(), ["CONNECTED\nversion:1.0\nsession:s\n\n\0"]);
+    assert_eq!((broker.events(), broker.deadline()), (vec![], None), "no heart-beats");
+    assert_eq!(broker.hears("SEND\ndestination:/q\\n\n\nx\0"), ["SEND /q\\n \"x\""], "no escapes");
+}
+
+/// The case: STOMP command as alias of CONNECT
+#[test]
+fn stomp_is_handled_as_connect_is() {
+    for command in ["CONNECT", "STOMP"] {
+        let mut broker = ServerEnd::default();
+        let frame = format!("{command}\naccept-version:1.1,1.2\nhost:/\npasscode:a\\tb\n\n\0");
+        assert_eq!(broker.hears(frame), [format!("{command} 1.2")], "no escape is undefined");
+        broker.accept(&ConnectResponse::new("s"));
+        assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
+    }
+}
+
+/// The case: silent or slow peer before CONNECT
+#[test]
+fn the_time_for_connect_is_that_of_the_whole_frame() {
+    let connect = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
+
+    let mut slow = ServerEnd::default();
+    for (number, byte) in connect.as_bytes().iter().enumerate().take(10) {
+        slow.at(1000 * number as u64);
+        assert_eq!(slow.hears([*byte]), NOTHING);
+        assert_eq!(slow.deadline(), Some(10_000), "not put off");
+    }
+    assert_eq!(slow.events_at(10_000), ["CLOSED TimedOut []"]);
+
+    let mut busy = ServerEnd::default();
+    busy.feed(connect);
+    assert_eq!(busy.events_at(20_000), ["CONNECT 1.2"], "it came in time, it is we who were late");
+    assert_eq!((busy.events_at(90_000), busy.deadline()), (vec![], None));
+}
+
+/// The case: missing header means 0,0
+#[test]
+fn no_heart_beat_header_no_heart_beats() {
+    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
+    assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:1000,1000\n\n\0"]);
+    assert_eq!(broker.server.heart_beat(), HeartBeatIntervals::default());
+    assert_eq!((broker.written_at(1_000_000), broker.deadline()), (vec![], None));
+}
+
+/// The case: receiver without an error margin; sender too late
+#[test]
+fn a_late_beat_is_forgiven_and_ours_are_early() {
+    let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
+    assert_eq!(broker.written_at(750), ["\n"]);
+    for at in [1005, 2010, 4000, 6490] {
+        broker.at(at);
+        assert_eq!(broker.hears("\n"), NOTHING, "{at}");
+    }
+}
+
+/// The case: what counts as activity
+#[test]
+fn half_a_frame_is_activity_and_the_clocks_are_two() {
+    let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
+    broker.feed("SEND\ndestination:/q\ncontent-length:100000\n\n");
+    let mut beats = 0;
+    for turn in 1..=20 {
+        broker.feed("x");
+        assert_eq!(broker.events_at(600 * turn), NOTHING);
+        beats += broker.written().len();
+    }
+    assert!(beats >= 8, "{beats} in 12 s: what comes in puts off nothing that goes out");
+    assert_eq!(broker.events_at(14_499), NOTHING);
+    let told = broker.events_at(14_500);
+    assert_eq!(told, ["CLOSED PeerSilent []"], "12,000 + 2,500: what goes out is no answer");
+}
+
+/// The case: auto mode loses messages on a dead connection
+#[test]
+fn nothing_is_consumed_on_a_transport_that_is_dead() {
+    for mode in ["auto", "client"] {
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &[mode]);
+        broker.server.handle_lost();
+        assert_eq!(
+            broker.cannot_deliver(0, &plain()),
+            RequestError::Ended,
+            "before the end was polled"
+        );
+        assert_eq!((broker.written(), broker.server.unacknowledged()), (vec![], 0));
+        assert_eq!(broker.events(), ["CLOSED Lost []"]);
+        assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended, "and after");
+    }
+}
+
+/// The case: NACK on 1.0 and meaning of NACK
+#[test]
+fn nack_is_unknown_on_1_0_and_its_consequence_the_applications() {
+    let mut strict = ServerEnd::connected_with(speaking(SPEC), V1_0);
+    let error = r#"NotInVersion { what: "NACK", since: V1_1, version: V1_0 }"#;
+    strict.refuses("NACK\nmessage-id:1\nreceipt:n\n\n\0", error, "NACK on STOMP 1.0");
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
+    broker.send(0, &named("m").with_ack_id("1"), 1);
+    broker.feed("NACK\nid:1\nrequeue:false\n\n\0");
+    let Some(Event::Nack { frame, deliveries, .. }) = broker.event() else { panic!("no NACK") };
+    assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"));
+    assert_eq!(deliveries[0].value, 1);
+    assert_eq!(broker.events(), NOTHING);
+}
+
+/// The case: double settlement on COMMIT; here the second one is ignored
+#[test]
+fn a_delivery_is_settled_once_and_others_are_left_alone() {
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
+    let named = |ack: &str| Delivery::builder("/q").ack_id(ack).body("x").build();
+    broker.send(0, &named("1"), 1);
+    broker.send(0, &named("2"), 2);
+    broker.feed("BEGIN\ntransaction:t\n\n\0ACK\nid:1\ntransaction:t\n\n\0");
+    assert_eq!(broker.hears("ACK\nid:2\n\n\0"), ["ACK #0 [2]"], "outside of the transaction");
+    broker.feed("NACK\nid:1\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:c\n\n\0");
+    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "settled by the first");
+}
+
+/// The case: unbounded transactions; `errors::limit_exceeded` has their number and their frames
+#[test]
+fn a_transaction_does_not_grow_for_ever() {
+    let mut broker = ServerEnd::connected(V1_2);
+    let body = "x".repeat(8 << 20);
+    let send = format!("SEND\ndestination:/q\ntransaction:t\ncontent-length:8388608\n\n{body}\0");
+    assert_eq!(broker.hears(format!("BEGIN\ntransaction:t\n\n\0{send}")), NOTHING);
+    let limit = "LimitExceeded(LimitExceeded { kind: TransactionBytes, max: 16777216 })";
+    assert_eq!(broker.hears(send), [format!("CLOSED Protocol({limit}) []")], "heads count too");
+}
+
+/// The case: smaller budget before login
+/// The case: header flood
+#[test]
+fn a_flood_of_headers_ends_before_the_head_does() {
+    let long = format!("x-pad:{}\n", "a".repeat(993));
+    for (line, fit, kind) in [("h:v\n", 128, "TooManyHeaders"), (&long, 16, "HeadTooLong")] {
+        let mut broker = ServerEnd::default();
+        broker.feed("CONNECT\n");
+        (0..fit).for_each(|_| assert_eq!(broker.hears(line), NOTHING));
+        assert!(broker.hears(line)[0].contains(kind));
+        assert_eq!(broker.written(), [broker.refusal("head too large")]);
+    }
+}
+
+/// The case: defaults too small for honest peers
+#[test]
+fn a_token_fits_into_connect_and_megabytes_into_a_send() {
+    let token = "a".repeat(12_000);
+    let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
+    let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
+    server.receive(connect.as_bytes());
+    let Some(Event::Connect { frame, responder }) = server.poll_event(ms(0)) else { panic!("no") };
+    assert_eq!(frame.passcode().as_deref(), Some(&*token));
+    server.accept(responder, &ConnectResponse::new("s")).unwrap();
+    let selector = "s".repeat(50_000);
+    let body = vec![0; 10 << 20];
+    let head = format!("SEND\ndestination:/q\nselector:{selector}\ncontent-length:10485760\n\n");
+    server.receive(&[head.as_bytes(), &body, b"\0"].concat());
+    let Some(Event::Send { frame, .. }) = server.poll_event(ms(0)) else { panic!("no SEND") };
+    assert_eq!(frame.body().len(), 10 << 20);
+    assert_eq!(frame.headers().get("selector").as_deref(), Some(&*selector));
+}
+
+/// The case: close without DISCONNECT, and work lost on DISCONNECT
+#[test]
+fn what_came_before_the_end_is_worked_on() {
+    let sends = "SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0";
+    let mut broker = ServerEnd::connected(V1_2);
+    broker.feed(format!("{sends}DISCONNECT\nreceipt:77\n\n\0"));
+    broker.server.handle_eof();
+    for told in ["SEND /q \"1\"", "SEND /q \"2\"", "DISCONNECT"] {
+        assert_eq!(broker.next_event().as_deref(), Some(told));
+        broker.confirm();
+    }
+    assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
+    assert_eq!(broker.written(), [receipt("77")], "although the client has ended its stream");
+    assert!(broker.is_finished());
+
+    let mut broker = ServerEnd::connected(V1_2);
+    broker.feed(sends);
+    assert_eq!(broker.hears_eof(), ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED Eof []"]);
+}

@@ -1,0 +1,16 @@
+//! What the tests of this suite use.
+
+pub(crate) use core::time::Duration;
+
+pub(crate) use bytes::{Buf, Bytes};
+pub(crate) use stomp_proto::codec::{ContentLength, DecodeErrorKind, EncodeError};
+pub(crate) use stomp_proto::{server::*, *};
+pub(crate) use stomp_test::{end::End, rng::Rng, server_end::*, *};
+
+pub(crate) const SPEC: Dialect = Dialect::SPEC;
+pub(crate) const LENIENT: Dialect = Dialect::LENIENT;
+pub(crate) const KUBEMQ: Dialect = Dialect::KUBEMQ;
+pub(crate) const SEND: &str = "SEND\ndestination:/q\n\nx\0";
+
+/// Changes a limit.
+pub(crate) type Set = fn(&mut Limits);

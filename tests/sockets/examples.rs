@@ -1,0 +1,432 @@
+//! The examples `tour` and `client`: what they print and how they end.
+
+#[path = "../../examples/client/main.rs"]
+#[expect(dead_code, reason = "its `main` would need a process of its own")]
+mod client;
+#[path = "../../examples/tour/main.rs"]
+#[expect(dead_code, reason = "its `main` would need a process of its own")]
+#[expect(clippy::duplicate_mod, reason = "both programs print through `visible.rs`")]
+mod tour;
+
+use std::io::{self, ErrorKind, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+#[cfg(target_os = "linux")]
+use std::sync::mpsc;
+use std::thread;
+
+use stomp_proto::CloseReason;
+use stomp_proto::frame::Header;
+use stomp_proto::server::Delivery;
+use stomp_test::broker_app::BrokerApp;
+use stomp_test::peer::{self, Failing, Leave, Point};
+use stomp_test::server_end::plain;
+
+use crate::broker::{self, FORBIDDEN, PASSCODE};
+use crate::{Outcome, in_time, join};
+
+const QUEUE: &str = "/queue/a";
+const SUBSCRIBE: &str = "ADDR subscribe /queue/a";
+const STDIN: &[u8] = b"a\0\xff\n";
+
+/// The exit status, standard output, and the complaint.
+type Ending = (u8, String, String);
+
+#[test]
+fn the_tour_shows_both_wires() -> Outcome<()> {
+    let mut shown = Vec::new();
+    tour::run(&mut shown).map_err(|trouble| trouble.to_string())?;
+    assert_eq!(String::from_utf8(shown)?, include_str!("../data/tour.txt"));
+    Ok(())
+}
+
+#[test]
+fn send_ends_when_the_message_is_confirmed() {
+    for (args, body) in [("héllo", "héllo".as_bytes()), ("-- -5", b"-5"), ("--", STDIN)] {
+        for versions in ["1.0", "1.0,1.1", "1.2", "1.2,1.1,1.0"] {
+            let args = format!("--versions {versions} ADDR send {QUEUE} {args}");
+            let (ending, seen) = served(broker::empty(), &args, client);
+            assert_eq!(ending, printed(""));
+            assert_eq!(broker::sent(&seen), [(QUEUE.into(), body.into())]);
+        }
+    }
+}
+
+#[test]
+fn connect_says_what_the_command_line_does() {
+    let plain = "accept-version:1.0,1.1,1.2 host:127.0.0.1";
+    let alice = "accept-version:1.1,1.2 host:/ login:alice passcode:hush";
+    let nameless = format!("{plain} login: passcode:hush heart-beat:1,2");
+    for (options, variable, expected) in [
+        ("--", None, plain),
+        ("--", Some("of no use"), plain),
+        ("--login alice --versions 1.2,1.1 --host /", Some(PASSCODE), alice),
+        ("--heart-beat 1,2 --login= --passcode hush", Some("second to the option"), &nameless),
+    ] {
+        let run = move |args: &str| run(args, variable, &mut io::sink());
+        let (ending, seen) = served(broker::empty(), &format!("{options} ADDR send /q x"), run);
+        let headers = seen.log.frames[0].headers().iter();
+        let headers: Vec<_> = headers.map(|it| [it.name(), it.value()].join(":")).collect();
+        assert_eq!((ending, &*headers.join(" ")), (printed(""), expected));
+    }
+}
+
+/// requirements A-001 to A-003
+#[test]
+fn subscribe_acknowledges_in_the_form_of_version_and_mode() {
+    let forms = [("1.0", "message-id"), ("1.1", "subscription message-id"), ("1.2", "id")];
+    for (version, names) in forms {
+        for (mode, acked, open) in [("auto", 0, 0), ("client", 2, 1), ("client-individual", 2, 1)] {
+            let args = format!("{SUBSCRIBE} --versions {version} --ack {mode} --count 2 --json");
+            let ((status, shown, complaint), seen) = served(holding(&plain(), 3), &args, client);
+            assert_eq!((status, shown.lines().count(), &*complaint), (0, 2, ""), "{args}");
+            assert_eq!(seen.closed, Some(CloseReason::Disconnected));
+            assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (acked, open), "{args}");
+            for (ack, _) in seen.log.settled {
+                assert!(ack.headers().iter().map(Header::name).eq(names.split(' ')), "{ack:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn machines_get_an_object_a_line_and_people_get_text() {
+    let odd = Delivery::builder(QUEUE).message_id("m-1").ack_id("t-1").header("k", "a:b\n\"c\"");
+    let odd = odd.header("k", "again").body(&b"\xc3\xa9\0\n\xff\"b"[..]).build();
+    let line = concat!(
+        r#"{"headers":[["subscription","1"],["message-id","m-1"],["ack","t-1"],"#,
+        r#"["destination","/queue/a"],["k","a:b\n\"c\""],["k","again"],["content-length","7"]],"#,
+        r#""body":"\\xc3\\xa9\\x00\\n\\xff\\\"b"}"#,
+        "\n"
+    );
+    let shown = r#"
+MESSAGE
+    subscription: 1
+    message-id: m-1
+    destination: /queue/a
+    k: a:b\n"c"
+    k: again
+    content-length: 7
+
+    é\0
+    �"b
+
+"#;
+    for (options, shown) in [("--json --ack client", line), ("--versions 1.1", shown.trim_start())]
+    {
+        let args = format!("{SUBSCRIBE} --count 1 {options}");
+        let (ending, seen) = served(holding(&odd, 1), &args, client);
+        assert_eq!((ending, seen.log.returned), (printed(shown), vec![]));
+    }
+}
+
+#[test]
+fn what_was_not_printed_is_not_acknowledged() {
+    let other = failed(1, "standard output: other error");
+    for (kind, expected) in [(ErrorKind::BrokenPipe, printed("")), (ErrorKind::Other, other)] {
+        let run = move |args: &str| run(args, None, &mut Failing(kind));
+        let (ending, seen) =
+            served(holding(&plain(), 2), &format!("{SUBSCRIBE} --ack client"), run);
+        assert_eq!((ending, seen.log.settled.len(), seen.log.returned.len()), (expected, 0, 2));
+    }
+}
+
+#[test]
+fn an_error_is_one_line_whatever_is_in_it() {
+    let refused = r#"broker reported "access refused""#;
+    let unwritable = r#"header "destination" of SEND cannot be written on STOMP 1.0"#;
+    for (args, status, complaint) in [
+        (&*format!("ADDR send {FORBIDDEN} x"), 1, &*format!(r"{refused}: not for you:\nleave")),
+        ("--login alice --passcode wrong ADDR subscribe /q", 1, refused),
+        // What the session refuses is a fault of the command line.
+        ("--versions 1.0 ADDR send /q\n x", 2, unwritable),
+    ] {
+        assert_eq!(served(broker::empty(), args, client).0, failed(status, complaint));
+    }
+}
+
+#[test]
+fn a_session_that_fails_is_one_line() {
+    const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1,0\n\n\0";
+    let send = "ADDR send /q x";
+    let gone = format!("{CONNECTED}ERROR\nmessage:gone\n\nfor good\0");
+    for (args, bytes, complaint) in [
+        (send, "", "peer closed the connection"),
+        (SUBSCRIBE, "", "peer closed the connection"),
+        (send, CONNECTED, "peer closed the connection"),
+        (send, "ERROR\nmessage:no\\nway\n\n\x1b[2J\0", r#"broker reported "no\nway": \u{1b}[2J"#),
+        (SUBSCRIBE, &gone, r#"broker reported "gone": for good"#),
+    ] {
+        assert_eq!(answered(bytes, args), failed(1, complaint));
+    }
+    let unknown =
+        r#"unknown command at byte 1 of its line (stream offset 0): the peer sent "hi\r\n""#;
+    let cut = "stream ended inside a frame, before byte 1 of its header line 1 (stream offset 32)";
+    for (args, bytes, error) in [
+        (send, "HTTP/1.1 503 No\r\n\r\n", r#"peer speaks HTTP, not STOMP: "HTTP/1.1 503 No""#),
+        (send, "SSH-2.0-x\r\n", "peer speaks SSH, not STOMP"),
+        (send, "hi\r\n", unknown),
+        (send, "CONNECTED\nversion:9\n\n\0", r#"broker chose version "9", which was not offered"#),
+        (send, "RECEIPT\nreceipt-id:1\n\n\0", "unexpected RECEIPT"),
+        (SUBSCRIBE, "CONNECTED\nversion:1.2\n\n\0MESSAGE\n", cut),
+    ] {
+        assert_eq!(answered(bytes, args), failed(1, &format!("protocol error: {error}")));
+    }
+    let (ending, _) = against("--heart-beat 0,1 ADDR subscribe /q", client, |mut socket| {
+        socket.write_all(CONNECTED.as_bytes())?;
+        Ok(io::copy(&mut socket, &mut io::sink()))
+    });
+    assert_eq!(ending, failed(1, "peer fell silent"));
+}
+
+#[test]
+fn messages_are_printed_until_the_broker_ends() {
+    let session = "CONNECTED\nversion:1.1\n\n\0MESSAGE\nsubscription:1\nmessage-id:7\n\nhi\0\n";
+    let line = r#"{"headers":[["subscription","1"],["message-id","7"]],"body":"hi"}"#;
+    for (more, options, status, complaint) in [
+        // The ordinary end of one that takes all there is, but not of one that waits for more.
+        ("", "--", 0, ""),
+        ("", "--count 1", 0, ""),
+        ("", "--count 1 --ack client", 0, ""),
+        ("", "--count 2", 1, "peer closed the connection"),
+        // What was to be printed is, but the acknowledgement has failed.
+        ("ERROR\n\nno\0", "--count 1", 0, ""),
+        ("ERROR\n\nno\0", "--count 1 --ack client", 1, "broker reported an error: no"),
+    ] {
+        let ending = answered(&[session, more].concat(), &format!("{SUBSCRIBE} --json {options}"));
+        assert_eq!(ending, (status, format!("{line}\n"), complaint.into()), "{more:?} {options}");
+    }
+}
+
+#[test]
+fn misleading_characters_are_printed_as_escapes() {
+    const SESSION: &str = "CONNECTED\nversion:1.2\n\n\0\
+        MESSAGE\nsubscription:1\nmessage-id:7\ndestination:/queue/a\n\
+        \u{202e}k:\u{2028}\u{2066}\u{feff}\nmalformed\u{202e}\n\n\
+        a\u{202e}b\u{2029}c\u{85}d\u{200b}e\u{61c}f\u{e0041}\0";
+    let shown = r"
+MESSAGE
+    subscription: 1
+    message-id: 7
+    destination: /queue/a
+    \u{202e}k: \u{2028}\u{2066}\u{feff}
+    malformed header: malformed\xe2\x80\xae
+
+    a\u{202e}b\u{2029}c\u{85}d\u{200b}e\u{61c}f\u{e0041}
+
+";
+    assert_eq!(answered(SESSION, SUBSCRIBE), printed(shown.trim_start()));
+    let line = concat!(
+        r#"{"headers":[["subscription","1"],["message-id","7"],["destination","/queue/a"],"#,
+        r#"["\u202ek","\u2028\u2066\ufeff"]],"#,
+        r#""body":"a\\xe2\\x80\\xaeb\\xe2\\x80\\xa9c\\xc2\\x85d\\xe2\\x80\\x8be\\xd8\\x9cf\\xf3\\xa0\\x81\\x81","#,
+        r#""malformed":["malformed\\xe2\\x80\\xae"]}"#,
+        "\n"
+    );
+    assert_eq!(answered(SESSION, &format!("{SUBSCRIBE} --json")), printed(line));
+    let ending = answered("ERROR\nmessage:\u{202e}no\n\nway\u{2028}\u{2066}out\0", SUBSCRIBE);
+    assert_eq!(ending, failed(1, r#"broker reported "\u{202e}no": way\u{2028}\u{2066}out"#));
+}
+
+#[test]
+fn what_is_wrong_with_the_arguments_is_said_without_a_broker() {
+    let (listener, address) = listen();
+    listener.set_nonblocking(true).unwrap();
+    for (args, complaint) in [
+        ("subscribe ''", "DESTINATION is empty"),
+        ("send '' x", "DESTINATION is empty"),
+        ("--host a\nb send /q x", r#"header "host" of CONNECT cannot be written on STOMP 1.2"#),
+    ] {
+        assert_eq!(client(&format!("{address} {args}")), failed(2, complaint));
+    }
+    assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+}
+
+/// Other systems may throw away what was not read before the connection was reset.
+#[cfg(target_os = "linux")]
+#[test]
+fn connection_lost_behind_a_message_is_said() {
+    const MESSAGE: &[u8] = b"MESSAGE\nsubscription:1\nmessage-id:7\nack:7\ndestination:/q\n\nhi\0";
+    let ((print, is_printing), (leave, has_left)) = (mpsc::channel(), mpsc::channel());
+    let run = |args: &str| run(args, None, &mut Paused { print: Some(print), has_left });
+    let (ending, ()) = against("ADDR subscribe /q --ack client", run, move |mut socket| {
+        // What waits for an acknowledgement would go down with the connection.
+        socket.set_nodelay(true)?;
+        peer::play(&mut socket, Point::Connected)?;
+        peer::read_frame(&mut socket)?;
+        socket.write_all(MESSAGE)?;
+        is_printing.recv()?;
+        socket.write_all(MESSAGE)?;
+        peer::leave(socket, Leave::Reset)?;
+        Ok(leave.send(())?)
+    });
+    assert!(ending.0 == 1 && ending.2.starts_with("connection was lost"), "{ending:?}");
+}
+
+/// An output that takes its first message when the broker has left.
+#[cfg(target_os = "linux")]
+struct Paused {
+    print: Option<mpsc::Sender<()>>,
+    has_left: mpsc::Receiver<()>,
+}
+
+#[cfg(target_os = "linux")]
+impl Write for Paused {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        if let Some(print) = self.print.take() {
+            print.send(()).map_err(io::Error::other)?;
+            self.has_left.recv().map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn client_ends_wherever_its_broker_leaves() {
+    thread::scope(|scope| {
+        for point in peer::POINTS {
+            for how in peer::LEAVES {
+                scope.spawn(move || leave(point, how));
+            }
+        }
+    });
+}
+
+/// The client, whose broker leaves at `point`.
+fn leave(point: Point, how: Leave) {
+    let args = "--heart-beat 1000,1000 ADDR send /q x";
+    let ((status, shown, complaint), mut held) = against(args, client, move |mut socket| {
+        peer::play(&mut socket, point)?;
+        Ok(peer::leave(socket, how)?)
+    });
+    let case = format!("{point:?}, {how:?}: {complaint:?}");
+    assert_eq!((status, &*shown, complaint.lines().count()), (1, "", 1), "{case}");
+    // A reset may come so early that there is no session yet to be lost.
+    let is_early = point == Point::Accepted && complaint.contains("127.0.0.1:");
+    peer::assert_reason(
+        if is_early { "connection was lost" } else { &complaint },
+        point,
+        how,
+        &case,
+    );
+    held.iter_mut().for_each(peer::assert_ended);
+}
+
+#[test]
+fn a_broker_that_cannot_be_reached_is_one_line() {
+    // A port that is taken, and that nobody listens on.
+    let (near, _far) = peer::sockets();
+    let taken = near.local_addr().unwrap();
+    let (status, shown, complaint) = client(&format!("{taken} send /q x"));
+    assert_eq!((status, &*shown, complaint.lines().count()), (1, "", 1));
+    assert!(complaint.starts_with(&format!("{taken}: ")), "{complaint}");
+}
+
+#[test]
+fn a_command_line_that_makes_no_sense_is_one_line() {
+    let cases = [
+        ("", "no ADDR given, see --help"),
+        ("h:1", "no send or subscribe given, see --help"),
+        ("h:1 send", "no DESTINATION given, see --help"),
+        ("h send /q", r#""h" is not HOST:PORT"#),
+        (":1 send /q", r#"":1" is not HOST:PORT"#),
+        ("h:65536 send /q", r#""h:65536" is not HOST:PORT"#),
+        ("h:1 receive /q", r#""receive" is neither send nor subscribe"#),
+        ("h:1 send /q x y", r#"unexpected argument "y""#),
+        ("h:1 subscribe /q x", r#"unexpected argument "x""#),
+        ("h:1 send /q --loud", "invalid option '--loud'"),
+        ("h:1 send /q --lo\nud", r"invalid option '--lo\nud'"),
+        ("h:1 send /q --host", "missing argument for option '--host'"),
+        ("h:1 send /q --json", "--ack, --count and --json are for subscribe"),
+        ("h:1 send /q --json=1", r#"unexpected argument for option '--json': "1""#),
+        ("h:1 send /q --login a", "--login without --passcode or STOMP_PASSCODE"),
+        ("h:1 send /q --passcode p", "--passcode without --login"),
+        ("--count 0", r#"cannot parse argument "0": not a number of messages from 1 up"#),
+        ("--count -1", r#"cannot parse argument "-1": not a number of messages from 1 up"#),
+        ("--count many", r#"cannot parse argument "many": not a number of messages from 1 up"#),
+        ("--ack none", r#"cannot parse argument "none": not auto, client or client-individual"#),
+        ("--versions 1.3", r#"cannot parse argument "1.3": not a list of 1.0, 1.1 and 1.2"#),
+        ("--versions 1.2,", r#"cannot parse argument "1.2,": not a list of 1.0, 1.1 and 1.2"#),
+        ("--heart-beat 5", r#"cannot parse argument "5": not OUT,IN in milliseconds"#),
+    ];
+    for (args, complaint) in cases {
+        assert_eq!(client(args), failed(2, complaint), "{args:?}");
+    }
+}
+
+#[test]
+fn help_is_no_failure() {
+    let (status, shown, complaint) = client("h:1 --help");
+    assert_eq!((status, &*complaint), (0, ""));
+    assert!(shown.contains("Usage: client [OPTIONS] ADDR send DESTINATION [BODY]"), "{shown}");
+}
+
+/// Runs the example. Blanks separate the arguments, and `''` is an empty one.
+fn client(args: &str) -> Ending {
+    let mut out = Vec::new();
+    let (status, _, complaint) = run(args, None, &mut out);
+    (status, String::from_utf8_lossy(&out).into(), complaint)
+}
+
+/// The same with the variable for the passcode, and another output.
+fn run(args: &str, passcode: Option<&str>, out: &mut dyn Write) -> Ending {
+    let args = args.split_terminator(' ').map(|it| it.trim_matches('\''));
+    let result = client::run(args, passcode.map(Into::into), &mut &*STDIN, out);
+    result.map_or_else(|failure| failed(failure.status, &failure.to_string()), |()| printed(""))
+}
+
+fn printed(shown: &str) -> Ending {
+    (0, shown.to_owned(), String::new())
+}
+
+fn failed(status: u8, complaint: &str) -> Ending {
+    (status, String::new(), complaint.to_owned())
+}
+
+/// Runs a client and its peer. `ADDR` in the arguments stands for the address of the peer.
+fn against<T: Send + 'static>(
+    args: &str,
+    client: impl FnOnce(&str) -> Ending + Send + 'static,
+    peer: impl FnOnce(TcpStream) -> Outcome<T> + Send + 'static,
+) -> (Ending, T) {
+    let (listener, address) = listen();
+    let args = args.replace("ADDR", &address);
+    let peer = thread::spawn(move || peer(listener.accept()?.0));
+    in_time(move || Ok((client(&args), join(peer)?))).unwrap()
+}
+
+fn served(
+    broker: BrokerApp,
+    args: &str,
+    client: impl FnOnce(&str) -> Ending + Send + 'static,
+) -> (Ending, BrokerApp) {
+    against(args, client, |socket| broker::serve(broker, socket))
+}
+
+/// The peer answers CONNECT with these bytes, and ends its stream.
+fn answered(bytes: &str, args: &str) -> Ending {
+    let bytes = bytes.to_owned();
+    let peer = move |mut socket: TcpStream| {
+        peer::read_frame(&mut socket)?;
+        socket.write_all(bytes.as_bytes())?;
+        socket.shutdown(Shutdown::Write)?;
+        // This may fail: a client that drops what it did not read resets the connection.
+        Ok(io::copy(&mut socket, &mut io::sink()))
+    };
+    against(args, client, peer).0
+}
+
+fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, address)
+}
+
+fn holding(message: &Delivery, count: usize) -> BrokerApp {
+    let mut broker = broker::empty();
+    (0..count).for_each(|_| broker.publish(QUEUE, message.clone()));
+    broker
+}

@@ -1,0 +1,322 @@
+//! Both ends over loopback TCP, on blocking sockets and real threads.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Instant;
+
+use bytes::Bytes;
+use stomp_proto::blocking::Driver;
+use stomp_proto::client::{
+    AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest,
+};
+use stomp_proto::codec::DecodeErrorKind;
+use stomp_proto::{
+    Client, ClientConfig, CloseReason, Io, ProtocolError, Server, ServerConfig, Session,
+};
+use stomp_test::broker_app::BrokerApp;
+use stomp_test::peer::sockets;
+use stomp_test::words;
+
+use crate::broker::{self, FORBIDDEN, patient};
+use crate::{Outcome, Thread, in_time, join};
+
+const QUEUE: &str = "/queue/a";
+
+/// Megabytes that are more than sockets hold for a peer that does not read.
+const MEGABYTES: u8 = 48;
+
+/// A driver that wrote as long as it takes would hang here, and so would the one at the other end.
+#[test]
+fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
+    in_time(|| {
+        // However early the client disconnects, that receipt comes behind all messages.
+        for leaves_at in [0, MEGABYTES - 1] {
+            let (mut driver, broker) = connected()?;
+            driver.session().subscribe(&SubscribeRequest::new(QUEUE))?;
+            send_megabytes(driver.session())?;
+            for number in 0..MEGABYTES {
+                if number == leaves_at {
+                    driver.session().disconnect(Instant::now())?;
+                }
+                let Some(Event::Message(message)) = driver.next_event() else { panic!("{number}") };
+                assert!(message.body() == &megabyte(number), "message {number}");
+            }
+            assert_eq!(rest(&mut driver), ["CLOSED Disconnected"]);
+            assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
+        }
+        Ok(())
+    })
+}
+
+/// The session has no deadline and the broker says nothing, so only the waker can end the wait.
+#[test]
+fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
+    in_time(|| {
+        let (mut driver, broker) = connected()?;
+        let ((to_loop, jobs), (tell, taken)) = (mpsc::channel(), mpsc::channel());
+        let waker = driver.waker();
+        thread::spawn(move || -> Option<()> {
+            loop {
+                to_loop.send("job").ok()?;
+                waker.wake();
+                taken.recv().ok()?;
+            }
+        });
+        for _ in 0..100 {
+            assert!(driver.complete_io());
+            driver.session().send(&SendRequest::new(QUEUE).body(jobs.try_recv()?))?;
+            while !driver.session().outbox().is_empty() {
+                assert!(driver.complete_io());
+            }
+            tell.send(())?;
+        }
+        // The reader waits in a read, and the broker still sees the end.
+        assert_eq!(driver.into_session().stats().frames_queued, 101);
+        let seen = join(broker)?;
+        assert_eq!((seen.log.sent.len(), seen.closed), (100, Some(CloseReason::Eof)));
+        Ok(())
+    })
+}
+
+/// A server whose outbox is full reads no further frame, and goes on when it has been written.
+#[test]
+fn a_full_outbox_holds_nothing_up_for_good() -> Outcome<()> {
+    in_time(|| {
+        let (mut near, far) = sockets();
+        let broker = thread::spawn(move || {
+            let config =
+                ServerConfig::new().limits(stomp_proto::Limits { max_outbox_len: 0, ..patient() });
+            let mut driver = Driver::new(Server::new(config, Instant::now()), far)?;
+            let mut broker = broker::empty();
+            while let Some(event) = driver.next_event() {
+                broker::handle(&mut broker, event, driver.session());
+            }
+            Ok(broker)
+        });
+        near.write_all(
+            b"CONNECT\naccept-version:1.2\nhost:h\n\n\0\
+            SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:1\n\n\0\
+            SEND\ndestination:/queue/a\nreceipt:2\n\nhi\0\
+            DISCONNECT\nreceipt:3\n\n\0",
+        )?;
+        let mut answer = String::new();
+        near.read_to_string(&mut answer)?;
+        drop(near);
+        let commands: Vec<_> =
+            answer.split_terminator('\0').filter_map(|it| it.lines().next()).collect();
+        assert_eq!(commands, ["CONNECTED", "RECEIPT", "MESSAGE", "RECEIPT", "RECEIPT"]);
+        assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
+        Ok(())
+    })
+}
+
+#[test]
+fn a_session_is_the_same_in_single_bytes() -> Outcome<()> {
+    in_time(|| {
+        let (mut near, mut far) = sockets();
+        let broker = thread::spawn(move || -> Outcome<BrokerApp> {
+            let mut broker = broker::empty();
+            trickle(&mut broker::server(), &mut far, |event, server| {
+                broker::handle(&mut broker, event, server);
+                Ok(())
+            })?;
+            Ok(broker)
+        });
+        let mut told = Vec::new();
+        trickle(&mut client()?, &mut near, |event, client| {
+            told.push(tell(&event));
+            act(event, client)
+        })?;
+        assert_eq!(
+            told,
+            [
+                "CONNECTED 1.2",
+                "MESSAGE a\\x00\\n\\xff",
+                "RECEIPT 1",
+                "RECEIPT 2",
+                "CLOSED Disconnected"
+            ]
+        );
+        let seen = join(broker)?;
+        let sent = broker::sent(&seen);
+        let sent: Vec<_> = sent.iter().map(|(to, body)| (&**to, &body[..])).collect();
+        assert_eq!(sent, [(QUEUE, &b"a\0\n\xff"[..]), ("/queue/b", b"answer")]);
+        assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (1, 0));
+        Ok(())
+    })
+}
+
+/// Asks for a message, sends it, and answers it in a transaction.
+fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
+    match event {
+        Event::Connected(_) => {
+            client.subscribe(&SubscribeRequest::new(QUEUE).ack_mode(AckMode::ClientIndividual))?;
+            let receipt = client.next_receipt();
+            client.send(&SendRequest::new(QUEUE).body(&b"a\0\n\xff"[..]).receipt(receipt))?;
+        }
+        Event::Message(message) => {
+            let transaction = client.begin()?;
+            client.send(&SendRequest::new("/queue/b").body("answer").transaction(&transaction))?;
+            let token = message.token().ok_or("nothing to acknowledge")?;
+            client.ack(AckRequest::new(&token).transaction(&transaction))?;
+            let receipt = client.next_receipt();
+            client.commit(EndTransaction::new(transaction).receipt(receipt))?;
+        }
+        Event::Receipt(receipt) if receipt.to_string() == "2" => {
+            client.disconnect(Instant::now())?;
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn tell(event: &Event) -> String {
+    words::client_event(event, |message| message.body().escape_ascii().to_string())
+}
+
+/// STOMP 1.2, "Connection Lingering": a socket that is closed with input unread takes back what was
+/// written last.
+#[test]
+fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> {
+    in_time(|| {
+        let (mut socket, broker) = connect();
+        socket.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0BOGUS\n\n\0")?;
+        for number in 0..MEGABYTES {
+            socket.write_all(&megabyte(number))?;
+        }
+        socket.shutdown(Shutdown::Write)?;
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer)?;
+        let (_, error) = answer.split_once('\0').ok_or("no CONNECTED")?;
+        let explanation = "unknown command at byte 2 of its line (stream offset 37)";
+        assert!(error.starts_with("ERROR\nmessage:unknown command\n"), "{error}");
+        assert!(error.ends_with(&format!("\n\n{explanation}\0")), "{error}");
+        let Some(CloseReason::Protocol(ProtocolError::Decode(error))) = join(broker)?.closed else {
+            return Err("the broker did not mind".into());
+        };
+        assert_eq!(error.kind, DecodeErrorKind::UnknownCommand);
+        Ok(())
+    })
+}
+
+#[test]
+fn an_error_reaches_a_client_that_has_much_to_write() -> Outcome<()> {
+    in_time(|| {
+        let (mut driver, broker) = connected()?;
+        let receipt = driver.session().next_receipt();
+        driver.session().send(&SendRequest::new(FORBIDDEN).receipt(receipt))?;
+        send_megabytes(driver.session())?;
+        assert_eq!(rest(&mut driver), ["CLOSED by ERROR about 1: access refused"]);
+        assert!(matches!(join(broker)?.closed, Some(CloseReason::Failed { .. })));
+        Ok(())
+    })
+}
+
+#[test]
+fn a_broker_that_is_gone_is_a_lost_connection() -> Outcome<()> {
+    in_time(|| {
+        let (near, far) = sockets();
+        let mut driver = Driver::new(client()?, near)?;
+        let broker = thread::spawn(move || Ok(far.peek(&mut [0])?));
+        let told = rest(&mut driver);
+        // It left CONNECT unread.
+        assert_eq!(join(broker)?, 1);
+        assert_eq!(told, ["CLOSED Lost"]);
+        assert!(driver.error().is_some());
+        Ok(())
+    })
+}
+
+/// Other systems may throw away what was not read before the connection was reset.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_last_words_of_a_broker_that_is_gone_are_heard() -> Outcome<()> {
+    in_time(|| {
+        let (near, mut far) = sockets();
+        // What waits for an acknowledgement would go down with the connection.
+        far.set_nodelay(true)?;
+        let mut driver = Driver::new(client()?, near)?;
+        let receipt = driver.session().next_receipt();
+        let (go_on, is_time) = mpsc::channel();
+        let broker = thread::spawn(move || {
+            BufReader::new(&far).read_until(0, &mut Vec::new())?;
+            far.write_all(b"CONNECTED\nversion:1.2\n\n\0")?;
+            far.peek(&mut [0])?;
+            far.write_all(b"RECEIPT\nreceipt-id:1\n\n\0")?;
+            is_time.recv()?;
+            far.write_all(b"ERROR\nmessage:enough\n\n\0")?;
+            // With input unread, which resets the connection.
+            drop(far);
+            Ok(())
+        });
+        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        driver.session().send(&SendRequest::new(QUEUE).receipt(receipt))?;
+        assert_eq!(driver.next_event(), Some(Event::Receipt(receipt)));
+        go_on.send(())?;
+        join(broker)?;
+        driver.session().send(&SendRequest::new(QUEUE).body("to nobody"))?;
+        assert_eq!(rest(&mut driver), ["CLOSED by ERROR: enough"]);
+        assert!(driver.error().is_some(), "it was writing that failed");
+        Ok(())
+    })
+}
+
+/// Drives a session in the plainest way, one byte a time.
+fn trickle<S: Session<Instant = Instant>>(
+    session: &mut S,
+    socket: &mut TcpStream,
+    mut handle: impl FnMut(S::Event, &mut S) -> Outcome<()>,
+) -> Outcome<()> {
+    let mut byte = [0];
+    loop {
+        while let Some(event) = session.poll_event(Instant::now()) {
+            handle(event, session)?;
+        }
+        match session.poll_io(Instant::now()) {
+            Io::Wait { write: true, .. } => drop(session.outbox().write_to(socket)?),
+            Io::Wait { .. } => match socket.read(&mut byte)? {
+                0 => session.handle_eof(),
+                _ => session.receive(&byte),
+            },
+            Io::CloseWrite => socket.shutdown(Shutdown::Write)?,
+            Io::Finished => return Ok(()),
+        }
+    }
+}
+
+fn client() -> Outcome<Client<Instant>> {
+    let config = ClientConfig::new("localhost").limits(patient());
+    Ok(Client::new(config, Instant::now())?)
+}
+
+fn send_megabytes(client: &mut Client<Instant>) -> Outcome<()> {
+    for number in 0..MEGABYTES {
+        client.send(&SendRequest::new(QUEUE).body(megabyte(number)))?;
+    }
+    Ok(())
+}
+
+fn megabyte(number: u8) -> Bytes {
+    vec![number; 1 << 20].into()
+}
+
+/// A socket to a broker, which has a thread of its own.
+fn connect() -> (TcpStream, Thread<BrokerApp>) {
+    let (near, far) = sockets();
+    (near, thread::spawn(move || broker::serve(broker::empty(), far)))
+}
+
+/// A client that has got CONNECTED from such a broker.
+fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
+    let (socket, broker) = connect();
+    let mut driver = Driver::new(client()?, socket)?;
+    assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+    Ok((driver, broker))
+}
+
+/// The events up to the end of the session.
+fn rest(driver: &mut Driver<Client>) -> Vec<String> {
+    core::iter::from_fn(|| driver.next_event()).map(|event| tell(&event)).collect()
+}
