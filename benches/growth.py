@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """Shows how the cost of a job of benches/growth.rs depends on its size.
 
-Usage: benches/growth.py [JOB-PREFIX ...]     (all jobs, about 5 minutes)
+Usage: benches/growth.py [--plot FILE] [JOB-PREFIX ...]     (all jobs, about 5 minutes)
 
 Prints for each size: nanoseconds (the fastest of some rounds, minutes apart) and instructions (callgrind runs a job
 with N and with 2N; the difference over N) for a unit of cost, and the bytes held for a unit of size. Nothing is
 asserted.
 """
 
+import argparse
 import json
+import os
 import subprocess
 import sys
 
@@ -41,9 +43,19 @@ JOBS = {
 
 
 def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--plot", type=os.path.abspath, metavar="FILE", help="needs matplotlib")
+    parser.add_argument("prefixes", nargs="*", metavar="JOB-PREFIX", default=[""])
+    options = parser.parse_args()
+    if options.plot:
+        import plots  # Now, so that a missing package does not waste a run.
     callgrind.go_home()
     binary = callgrind.build("growth")
-    wanted = [job for job in JOBS if not sys.argv[1:] or job.startswith(tuple(sys.argv[1:]))]
+    wanted = [job for job in JOBS if job.startswith(tuple(options.prefixes))]
+    if not wanted:
+        sys.exit("no job has such a prefix")
     results = {}
     for job in wanted:
         sizes, _, _ = JOBS[job]
@@ -57,6 +69,8 @@ def main():
             result["nanoseconds"] = min(result["nanoseconds"], run["nanoseconds"] / units)
     for job in wanted:
         print(*(line(job, result) for result in results[job]), sep="\n")
+    if options.plot:
+        plots.growth(results, options.plot)
 
 
 def timed(binary, job, size):

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Measures every contestant on every corpus, and prints one table as Markdown.
 
-Usage: benches/peers/measure.py [JOB-PREFIX ...]     (all jobs, about 15 minutes)
+Usage: benches/peers/measure.py [--plot FILE] [JOB-PREFIX ...]     (all jobs, about 15 minutes)
 
 Per frame: nanoseconds (the best of many runs, minutes apart), instructions (callgrind runs a job with N and with
 2N batches; the difference over N) and allocations. With prefixes only those jobs are measured. Nothing is
 asserted: a contestant that fails, or whose frames are not the ones that were sent, gets a dash and a reason.
 """
 
+import argparse
 import json
 import os
 import pathlib
@@ -33,9 +34,17 @@ MORE_TIMES = 2
 
 
 def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--plot", type=os.path.abspath, metavar="FILE", help="needs matplotlib")
+    parser.add_argument("prefixes", nargs="*", metavar="JOB-PREFIX", default=[""])
+    options = parser.parse_args()
+    if options.plot:
+        import plots  # Now, so that a missing package does not waste a run.
     binary = build()
     listed = run(binary)[0].split()
-    wanted = [j for j in listed if not sys.argv[1:] or j.startswith(tuple(sys.argv[1:]))]
+    wanted = [j for j in listed if j.startswith(tuple(options.prefixes))]
     if not wanted:
         sys.exit("no job has such a prefix")
     measured = {}
@@ -46,6 +55,8 @@ def main():
         for job in wanted:
             time_again(binary, job, measured[job])
     print(machine(), table(measured), sep="\n\n")
+    if options.plot:
+        plots.peers(measured, options.plot)
 
 
 def build():
