@@ -89,8 +89,14 @@ impl Delivery {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
+        Self::builder_with_body(destination, &[])
+    }
+
+    /// Starts a message with that destination and a copy of that body. Head and body share one allocation.
+    #[inline]
+    pub fn builder_with_body(destination: impl AsRef<str>, body: &[u8]) -> DeliveryBuilder {
         let destination = destination.as_ref().as_bytes();
-        let mut builder = DeliveryBuilder::new(&[], destination.len() + HEADERS_LEN);
+        let mut builder = DeliveryBuilder::new(body, destination.len() + HEADERS_LEN);
         builder.push(name::DESTINATION.as_bytes(), destination);
         builder
     }
@@ -134,6 +140,27 @@ impl Delivery {
     #[must_use]
     pub fn with_ack_id(self, ack_id: &str) -> Self {
         Self { ack_id: Some(SharedStr::new(ack_id)), ..self }
+    }
+
+    /// The same message with a header set as by [`DeliveryBuilder::set_header`], for example
+    /// `redelivered:true`. The body is shared. Headers that no version can carry are left out.
+    #[must_use]
+    pub fn with_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+        // No version can deliver such a message.
+        let Ok(tail) = self.tail(Version::V1_2) else { return self };
+        let head = self.buffer.get(tail.range.clone()).unwrap_or_default();
+        let mut builder = DeliveryBuilder::new(&[], head.len()).content_length(ContentLength::Omit);
+        for (name, value) in lines(head).take_while(|line| *line != b"\n").map(unescape_line) {
+            if *name == *name::CONTENT_LENGTH.as_bytes() {
+                builder.content_length = ContentLength::Automatic;
+            } else {
+                builder.push(&name, &value);
+            }
+        }
+        (builder.message_id, builder.ack_id) = (self.message_id, self.ack_id);
+        let body =
+            if self.copied_len > 0 { self.buffer.slice(..self.copied_len) } else { self.body };
+        builder.body(body).set_header(name, value).build()
     }
 
     pub(super) fn tail(&self, version: Version) -> Result<&Tail, EncodeError> {

@@ -206,6 +206,30 @@ fn set_header_replaces_every_relayed_header_of_that_name() {
 }
 
 #[test]
+fn with_header_changes_that_header_of_a_built_message_and_nothing_else() {
+    use stomp_proto::codec::ContentLength::{Automatic, Omit};
+
+    for (len, value, length) in
+        [(0, "v", Automatic), (4, "a:\r", Omit), (4, "", Automatic), (2000, "a:b", Automatic)]
+    {
+        let body = "x".repeat(len);
+        let [copied, shared] = [
+            Delivery::builder_with_body("/q", body.as_bytes()),
+            Delivery::builder("/q").body(body),
+        ]
+        .map(|it| it.header("k", value).message_id("m").ack_id("a").content_length(length));
+        let changed =
+            copied.header("redelivered", "false").build().with_header("redelivered", "true");
+        let expected = shared.header("redelivered", "true").build();
+        for version in [V1_0, V1_1, V1_2] {
+            let written =
+                |delivery| ServerEnd::with_open(version, "client", 0).0.send(0, delivery, 1).0;
+            assert_eq!(written(&changed), written(&expected));
+        }
+    }
+}
+
+#[test]
 fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
     for (two, is_text) in [(*b"ab", true), ([0xc3, 0xa9], true), ([0xa9, 0xc3], false)] {
         let body = Bytes::from(two.repeat(1000));
