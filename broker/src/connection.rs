@@ -42,14 +42,17 @@ pub(crate) async fn serve<C: Channel>(
     let mut turns = 0..TURNS;
     loop {
         rest(&mut turns).await;
-        if gather(&mut gateway, &mut server) == GATHERED {
-            // That was work enough: the other connections are next.
-            turns = 0..0;
-        }
+        let mut frames = gather(&mut gateway, &mut server);
+        let now = Instant::now();
         // Not polling is back-pressure: soon the session says not to read.
         while gateway.is_ready() {
-            let Some(event) = server.poll_event(Instant::now()) else { break };
+            let Some(event) = server.poll_event(now) else { break };
             gateway.handle(&mut server, event);
+            frames += 1;
+        }
+        if frames >= GATHERED {
+            // That was work enough: the other connections are next.
+            turns = 0..0;
         }
         if gateway.has_ended() {
             break;
@@ -63,7 +66,7 @@ pub(crate) async fn serve<C: Channel>(
             Io::Finished => break,
         };
         let wanted = gateway.wanted(&mut server);
-        gateway.record(&server);
+        gateway.flush(&server);
         select! {
             biased;
             () = &mut shutdown, if patience.is_none() => {
@@ -83,7 +86,7 @@ pub(crate) async fn serve<C: Channel>(
             () = sleep(deadline) => {}
         }
     }
-    gateway.record(&server);
+    gateway.flush(&server);
     let closing = gateway.closing().clone();
     // What the client left open is not for it to hold back until it closes its end.
     join!(gateway.close(), see_off(transport, server, closing));

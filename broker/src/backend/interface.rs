@@ -91,8 +91,12 @@ pub trait Channel: Send + 'static {
         self.submit(Vec::new())
     }
 
-    /// Settles deliveries at once, without a notice.
+    /// Settles deliveries without a notice.
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Self::Token>);
+
+    /// Finishes what the channel has put off in order to do it in a batch. The broker calls this before it
+    /// writes to the client or waits. By default it does nothing.
+    fn flush(&mut self) {}
 
     /// What has happened next. A call that is given up loses nothing.
     fn next_notice(&mut self, wanted: Wanted) -> impl Future<Output = Notice<Self::Token>> + Send;

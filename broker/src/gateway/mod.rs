@@ -148,8 +148,9 @@ impl<C: Channel> Gateway<C> {
         if has_room { Wanted::All } else { Wanted::NoMessage }
     }
 
-    /// Notes what there is to be told of the session.
-    pub(crate) fn record(&self, server: &Server<C>) {
+    /// Brings the backend and the record of the session up to date.
+    pub(crate) fn flush(&mut self, server: &Server<C>) {
+        self.channel.flush();
         let stats = server.stats();
         self.record.note(Known {
             version: server.version(),

@@ -6,8 +6,9 @@ use core::pin::Pin;
 use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::Buf;
+use futures_util::FutureExt;
 use stomp_proto::Session;
-use tokio::io::{AsyncWrite, Interest};
+use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
 use super::closing::Closing;
@@ -16,22 +17,30 @@ use crate::records::Record;
 
 /// Chunks in one write. A message with a large body has two, and those of one turn are to fit.
 const SLICES: usize = 160;
+/// How much is read at a time from a busy client.
+const MAX_READ_LEN: usize = 64 << 10;
 
 pub(crate) struct Tcp {
     stream: TcpStream,
     end: End,
+    /// Room for the next read. It is large only while the client fills it.
+    read_len: usize,
     record: Arc<Record>,
 }
 
 impl Tcp {
     pub(crate) fn new(stream: TcpStream, record: Arc<Record>) -> Self {
-        Self { stream, end: End::Open, record }
+        Self { stream, end: End::Open, read_len: READ_LEN, record }
     }
 
-    fn read(&self, session: &mut impl Session) -> io::Result<()> {
+    fn read(&mut self, session: &mut impl Session) -> io::Result<()> {
         let (inbox, _) = session.buffers();
-        inbox.reserve(READ_LEN);
-        let count = self.stream.try_read_buf(inbox)?;
+        inbox.reserve(self.read_len);
+        // Unlike `try_read_buf`, this learns from a short read that the socket is empty, and saves a call.
+        let Some(count) = self.stream.read_buf(inbox).now_or_never().transpose()? else {
+            return Ok(());
+        };
+        self.read_len = (2 * count).clamp(READ_LEN, MAX_READ_LEN);
         self.record.received(count);
         if count == 0 {
             session.handle_eof();
@@ -43,7 +52,10 @@ impl Tcp {
         let outbox = session.outbox();
         let mut slices = [IoSlice::new(&[]); SLICES];
         let filled = outbox.chunks_vectored(&mut slices);
-        let count = self.stream.try_write_vectored(slices.get(..filled).unwrap_or_default())?;
+        let count = match self.stream.try_write_vectored(slices.get(..filled).unwrap_or_default()) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+            written => written?,
+        };
         outbox.advance(count);
         self.record.sent(count);
         Ok(())
@@ -70,23 +82,15 @@ impl Transport for Tcp {
         };
         let ready = self.stream.ready(interest).await?;
         if writes && ready.is_writable() {
-            is_done(self.write(session)).map_err(|_| Broken::Write)?;
+            self.write(session).map_err(|_| Broken::Write)?;
         }
         if reading == Reading::Wanted && ready.is_readable() {
-            is_done(self.read(session))?;
+            self.read(session)?;
         }
         Ok(())
     }
 
     fn close_write(&mut self, _: &Closing) {
         self.end = End::Wanted;
-    }
-}
-
-/// A socket that turned out not to be ready after all is no error.
-fn is_done(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
-        result => result,
     }
 }

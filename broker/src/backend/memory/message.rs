@@ -1,15 +1,13 @@
 //! A message in a queue, and how it looks to a subscriber.
 
 use alloc::borrow::Cow;
-use alloc::sync::Arc;
 use core::cell::LazyCell;
-use core::ops::Deref;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 use stomp_proto::destination::name::{PERSISTENT, REDELIVERED, REPLY_TO};
 use stomp_proto::destination::{DeliveryMode, Properties, message_reply_to};
 use stomp_proto::frame::name::{CONTENT_LENGTH, DESTINATION};
-use stomp_proto::server::{Delivery, DeliveryBuilder};
+use stomp_proto::server::Delivery;
 
 use crate::backend::interface::Outgoing;
 use crate::backend::spelling;
@@ -22,22 +20,31 @@ pub(super) const ENTRY: usize = 128;
 /// Shared by the queues that have it.
 #[derive(Debug)]
 pub(super) struct Message {
-    /// What `first` was built of, for a redelivery.
-    content: DeliveryBuilder,
     first: Delivery,
     bytes: usize,
     /// How many queues it is in.
     queues: AtomicUsize,
-    held: Held,
 }
 
 /// The bytes of all messages in queues, each once, and of all their places there.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Held(Arc<AtomicUsize>);
+#[derive(Debug, Default)]
+pub(super) struct Held(usize);
 
 impl Held {
     pub(super) fn bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.0
+    }
+
+    /// The message enters a queue.
+    pub(super) fn add(&mut self, message: &Message) {
+        let is_first = message.queues.fetch_add(1, Ordering::Relaxed) == 0;
+        self.0 += if is_first { message.bytes } else { ENTRY };
+    }
+
+    /// The message leaves a queue.
+    pub(super) fn remove(&mut self, message: &Message) {
+        let was_last = message.queues.fetch_sub(1, Ordering::Relaxed) == 1;
+        self.0 -= if was_last { message.bytes } else { ENTRY };
     }
 }
 
@@ -48,40 +55,6 @@ pub(super) enum Time {
     Again,
 }
 
-/// A message in a queue, where it counts for as long as it is there.
-#[derive(Debug)]
-pub(super) struct Kept(Arc<Message>);
-
-impl Kept {
-    pub(super) fn new(message: Arc<Message>) -> Self {
-        let is_first = message.queues.fetch_add(1, Ordering::Relaxed) == 0;
-        let bytes = if is_first { message.bytes } else { ENTRY };
-        message.held.0.fetch_add(bytes, Ordering::Relaxed);
-        Self(message)
-    }
-
-    pub(super) fn message(&self) -> Arc<Message> {
-        self.0.clone()
-    }
-}
-
-impl Drop for Kept {
-    fn drop(&mut self) {
-        let was_last = self.0.queues.fetch_sub(1, Ordering::Relaxed) == 1;
-        // The last one takes the message with it.
-        let bytes = if was_last { self.0.bytes } else { ENTRY };
-        self.0.held.0.fetch_sub(bytes, Ordering::Relaxed);
-    }
-}
-
-impl Deref for Kept {
-    type Target = Message;
-
-    fn deref(&self) -> &Message {
-        &self.0
-    }
-}
-
 impl Message {
     /// A message that goes through an exchange with a routing key.
     pub(super) fn new(
@@ -89,13 +62,12 @@ impl Message {
         exchange: &str,
         key: &str,
         properties: &Properties<'_>,
-        held: &Held,
     ) -> Self {
         let destination = spelling::of_send(sent.headers, exchange, key);
         let mut header_bytes = DESTINATION.len() + destination.len() + 2;
         // It may wait for long, and must not keep the read buffer that it came in.
         let mut builder =
-            Delivery::builder(destination).header(REDELIVERED, "false").body(sent.body.to_vec());
+            Delivery::builder_with_body(destination, sent.body).header(REDELIVERED, "false");
         // Under the original scheme it is a header like any other.
         let is_property =
             LazyCell::new(|| !properties.headers().any(|header| header.name() == PERSISTENT));
@@ -115,10 +87,9 @@ impl Message {
             header_bytes += name.len() + value.len() + 2;
             builder = builder.header(name, value);
         }
-        let (content, first) = (builder.clone(), builder.build());
-        // The headers are in both.
+        // Headers are kept with spare room, or once for each version.
         let bytes = sent.body.len() + 2 * header_bytes + OVERHEAD;
-        Self { content, first, bytes, queues: AtomicUsize::new(0), held: held.clone() }
+        Self { first: builder.build(), bytes, queues: AtomicUsize::new(0) }
     }
 
     /// What it counts in a queue, its place included.
@@ -130,7 +101,7 @@ impl Message {
     pub(super) fn delivery(&self, time: Time) -> Delivery {
         match time {
             Time::First => self.first.clone(),
-            Time::Again => self.content.clone().set_header(REDELIVERED, "true").build(),
+            Time::Again => self.first.clone().with_header(REDELIVERED, "true"),
         }
     }
 }

@@ -9,16 +9,17 @@ mod refusal;
 mod room;
 mod step;
 
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use ::core::mem;
 use ::core::net::SocketAddr;
 use ::core::time::Duration;
 use stomp_proto::server::ErrorResponse;
-use tokio::select;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
 
 use self::core::{Core, Mail, Performed};
@@ -26,7 +27,6 @@ use crate::backend::interface::{
     Backend, Channel, Job, Notice, Outcome, Queues, Submitted, Wanted,
 };
 use crate::users::{Login, Users};
-use message::Held;
 use queue::{SessionId, Token};
 use step::{Step, steps};
 
@@ -35,31 +35,25 @@ pub use room::MemoryLimits;
 /// Queues in memory.
 #[derive(Clone, Debug)]
 pub struct Memory {
-    shared: Arc<Shared>,
+    core: Arc<Mutex<Core>>,
     max_wait: Duration,
     users: Option<Arc<Users>>,
 }
 
-#[derive(Debug)]
-struct Shared {
-    core: Mutex<Core>,
-    held: Held,
-}
-
-impl Shared {
-    fn core(&self) -> MutexGuard<'_, Core> {
-        // Nothing in there panics; if it did, one session less would be no reason to lose the rest.
-        self.core.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock(core: &Mutex<Core>) -> MutexGuard<'_, Core> {
+    // Nothing in there panics; if it did, one session less would be no reason to lose the rest.
+    core.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Memory {
     /// No queues yet. Everybody is let in, whatever `login` and `passcode` say.
     #[must_use]
     pub fn new(limits: MemoryLimits) -> Self {
-        let (held, max_wait) = (Held::default(), limits.max_wait);
-        let core = Mutex::new(Core::new(limits, held.clone()));
-        Self { shared: Arc::new(Shared { core, held }), max_wait, users: None }
+        Self {
+            max_wait: limits.max_wait,
+            core: Arc::new(Mutex::new(Core::new(limits))),
+            users: None,
+        }
     }
 
     /// Lets only those in that log in as one of `users`.
@@ -75,9 +69,19 @@ impl Backend for Memory {
 
     async fn open(&self) -> io::Result<MemoryChannel> {
         let has_mail = Arc::new(Notify::new());
-        let session = self.shared.core().open(has_mail.clone());
-        let Self { shared, max_wait, users } = self.clone();
-        Ok(MemoryChannel { shared, session, has_mail, waiting: None, max_wait, users, peer: None })
+        let session = lock(&self.core).open(has_mail.clone());
+        let Self { core, max_wait, users } = self.clone();
+        Ok(MemoryChannel {
+            core,
+            session,
+            has_mail,
+            fetched: VecDeque::new(),
+            consumed: Vec::new(),
+            waiting: None,
+            max_wait,
+            users,
+            peer: None,
+        })
     }
 
     async fn open_for(&self, peer: SocketAddr) -> io::Result<MemoryChannel> {
@@ -85,17 +89,23 @@ impl Backend for Memory {
     }
 
     fn queues(&self, from: usize, count: usize) -> Option<Queues> {
-        Some(self.shared.core().queues(from, count))
+        Some(lock(&self.core).queues(from, count))
     }
 }
 
 /// What one session has of the queues.
+///
+/// All sessions share one lock. So a consumer fetches and settles in batches.
 #[derive(Debug)]
 pub struct MemoryChannel {
-    shared: Arc<Shared>,
+    core: Arc<Mutex<Core>>,
     session: SessionId,
     peer: Option<SocketAddr>,
     has_mail: Arc<Notify>,
+    /// Mail that the session has not heard yet.
+    fetched: VecDeque<Mail>,
+    /// Deliveries that the queues still count.
+    consumed: Vec<Token>,
     waiting: Option<Waiting>,
     max_wait: Duration,
     users: Option<Arc<Users>>,
@@ -128,9 +138,15 @@ impl Channel for MemoryChannel {
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
-        let steps = steps(jobs, &self.shared.held);
-        let deadline = Instant::now() + self.max_wait;
-        let mut core = self.shared.core();
+        if let ([Job::Settle(Outcome::Consumed, deliveries)], None) =
+            (jobs.as_slice(), &self.waiting)
+        {
+            self.consumed.extend(deliveries);
+            return Submitted::Done;
+        }
+        self.flush();
+        let steps = steps(jobs);
+        let mut core = lock(&self.core);
         if self.waiting.is_some() {
             // The connection is lost, or it would not have been polled.
             core.abandon(self.session, steps);
@@ -140,51 +156,68 @@ impl Channel for MemoryChannel {
             Performed::Done => Submitted::Done,
             Performed::Failed(failure) => Submitted::Failed(failure),
             Performed::Full(steps) => {
-                self.waiting = Some(Waiting { steps, deadline });
+                self.waiting = Some(Waiting { steps, deadline: Instant::now() + self.max_wait });
                 Submitted::UnderWay
             }
         }
     }
 
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
-        if !deliveries.is_empty() {
-            self.shared.core().settle(outcome, &deliveries);
+        if outcome == Outcome::Consumed {
+            self.consumed.extend(deliveries);
+        } else {
+            self.flush();
+            let _gone = lock(&self.core).settle(outcome, &deliveries);
         }
     }
 
+    fn flush(&mut self) {
+        if self.fetched.is_empty() && self.consumed.is_empty() {
+            return;
+        }
+        let mut core = lock(&self.core);
+        core.put_back(self.session, mem::take(&mut self.fetched));
+        let _gone = core.settle(Outcome::Consumed, &mem::take(&mut self.consumed));
+        drop(core);
+    }
+
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
-        let shared = self.shared.clone();
         loop {
-            if let Some(notice) = self.retry() {
-                return notice;
+            if self.fetched.is_empty() || wanted == Wanted::NoMessage {
+                self.flush();
+                if let Some(notice) = self.retry() {
+                    return notice;
+                }
+                if wanted == Wanted::All {
+                    self.fetched = lock(&self.core).fetch(self.session);
+                }
             }
-            let mail = match wanted {
-                Wanted::All => shared.core().fetch(self.session),
-                Wanted::NoMessage => None,
-            };
-            match mail {
-                Some(Mail::Message(queue, it)) => {
-                    let token = Token { queue, position: it.position };
+            match self.fetched.pop_front() {
+                Some(Mail::Message(it)) => {
                     let delivery = it.message.delivery(it.time);
-                    return Notice::Message { consumer: it.consumer.tag, delivery, token };
+                    return Notice::Message {
+                        consumer: it.consumer.tag,
+                        delivery,
+                        token: it.token,
+                    };
                 }
                 Some(Mail::Cancelled(tag)) => return Notice::Cancelled(tag),
                 None => {}
             }
-            let deadline = self.waiting.as_ref().map(|waiting| waiting.deadline);
-            select! {
-                // What it is told of meanwhile is not missed.
-                () = self.has_mail.notified() => {}
-                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
+            // What it is told of meanwhile is not missed.
+            match &self.waiting {
+                Some(waiting) => drop(timeout_at(waiting.deadline, self.has_mail.notified()).await),
+                None => self.has_mail.notified().await,
             }
         }
     }
 
     async fn close(mut self, open: Vec<Token>) {
+        self.flush();
         if let Some(Waiting { steps, .. }) = self.waiting.take() {
-            self.shared.core().abandon(self.session, steps);
+            lock(&self.core).abandon(self.session, steps);
         }
-        self.shared.core().close(self.session, &open);
+        lock(&self.core).close(self.session, &open);
     }
 }
 
@@ -192,7 +225,7 @@ impl MemoryChannel {
     /// Tries once more what waits for room.
     fn retry(&mut self) -> Option<Notice<Token>> {
         let Waiting { steps, deadline } = self.waiting.take()?;
-        let mut core = self.shared.core();
+        let mut core = lock(&self.core);
         match core.perform(self.session, steps) {
             Performed::Done => Some(Notice::Done),
             Performed::Failed(failure) => Some(Notice::Failed(failure)),

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 
-use super::message::{Kept, Message, Time};
+use super::message::{Held, Message, Time};
 use crate::backend::interface::{Outcome, QueueRecord};
 
 /// Names a queue; not used again when it is gone.
@@ -18,25 +18,33 @@ pub(super) struct QueueId(pub(super) u64);
 pub(super) struct SessionId(pub(super) u64);
 
 /// The place of a message in its queue.
-pub(super) type Position = u64;
+type Position = u64;
+
+/// Places for messages that a queue keeps when it no longer needs them.
+const SPARE: usize = 16;
 
 /// A delivery of a queue in memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Token {
     pub(super) queue: QueueId,
-    pub(super) position: Position,
+    position: Position,
 }
 
 #[derive(Debug)]
 pub(super) struct Queue {
+    id: QueueId,
     pub(super) name: SharedStr,
     pub(super) flags: QueueFlags,
     /// The session that an exclusive queue is of.
     pub(super) owner: Option<SessionId>,
-    ready: BTreeMap<Position, Entry>,
-    /// What consumers have and have not settled.
-    out: BTreeMap<Position, (Entry, Consumer)>,
-    next: Position,
+    /// What no consumer has had yet.
+    fresh: VecDeque<Entry>,
+    /// What has come back. It is older than all that is fresh.
+    returned: BTreeMap<Position, Entry>,
+    /// What consumers have and have not settled, each with the number of its [`Place`].
+    out: BTreeMap<Position, (Entry, u64)>,
+    /// The next position, or number of a place.
+    next: u64,
     bytes: usize,
     has_dropped: bool,
     /// The next in turn first.
@@ -52,12 +60,14 @@ pub(super) struct Consumer {
 
 #[derive(Debug)]
 struct Entry {
-    message: Kept,
+    position: Position,
+    message: Arc<Message>,
     time: Time,
 }
 
 #[derive(Debug)]
 struct Place {
+    number: u64,
     consumer: Consumer,
     /// Deliveries that it may have unsettled.
     credit: usize,
@@ -68,18 +78,25 @@ struct Place {
 #[derive(Debug)]
 pub(super) struct Assignment {
     pub(super) consumer: Consumer,
-    pub(super) position: Position,
+    pub(super) token: Token,
     pub(super) message: Arc<Message>,
     pub(super) time: Time,
 }
 
 impl Queue {
-    pub(super) fn new(name: SharedStr, flags: QueueFlags, owner: Option<SessionId>) -> Self {
+    pub(super) fn new(
+        id: QueueId,
+        name: SharedStr,
+        flags: QueueFlags,
+        owner: Option<SessionId>,
+    ) -> Self {
         Self {
+            id,
             name,
             flags,
             owner,
-            ready: BTreeMap::new(),
+            fresh: VecDeque::new(),
+            returned: BTreeMap::new(),
             out: BTreeMap::new(),
             next: 0,
             bytes: 0,
@@ -91,7 +108,7 @@ impl Queue {
     pub(super) fn record(&self) -> QueueRecord {
         QueueRecord {
             name: self.name.as_str().to_owned(),
-            ready: self.ready.len(),
+            ready: self.fresh.len() + self.returned.len(),
             unacknowledged: self.out.len(),
             bytes: self.bytes,
             consumers: self.consumers.len(),
@@ -103,18 +120,36 @@ impl Queue {
         self.bytes
     }
 
-    pub(super) fn push(&mut self, message: Arc<Message>) {
+    pub(super) fn push(&mut self, message: Arc<Message>, held: &mut Held) {
         self.bytes += message.bytes();
-        let message = Kept::new(message);
-        self.ready.insert(self.next, Entry { message, time: Time::First });
+        held.add(&message);
+        self.fresh.push_back(Entry { position: self.next, message, time: Time::First });
         self.next += 1;
     }
 
+    /// Takes the oldest message that nobody has.
+    fn pop(&mut self) -> Option<Entry> {
+        if let Some((_, entry)) = self.returned.pop_first() {
+            return Some(entry);
+        }
+        if self.fresh.capacity() > SPARE.max(4 * self.fresh.len()) {
+            self.fresh.shrink_to(2 * self.fresh.len());
+        }
+        self.fresh.pop_front()
+    }
+
+    /// All its messages, those that are out as well.
+    pub(super) fn messages(&self) -> impl Iterator<Item = &Message> {
+        let out = self.out.values().map(|(entry, _)| entry);
+        self.fresh.iter().chain(self.returned.values()).chain(out).map(|entry| &*entry.message)
+    }
+
     /// Drops messages from the front that nobody has; whether it had to for the first time.
-    pub(super) fn shrink_to(&mut self, bytes: usize) -> bool {
+    pub(super) fn shrink_to(&mut self, bytes: usize, held: &mut Held) -> bool {
         let had_dropped = self.has_dropped;
         while self.bytes > bytes {
-            let Some((_, entry)) = self.ready.pop_first() else { break };
+            let Some(entry) = self.pop() else { break };
+            held.remove(&entry.message);
             self.bytes -= entry.message.bytes();
             self.has_dropped = true;
         }
@@ -127,43 +162,50 @@ impl Queue {
         &mut self,
         mut may_have: impl FnMut(SessionId) -> bool,
     ) -> Option<Assignment> {
-        if self.ready.is_empty() {
+        if self.fresh.is_empty() && self.returned.is_empty() {
             return None;
         }
         let is_free =
             |place: &Place| place.unsettled < place.credit && may_have(place.consumer.session);
         let turn = self.consumers.iter().position(is_free)?;
-        self.consumers.rotate_left(turn);
-        let mut place = self.consumers.pop_front()?;
+        self.consumers.rotate_left(turn + 1);
+        let entry = self.pop()?;
+        let place = self.consumers.back_mut()?;
         place.unsettled += 1;
-        let consumer = place.consumer.clone();
-        self.consumers.push_back(place);
-        let (position, entry) = self.ready.pop_first()?;
-        let (message, time) = (entry.message.message(), entry.time);
-        self.out.insert(position, (entry, consumer.clone()));
-        Some(Assignment { consumer, position, message, time })
+        let (position, message, time) = (entry.position, entry.message.clone(), entry.time);
+        self.out.insert(position, (entry, place.number));
+        let token = Token { queue: self.id, position };
+        Some(Assignment { consumer: place.consumer.clone(), token, message, time })
     }
 
-    /// Settles what a consumer had. What is to be had again goes back to its place.
-    pub(super) fn settle(&mut self, position: Position, outcome: Outcome) {
-        let Some((mut entry, consumer)) = self.out.remove(&position) else { return };
-        if let Some(place) = self.consumers.iter_mut().find(|place| place.consumer == consumer) {
-            place.unsettled = place.unsettled.saturating_sub(1);
+    /// Settles what a consumer had. What is to be had again goes back to its place. Returns a message that
+    /// has left the queue.
+    pub(super) fn settle(
+        &mut self,
+        token: Token,
+        outcome: Outcome,
+        held: &mut Held,
+    ) -> Option<Arc<Message>> {
+        let (mut entry, number) = self.out.remove(&token.position)?;
+        if let Some(place) = self.consumers.iter_mut().find(|place| place.number == number) {
+            place.unsettled -= 1;
         }
         match outcome {
-            Outcome::Consumed | Outcome::Rejected => self.bytes -= entry.message.bytes(),
-            Outcome::Unsent => {
-                self.ready.insert(position, entry);
+            Outcome::Consumed | Outcome::Rejected => {
+                self.bytes -= entry.message.bytes();
+                held.remove(&entry.message);
+                return Some(entry.message);
             }
-            Outcome::GivenBack => {
-                entry.time = Time::Again;
-                self.ready.insert(position, entry);
-            }
+            Outcome::GivenBack => entry.time = Time::Again,
+            Outcome::Unsent => {}
         }
+        self.returned.insert(entry.position, entry);
+        None
     }
 
     pub(super) fn consume(&mut self, consumer: Consumer, credit: usize) {
-        self.consumers.push_back(Place { consumer, credit, unsettled: 0 });
+        self.consumers.push_back(Place { number: self.next, consumer, credit, unsettled: 0 });
+        self.next += 1;
     }
 
     /// Ends a consumer. What it has stays out until it is settled.

@@ -6,14 +6,14 @@ mod topology;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
-use stomp_proto::SharedStr;
+use smallvec::SmallVec;
 use stomp_proto::destination::ConsumerTag;
 use stomp_proto::server::ErrorResponse;
 use tokio::sync::Notify;
 use tracing::warn;
 
 use super::exchange::Exchanges;
-use super::message::Held;
+use super::message::{Held, Message};
 use super::queue::{Assignment, Queue, QueueId, SessionId, Token};
 use super::room::{Lack, MemoryLimits, Room};
 use super::step::Step;
@@ -21,13 +21,18 @@ use crate::backend::interface::{Outcome, Queues};
 
 /// Messages that are the turn of a session, and not fetched.
 const MAX_MAIL: usize = 256;
+/// Messages that a session fetches at a time.
+const BATCH: usize = 64;
+
+/// The queues that a message gets to.
+type Route = SmallVec<[QueueId; 2]>;
 
 #[derive(Debug)]
 pub(super) struct Core {
     limits: MemoryLimits,
     exchanges: Exchanges,
     queues: BTreeMap<QueueId, Queue>,
-    names: BTreeMap<SharedStr, QueueId>,
+    names: BTreeMap<Box<str>, QueueId>,
     sessions: BTreeMap<SessionId, Session>,
     next_id: u64,
     /// Of them those that are of a single session.
@@ -52,7 +57,7 @@ struct Session {
 
 #[derive(Debug)]
 pub(super) enum Mail {
-    Message(QueueId, Assignment),
+    Message(Assignment),
     Cancelled(ConsumerTag),
 }
 
@@ -66,7 +71,7 @@ pub(super) enum Performed {
 }
 
 impl Core {
-    pub(super) fn new(limits: MemoryLimits, held: Held) -> Self {
+    pub(super) fn new(limits: MemoryLimits) -> Self {
         Self {
             limits,
             exchanges: Exchanges::new(),
@@ -75,7 +80,7 @@ impl Core {
             sessions: BTreeMap::new(),
             next_id: 0,
             owned: 0,
-            held,
+            held: Held::default(),
             waiting: BTreeMap::new(),
         }
     }
@@ -102,9 +107,10 @@ impl Core {
         id
     }
 
-    /// What a session is to hear next.
-    pub(super) fn fetch(&mut self, id: SessionId) -> Option<Mail> {
-        let session = self.sessions.get_mut(&id)?;
+    /// What a session is to hear next: a batch at most.
+    pub(super) fn fetch(&mut self, id: SessionId) -> VecDeque<Mail> {
+        let Some(session) = self.sessions.get_mut(&id) else { return VecDeque::new() };
+        let fetched = session.mail.drain(..session.mail.len().min(BATCH)).collect();
         if session.is_behind && session.mail.len() <= MAX_MAIL / 2 {
             session.is_behind = false;
             let queues: BTreeSet<_> = session.consumers.values().copied().collect();
@@ -112,7 +118,13 @@ impl Core {
                 self.dispatch(queue);
             }
         }
-        self.sessions.get_mut(&id)?.mail.pop_front()
+        fetched
+    }
+
+    /// Takes back what a session has fetched and not heard.
+    pub(super) fn put_back(&mut self, id: SessionId, fetched: VecDeque<Mail>) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        fetched.into_iter().rev().for_each(|mail| session.mail.push_front(mail));
     }
 
     /// Ends a session: its consumers and exclusive queues go, and what it left open goes back.
@@ -129,7 +141,10 @@ impl Core {
             }
         }
         for mail in session.mail {
-            self.give_back(&mail);
+            let Mail::Message(it) = mail else { continue };
+            if let Some(queue) = self.queues.get_mut(&it.token.queue) {
+                queue.settle(it.token, Outcome::Unsent, &mut self.held);
+            }
         }
         self.mark(Outcome::GivenBack, open);
         for queue in queues {
@@ -146,6 +161,14 @@ impl Core {
 
     /// Carries out steps, all or none.
     pub(super) fn perform(&mut self, session: SessionId, steps: Vec<Step>) -> Performed {
+        if let [Step::Publish { exchange, key, message }] = steps.as_slice() {
+            if let Some(queues) = self.free_route(exchange, key, message) {
+                self.waiting.remove(&session);
+                self.publish(&queues, message, self.limits.max_queue_len);
+                self.look_for_room();
+                return Performed::Done;
+            }
+        }
         let for_owned = match self.look_at(session, &steps) {
             Ok(Room::Enough { for_owned }) => for_owned,
             Ok(Room::Lacking(lack)) => {
@@ -176,14 +199,12 @@ impl Core {
         self.look_for_room();
     }
 
-    /// Carries out a step, which cannot fail: it was looked at. A queue of a single session may have so
-    /// much, and drops its oldest messages instead of being full: a slow subscriber to a topic is nobody
-    /// else's trouble.
+    /// Carries out a step, which cannot fail: it was looked at.
     fn carry(&mut self, session: SessionId, step: Step, for_owned: usize) {
         match step {
             Step::Declare { queue, flags } => self.declare(session, queue, flags),
             Step::Bind { queue, exchange, key } => {
-                if let Some(queue) = self.names.get(&queue) {
+                if let Some(queue) = self.names.get(&*queue) {
                     self.exchanges.bind(&exchange, &key, *queue);
                 }
             }
@@ -194,49 +215,56 @@ impl Core {
             }
             Step::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
             Step::Publish { exchange, key, message } => {
-                for id in self.route(&exchange, &key) {
-                    let Some(queue) = self.queues.get_mut(&id) else { continue };
-                    queue.push(message.clone());
-                    if queue.owner.is_some() && queue.shrink_to(for_owned) {
-                        warn!(queue = %queue.name, "slow consumer: its oldest messages are dropped");
-                    }
-                    self.dispatch(id);
-                }
+                self.publish(&self.route(&exchange, &key), &message, for_owned);
             }
             Step::Cancel { tag } => self.cancel(session, &tag),
             Step::Delete { queue } => self.delete_of(session, &queue),
-            Step::Settle { outcome, deliveries } => self.mark(outcome, &deliveries),
+            Step::Settle { outcome, deliveries } => drop(self.mark(outcome, &deliveries)),
         }
     }
 
-    fn route(&self, exchange: &str, key: &str) -> Vec<QueueId> {
+    /// A queue of a single session may have `for_owned` bytes, and drops its oldest messages instead of
+    /// being full: a slow subscriber to a topic is nobody else's trouble.
+    fn publish(&mut self, queues: &[QueueId], message: &Arc<Message>, for_owned: usize) {
+        for id in queues {
+            let Some(queue) = self.queues.get_mut(id) else { continue };
+            queue.push(message.clone(), &mut self.held);
+            if queue.owner.is_some() && queue.shrink_to(for_owned, &mut self.held) {
+                warn!(queue = %queue.name, "slow consumer: its oldest messages are dropped");
+            }
+            self.dispatch(*id);
+        }
+    }
+
+    fn route(&self, exchange: &str, key: &str) -> Route {
         match exchange {
-            "" => Vec::from_iter(self.names.get(key).copied()),
-            exchange => self.exchanges.route(exchange, key),
+            "" => self.names.get(key).copied().into_iter().collect(),
+            exchange => self.exchanges.route(exchange, key).into(),
         }
     }
 
     // ---- deliveries
 
-    pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) {
-        self.mark(outcome, deliveries);
+    /// Returns the messages that have left their queues, so that they can be freed outside the lock.
+    pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
+        let gone = self.mark(outcome, deliveries);
         self.look_for_room();
+        gone
     }
 
     /// Settles, and leaves it to others to look for those who wait for room.
-    fn mark(&mut self, outcome: Outcome, deliveries: &[Token]) {
-        let mut touched = Vec::new();
-        for Token { queue: id, position } in deliveries {
-            let Some(queue) = self.queues.get_mut(id) else { continue };
-            queue.settle(*position, outcome);
-            touched.push(*id);
+    fn mark(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
+        let (mut touched, mut gone) = (BTreeSet::new(), Vec::with_capacity(deliveries.len()));
+        for token in deliveries {
+            let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
+            gone.extend(queue.settle(*token, outcome, &mut self.held));
+            touched.insert(token.queue);
         }
         // When all are back in their places.
-        touched.sort_unstable();
-        touched.dedup();
         for queue in touched {
             self.dispatch(queue);
         }
+        gone
     }
 
     /// Gives messages to the consumers that may have one more, in turn.
@@ -245,16 +273,11 @@ impl Core {
         let Some(queue) = queues.get_mut(&id) else { return };
         while let Some(assignment) = queue.assign(|session| may_have_mail(sessions, session)) {
             let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return };
-            session.mail.push_back(Mail::Message(id, assignment));
-            session.has_mail.notify_one();
-        }
-    }
-
-    /// Gives back unseen what was not fetched.
-    fn give_back(&mut self, mail: &Mail) {
-        let Mail::Message(queue, it) = mail else { return };
-        if let Some(queue) = self.queues.get_mut(queue) {
-            queue.settle(it.position, Outcome::Unsent);
+            // A session that wants messages waits only when it has found none.
+            if session.mail.is_empty() {
+                session.has_mail.notify_one();
+            }
+            session.mail.push_back(Mail::Message(assignment));
         }
     }
 

@@ -2,12 +2,11 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use stomp_proto::SharedStr;
 use stomp_proto::destination::QueueFlags;
 use stomp_proto::server::ErrorResponse;
 
-use super::Core;
-use crate::backend::memory::message::Message;
+use super::{Core, Route};
+use crate::backend::memory::message::{ENTRY, Message};
 use crate::backend::memory::queue::{Queue, SessionId};
 use crate::backend::memory::refusal;
 use crate::backend::memory::room::{Lack, Need, Room};
@@ -39,6 +38,20 @@ struct Made {
 }
 
 impl Core {
+    /// The queues of a single message, if it has some and plainly fits into them. That is nearly every
+    /// SEND, and it needs no [`Prospect`].
+    pub(super) fn free_route(&self, exchange: &str, key: &str, message: &Message) -> Option<Route> {
+        if key.len() > MAX_NAME_LEN {
+            return None;
+        }
+        let route = self.route(exchange, key);
+        let bytes = message.bytes() + route.len().checked_sub(1)? * ENTRY;
+        let has_room =
+            |id| self.queues.get(id).is_some_and(|it| it.bytes() < self.limits.max_queue_len);
+        (self.held.bytes() + bytes <= self.limits.free() && route.iter().all(has_room))
+            .then_some(route)
+    }
+
     /// Whether steps can all be carried out, and whether there is room for what they send.
     ///
     /// What is found out here is what makes them one: each alone might be within the limits, and those
@@ -85,7 +98,7 @@ impl<'a> Prospect<'a> {
         })
     }
 
-    fn declare(&mut self, name: &'a SharedStr, flags: QueueFlags) -> Result<(), ErrorResponse> {
+    fn declare(&mut self, name: &'a str, flags: QueueFlags) -> Result<(), ErrorResponse> {
         let owner = flags.exclusive.unwrap_or(false).then_some(self.session);
         if let Some(known) = self.known(name) {
             return check_same(name, known, Made { flags, owner });
@@ -103,7 +116,7 @@ impl<'a> Prospect<'a> {
         Ok(())
     }
 
-    fn bind(&mut self, queue: &'a SharedStr, binding: Binding<'a>) -> Result<(), ErrorResponse> {
+    fn bind(&mut self, queue: &'a str, binding: Binding<'a>) -> Result<(), ErrorResponse> {
         self.find(queue)?;
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
@@ -235,7 +248,6 @@ mod tests {
     use super::*;
     use crate::backend::interface::{Job, Outcome, Outgoing};
     use crate::backend::memory::core::{Mail, Performed};
-    use crate::backend::memory::message::{ENTRY, Held};
     use crate::backend::memory::queue::SessionId;
     use crate::backend::memory::queue::Token;
     use crate::backend::memory::room::MemoryLimits;
@@ -245,33 +257,35 @@ mod tests {
     const MAX_LEN: usize = 64_000;
     const QUEUES: usize = 4;
 
-    fn core() -> (Core, Held) {
-        let held = Held::default();
+    fn core() -> Core {
         let limits = MemoryLimits { max_len: MAX_LEN, max_queues: QUEUES, ..Default::default() };
-        (Core::new(limits, held.clone()), held)
+        Core::new(limits)
     }
 
-    fn send(destination: &str, len: usize, held: &Held) -> Vec<Step> {
+    fn send(destination: &str, len: usize) -> Vec<Step> {
         let frame = Frame::builder(Command::Send).header("destination", destination).build();
         let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
         let body = Bytes::from(vec![b'x'; len]);
         let message = Some(Outgoing { headers: frame.headers(), body: &body });
-        steps(vec![Job::Carry { plan: plan.unwrap(), message }], held)
+        steps(vec![Job::Carry { plan: plan.unwrap(), message }])
     }
 
-    fn subscribe(core: &mut Core, destination: &str, held: &Held) -> SessionId {
+    fn subscribe(core: &mut Core, destination: &str) -> SessionId {
         let session = core.open(Arc::new(Notify::new()));
         let frame = Frame::builder(Command::Subscribe).header("destination", destination);
         let frame = frame.header("id", "0").header("ack", "client").build();
         let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
-        let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }], held);
+        let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
         assert!(matches!(core.perform(session, steps), Performed::Done));
         session
     }
 
     fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
-        match core.fetch(session)? {
-            Mail::Message(queue, it) => Some(Token { queue, position: it.position }),
+        let mut fetched = core.fetch(session);
+        let first = fetched.pop_front()?;
+        core.put_back(session, fetched);
+        match first {
+            Mail::Message(it) => Some(it.token),
             Mail::Cancelled(_) => None,
         }
     }
@@ -279,10 +293,10 @@ mod tests {
     /// Commits to queues that nobody reads, and to topics whose subscribers settle now and then.
     #[test]
     fn no_more_is_ever_held_than_may_be() {
-        let (mut core, held) = core();
+        let mut core = core();
         let sender = core.open(Arc::new(Notify::new()));
         let topics = ["/topic/a", "/topic/a", "/topic/b"];
-        let subscribers = topics.map(|topic| subscribe(&mut core, topic, &held));
+        let subscribers = topics.map(|topic| subscribe(&mut core, topic));
         // Of Knuth, the same in every run.
         let mut state: u64 = 1;
         let mut draw = |most: usize| {
@@ -302,7 +316,7 @@ mod tests {
                     core.settle(Outcome::Consumed, &[token]);
                 }
                 2 => {
-                    let session = subscribe(&mut core, &format!("/queue/{}", draw(QUEUES)), &held);
+                    let session = subscribe(&mut core, &format!("/queue/{}", draw(QUEUES)));
                     let tokens = Vec::from_iter(fetch(&mut core, session));
                     core.settle(Outcome::Consumed, &tokens);
                     core.close(session, &[]);
@@ -313,7 +327,7 @@ mod tests {
                         .flat_map(|_| {
                             let all = ["/queue/0", "/queue/1", "/queue/2", "/queue/3"];
                             let destination = [&all[..], &topics].concat()[draw(7)];
-                            send(destination, draw(largest), &held)
+                            send(destination, draw(largest))
                         })
                         .collect();
                     match core.perform(sender, commit) {
@@ -326,36 +340,36 @@ mod tests {
                     }
                 }
             }
-            most = most.max(held.bytes());
-            assert!(held.bytes() <= MAX_LEN, "{}", held.bytes());
+            most = most.max(core.held.bytes());
+            assert!(core.held.bytes() <= MAX_LEN, "{}", core.held.bytes());
         }
         assert!(done > 1000 && waiting > 1000 && most > MAX_LEN / 2, "{done} {waiting} {most}");
         for session in subscribers {
             core.close(session, &[]);
         }
         for queue in 0..QUEUES {
-            let session = subscribe(&mut core, &format!("/queue/{queue}"), &held);
+            let session = subscribe(&mut core, &format!("/queue/{queue}"));
             while let Some(token) = fetch(&mut core, session) {
                 core.settle(Outcome::Consumed, &[token]);
             }
         }
-        assert_eq!(held.bytes(), 0);
+        assert_eq!(core.held.bytes(), 0);
     }
 
     #[test]
     fn a_message_counts_once_and_its_places_each() {
-        let (mut core, held) = core();
+        let mut core = core();
         let sender = core.open(Arc::new(Notify::new()));
-        let first = subscribe(&mut core, "/topic/a", &held);
-        let send = || send("/topic/a", 1000, &held);
+        let first = subscribe(&mut core, "/topic/a");
+        let send = || send("/topic/a", 1000);
         core.perform(sender, send());
-        let one = held.bytes();
-        let second = subscribe(&mut core, "/topic/a", &held);
+        let one = core.held.bytes();
+        let second = subscribe(&mut core, "/topic/a");
         core.perform(sender, send());
-        assert_eq!(held.bytes(), 2 * one + ENTRY);
+        assert_eq!(core.held.bytes(), 2 * one + ENTRY);
         core.close(first, &[]);
-        assert_eq!(held.bytes(), one);
+        assert_eq!(core.held.bytes(), one);
         core.close(second, &[]);
-        assert_eq!(held.bytes(), 0);
+        assert_eq!(core.held.bytes(), 0);
     }
 }

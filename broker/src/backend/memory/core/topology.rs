@@ -20,23 +20,17 @@ impl Core {
 
     /// Makes a queue, if it is not there.
     pub(super) fn declare(&mut self, session: SessionId, name: SharedStr, flags: QueueFlags) {
-        if self.names.contains_key(&name) {
+        if self.names.contains_key(&*name) {
             return;
         }
         let id = QueueId(self.draw_id());
         let owner = flags.exclusive.unwrap_or(false).then_some(session);
         self.owned += usize::from(owner.is_some());
-        self.queues.insert(id, Queue::new(name.clone(), flags, owner));
-        self.names.insert(name, id);
+        self.queues.insert(id, Queue::new(id, name.clone(), flags, owner));
+        self.names.insert(name.as_str().into(), id);
     }
 
-    pub(super) fn consume(
-        &mut self,
-        id: SessionId,
-        queue: &SharedStr,
-        tag: ConsumerTag,
-        mode: AckMode,
-    ) {
+    pub(super) fn consume(&mut self, id: SessionId, queue: &str, tag: ConsumerTag, mode: AckMode) {
         let Some(&queue_id) = self.names.get(queue) else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let credit = match (mode, session.prefetch_count) {
@@ -60,8 +54,8 @@ impl Core {
         let Some(queue) = self.queues.get_mut(&queue_id) else { return };
         queue.cancel(&Consumer { session: id, tag: tag.clone() });
         session.mail.retain(|mail| match mail {
-            Mail::Message(_, it) if it.consumer.tag == *tag => {
-                queue.settle(it.position, Outcome::Unsent);
+            Mail::Message(it) if it.consumer.tag == *tag => {
+                queue.settle(it.token, Outcome::Unsent, &mut self.held);
                 false
             }
             _ => true,
@@ -91,12 +85,13 @@ impl Core {
     pub(super) fn delete(&mut self, id: QueueId) {
         let Some(queue) = self.queues.remove(&id) else { return };
         self.owned -= usize::from(queue.owner.is_some());
-        self.names.remove(&queue.name);
+        self.names.remove(&*queue.name);
+        queue.messages().for_each(|message| self.held.remove(message));
         self.exchanges.unbind(id);
         for consumer in queue.consumers() {
             let Some(session) = self.sessions.get_mut(&consumer.session) else { continue };
             session.consumers.remove(&consumer.tag);
-            session.mail.retain(|mail| !matches!(mail, Mail::Message(of, _) if *of == id));
+            session.mail.retain(|mail| !matches!(mail, Mail::Message(it) if it.token.queue == id));
             session.mail.push_back(Mail::Cancelled(consumer.tag.clone()));
             session.has_mail.notify_one();
         }
