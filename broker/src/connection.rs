@@ -5,7 +5,7 @@ use core::ops::Range;
 use core::time::Duration;
 
 use futures_util::FutureExt;
-use stomp_proto::server::ServerConfig;
+use stomp_proto::server::{ErrorResponse, ServerConfig};
 use stomp_proto::{Io, Server};
 use tokio::task::{consume_budget, yield_now};
 use tokio::time::{Instant, sleep_until};
@@ -13,7 +13,7 @@ use tokio::{join, select};
 
 use crate::backend::{Channel, Notice};
 use crate::gateway::Gateway;
-use crate::transport::{Broken, Closing, Reading, Transport};
+use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Transport};
 
 /// How long what is under way in the backend may take when the broker ends.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -71,14 +71,14 @@ pub(crate) async fn serve<C: Channel>(
             biased;
             () = &mut shutdown, if patience.is_none() => {
                 patience = Some(Instant::now() + PATIENCE);
-                gateway.say_goodbye(&mut server);
+                gateway.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
             }
             () = sleep(patience), if gateway.is_open() => gateway.give_up(&mut server),
             progress = transport.progress(&mut server, reading) => match progress {
                 Ok(()) => {}
                 Err(Broken::Write) => server.handle_write_failed(),
                 Err(Broken::Lost) => server.handle_lost(),
-                Err(Broken::Fault(fault)) => gateway.refuse(&mut server, fault.failure()),
+                Err(Broken::Fault(fault)) => gateway.fail(&mut server, None, fault.failure()),
             },
             notice = gateway.next_notice(wanted), if gateway.is_open() => {
                 gateway.act_on(&mut server, notice);

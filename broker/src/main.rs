@@ -27,7 +27,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    log::start(options.log());
+    log::start(options.log);
     match run(&options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -38,7 +38,7 @@ pub(crate) struct Options {
     ignore_selectors: bool,
     /// How much to log: off, error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL", default_value_t = LevelFilter::INFO)]
-    log: LevelFilter,
+    pub(crate) log: LevelFilter,
     /// Let web pages of this origin connect: SCHEME://HOST:PORT, or * for all pages. Can be repeated
     /// [default: only pages with the host and port of the broker]
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',', help_heading = "WebSocket")]
@@ -140,10 +140,6 @@ impl Options {
         let address = self.admin.as_deref()?;
         let is_port = address.parse::<u16>().is_ok();
         Some(if is_port { format!("127.0.0.1:{address}") } else { address.to_owned() })
-    }
-
-    pub(crate) fn log(&self) -> LevelFilter {
-        self.log
     }
 
     pub(crate) fn addresses(&self) -> Vec<Address> {

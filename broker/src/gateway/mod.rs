@@ -1,7 +1,6 @@
 //! What stands between a session and the backend: notices become answers, and, in `requests`, events
 //! become jobs.
 
-mod heart_beat;
 mod refusals;
 mod requests;
 
@@ -24,7 +23,7 @@ use crate::backend::{Channel, Notice, Outcome, Wanted};
 use crate::config::{Config, Selectors};
 use crate::names;
 use crate::records::{Known, Record};
-use crate::transport::{Closing, SHUTTING_DOWN};
+use crate::transport::Closing;
 
 type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
 
@@ -163,16 +162,6 @@ impl<C: Channel> Gateway<C> {
         });
     }
 
-    /// Ends the session from the broker's side, when what is under way was answered.
-    pub(crate) fn say_goodbye(&mut self, server: &mut Server<C>) {
-        self.refuse(server, ErrorResponse::new(SHUTTING_DOWN));
-    }
-
-    /// Ends the session for a reason that is in no request, when what is under way was answered.
-    pub(crate) fn refuse(&mut self, server: &mut Server<C>, failure: ErrorResponse) {
-        self.fail(server, None, failure);
-    }
-
     /// What the client is told of the end by means of its transport.
     pub(crate) fn closing(&self) -> &Closing {
         &self.closing
@@ -264,7 +253,7 @@ impl<C: Channel> Gateway<C> {
     }
 
     /// Ends the session, when the requests before that are under way were answered.
-    fn fail(
+    pub(crate) fn fail(
         &mut self,
         server: &mut Server<C>,
         responder: impl Into<Option<Responder>>,

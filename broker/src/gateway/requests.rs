@@ -2,7 +2,6 @@
 
 use alloc::borrow::Cow;
 
-use stomp_proto::Refused;
 use stomp_proto::destination::{Action, ConsumerTag, PlanError, QueueFlags};
 use stomp_proto::frame::{Headers, name};
 use stomp_proto::server::{
@@ -10,10 +9,11 @@ use stomp_proto::server::{
     Responder, SendFrame, SubscribeFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
     UnsubscribeFrame,
 };
+use stomp_proto::{HeartBeat, Refused};
 use tracing::{info, warn};
 
 use super::refusals::{failure, no_browsing, no_selectors};
-use super::{Gateway, Server, Stage, heart_beat};
+use super::{Gateway, Server, Stage};
 use crate::backend::{Channel, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
 use crate::names;
@@ -63,7 +63,7 @@ impl<C: Channel> Gateway<C> {
         responder: ConnectResponder,
     ) {
         info!(session = self.session, peer = %self.record.peer(), version = %frame.version(), "connecting");
-        self.heart_beat = heart_beat::answer(frame.heart_beat(), self.heart_beat);
+        self.heart_beat = answer_heart_beat(frame.heart_beat(), self.heart_beat);
         self.user = frame.literal(name::LOGIN).as_deref().map(user);
         match self.channel.log_in(frame.host().as_deref(), logins(frame)) {
             Submitted::Done => self.accept(server, responder),
@@ -283,5 +283,43 @@ fn refusal(headers: Headers<'_>) -> Outcome {
     match headers.get("requeue").as_deref() {
         Some("false" | "False") => Outcome::Rejected,
         _ => Outcome::GivenBack,
+    }
+}
+
+/// What the client asks for, in whole seconds as RabbitMQ has it, but no faster than the broker likes.
+fn answer_heart_beat(asked: HeartBeat, fastest: HeartBeat) -> HeartBeat {
+    HeartBeat {
+        outgoing: no_faster(asked.incoming, fastest.outgoing),
+        incoming: no_faster(asked.outgoing, fastest.incoming),
+    }
+}
+
+fn no_faster(asked: u32, fastest: u32) -> u32 {
+    const SECOND: u32 = 1000;
+    if asked == 0 || fastest == 0 {
+        return 0;
+    }
+    (asked - asked % SECOND).max(fastest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_has_what_it_asks_for_within_bounds() {
+        let heart_beat = |outgoing, incoming| HeartBeat { outgoing, incoming };
+        let second = heart_beat(1000, 1000);
+        for (asked, fastest, answered) in [
+            (heart_beat(2000, 3000), second, heart_beat(3000, 2000)),
+            (heart_beat(500, 1), second, second),
+            (heart_beat(1500, 0), second, heart_beat(0, 1000)),
+            (heart_beat(0, 2999), second, heart_beat(2000, 0)),
+            (HeartBeat::NONE, second, HeartBeat::NONE),
+            (heart_beat(5000, 5000), heart_beat(0, 7000), heart_beat(0, 7000)),
+            (heart_beat(1, u32::MAX), heart_beat(200, 300), heart_beat(4_294_967_000, 300)),
+        ] {
+            assert_eq!(answer_heart_beat(asked, fastest), answered, "{asked} {fastest}");
+        }
     }
 }

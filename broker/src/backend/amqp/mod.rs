@@ -7,7 +7,6 @@
 //!      └── Notice ───┴──── Told: took effect ─┘      Consumer: messages ◀─────────┘
 //! ```
 
-mod admission;
 mod config;
 mod consumers;
 mod failure;
@@ -40,8 +39,7 @@ use self::task::{Command, Told, work};
 use crate::backend::interface::{Backend, Channel, Job, Notice, Outcome, Submitted, Wanted};
 use crate::users::Login;
 
-pub use admission::AmqpLimits;
-pub use config::{Amqp, HostHeader};
+pub use config::{Amqp, AmqpLimits, HostHeader};
 
 /// Requests of a session that may be under way. If there are more, the session is not polled.
 const MAX_UNDER_WAY: usize = 256;

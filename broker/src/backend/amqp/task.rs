@@ -208,7 +208,7 @@ async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use super::super::admission::AmqpLimits;
+    use super::super::config::AmqpLimits;
     use super::*;
 
     #[tokio::test]

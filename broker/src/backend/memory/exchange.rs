@@ -4,7 +4,6 @@ use alloc::collections::BTreeMap;
 
 use stomp_proto::SharedStr;
 
-use super::pattern;
 use super::queue::QueueId;
 
 /// The exchanges that are always there. None is ever declared.
@@ -101,7 +100,7 @@ impl Exchange {
     /// Those among which a key is.
     fn of(&mut self, key: &str) -> &mut Bindings {
         match self.kind {
-            Kind::Topic if pattern::is_one(key) => &mut self.patterns,
+            Kind::Topic if is_pattern(key) => &mut self.patterns,
             Kind::Direct | Kind::Topic | Kind::Fanout => &mut self.bindings,
         }
     }
@@ -113,7 +112,7 @@ impl Exchange {
                 return self.bindings.get(key).cloned().unwrap_or_default();
             }
             Kind::Topic => {
-                let fits = pattern::fitting(key);
+                let fits = fitting(key);
                 let patterns = self.patterns.iter().filter(|(bound, _)| fits(bound));
                 let queues = patterns.flat_map(|(_, queues)| queues);
                 queues.chain(self.bindings.get(key).into_iter().flatten()).collect::<Vec<_>>()
@@ -125,6 +124,42 @@ impl Exchange {
         queues.dedup();
         queues
     }
+}
+
+/// Whether a key stands for others. Its words are between dots: `*` is for one, `#` for any number.
+fn is_pattern(pattern: &str) -> bool {
+    pattern.split('.').any(|word| matches!(word, "*" | "#"))
+}
+
+/// Whether a routing key fits a pattern, for one key and many patterns.
+fn fitting(key: &str) -> impl Fn(&str) -> bool {
+    let key: Vec<&str> = key.split('.').collect();
+    move |pattern| matches(pattern, &key)
+}
+
+fn matches(pattern: &str, key: &[&str]) -> bool {
+    let pattern: Vec<&str> = pattern.split('.').collect();
+    let (mut at, mut word) = (0, 0);
+    // Where the last `#` stands, and how many words it has taken. An earlier one need not take more.
+    let mut any: Option<(usize, usize)> = None;
+    while word < key.len() {
+        match pattern.get(at) {
+            Some(&"#") => {
+                any = Some((at, word));
+                at += 1;
+            }
+            Some(&wanted) if wanted == "*" || key.get(word) == Some(&wanted) => {
+                at += 1;
+                word += 1;
+            }
+            _ => {
+                let Some((position, taken)) = any else { return false };
+                any = Some((position, taken + 1));
+                (at, word) = (position + 1, taken + 1);
+            }
+        }
+    }
+    pattern.iter().skip(at).all(|wanted| *wanted == "#")
 }
 
 #[cfg(test)]
@@ -188,5 +223,49 @@ mod tests {
             exchanges.all.iter().all(|(_, it)| it.bindings.is_empty() && it.patterns.is_empty())
         );
         assert!(exchanges.bound.is_empty());
+    }
+
+    fn matches(pattern: &str, key: &str) -> bool {
+        fitting(key)(pattern)
+    }
+
+    #[test]
+    fn a_pattern_is_a_word_of_its_own() {
+        for (pattern, expected) in
+            [("", false), ("a.b", false), ("a*.#b", false), ("*", true), ("a.#", true)]
+        {
+            assert_eq!(is_pattern(pattern), expected, "{pattern}");
+        }
+    }
+
+    #[test]
+    fn a_star_is_pattern_word_and_a_hash_any_number() {
+        for (pattern, fitting, unfit) in [
+            ("a.b", &["a.b"][..], &["a", "a.b.c", "a.c", "A.b", ""][..]),
+            ("*", &["a", ""], &["a.b"]),
+            ("a.*.c", &["a.b.c", "a..c"], &["a.c", "a.b.b.c"]),
+            ("#", &["", "a", "a.b.c"], &[]),
+            ("a.#", &["a", "a.b", "a.b.c"], &["b", "ab"]),
+            ("#.c", &["c", "a.c", "a.c.c"], &["a", "c.a"]),
+            ("#.a.#.b.#", &["a.b", "x.a.y.b.z", "a.a.b.b"], &["b.a", "a", "b"]),
+            ("#.*", &["a", "a.b", ""], &[]),
+            ("a.#.#.b", &["a.b", "a.x.b"], &["a", "a.b.c"]),
+            ("*.#.*", &["a.b", "a.b.c"], &["a"]),
+            ("a*", &["a*"], &["ab"]),
+        ] {
+            for key in fitting {
+                assert!(matches(pattern, key), "{pattern} {key}");
+            }
+            for key in unfit {
+                assert!(!matches(pattern, key), "{pattern} {key}");
+            }
+        }
+    }
+
+    #[test]
+    fn many_hashes_take_no_longer_than_pattern_times_key() {
+        let pattern = vec!["#.a"; 2000].join(".") + ".b";
+        let key = vec!["a"; 4000].join(".");
+        assert!(!matches(&pattern, &key));
     }
 }

@@ -3,7 +3,6 @@
 mod core;
 mod exchange;
 mod message;
-mod pattern;
 mod queue;
 mod refusal;
 mod room;

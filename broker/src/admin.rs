@@ -1,30 +1,109 @@
-//! What is answered to which request.
+//! What there is, told over HTTP in JSON: connections and queues. Nothing can be changed.
+
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+use core::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{
     ALLOW, CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS,
 };
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::Serialize;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::select;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, warn};
 
 use crate::backend::Backend;
 use crate::origins::is_local;
 use crate::records::Records;
 
+/// Connections at a time. Those that come when there are so many wait.
+const MAX_CONNECTIONS: usize = 16;
+/// How long a connection may take, which has one request and one answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes of the head of a request.
+const MAX_HEAD_LEN: usize = 16 << 10;
+/// How long to wait when the system is out of sockets, say.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// An open socket for HTTP.
+#[derive(Debug)]
+pub(crate) struct Admin {
+    pub(crate) socket: TcpListener,
+    pub(crate) address: SocketAddr,
+}
+
+impl Admin {
+    pub(crate) async fn serve<B: Backend>(
+        self,
+        records: Records,
+        backend: B,
+        shutdown: impl Future<Output = ()>,
+    ) {
+        let hosts = if self.address.ip().is_loopback() { Hosts::Loopback } else { Hosts::Any };
+        let sources = Arc::new(Sources { records, backend, hosts });
+        let mut connections = JoinSet::new();
+        tokio::pin!(shutdown);
+        loop {
+            select! {
+                // Those that are left are dropped: nothing is lost with them.
+                () = &mut shutdown => return,
+                _ = connections.join_next(), if !connections.is_empty() => {}
+                accepted = self.socket.accept(), if connections.len() < MAX_CONNECTIONS => {
+                    match accepted {
+                        Ok((stream, _)) => {
+                            connections.spawn(take(stream, sources.clone()));
+                        }
+                        Err(error) => {
+                            warn!(%error, "cannot accept");
+                            sleep(ACCEPT_PAUSE).await;
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// A connection, from its start to its end.
+async fn take<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
+    let answer = service_fn(|request| {
+        let response = answer(&request, &sources);
+        async { Ok::<_, core::convert::Infallible>(response) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(TIMEOUT)
+        .max_buf_size(MAX_HEAD_LEN)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), answer);
+    match timeout(TIMEOUT, connection).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => debug!(%error, "no answer over HTTP"),
+        Err(_) => debug!("a request over HTTP took too long"),
+    }
+}
+
 /// Connections or queues in an answer.
 const PAGE_LEN: usize = 1000;
 
 /// What the answers are made of.
-pub(super) struct Sources<B> {
-    pub(super) records: Records,
-    pub(super) backend: B,
-    pub(super) hosts: Hosts,
+struct Sources<B> {
+    records: Records,
+    backend: B,
+    hosts: Hosts,
 }
 
 /// Which names a client may have found this by.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hosts {
+enum Hosts {
     /// On loopback, `localhost` and addresses. A web page elsewhere could point a name of its own here, and
     /// have the browser read this for it (DNS rebinding).
     Loopback,
@@ -45,10 +124,7 @@ const INDEX: Index = Index {
     page: PAGE_LEN,
 };
 
-pub(super) fn answer<B: Backend, T>(
-    request: &Request<T>,
-    sources: &Sources<B>,
-) -> Response<Full<Bytes>> {
+fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response<Full<Bytes>> {
     if sources.hosts == Hosts::Loopback && !is_local(request.headers().get(HOST)) {
         return refuse(StatusCode::FORBIDDEN, "the host has to be localhost or an address");
     }
