@@ -1,5 +1,4 @@
-//! What each pair of dialect and scheme does, seen from outside: a row of the table in the README of the
-//! broker for each.
+//! What each pair of dialect and scheme does, seen from outside: a row of `dialects.tsv` for each.
 
 use stomp_broker::Config;
 use stomp_proto::Version;
@@ -8,23 +7,15 @@ use stomp_proto::server::Dialect;
 
 use crate::support::{Running, Wire, header, start_as};
 
-const README: &str = include_str!("../../../README.md");
+const TABLE: &str = include_str!("../../../dialects.tsv");
 
 const DIALECTS: [(&str, Dialect); 3] =
     [("lenient", Dialect::LENIENT), ("spec", Dialect::SPEC), ("kubemq", Dialect::KUBEMQ)];
 const SCHEMES: [(&str, Scheme); 2] = [("current", Scheme::Current), ("original", Scheme::Original)];
 
-const HEAD: &str = "\
-| `--dialect` | `--scheme` | CONNECT of 1.2 without `host` | heart-beats on 1.0 | NACK on 1.0 | two SUBSCRIBE of 1.0 \
-without an id, one topic | `subscription` on 1.0 | `ack` of 1.2 in `auto` | a second ACK | plain `name` | \
-`/queue/name` is reached from | `durable:false` of SUBSCRIBE |
-|---|---|---|---|---|---|---|---|---|---|---|---|
-";
-
-/// Prints the table, and compares it with that of the README.
 #[tokio::test]
-async fn the_table_of_the_readme_says_what_each_pair_does() {
-    let mut table = HEAD.to_owned();
+async fn the_table_says_what_each_pair_does() {
+    let mut table = TABLE.split_inclusive('\n').next().unwrap().to_owned();
     for (dialect_name, dialect) in DIALECTS {
         for (scheme_name, scheme) in SCHEMES {
             let config = Config { dialect, scheme, ..Config::default() };
@@ -43,11 +34,10 @@ async fn the_table_of_the_readme_says_what_each_pair_does() {
                 reached_from(&broker).await,
                 durable(&broker).await,
             ];
-            table += &["| ", &cells.join(" | "), " |\n"].concat();
+            table += &(cells.join("\t") + "\n");
         }
     }
-    println!("{table}");
-    assert!(README.contains(&table), "the README has another table than this:\n{table}");
+    assert_eq!(table, TABLE);
 }
 
 async fn connected(broker: &Running, version: Version) -> Wire {
