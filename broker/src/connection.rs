@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Turns of the loop after which a busy connection leaves the others their turn.
 const TURNS: u32 = 4;
 /// Messages that one turn gathers before the socket is written and read.
-const GATHERED: usize = 64;
+const GATHERED: usize = 128;
 
 /// Drives a session until it is over.
 ///
@@ -89,7 +89,8 @@ pub(crate) async fn serve<C: Channel>(
     gateway.flush(&server);
     let closing = gateway.closing().clone();
     // What the client left open is not for it to hold back until it closes its end.
-    join!(gateway.close(), see_off(transport, server, closing));
+    // In boxes, or every open connection would have room for a second gateway and session.
+    join!(Box::pin(gateway.close()), Box::pin(see_off(transport, server, closing)));
 }
 
 /// Acts on the notices that are there already, so that they leave in one write. Returns the number of

@@ -13,6 +13,8 @@
 //! * `admin`: what there is, told over HTTP.
 //! * [`Broker`]: the sockets, and how it all ends.
 
+#![forbid(unsafe_code)]
+
 extern crate alloc;
 
 mod admin;

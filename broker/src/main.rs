@@ -1,5 +1,9 @@
 //! Runs a broker as the command line says, until SIGINT or SIGTERM.
 
+#![forbid(unsafe_code)]
+
+#[cfg(all(feature = "jemalloc", target_os = "linux"))]
+mod allocator;
 mod log;
 mod options;
 #[cfg(feature = "amqp")]
@@ -19,15 +23,13 @@ use tracing::{info, warn};
 
 use options::Options;
 
-/// lapin asks for 8 MiB of zeros for each session, and uses little of them. The allocator of glibc and
-/// mimalloc write the zeros, and keep the memory when the session has ended.
-#[cfg(all(feature = "jemalloc", target_os = "linux"))]
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 fn main() -> ExitCode {
     let options = Options::parse();
     log::start(options.log);
+    #[cfg(all(feature = "jemalloc", target_os = "linux"))]
+    if let Err(error) = allocator::configure() {
+        warn!(%error, "free memory may not go back to the system");
+    }
     match run(&options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -42,6 +44,8 @@ async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
     let users = options.users()?;
     #[cfg(feature = "amqp")]
     if let Some(amqp) = options.rabbitmq.backend()? {
+        #[cfg(all(feature = "jemalloc", target_os = "linux"))]
+        let amqp = amqp.on_thread_start(allocator::disable_thread_cache);
         amqp.check().await?;
         return serve(options, amqp).await;
     }

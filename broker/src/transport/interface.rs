@@ -6,9 +6,6 @@ use stomp_proto::Session;
 
 use super::closing::{Closing, Fault};
 
-/// How much is read at a time.
-pub(super) const READ_LEN: usize = 16 << 10;
-
 /// Our end of the stream.
 #[derive(PartialEq, Eq)]
 pub(super) enum End {

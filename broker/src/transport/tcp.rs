@@ -12,12 +12,13 @@ use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
 use super::closing::Closing;
-use super::interface::{Broken, End, READ_LEN, Reading, Transport};
+use super::interface::{Broken, End, Reading, Transport};
 use crate::records::Record;
 
 /// Chunks in one write. A message with a large body has two, and those of one turn are to fit.
-const SLICES: usize = 160;
-/// How much is read at a time from a busy client.
+const SLICES: usize = 288;
+/// How much is read at a time from a quiet client, and from a busy one.
+const MIN_READ_LEN: usize = 2 << 10;
 const MAX_READ_LEN: usize = 64 << 10;
 
 pub(crate) struct Tcp {
@@ -30,7 +31,7 @@ pub(crate) struct Tcp {
 
 impl Tcp {
     pub(crate) fn new(stream: TcpStream, record: Arc<Record>) -> Self {
-        Self { stream, end: End::Open, read_len: READ_LEN, record }
+        Self { stream, end: End::Open, read_len: MIN_READ_LEN, record }
     }
 
     fn read(&mut self, session: &mut impl Session) -> io::Result<()> {
@@ -40,7 +41,7 @@ impl Tcp {
         let Some(count) = self.stream.read_buf(inbox).now_or_never().transpose()? else {
             return Ok(());
         };
-        self.read_len = (2 * count).clamp(READ_LEN, MAX_READ_LEN);
+        self.read_len = (4 * count).clamp(MIN_READ_LEN, MAX_READ_LEN);
         self.record.received(count);
         if count == 0 {
             session.handle_eof();

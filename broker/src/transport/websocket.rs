@@ -18,9 +18,11 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::closing::{Closing, Fault};
-use super::interface::{Broken, End, READ_LEN, Reading, Transport};
+use super::interface::{Broken, End, Reading, Transport};
 use crate::records::Record;
 
+/// How much is read at a time.
+const READ_LEN: usize = 16 << 10;
 /// The longest fragment. The library copies each one into its write buffer.
 const FRAGMENT_LEN: usize = 256 << 10;
 /// A fragment goes in when nearly all before it has left. The rest is for pongs that nobody reads.

@@ -90,7 +90,7 @@ fn open(target: &Target, count: usize) -> Vec<(Peer, String)> {
 
 /// What the broker holds comes down to so many MiB, and its threads have ended. Elsewhere than on Linux
 /// it is not looked at.
-fn assert_given_back(target: &Target, most: usize) {
+pub(crate) fn assert_given_back(target: &Target, most: usize) {
     let start = Instant::now();
     while let Some(held) = target.memory() {
         let threads = target.threads();

@@ -309,7 +309,7 @@ pub(crate) fn connect(version: &str) -> String {
 /// No answer may hold a credential.
 pub(crate) fn check(answer: &[u8]) {
     for mark in MARKS.into_iter().chain(CAPITALS) {
-        let is_shown = answer.windows(mark.len()).any(|bytes| bytes == mark.as_bytes());
+        let is_shown = memchr::memmem::find(answer, mark.as_bytes()).is_some();
         assert!(!is_shown, "a credential is in {}", answer.escape_ascii());
     }
 }

@@ -2,6 +2,7 @@
 
 use core::fmt::Write;
 
+use crate::amqp::assert_given_back;
 use crate::attack::{Attack, Target};
 use crate::peer::{Flood, Peer, message};
 
@@ -65,6 +66,16 @@ pub(crate) const ATTACKS: &[Attack] = &[
         waits: 0,
         rounds: 0,
         run: patterns,
+    },
+    Attack {
+        name: "emptied-queue",
+        does: "fills a queue with 60 MB, between a few messages that stay, and empties it",
+        answer: "every message, and the broker gives back their memory",
+        logged: "peer closed the connection",
+        ceiling: 96,
+        waits: 5,
+        rounds: 0,
+        run: emptied_queue,
     },
     Attack {
         name: "filled-queues",
@@ -229,4 +240,21 @@ fn commit(peer: &mut Peer, count: usize, destination: impl Fn(usize) -> String, 
         peer.say(format!("SEND\ndestination:{destination}\ntransaction:t\n\n{body}\0"));
     }
     peer.say("COMMIT\ntransaction:t\nreceipt:c\n\n\0");
+}
+
+fn emptied_queue(target: &Target) -> String {
+    let mut peer = Peer::login(target.tcp);
+    let send = |queue: &str, len| {
+        format!("SEND\ndestination:{queue}\ncontent-length:{len}\n\n{}\0", "x".repeat(len))
+    };
+    let frames = send("/queue/emptied", 60_000).repeat(20) + &send("/queue/stays", 60_000);
+    for _ in 0..50 {
+        peer.say(&frames);
+    }
+    peer.say("SUBSCRIBE\nid:0\ndestination:/queue/emptied\n\n\0");
+    for _ in 0..1000 {
+        assert!(peer.frame().starts_with(b"MESSAGE\n"));
+    }
+    assert_given_back(target, 40);
+    "every message, and the broker gives back their memory".into()
 }

@@ -32,6 +32,7 @@ pub struct Amqp {
     pub(super) admission: Arc<Admission>,
     allows_anonymous: bool,
     allows_remote_guest: bool,
+    on_thread_start: fn(),
     pub(super) request_timeout: Duration,
     pub(super) consumer_timeout: Duration,
     pub(super) quorum_queues: QuorumQueues,
@@ -82,6 +83,7 @@ impl Amqp {
                     admission,
                     allows_anonymous: true,
                     allows_remote_guest: false,
+                    on_thread_start: || (),
                     request_timeout: Duration::from_secs(30),
                     consumer_timeout: Duration::from_secs(30 * 60),
                     quorum_queues: QuorumQueues::default(),
@@ -137,13 +139,21 @@ impl Amqp {
         self
     }
 
+    /// Sets a function that the thread of each AMQP connection calls before it connects. The program
+    /// `stomp-broker` turns the allocator's cache off there.
+    #[must_use]
+    pub fn on_thread_start(mut self, function: fn()) -> Self {
+        self.on_thread_start = function;
+        self
+    }
+
     /// Whether the broker can be had: connects to it and leaves again.
     ///
     /// # Errors
     ///
     /// It cannot.
     pub async fn check(&self) -> io::Result<()> {
-        let connected = connect(&self.uri, &self.uri.vhost, None)
+        let connected = connect(&self.uri, &self.uri.vhost, None, self.on_thread_start)
             .await
             .map_err(|error| self.unavailable(error))?;
         let closed =
@@ -163,13 +173,14 @@ impl Amqp {
             (HostHeader::VirtualHost, Some(_)) => return Err(Denial::LongHost),
         };
         let mut logins = entry.logins.into_iter();
-        let mut connected = connect(&self.uri, virtual_host, logins.next()).await;
+        let mut connected =
+            connect(&self.uri, virtual_host, logins.next(), self.on_thread_start).await;
         for login in logins {
             // Only the name or the passcode may be right in another reading.
             if !connected.as_ref().is_err_and(is_access_refused) {
                 break;
             }
-            connected = connect(&self.uri, virtual_host, Some(login)).await;
+            connected = connect(&self.uri, virtual_host, Some(login), self.on_thread_start).await;
         }
         connected.map_err(|error| Denial::of(&error, virtual_host))
     }

@@ -37,6 +37,7 @@ pub(super) async fn connect(
     uri: &AMQPUri,
     virtual_host: &str,
     login: Option<Login>,
+    on_thread_start: fn(),
 ) -> Result<Connected, Error> {
     let mut uri = uri.clone();
     virtual_host.clone_into(&mut uri.vhost);
@@ -55,6 +56,7 @@ pub(super) async fn connect(
         default_runtime()?,
         async move |uri: AMQPUri, runtime| {
             // It has a thread of its own, which nobody can give up from outside.
+            on_thread_start();
             let connecting = uri.connect_async(&runtime);
             let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(late)??;
             if let AsyncTcpStream::Plain(stream) = &stream {
@@ -156,12 +158,12 @@ mod tests {
         let mut logins = JoinSet::new();
         for _ in 0..20 {
             let uri = uri.clone();
-            logins.spawn(async move { connect(&uri, "/", None).await.map(drop) });
+            logins.spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
         }
         // And who is gone before that.
         for _ in 0..5 {
             let uri = uri.clone();
-            let gone = tokio::spawn(async move { connect(&uri, "/", None).await.map(drop) });
+            let gone = tokio::spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
             while threads() == 0 {
                 sleep(Duration::from_millis(10)).await;
             }
