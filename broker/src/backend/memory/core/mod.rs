@@ -317,8 +317,8 @@ impl Core {
         let id = QueueId(self.draw_id());
         let owner = flags.exclusive.unwrap_or(false).then_some(session);
         self.owned += usize::from(owner.is_some());
-        self.queues.insert(id, Queue::new(id, name.clone(), flags, owner));
         self.names.insert(name.as_str().into(), id);
+        self.queues.insert(id, Queue::new(id, name, flags, owner));
     }
 
     fn consume(&mut self, id: SessionId, queue: &str, tag: ConsumerTag, mode: AckMode) {
