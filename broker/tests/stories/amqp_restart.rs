@@ -1,4 +1,4 @@
-//! What outlives a RabbitMQ: each story starts it anew.
+//! What outlives a RabbitMQ.
 
 use core::time::Duration;
 
@@ -28,18 +28,28 @@ async fn restart_rabbitmq() {
 
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
-async fn under_the_original_scheme_a_queue_outlives_rabbitmq_with_what_it_holds() {
-    uri();
+async fn a_restart_keeps_persistent_messages_and_under_the_original_scheme_all_of_a_queue() {
+    let current = start().await;
     let broker = support::start_under(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "before").await;
     // A queue that nobody has sent to lasts, too: nothing makes it again.
     let subscription = peer.subscribe(SubscribeRequest::new("/queue/b")).await;
     peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
+    let mut other = current.client().await;
+    other.request(SendRequest::new("/queue/c").header("persistent", "true").body("kept")).await;
+    other.send("/queue/c", "lost").await;
     restart_rabbitmq().await;
-    // A RabbitMQ that ends says so, if that arrives before the end of its stream.
-    let message = peer.error().await.0;
-    assert!(["broker is unavailable", "connection_forced"].contains(&&*message), "{message}");
+    for mut peer in [peer, other] {
+        // A RabbitMQ that ends says so, if that arrives before the end of its stream.
+        let message = peer.error().await.0;
+        assert!(["broker is unavailable", "connection_forced"].contains(&&*message), "{message}");
+    }
+
+    let mut other = current.client().await;
+    other.subscribe(SubscribeRequest::new("/queue/c")).await;
+    assert_eq!(other.bodies(1).await, ["kept"]);
+    other.quiet().await;
 
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -50,22 +60,4 @@ async fn under_the_original_scheme_a_queue_outlives_rabbitmq_with_what_it_holds(
         let declared = channel.queue_declare(queue.into(), options, FieldTable::default());
         assert!(within(declared).await.is_ok(), "{queue}");
     }
-}
-
-#[tokio::test]
-#[ignore = "needs a RabbitMQ"]
-async fn under_the_current_scheme_a_persistent_message_outlives_rabbitmq_and_others_do_not() {
-    let broker = start().await;
-    let mut peer = broker.client().await;
-    let lasting = SendRequest::new("/queue/a").header("persistent", "true");
-    peer.request(lasting.body("kept")).await;
-    peer.send("/queue/a", "lost").await;
-    restart_rabbitmq().await;
-    // A RabbitMQ that ends says so, if that arrives before the end of its stream.
-    let message = peer.error().await.0;
-    assert!(["broker is unavailable", "connection_forced"].contains(&&*message), "{message}");
-    let mut peer = broker.client().await;
-    peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    assert_eq!(peer.bodies(1).await, ["kept"]);
-    peer.quiet().await;
 }

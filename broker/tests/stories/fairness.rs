@@ -1,7 +1,8 @@
-//! A connection with a backlog still reads and writes. The story counts frames, and measures no time:
+//! A connection with a backlog still reads and writes. The stories count frames, and measure no time:
 //! broker and clients share one thread.
 
 use stomp_proto::Version;
+use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
 
 use crate::support::start;
 
@@ -18,4 +19,19 @@ async fn a_request_behind_the_first_message_is_answered_before_the_backlog() {
     // The session answers BEGIN as soon as it reads it.
     let before = wire.ask("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await.len();
     assert!(before < BACKLOG / 2, "{before} messages came first");
+}
+
+#[tokio::test]
+async fn a_backlog_that_takes_many_turns_comes_whole_and_in_order() {
+    let broker = start().await;
+    let bodies: Vec<_> = (0..500).map(|number| number.to_string()).collect();
+    for mode in [AckMode::Auto, AckMode::Client] {
+        let mut peer = broker.client().await;
+        for body in &bodies {
+            peer.client.send(&SendRequest::new("/queue/a").body(body.clone())).unwrap();
+        }
+        peer.subscribe(SubscribeRequest::new("/queue/a").ack_mode(mode)).await;
+        assert_eq!(peer.bodies(bodies.len()).await, bodies);
+        peer.disconnect().await;
+    }
 }

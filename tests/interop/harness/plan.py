@@ -1,6 +1,7 @@
 """What a run consists of: what is installed, which servers start, who plays against whom."""
 
 import itertools
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
@@ -20,6 +21,8 @@ from peers.rabbitmq import install_rabbitmq, rabbitmq
 MINUTE = 60
 BEATS = 4
 TIMEOUT = 60
+# Checks at a time. Each has its own queue, and mostly waits for heart-beats.
+PLAYERS = 3
 
 
 class CheckError(Exception):
@@ -52,6 +55,9 @@ class Run:
         allow_many_files()
         with place.run_folder() as folder, ExitStack() as servers:
             self.folder = folder
+            self.players = ThreadPoolExecutor(PLAYERS)
+            # It ends after the servers, so an interrupted run does not wait for a whole story.
+            servers.callback(self.players.shutdown, cancel_futures=True)
             start, ports = servers.enter_context, Ports()
             rabbit = start(rabbitmq(folder, ports))
             if not self.only:
@@ -61,10 +67,8 @@ class Run:
                 start(broker("memory", folder, ports)),
                 start(broker("AMQP", folder, ports, rabbit.amqp)),
             ]
-            for client, server in itertools.product(self._wanted(CLIENTS), ours):
-                self._play_all(client, server, FEATURES, self.results)
-            for client, server in itertools.product(self._wanted(OWN), theirs):
-                self._play_all(client, server, OWN_FEATURES, self.own_results)
+            self._play_all(CLIENTS, ours, FEATURES, self.results)
+            self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
             results = self.results + self.own_results
             if not results:
                 raise CheckError("there is nothing of that name to run")
@@ -91,14 +95,17 @@ class Run:
             if self.only in client.name and (client.is_quick or not self.is_quick):
                 yield client
 
-    def _play_all(self, client, server, features, results):
-        """Every version and transport that the client speaks."""
-        for transport, versions in client.versions.items():
-            for version in versions:
-                subject = Subject(client.name, version, transport, server.name)
-                result = self._play(client, server, subject, features)
-                print(result.line(), flush=True)
-                results.append(result)
+    def _play_all(self, clients, servers, features, results):
+        """Every version and transport that each client speaks, against each server."""
+        plays = []
+        for client, server in itertools.product(self._wanted(clients), servers):
+            for transport, versions in client.versions.items():
+                for version in versions:
+                    subject = Subject(client.name, version, transport, server.name)
+                    plays.append(self.players.submit(self._play, client, server, subject, features))
+        for played in plays:
+            results.append(played.result())
+            print(results[-1].line(), flush=True)
 
     def _play(self, client, server, subject, features):
         queue = f"/queue/interop-{next(self.queues)}"

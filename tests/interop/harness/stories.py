@@ -14,20 +14,23 @@ def tell_stories(rabbit, is_quick):
     In a full run the load is that of a release build: 200 connections and 100,000 messages, through
     two brokers, one of which is killed half way.
     """
-    release = [] if is_quick else ["--release"]
+    build = ["--workspace"] if is_quick else ["-p", "stomp-broker", "--release"]
     options = ["--include-ignored", "--test-threads=1"]
-    return _test("stories", rabbit, release, options)
+    if is_quick:
+        # These are slow and use no RabbitMQ: `cargo test` runs them in the same way.
+        options += ["--skip", "pressure::", "--skip", "a_rabbitmq_that_falls_silent"]
+    return _test("stories", rabbit, build, options)
 
 
 def attack(rabbit):
     """Runs the hostile peers of the broker that need a RabbitMQ. What went wrong, or `None`."""
-    return _test("hostile", rabbit, [], ["amqp"])
+    return _test("hostile", rabbit, ["--workspace"], ["amqp"])
 
 
 def _test(target, rabbit, build, options):
     command = [
         "cargo", "test", "--locked", "--manifest-path", place.REPOSITORY / "Cargo.toml",
-        "--workspace", "--test", target, *build,
+        "--test", target, *build,
     ]
     env = {
         "STOMP_BROKER_AMQP": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f",
