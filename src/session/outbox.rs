@@ -30,7 +30,7 @@ pub struct Outbox {
     tail: BytesMut,
     /// Each queued frame or heart-beat. Their lengths add up to `len`.
     frames: VecDeque<Queued>,
-    /// Whether the buffers have grown for more than [`BURST`] bytes.
+    /// Whether the buffers have grown for more than [`BURST`] bytes or [`BURST_FRAMES`] frames.
     has_grown: bool,
     /// Whether a part of the first frame was handed out.
     is_within_frame: bool,
@@ -48,6 +48,9 @@ pub struct Outbox {
 /// A buffer that has held more bytes gives its memory back as soon as it runs empty. A smaller one is used
 /// again, so that a working session does not allocate: not with reads of 64 KiB and the rest of a frame either.
 pub(super) const BURST: usize = 128 << 10;
+
+/// The same for the queues of an outbox, which take up to 80 bytes for a frame.
+const BURST_FRAMES: usize = 1024;
 
 /// How many bytes most heads need.
 const ROOM: usize = 256;
@@ -298,8 +301,8 @@ impl Outbox {
     fn commit(&mut self, len: usize) {
         self.frames.push_back(Queued { len, is_text: None });
         self.len += len;
-        // Shared bodies are not the memory of the outbox, but their heads and their places in `chunks` are.
-        self.has_grown |= self.tail.len() + self.chunks.len() * ROOM > BURST;
+        // Shared bodies are not the memory of the outbox. Their places in the queues are.
+        self.has_grown |= self.tail.len() > BURST || self.frames.len() > BURST_FRAMES;
         self.max_len = self.max_len.max(u32::try_from(self.len).unwrap_or(u32::MAX));
     }
 

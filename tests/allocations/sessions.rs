@@ -250,12 +250,13 @@ fn an_outbox_gives_the_memory_of_a_burst_back_when_it_runs_empty() {
         |outbox| outbox.advance(1000),
         |outbox| drop(outbox.next_frame()),
     ];
-    // The lengths of the bodies, and of the last one: a large one is shared.
-    let bursts = [(1, 1), (1, 2000), (2000, 2000)];
-    for (take, (len, last)) in ways.into_iter().flat_map(|take| bursts.map(|it| (take, it))) {
+    // Lengths of bodies. One of 2,000 bytes is shared.
+    let bursts =
+        [vec![1000; 200], vec![2000; 2000], [vec![1; 1000], vec![2000]].concat().repeat(10)];
+    for (take, burst) in ways.into_iter().flat_map(|take| bursts.iter().map(move |it| (take, it))) {
         let mut client = connected_client();
         let (held, ()) = held(|| {
-            for len in core::iter::repeat_n(len, 5000).chain([last]) {
+            for &len in burst {
                 client.send(&SendRequest::new("/queue/a").body(vec![b'x'; len])).unwrap();
             }
             while client.outbox().has_remaining() {
