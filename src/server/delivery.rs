@@ -93,7 +93,8 @@ impl Delivery {
     }
 
     /// Starts a message with that destination and a copy of that body. Head and body share one allocation.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
     pub fn builder_with_body(destination: impl AsRef<str>, body: &[u8]) -> DeliveryBuilder {
         let destination = destination.as_ref().as_bytes();
         let mut builder = DeliveryBuilder::new(body, destination.len() + HEADERS_LEN);
