@@ -72,6 +72,9 @@ pub enum Protocol {
     /// STOMP over TCP.
     Tcp,
     /// STOMP over WebSocket.
+    ///
+    /// A body of 1 KiB or more has fragments of its own, of 256 KiB at most. A client may send 16 MiB even
+    /// before CONNECT, for 10 s. Its Close is answered with its own code, or with 1002 if that is not allowed.
     WebSocket,
 }
 

@@ -6,12 +6,20 @@
 //!                                └── confirm, fail ────┴──── deliver ◀── Notice
 //! ```
 //!
-//! * `connection`: the loop that drives one session. Start there.
-//! * `gateway`: what a session asks for, turned into jobs for the backend, and what comes back.
-//! * [`backend`]: what carries the jobs out: [`backend::Memory`], or `backend::Amqp` for a RabbitMQ.
-//! * `transport`: TCP and WebSocket.
-//! * `admin`: what there is, told over HTTP.
-//! * [`Broker`]: the sockets, and how it all ends.
+//! Start with [`Broker`]. Its [`backend`] is [`backend::Memory`], or `backend::Amqp` for a RabbitMQ.
+
+// Each row imports only from the rows below it.
+//
+// | question | in `src/` |
+// |---|---|
+// | How do connections come, and how does the broker end? | `broker.rs` |
+// | Which loop drives a session? | `connection.rs` |
+// | What becomes of a request? | `gateway/` |
+// | What does the admin port answer? | `admin.rs` |
+// | How are bytes read and written? | `transport/` |
+// | Where do messages wait? | `backend/` |
+// | What is known of a connection? | `records.rs` |
+// | Who gets in, and with which settings? | `users.rs`, `origins.rs`, `config.rs` |
 
 #![forbid(unsafe_code)]
 

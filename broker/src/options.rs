@@ -12,6 +12,8 @@ use stomp_proto::server::Dialect;
 use tracing_subscriber::filter::LevelFilter;
 
 /// A STOMP 1.0, 1.1 and 1.2 broker with its queues in memory or in a RabbitMQ.
+///
+/// SIGINT and SIGTERM end it: each client gets its queued output and an ERROR. The log goes to standard error.
 #[derive(Parser)]
 #[command(version)]
 pub(crate) struct Options {
@@ -51,6 +53,13 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NAME:PASSCODE", help_heading = "Queues in memory")]
     user: Vec<String>,
     /// Read users from a file: one NAME:PASSCODE on each line. Comment lines begin with #
+    ///
+    /// The file is UTF-8, or UTF-16 with a byte order mark. Blank lines are skipped.
+    ///
+    /// A blank around a name or passcode counts, and so does an accent that is a separate character. The log
+    /// warns of both, with the line number.
+    ///
+    /// A wrong name and a wrong passcode get the same ERROR in the same time: Bad CONNECT, access refused.
     #[arg(long, value_name = "FILE", help_heading = "Queues in memory")]
     users: Option<PathBuf>,
     /// Memory for all messages, in MiB. Half of it is reserved in equal shares for the queues
@@ -68,7 +77,8 @@ enum DialectName {
     Lenient,
     /// Accept only what the STOMP texts allow
     Spec,
-    /// Follow the documentation of KubeMQ
+    /// Follow the documentation of KubeMQ. The ack of 1.2 is a UUID. SUBSCRIBE without an id on 1.1 and 1.2 gets
+    /// "invalid subscription" with the body "id header required". /topic-store/ and /query/ are unknown
     Kubemq,
 }
 
@@ -77,7 +87,8 @@ enum SchemeName {
     /// As in the STOMP plugin of RabbitMQ 4
     #[default]
     Current,
-    /// As in RabbitMQ's design of 2010: /queue, /topic and /exchange, and headers have no effect
+    /// As in RabbitMQ's design of 2010: /queue, /topic and /exchange, and headers have no effect. Queues of
+    /// /topic and /exchange are exclusive, because RabbitMQ 4.3 refuses one that is neither durable nor exclusive
     Original,
 }
 

@@ -9,10 +9,11 @@ use tracing::{info, warn};
 
 #[derive(Args)]
 pub(crate) struct RabbitMq {
-    /// Keep the queues in this RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its users
+    /// Keep the queues in this RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its users.
+    /// It must answer at the start
     #[arg(long, value_name = "URI")]
     pub(crate) amqp: Option<String>,
-    /// Let a client without login in, as the user of the URI
+    /// Let a client without login in, as the user of the URI. If that is guest, the next option applies too
     #[arg(long, requires = "amqp")]
     allow_anonymous: bool,
     /// Let the user guest log in from other machines [default: from loopback only]

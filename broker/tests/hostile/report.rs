@@ -1,4 +1,8 @@
 //! The table of what the attacks came to.
+//!
+//! * peak, at most: the largest memory of the process (`VmHWM`), and the bound that is asserted.
+//! * bystander: its rounds, and the slowest of them. The time is not asserted.
+//! * cut off: the peer goes on writing, and the broker drops the connection 5 s after the ERROR.
 
 use std::io::{Write, stdout};
 

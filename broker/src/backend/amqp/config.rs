@@ -25,6 +25,13 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The queues of a RabbitMQ.
+///
+/// Each session has an AMQP connection with up to 8 MiB of buffers.
+/// At most 256 requests or 1 MiB of a session wait for RabbitMQ.
+/// Not every allocator gives the buffers back: set jemalloc up as the program does in `allocator.rs`.
+///
+/// The `destination` of a SEND travels in the header `x-stomp-destination`. STOMP clients cannot set that, and
+/// it counts only if it leads to where the message went.
 #[derive(Clone)]
 pub struct Amqp {
     uri: AMQPUri,

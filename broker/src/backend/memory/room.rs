@@ -19,6 +19,9 @@ use super::message::{ENTRY, Message};
 use super::queue::{Queue, QueueId};
 
 /// Bounds on what the queues hold.
+///
+/// A message counts its body, twice its headers, and 512 bytes. By default a queue's share is 16 KiB. A queue
+/// or binding too many, and a message that can never fit, get the ERROR `resource_error`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryLimits {
     /// Bytes in one queue, with all that is delivered and not settled. Who sends to a full queue has
