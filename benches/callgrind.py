@@ -74,7 +74,7 @@ def go_home():
 
 def build(bench, options=()):
     """Builds a bench and returns the path of its binary."""
-    command = ["cargo", "bench", "--locked", *options, "--bench", bench, "--no-run"]
+    command = ["cargo", "bench", "--locked", "-p=stomp-proto", *options, "--bench", bench, "--no-run"]
     command.append("--message-format=json")
     built = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     messages = (json.loads(line) for line in built.splitlines())

@@ -170,7 +170,7 @@ def operator(node):
 def build(suites):
     """The program of each suite, and that of the unit tests."""
     command = ["cargo", "test", "--no-run", "--message-format=json-render-diagnostics", "--profile=mutants", "--lib"]
-    command += [f"--target-dir={WORK}", *(f"--test={suite}" for suite in suites)]
+    command += ["-p=stomp-proto", f"--target-dir={WORK}", *(f"--test={suite}" for suite in suites)]
     said = subprocess.run(command, cwd=TREE, stdout=subprocess.PIPE, check=True).stdout
     built = map(json.loads, said.splitlines())
     return {it["target"]["name"]: it["executable"] for it in built if it.get("executable")}
