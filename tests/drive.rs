@@ -3,14 +3,8 @@
 //!
 //! It counts what the process has, so there is one test here.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::std_instead_of_core,
-    reason = "a test may panic where it sets things up, and the loop is of a program"
-)]
+#![cfg(test)]
+#![expect(clippy::std_instead_of_core, reason = "the loop is of a program")]
 
 use std::io::Write;
 use std::sync::mpsc;
@@ -86,12 +80,8 @@ fn the_error_is_told_although_the_write_fails() {
 fn client_is_left(point: Point, how: Leave, body: &[u8]) {
     let (near, mut far) = sockets();
     let case = format!("client, {point:?}, {how:?}, {} bytes", body.len());
-    let (tell, told) = mpsc::channel();
-    let body = body.to_vec();
-    let client = thread::spawn(move || {
-        let reason = run_client(near, &body);
-        tell.send(reason).unwrap();
-    });
+    let ((tell, told), body) = (mpsc::channel(), body.to_vec());
+    let client = thread::spawn(move || tell.send(run_client(near, &body)).unwrap());
     play(&mut far, point).unwrap();
     let held = leave(far, how).unwrap();
     let reason = told.recv_timeout(LIMIT).expect(&case);

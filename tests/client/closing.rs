@@ -181,6 +181,8 @@ fn the_version_header_of_an_error_agrees_nothing() {
     let mut app = ClientEnd::connected(V1_1);
     assert_eq!(app.hears("ERROR\nversion:1.0,1.1,1.2\nmessage:x\n\n\0"), ["CLOSED by ERROR: x"]);
     assert_eq!(app.client.version(), Some(V1_1));
+    let told = ClientEnd::connected(V1_0).hears("ERROR\nmessage:a\\cb\n\n\0");
+    assert_eq!(told, ["CLOSED by ERROR: a\\cb"], "nor does the highest offer count any more");
 }
 
 /// The ends are ERROR, end of stream, a protocol error and silence.

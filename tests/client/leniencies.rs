@@ -33,7 +33,7 @@ fn a_message_without_a_header_is_delivered_to_its_subscription() {
         let values = ["/queue/a", "m-1"].map(|it| if lines.contains(it) { it } else { "" });
         for version in [V1_1, V1_2] {
             let mut app = ClientEnd::connected(version);
-            let id = app.subscribe_to("/queue/a", AckMode::Auto);
+            let [id, _] = ["/queue/a", "/other"].map(|it| app.subscribe_to(it, AckMode::Auto));
             assert_eq!(of_message(&app.message(message("1", "whole"))), []);
             let message = app.message(&bytes);
             assert_eq!(message.body(), "pushed");

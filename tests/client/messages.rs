@@ -73,6 +73,11 @@ fn on_1_2_an_acknowledged_message_needs_ack() {
         ClientEnd::subscribed(version, Client).token(bytes);
         ClientEnd::subscribed(version, ClientIndividual).token(bytes);
     }
+    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 1), V1_2);
+    (0..2).for_each(|id| app.subscribe_and_end(&id.to_string(), Auto));
+    app.subscribe("0", Client);
+    crate::reconnecting::next_session(&mut app);
+    assert_eq!(app.ends(bytes), missing("ack"), "no late message comes in the next session");
 }
 
 /// requirements U-005, M-010

@@ -125,6 +125,13 @@ fn that_error_is_the_reason_if_the_stream_ends_next() {
     app.feed(NOT_FOUND);
     app.client.handle_lost();
     assert_eq!(app.events(), [by_error]);
+
+    let mut app = renewing(true);
+    app.written();
+    app.subscribe_and_end("0", AckMode::Auto);
+    app.feed(NOT_FOUND);
+    assert_eq!(app.hears_eof(), [by_error]);
+    assert_eq!(notices(&mut app), ["no tag T_1"], "and no renewal is blamed for it");
 }
 
 #[test]

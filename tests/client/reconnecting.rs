@@ -4,7 +4,7 @@ use crate::prelude::*;
 use crate::states::Scene;
 
 /// Reconnects, up to the event of CONNECTED.
-fn next_session(app: &mut ClientEnd) {
+pub(crate) fn next_session(app: &mut ClientEnd) {
     app.reconnect(config());
     connect(app, V1_2);
     assert_eq!(app.events(), ["CONNECTED 1.2"]);

@@ -94,6 +94,8 @@ fn an_id_is_free_again_when_its_subscription_has_ended() {
 fn a_destination_is_needed() {
     let mut app = ClientEnd::connected(V1_2);
     let missing = Some(RequestError::from(UsageError::MissingDestination));
+    let empty = Frame::builder(Command::Send).header("destination", "").build();
+    assert_eq!(app.client.send(&SendRequest::relay(&empty)).err(), missing);
     assert_eq!(app.client.send(&SendRequest::new("")).err(), missing);
     assert_eq!(app.client.subscribe(&SubscribeRequest::new("")).err(), missing);
     assert_eq!(app.written(), NOTHING);
@@ -228,9 +230,10 @@ fn a_raw_frame_cannot_use_numbers_of_the_session() {
     }
     app.written();
     app.subscribe("named", AckMode::Auto);
-    let frame = Frame::builder(Command::Subscribe).header("id", "named").build();
-    assert_eq!(app.client.send_frame(&frame), Err(UsageError::DuplicateSubscription.into()));
-    assert_eq!(app.written(), NOTHING);
+    let mut raw = |it| app.client.send_frame(&Frame::builder(it).header("id", "named").build());
+    assert_eq!(raw(Command::Subscribe), Err(UsageError::DuplicateSubscription.into()));
+    assert_eq!(raw(Command::Unsubscribe), Ok(()));
+    assert_eq!(app.written(), ["UNSUBSCRIBE\nid:named\n\n\0"]);
 }
 
 #[test]
@@ -308,12 +311,13 @@ fn a_header_that_is_set_replaces_all_relayed_and_added_ones_of_its_name() {
     let mut app = ClientEnd::connected(V1_2);
     let send = SendRequest::relay(&frame).header("b", "added").header("a", "added");
     app.client.send(&send.set_header("a", "1").set_header("a", "2")).unwrap();
-    app.client.subscribe(&SubscribeRequest::relay(&frame).set_header("a", "1")).unwrap();
+    let subscribe = SubscribeRequest::relay(&frame).set_header("a", "1").set_header("c", "2");
+    app.client.subscribe(&subscribe).unwrap();
     assert_eq!(
         app.written(),
         [
             "SEND\ndestination:/q\nb:old\na:2\nb:added\n\n\0",
-            "SUBSCRIBE\nid:1\ndestination:/q\nb:old\na:1\n\n\0"
+            "SUBSCRIBE\nid:1\ndestination:/q\nb:old\na:1\nc:2\n\n\0"
         ]
     );
 }

@@ -13,6 +13,7 @@ fn after_an_error_bytes_are_dropped() {
     let held = decoder.buffered();
     decoder.push(b"SEND\n\n\0");
     assert_eq!(decoder.buffered(), held);
+    decoder.buffer().clear();
     decoder.set_version(V1_2);
     assert_eq!(decoder.next_item().unwrap_err(), error);
 }

@@ -80,6 +80,7 @@ fn of_repeated_headers_the_first_counts_and_all_are_kept_in_order() {
         let Ok(Step::Frame { frame, .. }) = scanner.advance(bytes) else { panic!("no frame") };
         assert_eq!(frame.header("reply-to").as_deref(), Some(all[0]));
         assert_eq!(frame.to_frame(), message);
+        assert_ne!(Setup::of(version).frame([b"ERROR", &bytes[7..]].concat()), message);
     }
     for version in [V1_1, V1_2] {
         let send = Setup::of(version).frame(b"SEND\na\\cb:1\na\\cb:2\n\n\0");

@@ -180,6 +180,7 @@ fn a_queue_that_may_be_deleted_is_declared_by_each_frame() {
     let queue = ("destination", "/queue/a");
     for short_lived in [("auto-delete", "true"), ("x-expires", "1000")] {
         let mut planner = planner();
+        subscribe(&mut planner, &[("id", "other"), ("destination", "/queue/other")]).unwrap();
         let declared = ["declare a", "publish /a reply to None"];
         for _ in 0..2 {
             assert_eq!(send(&mut planner, &[queue, short_lived]).unwrap(), declared);
@@ -190,7 +191,7 @@ fn a_queue_that_may_be_deleted_is_declared_by_each_frame() {
     }
     let mut planner = planner();
     let lasting = ("auto-delete", "false");
-    send(&mut planner, &[queue, lasting]).unwrap();
+    send(&mut planner, &[queue, lasting, ("x-max-length", "5")]).unwrap();
     let publish = ["publish /a reply to None"];
     assert_eq!(send(&mut planner, &[queue, lasting]).unwrap(), publish);
     assert_eq!(send(&mut planner, &[queue, ("auto-delete", "true")]).unwrap(), publish);
@@ -234,6 +235,11 @@ fn a_temporary_queue_is_exclusive_and_auto_delete() {
     let (yes, no) = (Some(true), Some(false));
     assert_eq!(*flags, QueueFlags { durable: no, auto_delete: yes, exclusive: yes });
     assert_eq!(*mode, AckMode::Auto);
+
+    let quorum = [("destination", "/topic/t"), ("x-expires", "1"), ("x-queue-type", "quorum")];
+    let plan = subscribe(&mut planner, &quorum).unwrap();
+    let is_durable = |it: &_| matches!(it, Action::Declare { flags, .. } if flags.durable == yes);
+    assert!(plan.iter().any(is_durable), "unlike a quorum queue: {plan:?}");
 }
 
 #[test]

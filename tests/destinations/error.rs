@@ -5,45 +5,11 @@ use core::error::Error;
 use stomp_proto::Command;
 use stomp_proto::destination::*;
 
+/// The vectors have the texts of the other errors.
 #[test]
-fn every_error_has_the_text_of_rabbitmq() {
-    let command = Command::Send;
+fn errors_of_unsubscribe_and_of_the_broker_have_the_text_of_rabbitmq() {
     let (id, destination) = (ConsumerTag::of_id("9"), ConsumerTag::of_destination("/queue/a"));
-    let (blank, unknown) = (DestinationError::Blank, DestinationError::Unknown("/x".into()));
-    let invalid = DestinationError::Invalid { kind: Kind::ReplyQueue, rest: "/".into() };
-    let temp_queue = PlanError::TempQueue { command, destination: "/temp-queue/X".into() };
-    let types = "/temp-queue, /exchange, /topic, /queue, /amq/queue, /reply-queue/";
     for (error, message, body) in [
-        (blank.into(), "Invalid destination", "Destination cannot be blank"),
-        (invalid.into(), "Invalid destination", "'/' is not a valid reply_queue destination\n"),
-        (
-            unknown.into(),
-            "Unknown destination",
-            &format!("'/x' is not a valid destination.\nValid destination types are: {types}.\n"),
-        ),
-        (
-            PlanError::MissingDestination(command),
-            "Missing destination",
-            "\"SEND\" must include a 'destination' header\n",
-        ),
-        (
-            temp_queue,
-            "Invalid destination",
-            "'/temp-queue/X' is not a valid destination for 'SEND'\n",
-        ),
-        (PlanError::OutsideOriginal("/x".into()), "Unknown destination", "/x"),
-        (PlanError::MessageIdOnSend, "Invalid header", "'message-id' is not allowed on 'SEND'.\n"),
-        (
-            PlanError::MissingId,
-            "Missing Header",
-            "Header 'id' is required for durable subscriptions",
-        ),
-        (PlanError::InvalidValue { name: "ack" }, "Processing error", "Processing error"),
-        (
-            PlanError::Duplicate(id.clone()),
-            "Duplicated subscription identifier",
-            "A subscription identified by 'T_9' already exists.",
-        ),
         (
             PlanError::UnknownSubscription(id.clone()),
             "No subscription found",
@@ -80,7 +46,6 @@ fn every_error_has_the_text_of_rabbitmq() {
     ] {
         assert_eq!(error.message(), message, "{error:?}");
         assert_eq!(error.body(), body, "{error:?}");
-        assert!(!error.to_string().ends_with(['.', '\n']), "a fragment: {error}");
     }
 }
 

@@ -1,18 +1,6 @@
 //! The scripted application around a `Server`: it plays the broker that was recorded.
 
-use core::time::Duration;
-
-use stomp_proto::frame::{Role, name};
-use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
-use stomp_proto::{
-    CloseReason, Command, Frame, HeartBeat, HeartBeatIntervals, RequestError, Server, ServerConfig,
-    UsageError,
-};
-use stomp_test::broker_app::{BrokerApp, Log};
-use stomp_test::words;
-
-use crate::drive::{Application, Record, drive};
-use crate::recording::{Recording, header};
+use crate::prelude::*;
 
 type Session = Server<Duration, u64>;
 
@@ -63,10 +51,10 @@ struct Broker<'a> {
 }
 
 impl Application<Session> for Broker<'_> {
-    fn handle(&mut self, server: &mut Session, event: Event<u64>, _: Duration) -> String {
+    fn handle(&mut self, server: &mut Session, event: server::Event<u64>, _: Duration) -> String {
         let mut line = words::server_event(&event, &mut |subscription| {
             let id = match &event {
-                Event::Subscribe { frame, .. } => header(frame.as_frame(), name::ID),
+                server::Event::Subscribe { frame, .. } => header(frame.as_frame(), name::ID),
                 _ => self.app.subscribers[self.app.index(subscription)].id.clone(),
             };
             id.unwrap_or_else(|| "without-id".to_owned())

@@ -1,11 +1,6 @@
 //! What recorded brokers sent, read by a `Client`.
 
-use stomp_proto::client::{AckMode, VersionMismatch};
-use stomp_proto::frame::{Role, name};
-use stomp_proto::{CloseReason, Command, Frame, ProtocolError};
-
-use crate::drive::ended_well;
-use crate::recording::{self, Recording};
+use crate::prelude::*;
 use crate::user::{self, Outcome, Received};
 
 #[test]

@@ -1,13 +1,6 @@
 //! Drives a session through a recording, read by read and on a clock that shows recorded times.
 
-use core::time::Duration;
-
-use bytes::Bytes;
-use stomp_proto::frame::Role;
-use stomp_proto::{CloseReason, Frame, Io, Session};
-
-use crate::recording::Recording;
-use stomp_test::driver::Driver;
+use crate::prelude::*;
 
 /// What stands behind a session.
 pub(crate) trait Application<S: Session> {

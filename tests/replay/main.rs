@@ -13,6 +13,7 @@ mod heart_beats;
 #[path = "../../examples/inspect/main.rs"]
 #[expect(dead_code, reason = "what is above its decoding has tests of its own")]
 mod inspect;
+mod prelude;
 mod raw_errors;
 mod recording;
 mod server;

@@ -1,11 +1,8 @@
 //! The probes of `raw-error-*`, one bad frame at a time: what a server answers them with, and which
 //! of them a client will not send.
 
-use stomp_proto::frame::Role;
-use stomp_proto::{CloseReason, Command, RequestError};
-
 use crate::broker::{self, Outcome};
-use crate::recording::{self, Recording};
+use crate::prelude::*;
 use crate::user;
 
 /// What a server answers: command, receipt and message of each frame, and its body if it has one.

@@ -2,14 +2,8 @@
 
 use std::collections::HashMap;
 
-use bytes::Bytes;
-
-use stomp_proto::frame::{Role, name};
-use stomp_proto::{Command, Frame, Version};
-
 use crate::broker::{self, Outcome};
-use crate::drive::ended_well;
-use crate::recording::{self, Recording, header};
+use crate::prelude::*;
 
 /// How the recorded ActiveMQ refused a login.
 const WRONG_PASSCODE: &str =
@@ -181,7 +175,7 @@ fn written(recording: &Recording, outcome: &Outcome, command: Command) -> Vec<Fr
 /// which not every broker writes, and what `RabbitMQ` copies out of a SEND.
 fn without_extras(message: &Frame) -> (Vec<(String, String)>, &[u8]) {
     let extras = [name::CONTENT_LENGTH, name::RECEIPT, name::TRANSACTION];
-    let mut headers = stomp_test::words::headers(message.headers());
+    let mut headers = words::headers(message.headers());
     headers.retain(|(name, _)| !extras.contains(&&**name));
     headers.sort();
     (headers, message.body())

@@ -1,21 +1,6 @@
 //! The scripted application around a `Client`: it asks for what the recorded client asked for.
 
-use core::time::Duration;
-
-use stomp_proto::client::{
-    AckMode, AckRequest, AckToken, ConnectCommand, Event, Message, SubscribeRequest,
-    SubscriptionHandle, VersionMismatch,
-};
-use stomp_proto::frame::{Role, name};
-use stomp_proto::{
-    Client, ClientConfig, CloseReason, Command, EmptyAcceptVersion, Frame, HeartBeat,
-    HeartBeatIntervals, RequestError, Version, VersionSet,
-};
-use stomp_test::client_app::ClientApp;
-use stomp_test::{With, words};
-
-use crate::drive::{Application, Record, drive};
-use crate::recording::{Recording, header};
+use crate::prelude::*;
 
 type Session = Client<Duration>;
 

@@ -212,6 +212,9 @@ fn an_id_of_the_applications_is_open_once_in_a_subscription() {
     assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
     broker.send(0, &acked_by("t"), 5);
     assert_eq!(broker.hears("ACK\nid:t\n\n\0ACK\nid:u\n\n\0"), ["ACK #0 [5]", "ACK #1 [4]"]);
+    let like_ours = named(broker.deliver(0, 6).header("message-id").unwrap());
+    assert_eq!(broker.cannot_deliver(0, &like_ours), UsageError::DuplicateMessageId.into());
+    broker.send(1, &like_ours, 7);
 }
 
 #[test]

@@ -318,7 +318,10 @@ fn unsubscribe_of_what_has_ended() {
 #[test]
 fn an_ack_of_what_is_settled() {
     for (dialect, passes) in row([false, true, false], ACCEPT, |it| &mut it.ack_of_settled) {
-        for version in Version::ALL {
+        // A late ACK does not need the leniencies for ids in a wrong place.
+        let no = Tolerance::Refuse;
+        let exact = Dialect { ack_by_message_id: no, ack_with_wrong_subscription: no, ..dialect };
+        for (dialect, version) in Version::ALL.map(|it| [(dialect, it), (exact, it)]).concat() {
             for delivery in [plain(), named("m").with_ack_id("t")] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 let mut ack = broker.send(0, &delivery, 1).settle("ACK", "receipt:r\n");

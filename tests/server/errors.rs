@@ -290,13 +290,13 @@ fn headers_of_the_application() {
         .header("content-type", "no")
         .header("version", "1.2")
         .header("", "no name")
-        .header("lines", "a\nb")
+        .header("lines", "a\nb\\")
         .explanation("why");
     let text = "content-type:text/plain\ncontent-length:3\n\nwhy\0";
     for (version, headers) in [
         (V1_0, "subscription:a:b\nversion:1.2\n"),
-        (V1_1, "subscription:a\\cb\nversion:1.2\nlines:a\\nb\n"),
-        (V1_2, "subscription:a\\cb\nversion:1.2\nlines:a\\nb\n"),
+        (V1_1, "subscription:a\\cb\nversion:1.2\nlines:a\\nb\\\\\n"),
+        (V1_2, "subscription:a\\cb\nversion:1.2\nlines:a\\nb\\\\\n"),
     ] {
         let mut broker = ServerEnd::connected(version);
         broker.server.fail(None::<Responder>, &failure);
@@ -306,12 +306,13 @@ fn headers_of_the_application() {
 
 #[test]
 fn headers_of_an_error_before_connected_are_not_escaped() {
-    for (version, path) in [("1.0", "path:a\\b\n"), ("1.2", "")] {
+    for (version, path) in [("1.0", "path:a\\b\na\\b:c\n"), ("1.2", "")] {
         let mut broker = ServerEnd::default();
         broker.hears(format!("CONNECT\naccept-version:{version}\n\n\0"));
         let response = ErrorResponse::new("expired")
             .header("help", "https://sso.example/login")
             .header("path", "a\\b")
+            .header("a\\b", "c")
             .header("two", "a\nb")
             .header("a:b", "c");
         broker.server.fail(broker.connect.take().unwrap(), &response);

@@ -1,5 +1,5 @@
 //! Faults that other STOMP servers have had, with the bytes of each case. Where a test of another
-//! file has the same bytes, its comment names the case.
+//! file has the same case, its comment names the case.
 
 use crate::prelude::*;
 
@@ -187,7 +187,14 @@ fn what_came_before_the_end_is_worked_on() {
     assert_eq!(broker.written(), [receipt("77")], "although the client has ended its stream");
     assert!(broker.is_finished());
 
-    let mut broker = ServerEnd::connected(V1_2);
-    broker.feed(sends);
-    assert_eq!(broker.hears_eof(), ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED Eof []"]);
+    for (end, closed) in [(Server::handle_eof as fn(&mut _), "Eof"), (Server::handle_lost, "Lost")]
+    {
+        let mut broker = ServerEnd::connected(V1_2);
+        broker.feed(sends);
+        end(&mut broker.server);
+        assert_eq!(
+            broker.events(),
+            ["SEND /q \"1\"", "SEND /q \"2\"", &format!("CLOSED {closed} []")]
+        );
+    }
 }

@@ -58,6 +58,7 @@ fn release_takes_back_what_is_open_and_a_later_ack_finds_it_settled() {
             [(0, 1), (1, 2), (0, 3)].map(|(of, value)| broker.deliver(of, value)).into();
         broker.unsubscribe("0");
         assert_eq!(broker.release(0), [1, 3]);
+        assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
         assert_eq!(broker.release(0), [0; 0]);
         assert_eq!(broker.server.unacknowledged(), 1);
         broker.feed(messages[2].ack());

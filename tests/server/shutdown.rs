@@ -110,6 +110,7 @@ fn the_first_end_counts() {
     let mut broker = failed();
     broker.server.handle_lost();
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
+
     let mut broker = failed();
     broker.server.handle_eof();
     assert_eq!(broker.events_at(1_000_000), ["CLOSED Failed: going down []"]);

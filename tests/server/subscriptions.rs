@@ -129,14 +129,26 @@ fn headers_of_a_subscription_are_the_applications() {
 #[test]
 fn a_subscription_may_end_before_it_was_confirmed() {
     let mut broker = ServerEnd::connected(V1_2);
-    broker
-        .feed("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0");
-    assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0"]);
-    broker.confirm();
-    assert_eq!(broker.confirmed(), [receipt("s"), receipt("u")]);
-    assert_eq!(broker.cannot_deliver(0, &plain()), UsageError::UnknownSubscription.into());
-    assert_eq!(broker.events(), NOTHING);
-    assert!(broker.wants_read());
+    let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0";
+    let told = broker.hears([subscribe, "UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0", subscribe].concat());
+    assert_eq!(told, ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0", "SUBSCRIBE #1 /q auto"]);
+    assert_eq!([broker.confirmed(), broker.confirmed()], [[receipt("s")], [receipt("u")]]);
+    // The late answer does not confirm the subscription that has taken its place.
+    for of in [0, 1] {
+        assert_eq!(broker.cannot_deliver(of, &plain()), UsageError::UnknownSubscription.into());
+    }
+}
+
+#[test]
+fn on_1_0_what_is_neither_id_nor_destination_ends_no_subscription() {
+    for line in ["destination:/a", "id:auto-1"] {
+        let mut broker = ServerEnd::connected(V1_0);
+        broker.hears(
+            "SUBSCRIBE\ndestination:/q\n\n\0".repeat(2) + "UNSUBSCRIBE\ndestination:/q\n\n\0",
+        );
+        let frame = format!("UNSUBSCRIBE\n{line}\n\n\0");
+        broker.refuses(frame, "UnknownSubscription", "no such subscription");
+    }
 }
 
 #[test]

@@ -249,3 +249,17 @@ fn release_after_unsubscribe_also_gives_what_a_transaction_holds() {
         assert_eq!(broker.server.unacknowledged(), 0);
     }
 }
+
+#[test]
+fn what_an_abort_gives_back_is_still_settled_one_by_one() {
+    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 9);
+    let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();
+    assert_eq!(
+        broker.hears([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat()),
+        ["UNSUBSCRIBE #0"]
+    );
+    for number in [5, 2, 9, 6] {
+        assert_eq!(broker.hears(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
+    }
+    assert_eq!(broker.release(0), [1, 3, 4, 7, 8]);
+}

@@ -1,15 +1,7 @@
 //! The broker of a day: it numbers what a client sends, and keeps counts instead of a log.
 
+use crate::prelude::*;
 use core::mem::take;
-use core::time::Duration;
-
-use stomp_proto::server::{ConnectResponse, Delivery, Event};
-use stomp_proto::{Command, Frame};
-use stomp_test::broker_app::BrokerApp;
-use stomp_test::driver::Application;
-
-use crate::Server;
-use crate::plan::Plan;
 
 /// Where messages are sent to: to be consumed in the modes auto, client and client-individual.
 pub(crate) const DESTINATIONS: [&str; 3] = ["/auto", "/client", "/individual"];
@@ -91,7 +83,7 @@ impl Broker {
 }
 
 impl Application<Server> for Broker {
-    fn handle(&mut self, server: &mut Server, event: Event<u64>, _: Duration) {
+    fn handle(&mut self, server: &mut Server, event: server::Event<u64>, _: Duration) {
         self.app.take(server, event);
         for frame in take(&mut self.app.log.frames) {
             if frame.command() == Command::Send {

@@ -13,21 +13,16 @@ mod broker;
 mod counting;
 mod pair;
 mod plan;
+mod prelude;
 mod work;
 mod world;
 
-use core::time::Duration;
+use crate::prelude::*;
 
-use counting::held;
 use world::World;
-
-type Client = stomp_proto::Client<Duration>;
-type Server = stomp_proto::Server<Duration, u64>;
 
 /// Pairs of a client and a server, if `STOMP_LIFE_PAIRS` does not say otherwise.
 const PAIRS: u64 = 1500;
-
-const HOUR: Duration = Duration::from_secs(3600);
 
 /// What an idle session may hold, the session itself included.
 const IDLE: isize = 2048;

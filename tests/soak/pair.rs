@@ -1,21 +1,8 @@
 //! Both ends of a session over a day: their driver, what happens to them, and the sessions after it.
 
-use core::time::Duration;
-
-use stomp_proto::codec::Limits;
-use stomp_proto::server::ServerConfig;
-use stomp_proto::{ClientConfig, CloseReason};
-use stomp_test::driver::{Driver, turn};
-use stomp_test::pace::Pace;
-use stomp_test::pipe::{Chunking, Cut, Pipe};
-use stomp_test::rng::Rng;
-
-use crate::broker::{Broker, Counts};
-use crate::plan::Plan;
+use crate::prelude::*;
 use crate::work::Work;
-use crate::{Client, Server};
 
-const HOUR: Duration = Duration::from_secs(3600);
 /// Behind so much of every hour nothing new happens until the next.
 const ACTIVE: Duration = Duration::from_secs(45 * 60);
 
@@ -55,7 +42,7 @@ impl Pair {
         let [up, down] = pipes(&plan, &mut rng);
         let (broker, work) = (Broker::new(&plan), Work::new(&plan));
         // All have their first messages in the first minutes.
-        let happens = now + Duration::from_millis(1000 + rng.below(600_000));
+        let happens = now + ms(1000 + rng.below(600_000));
         Self {
             plan,
             rng,
@@ -96,7 +83,7 @@ impl Pair {
         let is_over = self.work.app.closed.is_some() && self.broker.app.closed.is_some();
         if is_over && self.reconnect_at.is_none() {
             self.ended += 1;
-            self.reconnect_at = Some(now + Duration::from_millis(1 + self.rng.below(5000)));
+            self.reconnect_at = Some(now + ms(1 + self.rng.below(5000)));
         }
         let next = self.next();
         assert!(next > now, "at {now:?} something is left to be done at {next:?}");
@@ -194,11 +181,11 @@ impl Pair {
         }
         let part = u32::try_from(500 + self.rng.below(1000)).expect("small");
         let at = now + pace * part / 1000;
-        let into = Duration::from_millis(u64::try_from(at.as_millis()).expect("small") % 3_600_000);
+        let into = ms(u64::try_from(at.as_millis()).expect("small") % 3_600_000);
         if into < ACTIVE {
             return at;
         }
-        at.saturating_sub(into) + HOUR + Duration::from_millis(self.rng.below(600_000))
+        at.saturating_sub(into) + HOUR + ms(self.rng.below(600_000))
     }
 
     /// The connection is lost, one way or the other, or the client leaves.
@@ -261,7 +248,7 @@ impl Pair {
 fn check_silence(pipe: &Pipe, interval: Option<Duration>, is_silenced: bool, now: Duration) {
     assert!(is_silenced, "no peer was silent until {now:?}");
     let interval = interval.expect("heart-beats were agreed on");
-    assert_eq!(now, pipe.last_read() + 2 * interval + Duration::from_millis(500));
+    assert_eq!(now, pipe.last_read() + 2 * interval + ms(500));
 }
 
 fn config(plan: &Plan) -> ClientConfig {
@@ -291,7 +278,7 @@ fn limits(plan: &Plan) -> Limits {
 
 fn pipes(plan: &Plan, rng: &mut Rng) -> [Pipe; 2] {
     let capacity = if plan.is_slow { 4000 } else { 64 << 10 };
-    let jitter = Duration::from_millis(plan.jitter);
+    let jitter = ms(plan.jitter);
     let mut pipe = || {
         let pipe = Pipe::new(plan.latency, capacity, Chunking::Writes);
         pipe.without_record().jitter(jitter, rng.below(u64::MAX))

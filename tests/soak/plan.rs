@@ -1,10 +1,6 @@
 //! What a session is like: version, heart-beats, latency, and how much happens in it.
 
-use core::time::Duration;
-
-use stomp_proto::{HeartBeat, Version};
-
-use stomp_test::rng::Rng;
+use crate::prelude::*;
 
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each says what may happen, by itself")]

@@ -1,18 +1,6 @@
 //! The work of a day for the client of the tests: it sends, consumes what comes back, and knows what was confirmed.
 
-use core::time::Duration;
-
-use stomp_proto::client::{
-    AckRequest, AckToken, EndTransaction, Event, Message, ReceiptId, SendRequest, SubscribeRequest,
-    SubscriptionHandle,
-};
-use stomp_proto::frame::AckMode;
-use stomp_test::client_app::ClientApp;
-use stomp_test::driver::Application;
-
-use crate::Client;
-use crate::broker::DESTINATIONS;
-use crate::plan::Plan;
+use crate::prelude::*;
 
 const MODES: [AckMode; 3] = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
 
@@ -70,7 +58,7 @@ impl Work {
             assert_eq!(receipt, said.receipt);
             match request {
                 Request::Sent(sent) => {
-                    if said.sent == stomp_proto::client::Sent::NotWritten {
+                    if said.sent == client::Sent::NotWritten {
                         self.not_written[sent.row].get_or_insert(sent.number);
                     }
                     self.to_send.push(sent);

@@ -1,14 +1,9 @@
 //! All pairs, and the one loop of timers that drives them.
 
+use crate::pair::Pair;
+use crate::prelude::*;
 use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
-use core::time::Duration;
-
-use crate::counting::held;
-use crate::pair::Pair;
-
-/// When beats are watched from on.
-const START: Duration = Duration::from_secs(3600);
 
 /// What the ids may take that a server remembers, of deliveries that were settled: 4096.
 const IDS: isize = 400 << 10;
@@ -69,7 +64,7 @@ impl World {
             for (before, after) in pair.watched.into_iter().zip([pair.up.pace, pair.down.pace]) {
                 let (Some(before), Some(after)) = (before, after) else { continue };
                 let beats =
-                    (START + time).saturating_sub(before.last).as_nanos() / before.after.as_nanos();
+                    (HOUR + time).saturating_sub(before.last).as_nanos() / before.after.as_nanos();
                 assert_eq!(u128::from(after.beats - before.beats), beats, "{:?}", pair.plan);
                 checked += beats;
             }
