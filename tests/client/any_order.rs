@@ -14,7 +14,7 @@ const STEPS: &[(usize, &[&str])] = &[
     // Bytes of the broker.
     (6, &["CONNECTED\nversion:1.2\nheart-beat:500,500\n\n\0"]),
     (2, &["\n", "CONNECTED\nsession: s\n\n\0", "MESSAGE\nmessage-id:1\ndestination:/q\n\nx\0"]),
-    (1, &["ERROR\nreceipt-id:2\n\n\0", "MESS", ":\0"]),
+    (1, &["ERROR\nreceipt-id:2\n\n\0", "noise"]),
 ];
 
 /// An application that makes any call, and keeps what it returns.
@@ -49,6 +49,11 @@ impl Anybody {
             }
             "MESSAGE" => end.feed(message(&(number % 4).to_string(), "m")),
             "RECEIPT" => end.feed(receipt(&(number % 6).to_string())),
+            "noise" => {
+                let mut rng = rng::Rng::new(number as u64);
+                let byte = |_| b"CEMORS\n:\0"[usize::try_from(rng.below(9)).unwrap()];
+                end.feed((0..number % 13).map(byte).collect::<Vec<_>>());
+            }
             bytes if !bytes.starts_with(char::is_lowercase) => end.feed(bytes),
             request => {
                 let before = end.client.outbox().remaining();

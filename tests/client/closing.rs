@@ -151,15 +151,18 @@ fn bytes_after_the_disconnect_timeout_do_not_count() {
 }
 
 #[test]
-fn bytes_after_the_end_are_dropped() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_inbox_len = 10), V1_2);
+fn bytes_after_the_end_are_dropped_and_do_not_extend_the_close_timeout() {
+    let config = limited(|it| (it.max_inbox_len, it.close_timeout) = (10, ms(300)));
+    let mut app = ClientEnd::connected_with(config, V1_2);
+    app.at(1000);
     app.ends("ERROR\n\n\0");
+    app.at(1200);
     app.feed(message("0", "m"));
-    let (inbox, _) = app.client.buffers();
-    assert!(inbox.is_empty());
-    assert!(app.wants_read(), "until the broker ends its stream");
+    assert!(app.client.buffers().0.is_empty());
     app.client.buffers().0.extend_from_slice(&vec![b'x'; 100_000]);
     assert!(app.wants_read() && app.client.buffers().0.is_empty());
+    assert_eq!((app.events_at(1299), app.is_finished()), (vec![], false));
+    assert_eq!((app.events_at(1300), app.is_finished()), (vec![], true));
 }
 
 /// requirements ER-002, ER-008

@@ -148,17 +148,18 @@ fn a_message_may_come_before_the_subscribe_receipt() {
 }
 
 #[test]
-fn frames_are_read_one_at_a_time_and_byte_by_byte() {
-    let bytes = [message("0", "1"), "\n".into(), message("0", "2"), "\n\r\n".into()].concat();
-    let mut app = ClientEnd::connected(V1_2);
-    app.feed(&bytes);
-    let first = app.event();
-    assert!(first.is_some() && app.events() == ["MESSAGE 2"]);
-    let mut told = Vec::new();
-    for byte in bytes.bytes() {
-        told.extend(app.hears([byte]));
+fn bytes_in_any_pieces_tell_the_same() {
+    for version in Version::ALL {
+        let [first, second] = ["1", "2"].map(|id| message("0", id));
+        let rest = format!("{first}\n{}{second}\n\r\nERROR\nmessage:x\n\n\0", receipt("1"));
+        let bytes = format!("\nCONNECTED\nversion:{version}\n\n\0\n{rest}");
+        let all = ["MESSAGE 1", "RECEIPT 1, unknown", "MESSAGE 2", "CLOSED by ERROR: x"];
+        for len in (1..40).chain([bytes.len()]) {
+            let mut app = ClientEnd::new(config());
+            let told: Vec<_> = bytes.as_bytes().chunks(len).flat_map(|it| app.hears(it)).collect();
+            assert_eq!(told[1..], all, "{version} in reads of {len}");
+        }
     }
-    assert_eq!(told, ["MESSAGE 1", "MESSAGE 2"]);
 }
 
 #[test]

@@ -37,6 +37,7 @@ impl Story {
                 let frame = app.client.outbox().next_frame();
                 self.written.extend(frame.iter().map(|it| String::from_utf8_lossy(&it.bytes)));
             }
+            "ERROR" if number % 2 == 0 => app.feed("ERROR\n\n\0"),
             // Of any request, written or not.
             "RECEIPT" | "ERROR" => app.feed(format!("{step}\nreceipt-id:{}\n\n\0", number % 13)),
             "nonsense" => app.feed("NONSENSE\n"),

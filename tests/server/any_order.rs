@@ -28,7 +28,8 @@ impl Observer {
     fn step(&mut self, (step, number): Step, serial: u64) {
         let Self { end, app, written, .. } = self;
         let subscriber = number.checked_rem(app.subscribers.len());
-        let frame = |lines: &str| format!("{step}\n{lines}receipt:{serial}\n\n\0");
+        let body = if step == "SEND" { "x" } else { "" };
+        let frame = |lines: &str| format!("{step}\n{lines}receipt:{serial}\n\n{body}\0");
         let transaction = format!("transaction:{}\n", number % 3);
         let inside = if number / 100 % 2 == 0 { &transaction } else { "" };
         match step {
@@ -43,7 +44,12 @@ impl Observer {
                 let Some(message) = messages.cycle().nth(number % 20) else { return };
                 let [ack, id, of] = ["ack", "message-id", "subscription"]
                     .map(|name| message.header(name).unwrap_or_default());
-                end.feed(frame(&format!("id:{ack}\nmessage-id:{id}\nsubscription:{of}\n{inside}")));
+                let lines = match end.server.version() {
+                    Some(V1_2) if ack.is_empty() => return,
+                    Some(V1_2) => format!("id:{ack}\n"),
+                    _ => format!("message-id:{id}\nsubscription:{of}\n"),
+                };
+                end.feed(frame(&(lines + inside)));
             }
             "poll" => {
                 if let Some(event) = end.event() {

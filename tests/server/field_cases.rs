@@ -18,6 +18,8 @@ fn a_plain_1_0_client_is_let_in() {
 #[test]
 fn stomp_is_handled_as_connect_is() {
     for command in ["CONNECT", "STOMP"] {
+        let told = ServerEnd::default().hears(format!("{command}\n\n\0"));
+        assert_eq!(told, [format!("{command} 1.0")]);
         let mut broker = ServerEnd::default();
         let frame = format!("{command}\naccept-version:1.1,1.2\nhost:/\npasscode:a\\tb\n\n\0");
         assert_eq!(broker.hears(frame), [format!("{command} 1.2")], "no escape is undefined");

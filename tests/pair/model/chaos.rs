@@ -30,7 +30,7 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         }
         "unsubscribe" => client.unsubscribe(*app.subscriptions.iter().cycle().nth(number)?).ok()?,
         "send" => {
-            let receipt = is_even.then(|| client.next_receipt());
+            let receipt = (number % 4 < 2).then(|| client.next_receipt());
             let request = SendRequest::new("/sent").with(receipt, SendRequest::receipt);
             client.send(&request.body(vec![b'x'; number])).ok()?;
         }
@@ -57,7 +57,7 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "run" => pair.run_for(time),
         "stall" => pair.now += time * 4,
         "silence" => wire.fall_silent(),
-        "cut" => wire.cut = Some(wire.record().len() + number),
+        "cut" => wire.cut = Some(wire.record().len() + number / 2),
         "lose" => pair.lose(),
         "reconnect" => {
             end(pair);
