@@ -40,6 +40,7 @@ fn heart_beats_begin_with_the_connected_event() {
     app.feed("CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0");
     assert_eq!(app.deadline(), Some(10_000), "for CONNECTED");
     assert!(app.event().is_some());
+    app.now = ms(100);
     assert_eq!(app.deadline(), Some(750));
 }
 

@@ -1,12 +1,6 @@
 //! Runs the programs of the guide through every way that a connection ends.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "a test may panic where it sets things up, and the guide is a program"
-)]
+#![cfg(test)]
 
 extern crate alloc;
 

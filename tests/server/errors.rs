@@ -192,13 +192,6 @@ fn invalid_header() {
     assert_eq!(told, ["SEND /queue/ \"x\""], "opaque to the session");
 }
 
-#[test]
-fn unexpected_body() {
-    let bytes = "STOMP\naccept-version:1.1\nhost:h\n\nx\0";
-    let body = ServerEnd::default().refuses(bytes, "UnexpectedBody(Stomp)", "body on STOMP");
-    assert_eq!(body, "body on STOMP");
-}
-
 /// `replay/raw_errors.rs` has the bodies of these.
 ///
 /// requirements SU-004, U-003, T-004, T-006, A-009

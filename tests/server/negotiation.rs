@@ -203,12 +203,12 @@ fn what_connected_cannot_carry_is_refused_and_the_reply_comes_back() {
 #[test]
 fn a_connect_with_a_body_is_one_of_1_0() {
     for version in [V1_1, V1_2] {
-        let mut broker = ServerEnd::default();
-        broker.refuses(
-            format!("CONNECT\naccept-version:{version}\nhost:h\n\nbody\0"),
-            "UnexpectedBody(Connect)",
-            "body on CONNECT",
-        );
+        for command in [Command::Connect, Command::Stomp] {
+            let frame = format!("{command}\naccept-version:{version}\nhost:h\n\nbody\0");
+            let (error, text) =
+                (format!("UnexpectedBody({command:?})"), format!("body on {command}"));
+            assert_eq!(ServerEnd::default().refuses(frame, &error, &text), text);
+        }
     }
     let frame = frame_of(ConnectEscapes::Literal, "CONNECT\nlogin: u\n\nbody\0");
     assert_eq!(frame.login().as_deref(), Some("u"), "padded as on 1.0");

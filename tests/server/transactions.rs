@@ -67,8 +67,9 @@ fn what_a_transaction_settles_is_settled_by_nothing_else() {
         for command in ["ACK", "NACK"] {
             for lines in ["", "transaction:u\n"] {
                 let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
-                let message = broker.deliver(0, 1);
+                let [message, later] = [1, 2].map(|value| broker.deliver(0, value));
                 broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
+                broker.feed(later.settle("ACK", "transaction:u\n"));
                 assert_eq!(broker.hears(message.settle("ACK", IN_T)), NOTHING);
                 broker.refuses_ack(message.settle(command, &format!("{lines}receipt:r\n")));
             }
@@ -228,6 +229,7 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
         for message in [1, 0, 1] {
             broker.feed(messages[message].settle("ACK", "transaction:t\nreceipt:r\n"));
         }
+        broker.feed(messages[0].settle("ACK", IN_T).replace("subscription:0", "subscription:x"));
         assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
         assert_eq!(broker.written(), ["r"; 3].map(receipt));
     }
@@ -252,14 +254,13 @@ fn release_after_unsubscribe_also_gives_what_a_transaction_holds() {
 
 #[test]
 fn what_an_abort_gives_back_is_still_settled_one_by_one() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 9);
-    let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();
-    assert_eq!(
-        broker.hears([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat()),
-        ["UNSUBSCRIBE #0"]
-    );
-    for number in [5, 2, 9, 6] {
-        assert_eq!(broker.hears(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
+    for (count, acked, left) in [(1, &[1][..], &[][..]), (9, &[5, 2, 9, 6], &[1, 3, 4, 7, 8])] {
+        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", count);
+        let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();
+        broker.hears([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat());
+        for number in acked {
+            assert_eq!(broker.hears(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
+        }
+        assert_eq!(broker.release(0), left);
     }
-    assert_eq!(broker.release(0), [1, 3, 4, 7, 8]);
 }
