@@ -7,7 +7,8 @@ Each job of benches/instructions.rs runs twice, with N and 2N frames; the differ
 one frame costs, start-up left out. The counts do not depend on how busy the machine is, but on the
 compiler: benches/baseline.json names the one that its counts were made with.
 
---check compares with the baseline. It fails if a job costs 3 % more, and reports a job that costs 3 %
+--check compares with the baseline. Heart-beats have no budget.
+It fails if another job costs 3 % more, and reports a job that costs 3 %
 less, so that the baseline can be lowered. It also fails if the table of docs/performance.md is not the
 baseline. --update writes the counts into the baseline and into that table. --simd counts the jobs that decode,
 built with the feature `simd`; they have their own baseline.
