@@ -1,4 +1,4 @@
-//! The protocol versions, and sets of versions for the negotiation.
+//! Protocol versions and version negotiation.
 
 use core::fmt;
 use core::str::FromStr;
@@ -6,19 +6,19 @@ use core::str::FromStr;
 /// A version of the STOMP protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Version {
-    /// STOMP 1.0: no escapes, no heart-beats, no NACK.
+    /// STOMP 1.0, which has no header escapes, heart-beats or NACK.
     V1_0,
-    /// STOMP 1.1: escapes for LF, colon and backslash; heart-beats; NACK; subscriptions have ids.
+    /// STOMP 1.1, which adds header escapes, heart-beats, NACK and mandatory subscription ids.
     V1_1,
-    /// STOMP 1.2: also an escape for CR; lines may end with CR LF; ACK refers to the `ack` header.
+    /// STOMP 1.2, which adds CRLF line endings, an escape for CR, and the `ack` header in MESSAGE.
     V1_2,
 }
 
 impl Version {
-    /// Every version, oldest first.
+    /// All supported versions, oldest first.
     pub const ALL: [Self; 3] = [Self::V1_0, Self::V1_1, Self::V1_2];
 
-    /// The version as it is written in the headers `version` and `accept-version`.
+    /// Returns the version as written in the `version` and `accept-version` headers.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -28,8 +28,8 @@ impl Version {
         }
     }
 
-    /// The version that a `version` header names; `None` if it is not one of 1.0, 1.1 and 1.2. Blanks and
-    /// leading zeros are not accepted.
+    /// Parses exactly `1.0`, `1.1` or `1.2`. Returns `None` for anything else, including
+    /// surrounding whitespace and leading zeros.
     ///
     /// ```
     /// use stomp_proto::Version;
@@ -56,7 +56,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// A text is none of the versions 1.0, 1.1 and 1.2.
+/// The error returned when parsing a [`Version`] from anything but `1.0`, `1.1` or `1.2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ParseVersionError;
@@ -69,7 +69,7 @@ impl fmt::Display for ParseVersionError {
 
 impl core::error::Error for ParseVersionError {}
 
-/// Accepts what [`Version::parse`] accepts.
+/// Parses the same strings as [`Version::parse`].
 impl FromStr for Version {
     type Err = ParseVersionError;
 
@@ -78,10 +78,10 @@ impl FromStr for Version {
     }
 }
 
-/// A set of protocol versions: those that one end supports, offers, or has in common with the other.
+/// A set of protocol versions, such as those a client offers or a server supports.
 ///
-/// `Display` writes it as an `accept-version` value: ascending, separated by commas, without blanks
-/// (STOMP 1.2, "Protocol Negotiation").
+/// `Display` formats the set as an `accept-version` value: ascending and comma-separated, without
+/// whitespace (STOMP 1.2, "Protocol Negotiation").
 ///
 /// ```
 /// use stomp_proto::{Version, VersionSet};
@@ -96,12 +96,12 @@ pub struct VersionSet {
 }
 
 impl VersionSet {
-    /// No version at all.
+    /// The set that contains no version.
     pub const EMPTY: Self = Self { bits: 0 };
-    /// 1.0, 1.1 and 1.2.
+    /// The set of STOMP 1.0, 1.1 and 1.2.
     pub const ALL: Self = Self::of(&Version::ALL);
 
-    /// The set of these versions, in any order.
+    /// Creates a set from versions in any order.
     #[must_use]
     pub const fn of(versions: &[Version]) -> Self {
         let mut bits = 0;
@@ -113,11 +113,11 @@ impl VersionSet {
         Self { bits }
     }
 
-    /// The versions that a client supports, read from the `accept-version` header of its CONNECT.
+    /// Parses the `accept-version` header of a CONNECT into the versions that the client supports.
     ///
-    /// `accept_version` is `None` if there is no such header; that means 1.0 only (STOMP 1.2, "Protocol
-    /// Negotiation"). The list may be in any order, with blanks around its items; unknown versions are
-    /// ignored. `empty` says what a header that lists nothing means.
+    /// Pass `None` if the header is absent, which means 1.0 only (STOMP 1.2, "Protocol
+    /// Negotiation"). Order, whitespace around items and unknown versions are ignored. `empty`
+    /// determines the result for a header without any items.
     ///
     /// ```
     /// use stomp_proto::{EmptyAcceptVersion, Version, VersionSet};
@@ -140,31 +140,31 @@ impl VersionSet {
         list.split(',').filter_map(|item| Version::parse(item.trim_matches(BLANKS))).collect()
     }
 
-    /// Whether the set contains `version`.
+    /// Returns `true` if the set contains `version`.
     #[must_use]
     pub const fn contains(self, version: Version) -> bool {
         self.bits & version.bit() != 0
     }
 
-    /// Whether the set contains no version.
+    /// Returns `true` if the set contains no version.
     #[must_use]
     pub const fn is_empty(self) -> bool {
         self.bits == 0
     }
 
-    /// The versions that are in both sets.
+    /// Returns the versions that are in both sets.
     #[must_use]
     pub const fn intersection(self, other: Self) -> Self {
         Self { bits: self.bits & other.bits }
     }
 
-    /// The highest version of the set.
+    /// Returns the highest version in the set, or `None` if the set is empty.
     #[must_use]
     pub fn highest(self) -> Option<Version> {
         self.iter().next_back()
     }
 
-    /// The versions of the set, oldest first.
+    /// Iterates over the versions in the set, oldest first.
     #[must_use]
     pub fn iter(self) -> impl DoubleEndedIterator<Item = Version> + use<> {
         Version::ALL.into_iter().filter(move |version| self.contains(*version))
@@ -202,13 +202,13 @@ impl fmt::Debug for VersionSet {
 /// The meaning of an `accept-version` header that is present but lists nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EmptyAcceptVersion {
-    /// The client supports no version that this crate knows.
+    /// Treat the client as supporting no version, so that negotiation fails.
     NoVersion,
-    /// The same as no header: the client supports 1.0.
+    /// Treat the header as absent, which means STOMP 1.0.
     Means1_0,
 }
 
-/// The characters that may surround an item of a list, and that pad the values of 1.0.
+/// The whitespace that is trimmed around list items and numbers in header values.
 pub(crate) const BLANKS: [char; 2] = [' ', '\t'];
 
 #[cfg(test)]
@@ -223,7 +223,7 @@ mod tests {
 
     /// requirements C-019 to C-024
     #[test]
-    fn a_version_is_parsed_from_its_text_alone() {
+    fn only_exact_version_strings_parse() {
         for version in Version::ALL {
             assert_eq!(version.as_str().parse(), Ok(version));
         }
@@ -262,14 +262,14 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_written_ascending_without_blanks() {
+    fn a_set_is_displayed_ascending_without_whitespace() {
         assert_eq!(VersionSet::ALL.to_string(), "1.0,1.1,1.2");
         assert_eq!(VersionSet::of(&[Version::V1_2, Version::V1_0]).to_string(), "1.0,1.2");
         assert_eq!(VersionSet::EMPTY.to_string(), "");
     }
 
     #[test]
-    fn sets_intersect_and_tell_their_highest_version() {
+    fn intersection_yields_the_highest_common_version() {
         let low = VersionSet::of(&[Version::V1_0, Version::V1_1]);
         let high = VersionSet::of(&[Version::V1_1, Version::V1_2]);
         assert_eq!(low.intersection(high), Version::V1_1.into());

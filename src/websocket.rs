@@ -1,15 +1,19 @@
-//! STOMP over WebSocket: negotiating the subprotocol.
+//! Negotiates the WebSocket subprotocol for STOMP.
 //!
-//! The subprotocol names are those of the IANA registry: `v10.stomp`, `v11.stomp` and `v12.stomp`. They are
-//! compared exactly. Incoming, a frame may span WebSocket messages in any way. Outgoing, send each frame as
-//! one message.
+//! The names registered with IANA are `v10.stomp`, `v11.stomp` and `v12.stomp`, and are compared
+//! case-sensitively. A client calls [`offer`] and [`verify`]; a server calls [`select`]. Pass the
+//! result to [`ClientConfig::subprotocol`](crate::ClientConfig::subprotocol) or
+//! [`ServerConfig::subprotocol`](crate::ServerConfig::subprotocol).
+//!
+//! Incoming frames may be split across WebSocket messages in any way. Send each outgoing frame as
+//! one message, because some peers require that.
 
 use alloc::string::String;
 
 use crate::version::{BLANKS, Version, VersionSet};
 
 impl Version {
-    /// The WebSocket subprotocol of this version.
+    /// Returns the WebSocket subprotocol name of this version, such as `v12.stomp`.
     #[must_use]
     pub const fn subprotocol(self) -> &'static str {
         match self {
@@ -19,15 +23,16 @@ impl Version {
         }
     }
 
-    /// The version of a WebSocket subprotocol.
+    /// Returns the version for a WebSocket subprotocol name, or `None` if the name is unknown.
     #[must_use]
     pub fn from_subprotocol(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|version| version.subprotocol() == name)
     }
 }
 
-/// The value of the request header `Sec-WebSocket-Protocol`: the highest version first, because some servers
-/// choose the first of the list.
+/// Formats a client's `Sec-WebSocket-Protocol` request header.
+///
+/// The highest version comes first, because some servers pick the first entry.
 ///
 /// ```
 /// use stomp_proto::{VersionSet, websocket};
@@ -45,11 +50,12 @@ pub fn offer(versions: VersionSet) -> String {
     list
 }
 
-/// The subprotocol that a server chooses: the highest that both ends support.
+/// Selects the highest STOMP subprotocol that the client offers and the server supports.
 ///
-/// `offered` are the values of all request headers `Sec-WebSocket-Protocol`, each a list separated by commas.
-/// `None`: answer without the header; then CONNECT negotiates the version. A name that was not offered is
-/// never chosen (RFC 6455, section 4.2.2), because browsers then close the connection.
+/// `offered` yields the value of each `Sec-WebSocket-Protocol` request header, a comma-separated
+/// list. If the result is `None`, omit the response header and let CONNECT negotiate the version.
+/// Browsers close the connection if the response names a subprotocol that they did not offer (RFC
+/// 6455, section 4.2.2).
 ///
 /// ```
 /// use stomp_proto::{Version, VersionSet, websocket};
@@ -70,12 +76,12 @@ pub fn select<'a>(
     offered.intersection(supported).highest()
 }
 
-/// What the server answered to an [`offer`].
+/// The server's response to a subprotocol [`offer`], as classified by [`verify`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The server chose this version, which was offered. Offer only this one in CONNECT.
     Negotiated(Version),
-    /// The server chose none. CONNECT negotiates the version.
+    /// The server chose no subprotocol, so CONNECT negotiates the version.
     None,
     /// The server chose a subprotocol although none was offered, as ActiveMQ does. The version is `None` if
     /// the subprotocol is not STOMP.
@@ -86,10 +92,11 @@ pub enum Answer {
     Unknown,
 }
 
-/// Checks the `Sec-WebSocket-Protocol` header of the server's response (`None`: no such header).
+/// Checks the server's `Sec-WebSocket-Protocol` response header against the offer.
 ///
-/// After any other answer than [`Negotiated`](Answer::Negotiated) and [`None`](Answer::None) a client has to
-/// close the connection (RFC 6455, section 4.1). The caller decides whether it does.
+/// Pass `None` if the header is absent. RFC 6455, section 4.1, requires a client to close the
+/// connection unless the result is [`Negotiated`](Answer::Negotiated) or [`None`](Answer::None).
+/// Enforcing that is up to the caller.
 ///
 /// ```
 /// use stomp_proto::websocket::{Answer, verify};
@@ -141,7 +148,7 @@ mod tests {
 
     /// requirements W-004, W-012
     #[test]
-    fn an_answer_is_judged_by_what_was_offered() {
+    fn the_response_is_checked_against_the_offer() {
         let offered = VersionSet::of(&[Version::V1_1, Version::V1_2]);
         assert_eq!(verify(offered, Some("v12.stomp")), Answer::Negotiated(Version::V1_2));
         assert_eq!(verify(offered, Some(" v11.stomp ")), Answer::Negotiated(Version::V1_1));

@@ -1,4 +1,4 @@
-//! One step of what a broker does for a frame.
+//! The broker operations that make up a plan.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,114 +9,119 @@ use core::fmt;
 use super::properties::Properties;
 use crate::frame::{AckMode, SharedStr};
 
-/// One step of a plan. The steps are carried out in order; if one fails, the remaining ones are not
-/// carried out, and the session ends (see [`Planner`](super::Planner)).
+/// An AMQP 0-9-1 operation that a broker must perform for a STOMP frame.
 ///
-/// The enum is exhaustive: a broker that leaves a step out does something else than RabbitMQ does.
-/// Names may be longer than the 255 bytes that AMQP 0-9-1 allows.
+/// Perform the actions of a plan in order. If one fails, skip the rest and end the session (see
+/// [`Planner`](super::Planner)).
+///
+/// The enum is exhaustive because a broker must handle every action to behave like RabbitMQ. Names
+/// are not checked against AMQP's limit of 255 bytes.
 #[derive(Clone, Debug)]
 pub enum Action<'a> {
-    /// Check that the user may read from a topic exchange with that key.
+    /// Check that the user may read from a topic exchange with the given routing key.
     CheckTopicRead {
-        /// The exchange.
+        /// The name of the topic exchange.
         exchange: SharedStr,
         /// The routing key, which can contain wildcards.
         key: SharedStr,
     },
-    /// Declare a queue. A queue that exists with the same flags and arguments stays as it is.
+    /// Declare a queue. This has no effect if it already exists with the same flags and arguments.
     Declare {
-        /// The queue.
+        /// The name of the queue to declare.
         queue: SharedStr,
-        /// When it is deleted, and who may use it.
+        /// The queue's durable, auto-delete and exclusive flags.
         flags: QueueFlags,
-        /// Its arguments, `x-queue-type` among them.
+        /// The queue's optional arguments, such as `x-queue-type`.
         arguments: Arguments,
     },
     /// Bind a queue to an existing exchange.
     Bind {
-        /// The queue.
+        /// The name of the queue to bind.
         queue: SharedStr,
-        /// The exchange.
+        /// The name of the exchange to bind to.
         exchange: SharedStr,
         /// The routing key, which can contain wildcards.
         key: SharedStr,
     },
     /// Limit the unacknowledged messages of each consumer.
     ///
-    /// RabbitMQ 4.3.5 has one channel for a session, so this applies to consumers that start later.
+    /// RabbitMQ 4.3.5 uses one channel per session, so the limit also applies to later consumers.
+    #[doc(alias = "prefetch")]
     Qos {
-        /// The limit; 0 is no limit.
+        /// The maximum number of unacknowledged messages, or 0 for no limit.
         prefetch_count: u16,
     },
     /// Start a consumer.
     Consume {
-        /// The queue.
+        /// The name of the queue to consume from.
         queue: SharedStr,
-        /// The name of the consumer in the session.
+        /// The tag that identifies the consumer within the session.
         tag: ConsumerTag,
-        /// How its messages are acknowledged: [`AckMode::Auto`] is `no_ack`, [`AckMode::Client`]
-        /// acknowledges with `multiple`.
+        /// The acknowledgement mode. [`AckMode::Auto`] maps to AMQP's `no_ack`, and
+        /// [`AckMode::Client`] to acknowledgements with `multiple` set.
         mode: AckMode,
-        /// Its arguments.
+        /// The consumer's optional arguments, such as `x-stream-offset`.
         arguments: Arguments,
     },
     /// Publish the body of the SEND. `mandatory` is not set: a message that reaches no queue is dropped.
     Publish {
-        /// The exchange, which may not exist. Empty: the default exchange.
+        /// The name of the exchange, or an empty string for the default exchange. The planner does
+        /// not check that it exists.
         exchange: SharedStr,
-        /// The routing key.
+        /// The routing key of the message.
         key: SharedStr,
         /// The properties and headers of the message.
         properties: Properties<'a>,
     },
-    /// End a consumer.
+    /// Cancel a consumer.
     Cancel {
-        /// Its name.
+        /// The tag of the consumer to cancel.
         tag: ConsumerTag,
     },
     /// Delete a queue.
     Delete {
-        /// The queue.
+        /// The name of the queue to delete.
         queue: SharedStr,
     },
 }
 
-/// When a queue is deleted, and who may use it. `None`: the scheme does not say.
+/// The flags of a queue declaration. A flag is `None` if the scheme leaves it to the broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueFlags {
-    /// Whether it survives a restart of the broker.
+    /// Whether the queue survives a broker restart.
     pub durable: Option<bool>,
-    /// Whether it is deleted when its last consumer ends.
+    /// Whether the queue is deleted when its last consumer is cancelled.
     pub auto_delete: Option<bool>,
-    /// Whether only the connection that declared it may use it. It is deleted with that connection.
+    /// Whether the queue is private to the connection that declared it, and deleted when that
+    /// connection closes.
     pub exclusive: Option<bool>,
 }
 
-/// The arguments of a queue or consumer, by name.
+/// The optional arguments of a queue or consumer, as name-value pairs.
 pub type Arguments = Vec<(&'static str, Argument)>;
 
 /// The value of an argument, with the AMQP 0-9-1 type that RabbitMQ gives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Argument {
-    /// `longstr`.
+    /// A string (AMQP type `longstr`).
     Text(SharedStr),
-    /// `long`.
+    /// A signed integer (AMQP type `long`).
     Integer(i64),
-    /// `bool`.
+    /// A boolean (AMQP type `bool`).
     Boolean(bool),
-    /// `timestamp`: seconds since 1970.
+    /// A time in seconds since the Unix epoch (AMQP type `timestamp`).
     Timestamp(u64),
-    /// `array` of `longstr`.
+    /// A list of strings (an AMQP `array` of `longstr`).
     Texts(Vec<SharedStr>),
 }
 
-/// What the id of a subscription to a temporary queue begins with.
+/// The prefix of the subscription id of a temporary queue.
 pub(super) const TEMP_QUEUE_ID: &str = "/temp-queue/";
 
-/// The name of a consumer in its session.
+/// Identifies a consumer within its session.
 ///
-/// It has RabbitMQ's form, because RabbitMQ writes it into its errors: `T_` and the id of the
-/// subscription, or `Q_` and the destination of a subscription without an id.
+/// The tag is `T_` followed by the subscription id, or `Q_` followed by the destination if there is
+/// no id. This is RabbitMQ's format, which clients see in its error messages.
 ///
 /// ```
 /// use stomp_proto::destination::ConsumerTag;
@@ -131,31 +136,31 @@ impl ConsumerTag {
     pub(super) const ID: &str = "T_";
     const DESTINATION: &str = "Q_";
 
-    /// The tag of a subscription with an id. A temporary queue has the id `/temp-queue/` and its name.
+    /// Creates the tag for a subscription id. The id of a temporary queue is `/temp-queue/<name>`.
     #[must_use]
     pub fn of_id(id: &str) -> Self {
         Self(SharedStr::new(&format!("{}{id}", Self::ID)))
     }
 
-    /// The tag of a subscription without an id, by the `destination` header.
+    /// Creates the tag for a subscription without an id from its `destination` header.
     #[must_use]
     pub fn of_destination(destination: &str) -> Self {
         Self(SharedStr::new(&format!("{}{destination}", Self::DESTINATION)))
     }
 
-    /// The tag as text.
+    /// Returns the tag as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The `subscription` of its MESSAGEs; `None` if the SUBSCRIBE had no id.
+    /// Returns the subscription id, or `None` if the SUBSCRIBE had no id.
     #[must_use]
     pub fn subscription_id(&self) -> Option<&str> {
         self.0.strip_prefix(Self::ID)
     }
 
-    /// The header that identifies its SUBSCRIBE, as RabbitMQ's errors write it.
+    /// Formats the header that identifies the subscription, as RabbitMQ's errors quote it.
     pub(super) fn origin(&self) -> String {
         let text = self.as_str();
         match self.subscription_id() {

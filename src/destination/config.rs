@@ -13,71 +13,74 @@ use super::grammar::TOPIC_EXCHANGE;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannerConfig {
-    /// Which plans to make. Default: [`Scheme::Current`].
+    /// The rules for interpreting destinations. Default: [`Scheme::Current`].
     pub scheme: Scheme,
-    /// [`Scheme::Current`]: the exchange that `/topic` stands for. Default: `amq.topic`.
+    /// The exchange that `/topic` destinations use in [`Scheme::Current`]. Default: `amq.topic`.
     pub topic_exchange: String,
-    /// [`Scheme::Current`]: the default flags of the queues of subscriptions.
+    /// The default exclusivity of subscription queues in [`Scheme::Current`]. Default:
+    /// [`QueueDefaults::RABBITMQ_4_3`].
     pub queue_defaults: QueueDefaults,
-    /// [`Scheme::Current`]: the type that the virtual host gives a queue without `x-queue-type`.
-    /// Default: classic.
+    /// The virtual host's default queue type, which [`Scheme::Current`] assumes when a frame has no
+    /// `x-queue-type`. Default: [`QueueType::Classic`].
     pub queue_type: QueueType,
-    /// [`Scheme::Current`]: queues that a session can declare by naming them as its destinations.
-    /// Such a queue remains in the broker after the session. Default: 1,024.
+    /// The maximum number of `/queue` destinations that one session may declare in
+    /// [`Scheme::Current`]. These queues can outlive the session. Default: 1,024.
     pub max_queues: usize,
-    /// Live subscriptions of a session. Default: 1,024.
+    /// The maximum number of active subscriptions per session. Default: 1,024.
     pub max_subscriptions: usize,
-    /// [`Scheme::Current`]: temporary queues of a session. Default: 64.
+    /// The maximum number of temporary queues per session in [`Scheme::Current`]. Default: 64.
     pub max_temp_queues: usize,
 }
 
-/// Which plans a [`Planner`](super::Planner) makes.
+/// Selects the rules by which a [`Planner`](super::Planner) interprets destinations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scheme {
-    /// The destinations of the first STOMP plugin of RabbitMQ, of 2010 (`DESIGN.md` of its branch
-    /// `bug23122`).
+    /// Follows the 2010 design of RabbitMQ's STOMP plugin (`DESIGN.md` on its branch `bug23122`).
     ///
-    /// `/queue` is bound to `amq.direct`. A subscription to `/exchange` is bound only by a pattern, before
-    /// its consumer starts. No header is read but `destination`, and the `id` and `ack` of the protocol.
-    /// The planner remembers subscriptions only, so that every frame declares its queue. Queues are
-    /// durable and every message is persistent, because queues last until they are deleted and no
-    /// header can say so.
+    /// A `/queue` destination is bound to `amq.direct`, and is declared by every frame that names
+    /// it. An `/exchange` subscription is bound only if it has a pattern, and before its consumer
+    /// starts. Only the `destination`, `id` and `ack` headers affect queues and consumers. Named
+    /// queues are durable and all messages persistent, because the design keeps a queue until it is
+    /// deleted and has no header for durability.
     Original,
-    /// The destinations of RabbitMQ 4.3.5: queues are reached through the default exchange, a
-    /// subscription to `/exchange` or `/topic` is bound after its consumer started, and headers set the
-    /// flags and arguments of queues.
+    /// Follows RabbitMQ 4.3.5.
+    ///
+    /// Queues are reached through the default exchange, an `/exchange` or `/topic` subscription is
+    /// bound after its consumer starts, and headers set queue flags and arguments.
     #[default]
     Current,
 }
 
-/// Whether the queues of subscriptions that are not durable are exclusive if no header says so. The
-/// defaults differ between releases of RabbitMQ.
+/// The exclusivity of a subscription's queue when SUBSCRIBE has no `exclusive` header.
+///
+/// RabbitMQ releases differ here; each constant matches a range of releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueDefaults {
-    /// Subscriptions to `/exchange`; durable ones as well.
+    /// The default for `/exchange` subscriptions, including durable ones.
     pub exchange: Exclusivity,
-    /// Subscriptions to `/topic`.
+    /// The default for non-durable `/topic` subscriptions. Durable ones default to shared.
     pub topic: Exclusivity,
 }
 
-/// Who may use a queue.
+/// Determines which connections may use a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exclusivity {
-    /// The connection that declared it. The queue is deleted with that connection.
+    /// Only the declaring connection may use the queue, which is deleted when that connection
+    /// closes.
     Exclusive,
-    /// Any connection.
+    /// Any connection may use the queue.
     Shared,
 }
 
-/// The type of a queue. Its flags depend on it.
+/// A RabbitMQ queue type, as named by `x-queue-type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QueueType {
-    /// `classic`.
+    /// A classic queue, whose flags follow the frame's headers.
     #[default]
     Classic,
-    /// `quorum`, which is always durable and never exclusive.
+    /// A quorum queue, which is always durable and never exclusive.
     Quorum,
-    /// `stream`, which is always durable and never exclusive.
+    /// A stream, which is always durable and never exclusive.
     Stream,
 }
 
@@ -96,16 +99,16 @@ impl Default for PlannerConfig {
 }
 
 impl QueueDefaults {
-    /// RabbitMQ 2.2 to 3.5.
+    /// The defaults of RabbitMQ 2.2 to 3.5: both kinds of queue are exclusive.
     pub const RABBITMQ_2_2: Self =
         Self { exchange: Exclusivity::Exclusive, topic: Exclusivity::Exclusive };
-    /// RabbitMQ 3.6 to early 3.11.
+    /// The defaults of RabbitMQ 3.6 to early 3.11: both kinds of queue are shared.
     pub const RABBITMQ_3_6: Self =
         Self { exchange: Exclusivity::Shared, topic: Exclusivity::Shared };
-    /// RabbitMQ 3.11 (about 3.11.9) to 4.2.
+    /// The defaults of RabbitMQ from about 3.11.9 to 4.2: only `/exchange` queues are exclusive.
     pub const RABBITMQ_3_11: Self =
         Self { exchange: Exclusivity::Exclusive, topic: Exclusivity::Shared };
-    /// RabbitMQ 4.3. The default.
+    /// The defaults of RabbitMQ 4.3, and of this crate: both kinds of queue are exclusive.
     pub const RABBITMQ_4_3: Self = Self::RABBITMQ_2_2;
 }
 

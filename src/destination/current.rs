@@ -1,4 +1,4 @@
-//! The plans of `Scheme::Current`: those of RabbitMQ 4.3.5, with its checks in the same order.
+//! Planning for `Scheme::Current`. Checks run in the same order as in RabbitMQ 4.3.5.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,7 +8,7 @@ use super::action::{Action, Arguments, ConsumerTag, QueueFlags, TEMP_QUEUE_ID};
 use super::error::{DestinationError, PlanError, PlannerLimit};
 use super::grammar::{Destination, Kind};
 use super::name::{PREFETCH_COUNT, REPLY_TO, X_QUEUE_NAME};
-use super::planner::{Planner, Subscription, Unnamed, check_room, destination};
+use super::planner::{Planner, Subscription, Unnamed, check_capacity, destination};
 use super::properties::{Properties, ack_mode, number};
 use super::queue::{Declaration, Purpose, consumer_arguments, is_durable};
 use crate::frame::name::{ID, MESSAGE_ID};
@@ -57,7 +57,7 @@ pub(super) fn subscribe(
     let is_known =
         named.map(|asked| planner.has_to_declare(key, asked)).transpose()? == Some(false);
 
-    // Nothing is refused from here on.
+    // All checks have passed, so the planner's state may change now.
     let is_bound = matches!(kind, Kind::Exchange | Kind::Topic);
     let queue = if is_bound {
         let unnamed = match &id {
@@ -66,7 +66,7 @@ pub(super) fn subscribe(
         };
         match headers.get(X_QUEUE_NAME) {
             Some(given) if !given.is_empty() => SharedStr::new(&given),
-            // AMQP lets the broker choose a name if it is empty, and the planner would not know it.
+            // An empty name would make the AMQP broker generate one that the planner never learns.
             Some(_) | None => SharedStr::new(&name(unnamed)),
         }
     } else {
@@ -121,7 +121,7 @@ pub(super) fn send<'a>(
     let temp_queue = temp_queue(planner, headers)?;
     let mut properties = Properties::current(headers)?;
 
-    // Nothing is refused from here on.
+    // All checks have passed, so the planner's state may change now.
     let (exchange, key) = (SharedStr::new(exchange), SharedStr::new(key));
     let mut plan = Vec::new();
     if let Some(declaration) = declaration {
@@ -142,7 +142,7 @@ pub(super) fn send<'a>(
     Ok(plan)
 }
 
-/// The temporary queue that `reply-to` names, if it names one.
+/// Looks up the temporary queue in the `reply-to` header, if there is one.
 fn temp_queue(planner: &Planner, headers: Headers<'_>) -> Result<Option<TempQueue>, PlanError> {
     let Some(reply_to) = headers.get(REPLY_TO) else { return Ok(None) };
     let Ok(destination) = Destination::parse(&reply_to) else {
@@ -153,20 +153,20 @@ fn temp_queue(planner: &Planner, headers: Headers<'_>) -> Result<Option<TempQueu
         return Ok(Some(TempQueue::Known(queue.clone())));
     }
     let max = planner.config.max_temp_queues;
-    check_room(planner.temp_queues.len(), max, PlannerLimit::TempQueues)?;
+    check_capacity(planner.temp_queues.len(), max, PlannerLimit::TempQueues)?;
     Ok(Some(TempQueue::New(SharedStr::new(&temp))))
 }
 
-/// A temporary name in `reply-to`.
+/// The result of looking up `reply-to:/temp-queue/<name>`.
 enum TempQueue {
-    /// The queue of that name.
+    /// The broker-side name of a queue that is already declared.
     Known(SharedStr),
-    /// The name, which has no queue yet.
+    /// The client's name for a queue that must still be declared.
     New(SharedStr),
 }
 
-/// Declares the queue of a temporary name, and delivers its messages to the client. The `subscription` of
-/// such a MESSAGE is the `reply-to` of the SEND.
+/// Returns the actions that declare a temporary queue and consume from it. Replies carry the SEND's
+/// `reply-to` value as their `subscription` header.
 fn reply_consumer(temp: &str, queue: &SharedStr) -> [Action<'static>; 2] {
     let flags = QueueFlags { durable: Some(false), auto_delete: Some(true), exclusive: Some(true) };
     let tag = ConsumerTag::of_id(&format!("{TEMP_QUEUE_ID}{temp}"));

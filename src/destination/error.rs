@@ -1,4 +1,4 @@
-//! Why a destination or a frame is refused, with the texts of RabbitMQ's ERROR.
+//! Destination and planning errors, and the matching RabbitMQ ERROR messages.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,7 +8,7 @@ use super::action::ConsumerTag;
 use super::grammar::Kind;
 use crate::frame::{Command, SharedStr};
 
-/// Why a text is not a destination.
+/// An error from parsing a [`Destination`](super::Destination).
 ///
 /// ```
 /// use stomp_proto::destination::Destination;
@@ -18,24 +18,24 @@ use crate::frame::{Command, SharedStr};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DestinationError {
-    /// The text is empty.
+    /// The destination is an empty string.
     Blank,
-    /// There are too few or too many parts behind the prefix, or one is empty.
+    /// The prefix is known, but a segment after it is missing, extra, empty or wrongly encoded.
     Invalid {
-        /// The kind that the prefix stands for.
+        /// The kind of destination that the prefix selects.
         kind: Kind,
-        /// The text behind the prefix, from its slash on.
+        /// The text after the prefix, including the leading slash.
         rest: SharedStr,
     },
-    /// The text begins with no prefix of the grammar.
+    /// The destination contains a slash but does not start with a known prefix.
     Unknown(SharedStr),
 }
 
-/// Why a frame is refused. A frame that is refused changes nothing.
+/// The reason a [`Planner`](super::Planner) refused a frame. The planner is left unchanged.
 ///
-/// [`PlanError::message`] and [`PlanError::body`] are the texts of the ERROR that RabbitMQ 4.3.5 sends.
-/// RabbitMQ keeps the connection open after most of them; a session of this crate ends with every
-/// ERROR.
+/// [`PlanError::message`] and [`PlanError::body`] return the contents of the ERROR that RabbitMQ
+/// 4.3.5 would send. RabbitMQ keeps the connection open after most of these errors, whereas a
+/// [`Server`](crate::Server) closes after any ERROR.
 ///
 /// ```
 /// use stomp_proto::destination::{Planner, PlannerConfig};
@@ -49,61 +49,63 @@ pub enum DestinationError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PlanError {
-    /// The `destination` is not a destination.
+    /// The `destination` header could not be parsed.
     Destination(DestinationError),
-    /// There is no `destination`.
+    /// A frame with this command has no `destination` header.
     MissingDestination(Command),
-    /// A temporary queue, which is valid only in `reply-to`.
+    /// The destination is a temporary queue, which is valid only in `reply-to`.
     TempQueue {
-        /// The command of the frame.
+        /// The command of the refused frame.
         command: Command,
-        /// The destination.
+        /// The value of the `destination` header.
         destination: SharedStr,
     },
-    /// [`Scheme::Original`](super::Scheme::Original) has no such destination.
+    /// The destination is not valid in [`Scheme::Original`](super::Scheme::Original).
     OutsideOriginal(SharedStr),
-    /// SEND with a `message-id`.
+    /// A SEND has a `message-id` header, which only the broker may set.
     MessageIdOnSend,
-    /// A durable subscription without `id`.
+    /// The SUBSCRIBE or UNSUBSCRIBE of a durable subscription has no `id` header.
     MissingId,
-    /// A header with an invalid value.
+    /// A header has an invalid value.
     InvalidValue {
         /// The name of the header.
         name: &'static str,
     },
-    /// A second subscription with the same id or, without ids, to the same destination.
+    /// A subscription with the same id already exists or, if there is no id, one with the same
+    /// destination.
     Duplicate(ConsumerTag),
-    /// UNSUBSCRIBE of a subscription that does not exist.
+    /// An UNSUBSCRIBE names a subscription that does not exist.
     UnknownSubscription(ConsumerTag),
-    /// UNSUBSCRIBE with neither `id` nor `destination`.
+    /// An UNSUBSCRIBE has neither an `id` nor a `destination` header.
     MissingIdAndDestination,
-    /// UNSUBSCRIBE of a temporary queue.
+    /// An UNSUBSCRIBE names a temporary queue, which lasts until the session ends.
     UnsubscribeTempQueue,
-    /// The broker ended a consumer. No frame is refused, but RabbitMQ sends an ERROR, which also has a
-    /// `subscription` header.
+    /// The broker cancelled a consumer. No frame was refused, but RabbitMQ reports this in an ERROR
+    /// with a `subscription` header.
     Cancelled(ConsumerTag),
-    /// A limit of [`PlannerConfig`](super::PlannerConfig) is exceeded.
+    /// The frame would exceed a limit in [`PlannerConfig`](super::PlannerConfig).
     LimitExceeded {
-        /// Which limit.
+        /// The limit that would be exceeded.
         kind: PlannerLimit,
-        /// The limit.
+        /// The configured value of the limit.
         max: usize,
     },
 }
 
-/// What a [`Planner`](super::Planner) remembers a limited number of.
+/// Identifies the [`PlannerConfig`](super::PlannerConfig) limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlannerLimit {
-    /// Queues that were declared because a destination named them.
+    /// The limit on declared queues, [`max_queues`](super::PlannerConfig::max_queues).
     Queues,
-    /// Live subscriptions.
+    /// The limit on active subscriptions,
+    /// [`max_subscriptions`](super::PlannerConfig::max_subscriptions).
     Subscriptions,
-    /// Temporary queues.
+    /// The limit on temporary queues, [`max_temp_queues`](super::PlannerConfig::max_temp_queues).
     TempQueues,
 }
 
 impl DestinationError {
-    /// The `message` header of RabbitMQ's ERROR.
+    /// Returns the `message` header that RabbitMQ sends for this error.
     #[must_use]
     pub fn message(&self) -> &'static str {
         match self {
@@ -112,7 +114,7 @@ impl DestinationError {
         }
     }
 
-    /// The body of RabbitMQ's ERROR.
+    /// Returns the ERROR body that RabbitMQ sends for this error.
     #[must_use]
     pub fn body(&self) -> String {
         match self {
@@ -130,7 +132,7 @@ impl DestinationError {
 }
 
 impl PlanError {
-    /// The `message` header of RabbitMQ's ERROR.
+    /// Returns the `message` header that RabbitMQ sends for this error.
     #[must_use]
     pub fn message(&self) -> &'static str {
         match self {
@@ -150,7 +152,7 @@ impl PlanError {
         }
     }
 
-    /// The body of RabbitMQ's ERROR.
+    /// Returns the ERROR body that RabbitMQ sends for this error.
     #[must_use]
     pub fn body(&self) -> String {
         match self {

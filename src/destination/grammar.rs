@@ -1,4 +1,5 @@
-//! The `destination` header as RabbitMQ reads and writes it. It reads fewer escapes than it writes.
+//! Parsing and formatting of the `destination` header. RabbitMQ decodes only `%2F` in requests, but
+//! percent-encodes more bytes in MESSAGE.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -13,10 +14,10 @@ const DEFAULT_EXCHANGE: &str = "";
 /// The exchange that `/topic` stands for.
 pub(super) const TOPIC_EXCHANGE: &str = "amq.topic";
 
-/// What a `destination` header names.
+/// A parsed RabbitMQ-style destination, such as `/queue/jobs` or `/topic/news.#`.
 ///
-/// `Display` writes it as a `destination` header for SEND or SUBSCRIBE, which [`Destination::parse`]
-/// reads. A name that contains `%2F` itself cannot be written: it is read as a slash.
+/// `Display` formats it for SEND or SUBSCRIBE, and is the inverse of [`Destination::parse`]. The
+/// exception is a name with a literal `%2F`, which is parsed back as a slash.
 ///
 /// ```
 /// use stomp_proto::destination::Destination;
@@ -34,53 +35,52 @@ pub(super) const TOPIC_EXCHANGE: &str = "amq.topic";
 pub enum Destination<'a> {
     /// `/exchange/<name>[/<key>]`: an existing exchange.
     Exchange {
-        /// The name of the exchange, not empty.
+        /// The name of the exchange. Never empty after parsing.
         name: Cow<'a, str>,
-        /// What SEND publishes with and SUBSCRIBE binds with.
+        /// The routing key for SEND, or the binding key for SUBSCRIBE.
         key: Option<Cow<'a, str>>,
     },
-    /// `/queue/<name>`, or a name without any slash: a queue, which is declared.
+    /// `/queue/<name>`, or a name without a slash: a queue that is declared on first use.
     Queue(Cow<'a, str>),
-    /// `/topic/<name>`: a key of the topic exchange, which can contain wildcards.
+    /// `/topic/<name>`: a routing key on the topic exchange. Subscriptions may use wildcards.
     Topic(Cow<'a, str>),
     /// `/amq/queue/<name>`: an existing queue.
     AmqQueue(Cow<'a, str>),
-    /// `/reply-queue/<name>`: the queue of a reply. Its name can contain slashes.
+    /// `/reply-queue/<name>`: the queue to send a reply to. The name may contain slashes.
     ReplyQueue(Cow<'a, str>),
-    /// `/temp-queue/<name>`: in `reply-to`, a queue of the session. SEND and SUBSCRIBE to that
-    /// name are refused.
+    /// `/temp-queue/<name>`: a reply queue private to the session. It is valid only in `reply-to`.
     TempQueue(Cow<'a, str>),
 }
 
 impl<'a> Destination<'a> {
-    /// Reads the `destination` of a SEND or SUBSCRIBE, or a `reply-to`.
+    /// Parses the `destination` header of a SEND or SUBSCRIBE, or a `reply-to` header.
     ///
-    /// The text is split at its slashes; then `%2F` in a part becomes a slash. There are no other
-    /// escapes. Letter case matters.
+    /// The text is split at slashes, and then each `%2F` becomes a slash. There are no other
+    /// escapes. Parsing is case-sensitive.
     ///
     /// # Errors
     ///
-    /// [`DestinationError`]: the text is empty, begins with no prefix of the grammar, or has too few or
-    /// too many parts behind the prefix.
+    /// Returns an error if the text is empty, has an unknown prefix, or has the wrong number of
+    /// segments.
     pub fn parse(text: &'a str) -> Result<Self, DestinationError> {
         Self::read(text, PercentEncoding::Slash)
     }
 
-    /// Reads the `destination` of a MESSAGE, as [`message_destination`] writes
-    /// it: every `%XX` stands for a byte.
+    /// Parses the `destination` header of a MESSAGE, decoding every `%XX`. This is the inverse of
+    /// [`message_destination`].
     ///
-    /// It can differ from the destinations of the SUBSCRIBE and of the SEND: the `subscription` of a
-    /// message says which subscription it belongs to.
+    /// The result can differ from the destinations of both the SUBSCRIBE and the SEND. Use the
+    /// `subscription` header to match a message to its subscription.
     ///
     /// # Errors
     ///
-    /// As [`Destination::parse`]; also a `%` without two hexadecimal digits behind it, and a name that is
-    /// not UTF-8.
+    /// Fails like [`Destination::parse`], and also if a `%` is not followed by two hexadecimal
+    /// digits or a decoded name is not UTF-8.
     pub fn from_message(text: &'a str) -> Result<Self, DestinationError> {
         Self::read(text, PercentEncoding::Bytes)
     }
 
-    /// What kind of thing it is.
+    /// Returns the kind of this destination.
     #[must_use]
     pub fn kind(&self) -> Kind {
         match self {
@@ -93,8 +93,8 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// The exchange and the routing key of a SEND to it. A queue is the routing key of the default
-    /// exchange.
+    /// Returns the exchange and routing key for a SEND. Queues are reached through the default
+    /// exchange, with their name as the key.
     pub(super) fn route<'r>(&'r self, topic_exchange: &'r str) -> (&'r str, &'r str) {
         match self {
             Self::Exchange { name, key } => (name, key.as_deref().unwrap_or_default()),
@@ -153,20 +153,20 @@ impl fmt::Display for Destination<'_> {
     }
 }
 
-/// What kind of thing a [`Destination`] names.
+/// The variant of a [`Destination`], without its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// [`Destination::Exchange`].
+    /// An `/exchange` destination; see [`Destination::Exchange`].
     Exchange,
-    /// [`Destination::Queue`].
+    /// A `/queue` destination or a plain name; see [`Destination::Queue`].
     Queue,
-    /// [`Destination::Topic`].
+    /// A `/topic` destination; see [`Destination::Topic`].
     Topic,
-    /// [`Destination::AmqQueue`].
+    /// An `/amq/queue` destination; see [`Destination::AmqQueue`].
     AmqQueue,
-    /// [`Destination::ReplyQueue`].
+    /// A `/reply-queue` destination; see [`Destination::ReplyQueue`].
     ReplyQueue,
-    /// [`Destination::TempQueue`].
+    /// A `/temp-queue` destination; see [`Destination::TempQueue`].
     TempQueue,
 }
 
@@ -180,7 +180,7 @@ impl Kind {
         Self::ReplyQueue,
     ];
 
-    /// What stands before the slash before the name.
+    /// Returns the prefix, without a trailing slash.
     const fn prefix(self) -> &'static str {
         match self {
             Self::Exchange => "/exchange",
@@ -192,12 +192,12 @@ impl Kind {
         }
     }
 
-    /// Splits a destination behind its prefix: the kind, and the text from the next slash on.
+    /// Splits a destination into its kind and the text after the prefix.
     fn split_prefix(text: &str) -> Option<(Self, &str)> {
         Self::ALL.into_iter().find_map(|kind| {
             let path = text.strip_prefix(kind.prefix())?;
-            // RabbitMQ 4.3.5 counts the slash to the prefix of reply queues, so that `/reply-queue`
-            // alone is an unknown destination.
+            // In RabbitMQ 4.3.5 the reply queue prefix includes the trailing slash, so a bare
+            // `/reply-queue` is unknown rather than invalid.
             let is_bare = path.is_empty() && kind != Self::ReplyQueue;
             (path.starts_with('/') || is_bare).then_some((kind, path))
         })
@@ -206,7 +206,7 @@ impl Kind {
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The names in RabbitMQ's errors.
+        // Spelled as in RabbitMQ's error messages.
         f.pad(match self {
             Self::Exchange => "exchange",
             Self::Queue => "queue",
@@ -218,12 +218,11 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The `destination` of a MESSAGE that came through `exchange` with that routing key.
+/// Formats the `destination` header of a MESSAGE from its exchange and routing key.
 ///
-/// [`Destination::from_message`] reads it;
-/// [`Destination::parse`] does not, since the slash, the percent sign and every
-/// byte below 32 or above 127 become `%XX`. Only `amq.topic` becomes a topic, and a queue is
-/// `/queue/<name>` whatever the SEND called it.
+/// Slashes, percent signs and bytes below 32 or above 127 are encoded as `%XX`, so parse the result
+/// with [`Destination::from_message`] rather than [`Destination::parse`]. Only `amq.topic` maps to
+/// `/topic`. A queue is always `/queue/<name>`, whichever form the SEND used.
 ///
 /// ```
 /// use stomp_proto::destination::{Destination, message_destination};
@@ -245,8 +244,9 @@ pub fn message_destination(exchange: &str, key: &str) -> String {
     }
 }
 
-/// The `reply-to` of a MESSAGE whose AMQP property of that name is `reply_to`: the destination that an
-/// answer is sent to. A text that does not begin like a destination is the name of a reply queue.
+/// Converts an AMQP `reply-to` property to the `reply-to` header of a MESSAGE.
+///
+/// A value without a destination prefix is taken as the name of a reply queue.
 ///
 /// ```
 /// use stomp_proto::destination::message_reply_to;
@@ -255,7 +255,7 @@ pub fn message_destination(exchange: &str, key: &str) -> String {
 /// ```
 #[must_use]
 pub fn message_reply_to(reply_to: &str) -> Cow<'_, str> {
-    // RabbitMQ 4.3.5 requires a slash behind this prefix only.
+    // This is the only prefix after which RabbitMQ 4.3.5 requires a slash.
     const REPLY_QUEUE: &str = "/reply-queue/";
     let prefixes = [Kind::Exchange, Kind::Topic, Kind::Queue, Kind::AmqQueue].map(Kind::prefix);
     if reply_to.starts_with(REPLY_QUEUE)
@@ -269,17 +269,17 @@ pub fn message_reply_to(reply_to: &str) -> Cow<'_, str> {
 /// The escape for a slash in a name.
 pub(super) const SLASH: &str = "%2F";
 
-/// Which percent signs begin an escape.
+/// Selects the percent escapes to decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PercentEncoding {
-    /// `%2F` is a slash; any other percent sign is itself. RabbitMQ 4.3.5 reads SEND and SUBSCRIBE so.
+    /// Only `%2F`, as RabbitMQ 4.3.5 reads SEND and SUBSCRIBE.
     Slash,
-    /// `%XX` is a byte. RabbitMQ 4.3.5 writes MESSAGE so.
+    /// Every `%XX`, as RabbitMQ 4.3.5 writes MESSAGE.
     Bytes,
 }
 
 impl PercentEncoding {
-    /// The name without its escapes; `None` if an escape is malformed or the name is not UTF-8.
+    /// Decodes a name. Returns `None` if an escape is malformed or the result is not UTF-8.
     fn decode(self, name: &str) -> Option<Cow<'_, str>> {
         match self {
             Self::Slash if name.contains(SLASH) => Some(Cow::Owned(name.replace(SLASH, "/"))),
@@ -289,7 +289,7 @@ impl PercentEncoding {
     }
 }
 
-/// Writes a name for MESSAGE.
+/// Displays a name percent-encoded, for a MESSAGE.
 struct EncodedBytes<'a>(&'a str);
 
 impl fmt::Display for EncodedBytes<'_> {
@@ -313,14 +313,14 @@ fn decode_bytes(name: &str) -> Option<String> {
     loop {
         remaining = match remaining {
             [] => return String::from_utf8(bytes).ok(),
-            [b'%', high, low, behind @ ..] => {
+            [b'%', high, low, tail @ ..] => {
                 bytes.push((hex_digit(*high)? << 4) | hex_digit(*low)?);
-                behind
+                tail
             }
             [b'%', ..] => return None,
-            [byte, behind @ ..] => {
+            [byte, tail @ ..] => {
                 bytes.push(*byte);
-                behind
+                tail
             }
         };
     }
@@ -339,7 +339,7 @@ mod tests {
 
     use super::*;
 
-    /// Names without `%2F`, which no SEND or SUBSCRIBE can write.
+    /// Generates names without a literal `%2F`, which does not round-trip.
     fn name() -> impl Strategy<Value = String> {
         "[a/%2F.#* \u{0}\u{7f}\u{e9}\u{20ac}]{1,8}"
             .prop_filter("holds %2F", |name| !name.contains(SLASH))
@@ -368,7 +368,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_panics_and_no_name_is_empty(
+        fn parsing_never_panics_or_yields_an_empty_name(
             text in "(/|/exchange|/queue|/topic|/amq|/reply-queue|/temp-queue|%2F|%|[a-f0-9]|\u{e9}){0,6}",
         ) {
             for read in [Destination::parse(&text), Destination::from_message(&text)] {

@@ -1,16 +1,16 @@
-//! Destinations as RabbitMQ reads and writes them, and what RabbitMQ does for a frame that names one.
+//! Parses RabbitMQ-style destinations and translates STOMP frames into broker operations.
 //!
-//! STOMP and the sessions of this crate treat a destination as an opaque string. This module is for
-//! brokers and gateways whose destinations mean what they mean to the STOMP plugin of RabbitMQ:
+//! STOMP treats a destination as an opaque string, and so do this crate's sessions. Use this module
+//! in a broker or gateway that interprets destinations as RabbitMQ's STOMP plugin does:
 //!
-//! * [`Destination`] is the grammar of the `destination` header.
+//! * [`Destination`] parses and formats the `destination` header.
 //! * [`Planner`] turns a SUBSCRIBE, SEND or UNSUBSCRIBE into the ordered [`Action`]s that an AMQP 0-9-1
 //!   broker carries out. No action declares an exchange.
-//! * [`PlanError`] has the texts of RabbitMQ's ERROR.
+//! * [`PlanError`] describes a refused frame, and provides RabbitMQ's ERROR message for it.
 //!
-//! The module is independent of [`Client`](crate::Client) and [`Server`](crate::Server), and does no
-//! I/O. It follows the behaviour of RabbitMQ: error texts and the order of checks were observed on the
-//! wire (3.10.8 and 4.2.5) and compared with the sources of 4.3.5. No code comes from there.
+//! The module does no I/O and can be used without [`Client`](crate::Client) or
+//! [`Server`](crate::Server). Its error messages and order of checks follow the observed behaviour
+//! of RabbitMQ 3.10.8 and 4.2.5, and were compared with the source of 4.3.5. No code was copied.
 //!
 //! ```
 //! use stomp_proto::destination::{Action, Planner, PlannerConfig, Unnamed};

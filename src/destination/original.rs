@@ -1,4 +1,4 @@
-//! The plans of `Scheme::Original`. Its design document does not mention errors, escapes or memory.
+//! Planning for `Scheme::Original`. The 2010 design does not cover errors, escapes or limits.
 
 use alloc::string::String;
 use alloc::vec;
@@ -25,7 +25,7 @@ pub(super) fn subscribe(
     let mode = ack_mode(headers)?;
     let tag = planner.free_tag(given_id, headers, &text)?;
 
-    // Nothing is refused from here on.
+    // All checks have passed, so the planner's state may change now.
     let (exchange, key) = route(&destination);
     let kind = destination.kind();
     let (queue, flags) = match &destination {
@@ -62,8 +62,8 @@ pub(super) fn send(headers: Headers<'_>) -> Result<Vec<Action<'_>>, PlanError> {
     Ok(plan)
 }
 
-/// The document has `/exchange/<name>[/<key>]`, `/queue/<name>` and `/topic/<name>`, without empty parts
-/// and without escapes.
+/// Accepts only the forms of the 2010 design: `/exchange/<name>[/<key>]`, `/queue/<name>` and
+/// `/topic/<name>`, without empty segments or escapes.
 fn parse(text: &str) -> Result<Destination<'_>, PlanError> {
     let outside = || PlanError::OutsideOriginal(text.into());
     if !text.starts_with('/') || text.contains(SLASH) {
@@ -84,14 +84,14 @@ fn route<'a>(destination: &'a Destination<'_>) -> (&'a str, &'a str) {
     }
 }
 
-/// The document says that the queue lasts until the user deletes it: it survives a restart of the broker
-/// and the end of the session that declared it.
+/// Flags for a `/queue` destination. The design keeps such a queue until a user deletes it, so it
+/// must outlive both the session and a broker restart.
 const NAMED: QueueFlags =
     QueueFlags { durable: Some(true), auto_delete: Some(false), exclusive: Some(false) };
-/// The queue of one subscription to an exchange or topic. The document calls the first auto-delete and the
-/// second exclusive; here both queues are both. Newer releases of RabbitMQ refuse a queue that is neither
-/// durable nor exclusive, and a queue that is not auto-delete would collect messages after its subscription
-/// ended.
+/// Flags for the queue of an exchange or topic subscription. The design makes the former
+/// auto-delete and the latter exclusive. We set both flags: newer RabbitMQ releases refuse a queue
+/// that is neither durable nor exclusive, and without auto-delete the queue would keep collecting
+/// messages after UNSUBSCRIBE.
 const ANONYMOUS: QueueFlags =
     QueueFlags { durable: None, auto_delete: Some(true), exclusive: Some(true) };
 

@@ -1,4 +1,4 @@
-//! The planner: the steps that a frame asks for, and what is remembered of the session.
+//! The planner's entry points and per-session state.
 
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
@@ -15,15 +15,14 @@ use super::{current, original, queue};
 use crate::frame::name::{DESTINATION, ID};
 use crate::frame::{AckMode, Command, Headers, SharedStr};
 
-/// Makes plans for the frames of one session, and remembers what the next plans depend on.
+/// Translates the frames of one session into plans: ordered lists of broker [`Action`]s.
 ///
-/// The planner assumes that every plan is carried out. When a step fails, RabbitMQ ends the connection;
-/// do the same, and drop the planner with its session. If you keep the session, call
-/// [`Planner::forget`] for the subscription whose plan failed.
+/// The planner tracks queues and subscriptions, and assumes that every plan succeeds. RabbitMQ
+/// closes the connection when an action fails; do the same, and drop the planner with its session.
+/// To keep the session instead, call [`Planner::forget`] for the subscription whose plan failed.
 ///
-/// A frame that is refused changes nothing. RabbitMQ 4.3.5 finds a second subscription of the same id
-/// after it declared the queue and set the prefetch count. The planner finds it before, so that such a
-/// mistake does not leave a queue that collects messages for nobody.
+/// A refused frame changes nothing. In particular, a duplicate subscription id is detected before
+/// the queue is declared, so no orphaned queue is left. RabbitMQ 4.3.5 detects it afterwards.
 ///
 /// ```
 /// use stomp_proto::destination::{Action, Planner, PlannerConfig};
@@ -41,15 +40,15 @@ use crate::frame::{AckMode, Command, Headers, SharedStr};
 #[derive(Clone, Debug)]
 pub struct Planner {
     pub(super) config: PlannerConfig,
-    /// The queues that were declared because a destination named them.
+    /// The queues declared for `/queue` destinations.
     pub(super) declared: BTreeMap<SharedStr, Lifetime>,
     pub(super) subscriptions: BTreeMap<ConsumerTag, Subscription>,
-    /// The queue of each temporary name.
+    /// Maps the client's name for each temporary queue to its broker-side name.
     pub(super) temp_queues: BTreeMap<SharedStr, SharedStr>,
 }
 
 impl Planner {
-    /// A planner for a new session.
+    /// Creates a planner for a new session.
     #[must_use]
     pub fn new(config: PlannerConfig) -> Self {
         Self {
@@ -60,13 +59,14 @@ impl Planner {
         }
     }
 
-    /// The steps of a SUBSCRIBE. Send its RECEIPT after the last step.
+    /// Plans a SUBSCRIBE. Send its RECEIPT after the last action has succeeded.
     ///
-    /// `name` is called for the name of a queue that the frame does not name.
+    /// `name` is called to generate a queue name if the frame does not supply one.
     ///
     /// # Errors
     ///
-    /// [`PlanError`]: the frame is refused, and the planner is unchanged.
+    /// Fails if the destination or another header is missing or invalid, the subscription already
+    /// exists, or a limit is reached. The planner is then unchanged.
     pub fn subscribe(
         &mut self,
         headers: Headers<'_>,
@@ -75,17 +75,17 @@ impl Planner {
         self.subscribe_as(None, headers, name)
     }
 
-    /// As [`Planner::subscribe`], with an `id` for a SUBSCRIBE that has none, for example
-    /// [`Server::subscription_name`](crate::Server::subscription_name). It becomes the tag, so that a
-    /// session can have several subscriptions without an `id` to one destination. If the frame has an
-    /// `id`, that is used.
+    /// Plans a SUBSCRIBE like [`Planner::subscribe`], using `id` if the frame has no `id` header.
     ///
-    /// When the UNSUBSCRIBE names only the destination, end the subscription by [`Planner::forget`] and
-    /// an [`Action::Cancel`].
+    /// This lets a STOMP 1.0 session subscribe to one destination several times without ids. Pass
+    /// [`Server::subscription_name`](crate::Server::subscription_name), for example.
+    ///
+    /// If the UNSUBSCRIBE names only the destination, call [`Planner::forget`] and perform an
+    /// [`Action::Cancel`] yourself.
     ///
     /// # Errors
     ///
-    /// As [`Planner::subscribe`]. A durable subscription needs an `id` in the frame.
+    /// Fails like [`Planner::subscribe`]. A durable subscription still needs an `id` in the frame.
     pub fn subscribe_as(
         &mut self,
         id: Option<&str>,
@@ -98,16 +98,17 @@ impl Planner {
         }
     }
 
-    /// The steps of a SEND. The last one is [`Action::Publish`].
+    /// Plans a SEND. The last action is always [`Action::Publish`].
     ///
-    /// Plan a SEND of a transaction when the transaction is committed, as RabbitMQ does after 4.3.5.
-    /// RabbitMQ 4.3.5 declares at the SEND and publishes at the COMMIT.
+    /// Plan a transactional SEND at COMMIT, as RabbitMQ does after 4.3.5. (4.3.5 itself declares
+    /// the queue at SEND and publishes at COMMIT.)
     ///
-    /// `name` is called for the queue of a new temporary name in `reply-to`.
+    /// `name` is called to generate a queue name if `reply-to` names a new temporary queue.
     ///
     /// # Errors
     ///
-    /// [`PlanError`]: the frame is refused, and the planner is unchanged.
+    /// Fails if the destination is missing, a header is invalid or not allowed, or a limit is
+    /// reached. The planner is then unchanged.
     pub fn send<'a>(
         &mut self,
         headers: Headers<'a>,
@@ -119,15 +120,16 @@ impl Planner {
         }
     }
 
-    /// The steps of an UNSUBSCRIBE.
+    /// Plans an UNSUBSCRIBE.
     ///
-    /// It ends what the SUBSCRIBE made, and ignores the queue that the UNSUBSCRIBE names, because that
-    /// queue can belong to another client. The queue of a topic is deleted if UNSUBSCRIBE has
-    /// `durable:true` or `persistent:true`.
+    /// The plan cancels the consumer. For a topic, it also deletes the queue if the frame has
+    /// `durable:true` or `persistent:true`. It uses the queue recorded at SUBSCRIBE and ignores any
+    /// queue named in this frame, which could belong to another client.
     ///
     /// # Errors
     ///
-    /// [`PlanError`]: the frame is refused, and the planner is unchanged.
+    /// Fails if the frame does not identify an active subscription, or is durable and has no `id`.
+    /// The planner is then unchanged.
     pub fn unsubscribe(&mut self, headers: Headers<'_>) -> Result<Vec<Action<'static>>, PlanError> {
         let is_durable = match self.config.scheme {
             Scheme::Original => false,
@@ -147,22 +149,24 @@ impl Planner {
         };
         let mut plan = vec![Action::Cancel { tag }];
         if is_durable && subscription.kind == Kind::Topic {
-            // A destination may have named it too: then the next SEND has to declare it again.
+            // The same queue may also be in use as a `/queue` destination, whose next SEND must
+            // redeclare it.
             self.declared.remove(&subscription.queue);
             plan.push(Action::Delete { queue: subscription.queue });
         }
         Ok(plan)
     }
 
-    /// The live subscription with that consumer tag. A temporary queue is not a subscription.
+    /// Returns the active subscription with this consumer tag. Temporary queues are not included.
     #[must_use]
     pub fn subscription(&self, tag: &str) -> Option<&Subscription> {
         self.subscriptions.get(tag)
     }
 
-    /// To be called when the broker ended a consumer, for example because its queue was deleted. Forgets
-    /// the consumer and the queue, and returns the ERROR that RabbitMQ sends; `None` if there was no such
-    /// consumer.
+    /// Records that the broker cancelled a consumer, for example because its queue was deleted.
+    ///
+    /// Forgets the consumer and its queue, and returns the error to send to the client, or `None`
+    /// if the tag is unknown.
     pub fn cancelled(&mut self, tag: &str) -> Option<PlanError> {
         let entry = self.subscriptions.remove_entry(tag);
         let (tag, queue) = if let Some((tag, subscription)) = entry {
@@ -176,12 +180,13 @@ impl Planner {
         Some(PlanError::Cancelled(tag))
     }
 
-    /// Forgets a subscription that ended without an UNSUBSCRIBE, for example because its plan failed and
-    /// the session continues.
+    /// Removes and returns a subscription that ended without an UNSUBSCRIBE, for example because
+    /// its plan failed. Returns `None` if the tag is unknown.
     pub fn forget(&mut self, tag: &str) -> Option<Subscription> {
         let subscription = self.subscriptions.remove(tag)?;
         let queue = &*subscription.queue;
-        // The broker deletes such a queue with its last consumer: the next frame declares it again.
+        // An auto-delete queue disappears with its last consumer, so the next frame must redeclare
+        // it.
         let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
         if is_auto_delete && !self.has_consumer(queue) {
             self.declared.remove(queue);
@@ -189,15 +194,14 @@ impl Planner {
         Some(subscription)
     }
 
-    /// Whether a frame that asks for the lifetime `asked` has to declare the queue that its
-    /// destination names.
+    /// Returns whether a frame that requests the lifetime `asked` must declare `queue`.
     ///
-    /// If the queue may have been deleted, because it is short-lived and this session does not consume
-    /// from it, every frame that asks for a short-lived queue declares it. That changes nothing if the
-    /// queue still exists.
+    /// An auto-delete or expiring queue may disappear whenever this session is not consuming from
+    /// it. Each frame that requests such a queue therefore redeclares it, which is harmless if it
+    /// still exists.
     pub(super) fn has_to_declare(&self, queue: &str, asked: Lifetime) -> Result<bool, PlanError> {
         let Some(lifetime) = self.declared.get(queue) else {
-            check_room(self.declared.len(), self.config.max_queues, PlannerLimit::Queues)?;
+            check_capacity(self.declared.len(), self.config.max_queues, PlannerLimit::Queues)?;
             return Ok(true);
         };
         let may_be_deleted = *lifetime != Lifetime::Lasting && !self.has_consumer(queue);
@@ -208,7 +212,8 @@ impl Planner {
         self.subscriptions.values().any(|subscription| *subscription.queue == *queue)
     }
 
-    /// The tag of a new subscription, if it is free and there is room for the subscription.
+    /// Returns the tag for a new subscription, after checking for a duplicate and
+    /// `max_subscriptions`.
     pub(super) fn free_tag(
         &self,
         given_id: Option<&str>,
@@ -216,7 +221,7 @@ impl Planner {
         destination: &str,
     ) -> Result<ConsumerTag, PlanError> {
         let tag = match headers.get(ID).or(given_id.map(Cow::Borrowed)) {
-            // Temporary queues have tags of this form.
+            // This prefix is reserved for the consumers of temporary queues.
             Some(id) if id.starts_with(TEMP_QUEUE_ID) => {
                 return Err(PlanError::InvalidValue { name: ID });
             }
@@ -227,36 +232,37 @@ impl Planner {
             return Err(PlanError::Duplicate(tag));
         }
         let max = self.config.max_subscriptions;
-        check_room(self.subscriptions.len(), max, PlannerLimit::Subscriptions)?;
+        check_capacity(self.subscriptions.len(), max, PlannerLimit::Subscriptions)?;
         Ok(tag)
     }
 }
 
-/// What a SUBSCRIBE asked for.
+/// An active subscription, as recorded by a [`Planner`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Subscription {
-    /// Its `destination`.
+    /// The `destination` header of the SUBSCRIBE.
     pub destination: SharedStr,
-    /// The kind of its destination.
+    /// The kind of destination subscribed to.
     pub kind: Kind,
-    /// Its `ack`.
+    /// The acknowledgement mode, from the `ack` header.
     pub mode: AckMode,
-    /// The queue that it consumes from.
+    /// The name of the queue that the subscription consumes from.
     pub queue: SharedStr,
 }
 
-/// The purpose of a queue that has no name yet. The embedder makes the name, because this crate has no
-/// random numbers.
+/// Describes a queue for which the application must generate a name.
+///
+/// The planner cannot do that itself, because it has no source of randomness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unnamed<'a> {
-    /// A subscription. No other queue of the broker may have the name.
+    /// The queue of a non-durable subscription. The name must be unique in the broker.
     Subscription,
-    /// A durable subscription. The name must depend on these three values only, so that the next
-    /// session finds the queue.
+    /// The queue of a durable subscription. Derive the name deterministically from these fields, so
+    /// that a later session finds the same queue.
     ///
-    /// A hash will do: RabbitMQ 4.3.5 takes `stomp-subscription-` and an MD5 over key and id. Two users
-    /// with the same three values share the queue, unless the name depends on the user as well.
+    /// RabbitMQ 4.3.5 uses `stomp-subscription-` followed by an MD5 hash of the key and id. Include
+    /// the user as well if two users with the same values must not share a queue.
     Durable {
         /// The exchange that the queue will be bound to.
         exchange: &'a str,
@@ -265,8 +271,8 @@ pub enum Unnamed<'a> {
         /// The `id` of the SUBSCRIBE.
         id: &'a str,
     },
-    /// Replies, by the temporary name that the client chose. No other queue of the broker may have the
-    /// name, and nobody may be able to guess it: whoever knows it can send to the queue.
+    /// A temporary reply queue, with the client's name for it. The generated name must be unique
+    /// and unguessable, because anyone who knows it can send to the queue.
     TempQueue(&'a str),
 }
 
@@ -277,7 +283,7 @@ pub(super) fn destination(
     headers.get(DESTINATION).ok_or(PlanError::MissingDestination(command))
 }
 
-pub(super) fn check_room(len: usize, max: usize, kind: PlannerLimit) -> Result<(), PlanError> {
+pub(super) fn check_capacity(len: usize, max: usize, kind: PlannerLimit) -> Result<(), PlanError> {
     if len < max { Ok(()) } else { Err(PlanError::LimitExceeded { kind, max }) }
 }
 
@@ -437,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn unsubscribe_names_a_live_subscription() {
+    fn unsubscribe_requires_an_active_subscription() {
         let mut planner = planner(Scheme::Current);
         subscribe(&mut planner, &[("id", "0"), ("destination", "/queue/a")]);
         for (headers, error) in [
@@ -489,7 +495,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn plans_are_sound_and_refusals_change_nothing(
+        fn plans_are_valid_and_refusals_change_nothing(
             scheme in select(&[Scheme::Original, Scheme::Current][..]),
             steps in proptest::collection::vec(step(), 0..40),
         ) {

@@ -1,4 +1,4 @@
-//! Headers as AMQP values: the properties of a message, booleans and numbers.
+//! Conversion of STOMP headers to AMQP message properties, booleans and numbers.
 
 use alloc::borrow::Cow;
 use core::fmt;
@@ -42,7 +42,7 @@ use crate::version::BLANKS;
 #[derive(Clone)]
 pub struct Properties<'a> {
     headers: Headers<'a>,
-    /// The headers that are properties.
+    /// The names of the headers that this scheme maps to properties.
     names: &'static [&'static str],
     delivery_mode: DeliveryMode,
     priority: Option<u8>,
@@ -53,10 +53,10 @@ pub struct Properties<'a> {
 /// Whether a message survives a restart of the broker: the AMQP property `delivery-mode`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeliveryMode {
-    /// 1, or not set.
+    /// The message may be lost in a broker restart (delivery mode 1, or unset).
     #[default]
     Transient,
-    /// 2.
+    /// The message survives a broker restart if its queue is durable (delivery mode 2).
     Persistent,
 }
 
@@ -91,81 +91,83 @@ impl<'a> Properties<'a> {
         self.reply_to = Some(Cow::Owned(queue.into()));
     }
 
-    /// `delivery-mode`, by the header `persistent`.
+    /// Returns the delivery mode, which the `persistent` header sets.
     #[must_use]
     pub fn delivery_mode(&self) -> DeliveryMode {
         self.delivery_mode
     }
 
-    /// `content-type`.
+    /// Returns the `content-type` property, the MIME type of the body.
     #[must_use]
     pub fn content_type(&self) -> Option<Cow<'a, str>> {
         self.property(CONTENT_TYPE)
     }
 
-    /// `content-encoding`.
+    /// Returns the `content-encoding` property.
     #[must_use]
     pub fn content_encoding(&self) -> Option<Cow<'a, str>> {
         self.property(CONTENT_ENCODING)
     }
 
-    /// `priority`. Of a number outside 0 to 255 the lowest byte counts, as in RabbitMQ.
+    /// Returns the `priority` property. As in RabbitMQ, a value outside 0 to 255 is truncated to
+    /// its lowest byte.
     #[must_use]
     pub fn priority(&self) -> Option<u8> {
         self.priority
     }
 
-    /// `correlation-id`.
+    /// Returns the `correlation-id` property.
     #[must_use]
     pub fn correlation_id(&self) -> Option<Cow<'a, str>> {
         self.property(CORRELATION_ID)
     }
 
-    /// `reply-to`: the queue of a temporary name if the header has one, else the header.
+    /// Returns the `reply-to` property. A temporary queue is replaced by its broker-side name.
     #[must_use]
     pub fn reply_to(&self) -> Option<&str> {
         self.reply_to.as_deref()
     }
 
-    /// `expiration`: milliseconds, as text.
+    /// Returns the `expiration` property, an unparsed time to live in milliseconds.
     #[must_use]
     pub fn expiration(&self) -> Option<Cow<'a, str>> {
         self.property(EXPIRATION)
     }
 
-    /// `message-id`, by the header `amqp-message-id`.
+    /// Returns the `message-id` property, which the `amqp-message-id` header sets.
     #[must_use]
     pub fn message_id(&self) -> Option<Cow<'a, str>> {
         self.property(AMQP_MESSAGE_ID)
     }
 
-    /// `timestamp`: seconds since 1970.
+    /// Returns the `timestamp` property, in seconds since the Unix epoch.
     #[must_use]
     pub fn timestamp(&self) -> Option<u64> {
         self.timestamp
     }
 
-    /// `type`.
+    /// Returns the `type` property, an application-defined message type.
     #[must_use]
     pub fn message_type(&self) -> Option<Cow<'a, str>> {
         self.property(TYPE)
     }
 
-    /// `user-id`. The broker has to compare it with the user of the session.
+    /// Returns the `user-id` property. The broker must check it against the authenticated user.
     #[must_use]
     pub fn user_id(&self) -> Option<Cow<'a, str>> {
         self.property(USER_ID)
     }
 
-    /// `app-id`.
+    /// Returns the `app-id` property, which identifies the publishing application.
     #[must_use]
     pub fn app_id(&self) -> Option<Cow<'a, str>> {
         self.property(APP_ID)
     }
 
-    /// The entries of the header table, all of them text: the headers that are neither properties nor
-    /// `destination` nor `content-length`. `receipt` and `transaction` are among them. Of repeated headers
-    /// the first counts.
+    /// Iterates over the headers that belong in the AMQP header table, as strings.
+    ///
+    /// These are all headers except the properties, `destination` and `content-length`, so they
+    /// include `receipt` and `transaction`. A repeated header is yielded each time; keep the first.
     pub fn headers(&self) -> impl Iterator<Item = Header<'a>> {
         let names = self.names;
         self.headers.iter().filter(move |header| {
@@ -188,7 +190,7 @@ impl fmt::Debug for Properties<'_> {
     }
 }
 
-/// A boolean, lower-case or with a capital as Python writes it. RabbitMQ ignores any other value.
+/// Parses a boolean header, also in Python's spelling (`True`). RabbitMQ ignores any other value.
 pub(super) fn boolean(headers: Headers<'_>, name: &str) -> Option<bool> {
     match &*headers.get(name)? {
         "true" | "True" => Some(true),
@@ -197,7 +199,7 @@ pub(super) fn boolean(headers: Headers<'_>, name: &str) -> Option<bool> {
     }
 }
 
-/// A number. Blanks around it are ignored. It can have a sign, as in RabbitMQ.
+/// Parses a numeric header. Like RabbitMQ, it allows a sign and surrounding whitespace.
 pub(super) fn number<T: FromStr>(
     headers: Headers<'_>,
     name: &'static str,
@@ -209,7 +211,7 @@ pub(super) fn parse_number<T: FromStr>(value: &str, name: &'static str) -> Resul
     value.trim_matches(BLANKS).parse().map_err(|_| PlanError::InvalidValue { name })
 }
 
-/// The `ack` of a SUBSCRIBE.
+/// Parses the `ack` header of a SUBSCRIBE.
 pub(super) fn ack_mode(headers: Headers<'_>) -> Result<AckMode, PlanError> {
     let Some(value) = headers.get(ACK) else { return Ok(AckMode::default()) };
     AckMode::parse(&value).ok_or(PlanError::InvalidValue { name: ACK })

@@ -1,4 +1,4 @@
-//! The flags and arguments that headers give a queue, and the arguments of its consumers.
+//! Derives queue flags, queue arguments and consumer arguments from headers.
 
 use alloc::vec::Vec;
 
@@ -13,10 +13,10 @@ use super::properties::{boolean, number, parse_number};
 use crate::frame::{Headers, SharedStr};
 use crate::version::BLANKS;
 
-/// What a queue is declared for.
+/// The reason a queue is declared, which determines its default flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A destination names it.
+    /// A `/queue` destination.
     Named,
     /// A subscription to an exchange.
     Exchange(Exclusivity),
@@ -59,9 +59,9 @@ impl Declaration {
         default_type: QueueType,
     ) -> Result<Self, PlanError> {
         let durable = durable(headers)?.unwrap_or(purpose == Purpose::Named);
-        // RabbitMQ 4.3.5: a queue that is not durable is auto-delete and exclusive. The queue of an
-        // exchange is both even if it is durable; that of a topic is then auto-delete only. Other
-        // releases differ in what is exclusive (`QueueDefaults`).
+        // In RabbitMQ 4.3.5 a non-durable queue is auto-delete and exclusive. A durable exchange
+        // subscription keeps both flags, and a durable topic subscription only auto-delete.
+        // `QueueDefaults` covers the exclusivity of other releases.
         let (auto_delete, exclusive) = match purpose {
             Purpose::Named => (!durable, !durable),
             Purpose::Exchange(exclusivity) => (true, exclusivity == Exclusivity::Exclusive),
@@ -84,19 +84,19 @@ impl Declaration {
         Ok(Self { flags, arguments })
     }
 
-    /// The step that declares `queue`.
+    /// Returns the action that declares `queue`.
     pub(super) fn declare(self, queue: SharedStr) -> Action<'static> {
         let Self { flags, arguments } = self;
         Action::Declare { queue, flags, arguments }
     }
 }
 
-/// Whether a SUBSCRIBE or UNSUBSCRIBE is of a durable subscription: `durable` or `persistent` is true.
+/// Returns whether a SUBSCRIBE or UNSUBSCRIBE has `durable:true` or `persistent:true`.
 pub(super) fn is_durable(headers: Headers<'_>) -> bool {
     [DURABLE, PERSISTENT].into_iter().any(|name| boolean(headers, name) == Some(true))
 }
 
-/// The arguments of a consumer.
+/// Collects the consumer arguments from the headers of a SUBSCRIBE.
 pub(super) fn consumer_arguments(headers: Headers<'_>) -> Result<Arguments, PlanError> {
     let mut arguments = Vec::new();
     if let Some(value) = headers.get(X_STREAM_OFFSET) {
@@ -136,7 +136,7 @@ const INTEGER_ARGUMENTS: [&str; 7] = [
 
 fn arguments(headers: Headers<'_>) -> Result<Arguments, PlanError> {
     let mut arguments = Vec::new();
-    // Every SEND to a queue comes here, and few have an argument.
+    // This runs for every SEND to a queue, and few have arguments, so skip the lookups.
     if !headers.iter().any(|header| header.raw_name().starts_with(b"x-")) {
         return Ok(arguments);
     }
@@ -153,7 +153,7 @@ fn arguments(headers: Headers<'_>) -> Result<Arguments, PlanError> {
     Ok(arguments)
 }
 
-/// The type that the arguments name. The broker refuses an unknown one.
+/// Returns the type in `x-queue-type`. Refusing an unknown type is left to the broker.
 fn queue_type(arguments: &Arguments) -> Option<QueueType> {
     let (_, argument) = arguments.iter().find(|(name, _)| *name == X_QUEUE_TYPE)?;
     let Argument::Text(name) = argument else { return None };
@@ -164,8 +164,8 @@ fn queue_type(arguments: &Arguments) -> Option<QueueType> {
     })
 }
 
-/// `durable` and `persistent` mean the same, and the later of the two counts. RabbitMQ declares no queue
-/// if its value is not a boolean.
+/// Reads `durable` or its alias `persistent`, whichever comes later. RabbitMQ refuses to declare
+/// the queue if that value is not a boolean.
 fn durable(headers: Headers<'_>) -> Result<Option<bool>, PlanError> {
     let place = |name: &'static str| {
         Some((headers.iter().position(|it| it.raw_name() == name.as_bytes())?, name))
@@ -208,7 +208,7 @@ mod tests {
             .build()
     }
 
-    /// Durable, auto-delete, exclusive.
+    /// Returns the flags as `[durable, auto_delete, exclusive]`.
     fn flags(purpose: Purpose, lines: &str) -> [bool; 3] {
         let declaration =
             Declaration::read(frame(lines).headers(), purpose, QueueType::Classic).unwrap();
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_text_or_integers_without_blanks() {
+    fn queue_arguments_are_typed_and_trimmed() {
         let lines = "x-queue-type:quorum\nx-dead-letter-exchange: dead \n\
             x-dead-letter-routing-key:\tk\nx-max-age:1D\nx-expires:1\nx-message-ttl: 2\n\
             x-max-length:3 \nx-max-length-bytes:9223372036854775807\nx-max-priority:+5\n\

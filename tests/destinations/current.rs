@@ -18,7 +18,7 @@ fn subscribe(
     planner.subscribe(frame(headers).headers(), |_| "generated".into())
 }
 
-/// What a SEND does, in short.
+/// Summarises the plan of a SEND.
 fn send(planner: &mut Planner, headers: &[(&str, &str)]) -> Result<Vec<String>, PlanError> {
     let frame = frame(headers);
     let name = |unnamed: Unnamed<'_>| {
@@ -48,7 +48,7 @@ const fn invalid(name: &'static str) -> PlanError {
 
 /// If several headers are wrong, the error of the first check is returned.
 #[test]
-fn a_subscribe_is_checked_in_the_order_of_rabbitmq() {
+fn subscribe_checks_run_in_rabbitmq_order() {
     let mut planner = planner();
     subscribe(&mut planner, &[("id", "0"), ("destination", "/queue/other")]).unwrap();
     let mut headers = vec![
@@ -96,7 +96,7 @@ fn a_subscribe_is_checked_in_the_order_of_rabbitmq() {
 }
 
 #[test]
-fn a_send_is_checked_in_the_order_of_rabbitmq() {
+fn send_checks_run_in_rabbitmq_order() {
     let mut planner = planner();
     let mut headers = Vec::from([
         ("message-id", "1"),
@@ -145,7 +145,7 @@ fn a_queue_is_declared_once() {
 #[test]
 fn an_auto_delete_queue_is_declared_again_after_its_last_consumer() {
     let queue = ("destination", "/queue/a");
-    // The other way to it, and a topic whose queue has the same name.
+    // The same queue, reached through another destination and through a topic subscription.
     let others = [
         [("id", "1"), ("destination", "/amq/queue/a"), ("ack", "auto")],
         [("id", "1"), ("destination", "/topic/t"), ("x-queue-name", "a")],
@@ -243,7 +243,7 @@ fn a_temporary_queue_is_exclusive_and_auto_delete() {
 }
 
 #[test]
-fn the_memory_of_a_planner_is_limited() {
+fn planner_limits_are_enforced() {
     let mut config = PlannerConfig::default();
     (config.max_queues, config.max_subscriptions, config.max_temp_queues) = (2, 2, 1);
     let mut planner = Planner::new(config);

@@ -7,7 +7,7 @@ use stomp_proto::destination::*;
 
 /// The vectors have the texts of the other errors.
 #[test]
-fn errors_of_unsubscribe_and_of_the_broker_have_the_text_of_rabbitmq() {
+fn unsubscribe_and_cancel_errors_use_rabbitmq_wording() {
     let (id, destination) = (ConsumerTag::of_id("9"), ConsumerTag::of_destination("/queue/a"));
     for (error, message, body) in [
         (
@@ -50,7 +50,7 @@ fn errors_of_unsubscribe_and_of_the_broker_have_the_text_of_rabbitmq() {
 }
 
 #[test]
-fn every_error_displays_a_fragment() {
+fn display_describes_each_error() {
     let command = Command::Subscribe;
     let id = || ConsumerTag::of_id("9");
     let invalid = DestinationError::Invalid { kind: Kind::ReplyQueue, rest: "/".into() };

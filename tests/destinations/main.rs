@@ -18,7 +18,7 @@ use stomp_test::decoding::Setup;
 const VECTORS: &str = include_str!("../data/destination-vectors.jsonl");
 
 #[test]
-fn parse_vectors_hold() {
+fn parsing_matches_the_vectors() {
     for vector in vectors("parse", 34) {
         let text = string(&vector["in"]);
         match Destination::parse(text) {
@@ -29,7 +29,7 @@ fn parse_vectors_hold() {
 }
 
 #[test]
-fn format_vectors_hold() {
+fn formatting_matches_the_vectors() {
     for vector in vectors("format", 12) {
         let text = message_destination(string(&vector["exchange"]), string(&vector["key"]));
         assert_eq!(text, vector["out"], "{vector}");
@@ -37,7 +37,7 @@ fn format_vectors_hold() {
 }
 
 #[test]
-fn plan_vectors_hold() {
+fn plans_match_the_vectors() {
     for vector in vectors("plan", 47) {
         let mut config = PlannerConfig::default();
         let original = vector["variant"] == "original";
@@ -77,7 +77,7 @@ fn plan_vectors_hold() {
 }
 
 #[test]
-fn a_destination_that_is_empty_or_missing_or_names_nothing_is_an_error() {
+fn empty_missing_or_nameless_destination_is_refused() {
     for version in Version::ALL {
         for scheme in [Scheme::Original, Scheme::Current] {
             for (bytes, message, body) in [
@@ -106,7 +106,7 @@ fn a_destination_that_is_empty_or_missing_or_names_nothing_is_an_error() {
 }
 
 #[test]
-fn slashes_split_before_escapes_are_undone() {
+fn destination_is_split_before_percent_decoding() {
     let queue = |name: &str| json!([declared(name), ["publish", "", name]]);
     for (bytes, expected) in [
         ("SEND\ndestination:/queue/a%2Fb%25c\n\nx\0", queue("a/b%25c")),
@@ -145,7 +145,7 @@ fn slashes_split_before_escapes_are_undone() {
 }
 
 #[test]
-fn a_message_names_its_queue_with_escapes_that_lead_back_to_it() {
+fn message_destination_round_trips() {
     for name in ["a/b%c", "100%", "a%2Fb", "\u{e9}", "a b", "%"] {
         let text = message_destination("", name);
         assert!(text.is_ascii(), "{text}");
@@ -154,7 +154,7 @@ fn a_message_names_its_queue_with_escapes_that_lead_back_to_it() {
 }
 
 #[test]
-fn unsubscribe_acts_on_what_subscribe_recorded_and_on_nothing_that_it_names_itself() {
+fn unsubscribe_affects_only_the_queue_recorded_at_subscribe() {
     const HOSTILE: [(&str, &str); 5] = [
         ("id", "s1"),
         ("durable", "true"),
@@ -183,7 +183,7 @@ fn unsubscribe_acts_on_what_subscribe_recorded_and_on_nothing_that_it_names_itse
 }
 
 #[test]
-fn a_durable_subscription_is_found_again_and_stays_unless_unsubscribe_says_durable() {
+fn durable_queue_is_reused_until_a_durable_unsubscribe() {
     let headers = [("destination", "/topic/t"), ("id", "s1"), ("persistent", "true")];
     for alias in ["durable", "persistent"] {
         let sessions = [planner(Scheme::Current), planner(Scheme::Current)];
@@ -234,12 +234,12 @@ fn unsubscribe(planner: &mut Planner, headers: &[(&str, &str)]) -> Result<Vec<Va
     plan(planner, &frame(Command::Unsubscribe, headers), generated)
 }
 
-/// Plans for the first frame of a stream.
+/// Plans the first frame of a stream.
 fn plan_bytes(scheme: Scheme, version: Version, bytes: &str) -> Result<Vec<Value>, PlanError> {
     plan(&mut planner(scheme), &Setup::of(version).frame(bytes), generated)
 }
 
-/// Plans for a frame; the plan as the vectors write it.
+/// Plans a frame and returns the actions in the JSON form of the vectors.
 fn plan(
     planner: &mut Planner,
     frame: &Frame,

@@ -11,7 +11,7 @@ const ANONYMOUS: QueueFlags =
     QueueFlags { durable: None, exclusive: Some(true), auto_delete: Some(true) };
 
 #[test]
-fn only_headers_of_the_protocol_are_read() {
+fn rabbitmq_extension_headers_are_ignored() {
     let headers = [
         ("id", "0"),
         ("ack", "client"),

@@ -4,7 +4,7 @@ use crate::prelude::*;
 use crate::user::{self, Outcome, Received};
 
 #[test]
-fn the_only_brokers_to_break_the_protocol_relay_a_probe() {
+fn only_a_relayed_nul_header_causes_a_protocol_error() {
     let mut broken = Vec::new();
     for_all(|recording, outcome| match &outcome.closed {
         Some(CloseReason::Protocol(error)) => {
@@ -54,7 +54,7 @@ fn stomp_broker_js_chooses_a_version_that_was_not_offered() {
 
 /// requirement ER-008
 #[test]
-fn the_first_error_is_the_end_whether_the_broker_closes_or_not() {
+fn first_error_frame_ends_the_session() {
     let mut count = 0;
     for_all(|recording, outcome| {
         let error = eventful(recording).find(|it| it.command() == Command::Error);
@@ -69,14 +69,14 @@ fn the_first_error_is_the_end_whether_the_broker_closes_or_not() {
 }
 
 #[test]
-fn what_a_broker_sends_shows_up_in_events() {
+fn broker_frames_become_events() {
     for_all(|recording, outcome| {
         assert_eq!(outcome.frames, events_of(recording, outcome), "{}", recording.name());
     });
 }
 
 #[test]
-fn a_message_comes_for_the_subscription_that_it_names() {
+fn messages_are_routed_to_their_subscription() {
     let mut count = 0;
     for_all(|recording, outcome| {
         for Received { message, subscription } in &outcome.received {
@@ -94,7 +94,7 @@ fn a_message_comes_for_the_subscription_that_it_names() {
 }
 
 #[test]
-fn messages_are_acknowledged_in_the_words_of_the_recorded_client() {
+fn ack_headers_match_the_recorded_client() {
     let (mut count, mut added) = (0, Vec::new());
     let acknowledges = |frame: &&Frame| matches!(frame.command(), Command::Ack | Command::Nack);
     for_all(|recording, outcome| {
@@ -119,7 +119,7 @@ fn messages_are_acknowledged_in_the_words_of_the_recorded_client() {
 }
 
 #[test]
-fn a_client_refuses_only_what_comes_after_the_end() {
+fn requests_are_refused_only_after_disconnect_or_close() {
     let mut refused = Vec::new();
     for recording in recording::all().filter(|it| !it.capture.starts_with("raw-error-")) {
         for run in user::replay(recording).refused.chunk_by(|a, b| a.1 == b.1) {

@@ -19,13 +19,13 @@ const EVENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/replay/events")
 const SECTION: &str = "# ";
 
 #[test]
-fn events_are_as_expected() {
+fn events_match_the_snapshots() {
     let differing: Vec<_> = files().iter().filter_map(|file| difference(file)).collect();
     assert!(differing.is_empty(), "{}", differing.join("\n"));
 }
 
 #[test]
-fn each_client_broker_and_version_is_there_and_both_ends() {
+fn snapshots_cover_every_client_broker_version_and_role() {
     let (captures, sections) =
         (recording::all().map(|it| it.capture.clone()).collect::<HashSet<_>>(), sections());
     for end in ["client", "server"] {

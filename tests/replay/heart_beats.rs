@@ -34,7 +34,7 @@ const AGREED: [(&str, [u64; 2], [usize; 2]); 22] = [
 
 /// requirements HB-010, HB-011, HB-005, HB-006, HB-007
 #[test]
-fn a_session_beats_often_enough() {
+fn heart_beats_are_sent_within_the_negotiated_interval() {
     let mut table = AGREED.into_iter().peekable();
     for recording in recording::all() {
         let (name, user, broker) =

@@ -86,7 +86,7 @@ fn answer(probe: &str, version: &str) -> String {
 }
 
 #[test]
-fn every_probe_gets_its_answer_in_every_version() {
+fn invalid_frames_get_the_expected_response_in_every_version() {
     let recordings = recording::starting_with("raw-error-");
     assert_eq!(recordings.len(), 2 * 3 * 35, "both brokers, three versions");
     for recording in &recordings {
@@ -103,7 +103,7 @@ fn every_probe_gets_its_answer_in_every_version() {
 }
 
 #[test]
-fn a_client_will_not_send_what_it_can_tell_is_wrong() {
+fn client_refuses_to_send_detectably_invalid_frames() {
     for recording in &recording::starting_with("raw-error-") {
         let errors = user::replay(recording).refused.into_iter().map(|(_, error)| error);
         // Behind an ERROR it refuses everything.

@@ -33,7 +33,7 @@ const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
 ];
 
 #[test]
-fn a_server_ends_nearly_no_session_of_a_recorded_client() {
+fn server_closes_only_the_known_faulty_sessions() {
     let mut expected = ENDED_BY_THE_SERVER.iter();
     for_all(|recording, outcome| {
         if !ended_well(outcome.closed.as_ref()) {
@@ -46,14 +46,14 @@ fn a_server_ends_nearly_no_session_of_a_recorded_client() {
 }
 
 #[test]
-fn what_a_client_asks_for_shows_up_in_events() {
+fn client_frames_become_events() {
     for_all(|recording, outcome| {
         assert_told(recording, &outcome.log.frames, &events_of(recording));
     });
 }
 
 #[test]
-fn what_a_client_asks_a_receipt_for_gets_one() {
+fn every_requested_receipt_is_sent() {
     for_all(|recording, outcome| {
         let frames = written(recording, outcome, Command::Receipt);
         let written = frames.iter().map(|frame| header(frame, name::RECEIPT_ID));
@@ -64,7 +64,7 @@ fn what_a_client_asks_a_receipt_for_gets_one() {
 }
 
 #[test]
-fn what_a_client_acknowledges_is_what_it_was_sent() {
+fn acks_settle_the_matching_deliveries() {
     let (mut count, mut cumulative) = (0, Vec::new());
     for_all(|recording, outcome| {
         for (frame, deliveries) in &outcome.log.settled {

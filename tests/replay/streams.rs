@@ -32,7 +32,7 @@ fn streams_decode_as_recorded_byte_by_byte_and_whole() {
 
 /// Two brokers relay a probe, and one client leaves a blank line out.
 #[test]
-fn apart_from_probes_four_streams_break_the_protocol() {
+fn only_four_non_probe_streams_fail_to_decode() {
     let rows = table().map(|row| row.split('\t').collect::<Vec<_>>());
     let broken = rows.filter(|it| it[7] != "-" && (it[2] == "s2c" || !it[0].starts_with("raw-")));
     let expected = [

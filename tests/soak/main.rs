@@ -34,7 +34,7 @@ const FEW: isize = 32 << 10;
 const EACH: isize = 16;
 
 #[test]
-fn a_day_passes_and_leaves_nothing_behind() {
+fn a_day_passes_without_memory_growth_or_leaks() {
     let pairs = std::env::var("STOMP_LIFE_PAIRS").ok().and_then(|pairs| pairs.parse().ok());
     let pairs = pairs.unwrap_or(PAIRS);
     let (mut live, mut world) = held(|| World::new(pairs));

@@ -13,7 +13,7 @@ mod transcript;
 use transcript::Transcript;
 
 #[test]
-fn every_transcript_holds() {
+fn sessions_match_every_transcript() {
     Transcript::all().iter().for_each(player::play);
 }
 
