@@ -171,28 +171,36 @@ fn the_list_names_every_public_type() {
     assert_eq!(listed, defined);
 }
 
+const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeError, \
+    ForeignProtocol, LimitKind, Notice, Pair, ParseVersionError, PlanError, Position, \
+    ProtocolError, Stats, Subscription, UsageError";
+
+const MUST_USE: &str = "AckRequest, ClientConfig, ConnectResponder, ConnectResponse, \
+    DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, Io, \
+    Responder, SendRequest, ServerConfig, SubscribeRequest, Transaction, UnsubscribeRequest";
+
+const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, EndTransaction, \
+    Event, FrameWriter, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \
+    Step, Transaction, TransactionOperation";
+
 /// Whether a type with these attributes is in a list.
 type Rule = fn(&[String]) -> bool;
 
-/// `docs/api.md` lists the types by the attributes that a caller has to know.
+/// Changing one of these attributes can break callers. `CONTRIBUTING.md` has the rules.
 #[test]
-fn the_page_lists_the_types_by_their_attributes() {
+fn public_types_keep_their_attributes() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("docs/api.md")).unwrap();
     let types = attributes_of_types(&root.join("src"));
     let lists: [(&str, Rule); 3] = [
-        ("`#[non_exhaustive]`: ", |all| all.iter().any(|it| it == "#[non_exhaustive]")),
-        ("`#[must_use]`: ", |all| all.iter().any(|it| it.starts_with("#[must_use"))),
-        ("Not `Clone`: ", |all| {
-            !all.iter().any(|it| it.starts_with("#[derive") && it.contains("Clone"))
-        }),
+        (NON_EXHAUSTIVE, |all| all.iter().any(|it| it == "#[non_exhaustive]")),
+        (MUST_USE, |all| all.iter().any(|it| it.starts_with("#[must_use"))),
+        (NOT_CLONE, |all| !all.iter().any(|it| it.starts_with("#[derive") && it.contains("Clone"))),
     ];
-    for (start, is_listed) in lists {
-        let listed = page.lines().find_map(|line| line.strip_prefix(start)).unwrap();
+    for (listed, is_listed) in lists {
         let found = types.iter().filter(|(_, attributes)| is_listed(attributes));
         let mut found: Vec<_> = found.map(|(name, _)| &**name).collect();
         found.sort_unstable();
-        assert_eq!(found.join(", "), listed, "{start}");
+        assert_eq!(found.join(", "), listed);
     }
 }
 
