@@ -7,7 +7,7 @@ mod support;
 
 use std::sync::Arc;
 
-use stomp_tokio::rustls::crypto::aws_lc_rs;
+use stomp_tokio::rustls::crypto::ring;
 use stomp_tokio::rustls::pki_types::PrivatePkcs8KeyDer;
 use stomp_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use stomp_tokio::{Config, ConnectError};
@@ -21,7 +21,7 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let certificate = made.cert.der().clone();
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-    let server = ServerConfig::builder_with_provider(aws_lc_rs::default_provider().into())
+    let server = ServerConfig::builder_with_provider(ring::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
@@ -29,7 +29,7 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
         .unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certificate).unwrap();
-    let client = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
+    let client = ClientConfig::builder_with_provider(ring::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
@@ -69,9 +69,13 @@ async fn a_certificate_that_is_not_trusted_or_of_another_machine_is_refused() {
     in_time(async {
         let broker = Broker::start().await;
         let (port, tls) = encrypted(&broker).await;
+        // With the `tls` feature, this also tests the provider that the crate brings.
+        #[cfg(not(feature = "tls"))]
+        drop(ring::default_provider().install_default());
         let url = format!("stomps://localhost:{port}");
         let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
         assert!(matches!(&error, ConnectError::Io(_)), "{error}");
+        assert!(error.to_string().contains("certificate"), "{error}");
         let url = format!("stomps://127.0.0.1:{port}");
         let error = Config::new(url.parse().unwrap()).tls(tls).connect().await.unwrap_err();
         assert!(error.to_string().contains("certificate"), "{error}");
