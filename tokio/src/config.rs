@@ -8,13 +8,14 @@ use std::io;
 use std::sync::Arc;
 
 use stomp_proto::client::Leniency;
-use stomp_proto::{ClientConfig, HeartBeat, HeartBeatTiming, Limits, VersionSet};
+use stomp_proto::{ClientConfig, Frame, HeartBeat, HeartBeatTiming, Limits, VersionSet};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::credentials::Credentials;
 use crate::error::ConnectError;
+use crate::profile::{ErrorClass, Profile, Server};
 
 /// The configuration of a [`Client`](crate::Client): a builder.
 ///
@@ -38,6 +39,9 @@ pub struct Config {
     credentials: Option<Source<Credentials>>,
     headers: Vec<(String, String)>,
     header_source: Option<Source<Vec<(String, String)>>>,
+    pub(crate) server: Server,
+    receipts: Option<bool>,
+    pub(crate) resubscribe_timeout: Duration,
     has_host: bool,
     escapes_connect: bool,
     leniency: Leniency,
@@ -94,6 +98,9 @@ impl Config {
             connector: None,
             headers: Vec::new(),
             header_source: None,
+            server: Server::default(),
+            receipts: None,
+            resubscribe_timeout: Duration::from_secs(300),
             has_host: true,
             escapes_connect: false,
             leniency: Leniency::LENIENT,
@@ -129,6 +136,53 @@ impl Config {
     /// Default: `false`.
     pub fn wait_for_broker(mut self, waits: bool) -> Self {
         self.waits_for_broker = waits;
+        self
+    }
+
+    /// Sets the server's profile. Default: it is detected from each CONNECTED frame.
+    ///
+    /// A Spring application cannot be detected and needs [`Profile::Spring`].
+    pub fn profile(mut self, profile: Profile) -> Self {
+        self.server.configured = Some(profile);
+        self
+    }
+
+    /// Sets whether calls request a receipt and wait for it. Default: `true`, except with [`Profile::Spring`].
+    ///
+    /// **Without receipts, `Ok` only means that the frame is queued on the current connection.** The server may
+    /// still refuse it or never receive it, and the client does not resend it. A refusal shows up in
+    /// [`State::last_error`](crate::State::last_error). DISCONNECT always requests a receipt.
+    pub fn receipts(mut self, enabled: bool) -> Self {
+        self.receipts = Some(enabled);
+        self
+    }
+
+    /// Sets a function that classifies ERROR frames. Where it returns `None`, the built-in rules apply.
+    ///
+    /// The function runs on the connection's task, possibly several times per frame, and must not block.
+    ///
+    /// ```
+    /// use stomp_tokio::{Config, ErrorClass};
+    /// let config = Config::new("stomp://broker".parse()?).classify_errors(|error| {
+    ///     (error.header("code")? == "503").then_some(ErrorClass::Outage)
+    /// });
+    /// # Ok::<(), stomp_tokio::AddressError>(())
+    /// ```
+    pub fn classify_errors<F>(mut self, classify: F) -> Self
+    where
+        F: Fn(&Frame) -> Option<ErrorClass> + Send + Sync + 'static,
+    {
+        self.server.classifier = Some(Arc::new(classify));
+        self
+    }
+
+    /// Sets how long the client retries a subscription that the server
+    /// [refuses temporarily](ErrorClass::TemporaryRefusal) after a reconnect. Default: 5 minutes.
+    ///
+    /// After that time the subscription ends with [`EndReason::Rejected`](crate::EndReason::Rejected). A
+    /// permanent refusal ends it at once.
+    pub fn resubscribe_timeout(mut self, timeout: Duration) -> Self {
+        self.resubscribe_timeout = timeout;
         self
     }
 
@@ -279,6 +333,10 @@ impl Config {
         self
     }
 
+    pub(crate) fn uses_receipts(&self) -> bool {
+        self.receipts.unwrap_or(self.server.sends_receipts())
+    }
+
     /// What one session with a broker needs.
     pub(crate) async fn session(&self, address: &Address) -> Result<ClientConfig, ConnectError> {
         let credentials = match &self.credentials {
@@ -295,10 +353,11 @@ impl Config {
         } else {
             ClientConfig::without_host()
         };
-        let mut config = config
+        let mut config = self
+            .server
+            .adapt(config, self.heart_beat_timing)
             .versions(self.versions)
             .heart_beat(self.heart_beat)
-            .heart_beat_timing(self.heart_beat_timing)
             .leniency(self.leniency)
             .limits(limits);
         if self.escapes_connect {
@@ -319,6 +378,8 @@ impl fmt::Debug for Config {
         let names: Vec<_> = self.headers.iter().map(|(name, _)| name).collect();
         f.debug_struct("Config")
             .field("addresses", &self.addresses)
+            .field("profile", &self.server.configured)
+            .field("receipts", &self.uses_receipts())
             .field("headers", &names)
             .field("versions", &self.versions)
             .field("heart_beat", &self.heart_beat)

@@ -4,7 +4,7 @@ use core::fmt;
 use std::io;
 use std::sync::Arc;
 
-use stomp_proto::{CloseReason, RequestError};
+use stomp_proto::{CloseReason, Frame, RequestError};
 
 /// Why an attempt to connect has failed.
 #[non_exhaustive]
@@ -120,6 +120,15 @@ pub enum Error {
     Closed,
 }
 
+impl SendError {
+    pub(crate) fn rejected(error: &Frame) -> Self {
+        let explanation = String::from_utf8_lossy(error.body()).into_owned();
+        let message = error.header("message").filter(|message| !message.is_empty());
+        let message = message.map_or_else(|| first_line(&explanation), Into::into);
+        Self::Rejected { message, explanation }
+    }
+}
+
 impl From<SendError> for Error {
     fn from(error: SendError) -> Self {
         match error {
@@ -222,7 +231,11 @@ impl fmt::Display for EndReason {
     }
 }
 
-/// Shows only the first line of an explanation: the rest can be a stack trace, or a copy of our frame.
+/// Shortens the body of an ERROR. Later lines can hold a stack trace or a copy of our frame.
+fn first_line(body: &str) -> String {
+    body.trim().lines().next().unwrap_or_default().chars().take(200).collect()
+}
+
 fn refusal(
     f: &mut fmt::Formatter<'_>,
     what: &str,
@@ -230,10 +243,8 @@ fn refusal(
     explanation: &str,
 ) -> fmt::Result {
     write!(f, "broker refused the {what}: {message:?}")?;
-    match explanation.trim().lines().next() {
-        Some(line) => write!(f, ": {:?}", line.chars().take(200).collect::<String>()),
-        None => Ok(()),
-    }
+    let line = first_line(explanation);
+    if line.is_empty() || line == message { Ok(()) } else { write!(f, ": {line:?}") }
 }
 
 /// Puts words in front of an error. It keeps its kind, and the original becomes the source.

@@ -1,11 +1,13 @@
 //! What happens to the connection.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use stomp_proto::Version;
+use stomp_proto::{Frame, Version};
 use tokio::time::Instant;
 
 use crate::error::{ConnectError, Failure};
+use crate::profile::Profile;
 
 /// The state of a client: the result of [`Client::state`](crate::Client::state).
 #[derive(Clone, Debug)]
@@ -19,6 +21,10 @@ pub struct State {
     pub sessions: u64,
     /// Why the last session or attempt has failed. It stays when the next session begins.
     pub last_error: Option<Failure>,
+    /// The server profile of the latest session, or [`Profile::Generic`] before the first.
+    pub profile: Profile,
+    /// The CONNECTED frame of the latest session, or `None` before the first.
+    pub connected_frame: Option<Frame>,
 }
 
 /// Whether a client has a session.
@@ -44,6 +50,12 @@ impl State {
     #[must_use]
     pub fn is_connected(&self) -> bool {
         matches!(self.status, Status::Connected { .. })
+    }
+
+    /// Returns a header of the latest CONNECTED frame, such as `server`, `session` or Spring's `user-name`.
+    #[must_use]
+    pub fn connected_header(&self, name: &str) -> Option<Cow<'_, str>> {
+        self.connected_frame.as_ref()?.header(name)
     }
 }
 

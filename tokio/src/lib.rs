@@ -10,6 +10,7 @@ mod config;
 mod credentials;
 mod error;
 mod events;
+mod profile;
 
 // What the handles and the driver share.
 mod command;
@@ -40,6 +41,7 @@ pub use credentials::Credentials;
 pub use error::{ConnectError, EndReason, Error, Failure, SendError};
 pub use events::{ConnectionEvent, State, Status};
 pub use message::Message;
+pub use profile::{ErrorClass, Profile};
 pub use request::Request;
 pub use send::{Receipt, Send};
 pub use stomp_proto as proto;

@@ -18,6 +18,7 @@
 mod fate;
 mod inboxes;
 mod ledger;
+mod outcome;
 mod pump;
 mod replies;
 mod reporter;
@@ -43,6 +44,7 @@ use crate::address::Address;
 use crate::command::Shared;
 use crate::config::Config;
 use crate::error::{ConnectError, explain};
+use crate::profile::{ErrorClass, Server};
 
 /// The time to write the `close_notify` of TLS or the Close of WebSocket.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -83,7 +85,8 @@ async fn run(mut pump: Pump, config: Config) {
             Ok(Ended { was_useful: true }) => waits = 0,
             Ok(Ended { was_useful: false }) => {}
             Err(error) => {
-                let goes_on = config.waits_for_broker && !gives_up && can_pass(&error);
+                let goes_on =
+                    config.waits_for_broker && !gives_up && is_transient(&error, &config.server);
                 let reporter = &mut pump.session.reporter;
                 if let Some(first) = reporter.first.take_if(|_| has_tried_all && !goes_on) {
                     return drop(first.send(Err(error)));
@@ -151,13 +154,15 @@ async fn attempt(
 }
 
 /// Whether a broker that is starting or stopping can cause this error.
-fn can_pass(error: &ConnectError) -> bool {
+fn is_transient(error: &ConnectError, server: &Server) -> bool {
     match error {
         ConnectError::Io(error) => !matches!(
             error.kind(),
             ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied
         ),
-        ConnectError::Refused(CloseReason::Error { frame, .. }) => fate::is_about_the_broker(frame),
+        ConnectError::Refused(CloseReason::Error { frame, .. }) => {
+            matches!(server.classify(frame), ErrorClass::Outage | ErrorClass::TemporaryRefusal)
+        }
         ConnectError::Refused(CloseReason::Protocol(_)) | ConnectError::Config(_) => false,
         _ => true,
     }

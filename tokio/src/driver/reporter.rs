@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use stomp_proto::client::Connected;
 use stomp_proto::{CloseReason, Version};
 use tokio::sync::{broadcast, oneshot, watch};
 use tokio::time::Instant;
@@ -10,6 +11,7 @@ use tracing::{debug, info, warn};
 
 use crate::error::{ConnectError, Failure};
 use crate::events::{ConnectionEvent, State, Status};
+use crate::profile::Profile;
 
 /// How many events wait for a receiver that is slow.
 const EVENTS: usize = 64;
@@ -32,9 +34,24 @@ impl Reporter {
             since: Instant::now(),
             sessions: 0,
             last_error: None,
+            profile: Profile::Generic,
+            connected_frame: None,
         };
         let (state, events) = (watch::Sender::new(state), broadcast::Sender::new(EVENTS));
         Self { state, events, first, address: String::new() }
+    }
+
+    pub(super) fn session_started(
+        &mut self,
+        connected: &Connected,
+        profile: Profile,
+        sessions: u64,
+    ) {
+        // A compact copy does not keep the read buffer alive.
+        let frame = connected.as_frame().to_compact();
+        self.state
+            .send_modify(|state| (state.profile, state.connected_frame) = (profile, Some(frame)));
+        self.connected(connected.version(), sessions);
     }
 
     pub(super) fn connected(&mut self, version: Version, sessions: u64) {

@@ -1,0 +1,214 @@
+//! Decides the outcome of the requests that were still pending when their session ended.
+//!
+//! An ERROR only *should* name the receipt of its cause (STOMP 1.2, "ERROR"), and RabbitMQ never does, so the
+//! client has to infer the cause. In doubt, the outcome is unknown.
+
+use stomp_proto::Frame;
+use stomp_proto::client::Sent;
+
+use crate::config::Resend;
+use crate::profile::{ErrorClass, Server, quoted_name};
+
+/// A message that was the oldest pending request of this many lost sessions is assumed to end them.
+const MAX_SUSPICIONS: u8 = 10;
+
+/// A request whose receipt has not arrived.
+pub(super) struct Pending<'a> {
+    pub(super) kind: Kind,
+    pub(super) destination: &'a str,
+    pub(super) receipt: String,
+    pub(super) sent: Sent,
+    /// How often its outcome was [`Outcome::RetryAsSuspect`].
+    pub(super) suspicions: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Send,
+    Subscribe,
+    /// A request that has no meaning in another session, such as COMMIT or UNSUBSCRIBE.
+    SessionBound,
+}
+
+/// The circumstances in which a session ended.
+#[derive(Clone, Copy)]
+pub(super) struct Ending<'a> {
+    pub(super) error: Option<&'a Frame>,
+    pub(super) server: &'a Server,
+    /// Whether the ERROR can be about a frame that is not a pending request, such as an ACK.
+    pub(super) has_other_frames: bool,
+    /// Whether the broker has ever confirmed a SUBSCRIBE.
+    pub(super) confirms_subscribe: bool,
+    pub(super) resend: Resend,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The next session sends the request.
+    Retry,
+    /// The next session sends the request, although it may have ended this one.
+    RetryAsSuspect,
+    Rejected,
+    Unknown,
+}
+
+/// Which of the pending requests caused the end of the session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    NoRequest,
+    Certainly(usize),
+    /// The request at this index is rejected, but the others remain suspects.
+    Probably(usize),
+    /// The server refused something, and it can be any of the requests.
+    AnyRequest,
+    /// The ERROR may not be a refusal at all.
+    Unclear,
+}
+
+/// Returns the outcome of each request. `requests` must be in the order in which they were queued.
+pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Outcome> {
+    let cause = cause(requests, ending);
+    let outcome = |(index, request): (usize, &Pending<'_>)| {
+        let retry_up_to = |max| {
+            if request.suspicions < max { Outcome::RetryAsSuspect } else { Outcome::Unknown }
+        };
+        match (request.kind, cause) {
+            (_, Cause::Certainly(it) | Cause::Probably(it)) if it == index => Outcome::Rejected,
+            (Kind::SessionBound, _) => Outcome::Unknown,
+            _ if request.sent == Sent::NotWritten => Outcome::Retry,
+            (Kind::Send, _) if ending.resend == Resend::Never => Outcome::Unknown,
+            (Kind::Send, Cause::Probably(_) | Cause::AnyRequest) => Outcome::Unknown,
+            (_, Cause::Probably(_) | Cause::AnyRequest | Cause::Unclear) => retry_up_to(1),
+            (Kind::Send, _) if index == 0 => retry_up_to(MAX_SUSPICIONS - 1),
+            _ => Outcome::Retry,
+        }
+    };
+    requests.iter().enumerate().map(outcome).collect()
+}
+
+fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
+    let Some(error) = ending.error else { return Cause::NoRequest };
+    let class = ending.server.classify(error);
+    if class == ErrorClass::Outage {
+        return Cause::NoRequest;
+    }
+    let written = || requests.iter().enumerate().filter(|(_, it)| it.sent != Sent::NotWritten);
+    let only = |matches: &dyn Fn(&Pending<'_>) -> bool| {
+        let mut found = written().filter(|(_, request)| matches(request));
+        found.next().filter(|_| found.next().is_none()).map(|(index, _)| index)
+    };
+    if let Some(receipt) = error.header("receipt-id") {
+        return only(&|it| it.receipt == receipt).map_or(Cause::NoRequest, Cause::Certainly);
+    }
+    let quoted = quoted_name(error);
+    let is_quoted = |it: &Pending<'_>| {
+        quoted.as_deref().is_some_and(|name| {
+            it.destination == name || it.destination.split('/').skip(2).any(|part| part == name)
+        })
+    };
+    if let Some(index) = only(&is_quoted) {
+        return Cause::Certainly(index);
+    }
+    if class == ErrorClass::Unrecognized {
+        return Cause::Unclear;
+    }
+    if ending.has_other_frames {
+        return Cause::AnyRequest;
+    }
+    if let Some(index) = only(&|_| true) {
+        return Cause::Certainly(index);
+    }
+    // A broker answers SUBSCRIBE before it reads the next frame, whereas the receipt of a SEND can be late.
+    let is_subscribe = |it: &Pending<'_>| it.kind == Kind::Subscribe && it.sent == Sent::Written;
+    if ending.confirms_subscribe && requests.first().is_some_and(is_subscribe) {
+        return Cause::Certainly(0);
+    }
+    only(&is_subscribe).filter(|_| quoted.is_none()).map_or(Cause::AnyRequest, Cause::Probably)
+}
+
+#[cfg(test)]
+mod tests {
+    use stomp_proto::Command;
+
+    use super::Outcome::{Rejected, Retry, RetryAsSuspect as Suspect, Unknown};
+    use super::*;
+
+    /// Requests, circumstances, the body of the ERROR, outcomes.
+    ///
+    /// A request is its kind and its queue, then `-` if it was not written, and `!` for each suspicion. Its
+    /// receipt is the name of its queue.
+    const TABLE: &[(&str, &str, Option<&str>, &[Outcome])] = &[
+        ("send:a send:b-", "", None, &[Unknown, Retry]),
+        ("send:a send:b", "resend", None, &[Suspect, Retry]),
+        ("send:a!!!!!!!! send:b", "resend", None, &[Suspect, Retry]),
+        ("send:a!!!!!!!!! send:b", "resend", None, &[Unknown, Retry]),
+        ("sub:a! commit:b commit:c-", "resend", None, &[Retry, Unknown, Unknown]),
+        // The broker stops.
+        ("send:a", "", Some("broker is shutting down"), &[Unknown]),
+        ("send:a sub:b", "resend", Some("CONNECTION_FORCED - 'shutdown'"), &[Suspect, Retry]),
+        ("send:b", "resend names-b", Some("Broker is being stopped"), &[Suspect]),
+        ("send:a", "", Some("no queue 'shut down'"), &[Rejected]),
+        // The ERROR names a receipt.
+        ("send:a send:b sub:c", "names-b others", Some("no"), &[Unknown, Rejected, Retry]),
+        ("send:a commit:b send:c", "names-b resend", Some("no"), &[Suspect, Rejected, Retry]),
+        ("send:a", "names-b", Some("no"), &[Unknown]),
+        // It quotes a name.
+        ("send:a send:b", "others", Some("no queue 'b' in vhost 'a'"), &[Unknown, Rejected]),
+        ("send:a sub:b", "", Some("'/queue/a' is not valid"), &[Rejected, Retry]),
+        ("send:a send:a sub:b", "", Some("no queue 'a'"), &[Unknown, Unknown, Suspect]),
+        // It gives no hint.
+        ("send:a send:b-", "resend", Some("no"), &[Rejected, Retry]),
+        ("send:a-", "", Some("no"), &[Retry]),
+        ("send:a", "others resend", Some("no"), &[Unknown]),
+        ("send:a send:b", "resend", Some("no"), &[Unknown, Unknown]),
+        ("send:a sub:b", "resend", Some("no"), &[Unknown, Rejected]),
+        ("sub:a sub:b send:c", "confirms resend", Some("no"), &[Rejected, Retry, Retry]),
+        ("sub:a sub:b!", "", Some("no"), &[Suspect, Unknown]),
+        ("sub:a", "others confirms", Some("no"), &[Suspect]),
+        // An identified server needs evidence.
+        ("send:a", "identified", Some("no"), &[Unknown]),
+        ("send:a send:b!", "identified resend", Some("no"), &[Suspect, Unknown]),
+        ("sub:a", "identified confirms", Some("no"), &[Suspect]),
+        ("send:b", "identified names-b", Some("no"), &[Rejected]),
+        ("send:a", "identified", Some("no queue 'a'"), &[Rejected]),
+        ("send:a", "identified", Some("ACCESS_REFUSED - exchange 'amq.default'"), &[Rejected]),
+    ];
+
+    fn pending(text: &str) -> Pending<'static> {
+        let (kind, rest) = text.split_once(':').unwrap();
+        let name = rest.trim_end_matches(['-', '!']);
+        Pending {
+            kind: match kind {
+                "send" => Kind::Send,
+                "sub" => Kind::Subscribe,
+                _ => Kind::SessionBound,
+            },
+            destination: format!("/queue/{name}").leak(),
+            receipt: name.to_owned(),
+            sent: if rest.contains('-') { Sent::NotWritten } else { Sent::Written },
+            suspicions: rest.matches('!').count().try_into().unwrap(),
+        }
+    }
+
+    #[test]
+    fn each_ending_gives_the_outcomes_of_the_table() {
+        for &(requests, circumstances, body, outcomes) in TABLE {
+            let has = |word| circumstances.contains(word);
+            let error = body.map(|body| {
+                let error = Frame::builder(Command::Error).body(body);
+                if has("names-b") { error.header("receipt-id", "b") } else { error }.build()
+            });
+            let mut server = Server::default();
+            server.configured = has("identified").then_some(crate::Profile::RabbitMq);
+            let ending = Ending {
+                server: &server,
+                error: error.as_ref(),
+                has_other_frames: has("others"),
+                confirms_subscribe: has("confirms"),
+                resend: if has("resend") { Resend::AtLeastOnce } else { Resend::Never },
+            };
+            let pending: Vec<_> = requests.split(' ').map(pending).collect();
+            assert_eq!(decide(&pending, ending), outcomes, "{requests}; {circumstances}; {body:?}");
+        }
+    }
+}

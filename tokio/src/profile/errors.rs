@@ -1,0 +1,111 @@
+//! Classifies ERROR frames by their text, because STOMP has no error codes.
+
+use stomp_proto::Frame;
+
+use self::ErrorClass::{Outage, Refusal, TemporaryRefusal};
+use self::Pattern::{Contains, Message};
+
+/// Describes what an ERROR frame means for the pending requests.
+///
+/// Every ERROR ends the session. Its class decides which calls fail and what is tried again. See
+/// [`Config::classify_errors`](crate::Config::classify_errors).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorClass {
+    /// The server or the connection failed, whatever the client had requested. It is handled like a lost
+    /// connection, and no request is rejected.
+    Outage,
+    /// The server refused a request that may succeed later. A new call is rejected, but the client retries a
+    /// [resubscription](crate::Config::resubscribe_timeout), and keeps
+    /// [waiting for the broker](crate::Config::wait_for_broker).
+    TemporaryRefusal,
+    /// The server refused a request. The request is rejected if the ERROR identifies it, or if no other
+    /// request can be the cause.
+    Refusal,
+    /// The ERROR may be an outage or a refusal. A request is rejected only if the ERROR has its `receipt-id`
+    /// or quotes its destination.
+    Unrecognized,
+}
+
+/// Lower-case text to look for.
+enum Pattern {
+    /// The start of the `message` header.
+    Message(&'static str),
+    /// A phrase in the `message` header or the first line of the body, outside single quotes.
+    Contains(&'static str),
+}
+
+/// The first match wins. The rules hold under every profile, because relays and gateways forward the errors
+/// of other products.
+const RULES: &[(Pattern, ErrorClass)] = &[
+    // RabbitMQ, and stomp-broker where it uses the same text.
+    (Message("resource_locked"), TemporaryRefusal),
+    (Contains("stopped by supervisor"), TemporaryRefusal),
+    (Contains("is down or inaccessible"), TemporaryRefusal),
+    (Contains("connection_forced"), Outage),
+    (Contains("amqp connection died"), Outage),
+    (Contains("server cancelled subscription"), Outage),
+    // The consumer timeout is reported as `precondition_failed`, but no pending request causes it.
+    (Contains("delivery acknowledgement on channel"), Outage),
+    (Message("access_refused"), Refusal),
+    (Message("not_found"), Refusal),
+    (Message("precondition_failed"), Refusal),
+    (Message("invalid "), Refusal),
+    (Message("missing "), Refusal),
+    (Message("unknown destination"), Refusal),
+    (Message("bad transaction"), Refusal),
+    (Message("duplicated subscription identifier"), Refusal),
+    (Message("no subscription found"), Refusal),
+    // ActiveMQ Classic. Its refusals have a `receipt-id`, but do not quote the names in their text.
+    (Contains("is not authorized to"), Refusal),
+    (Contains("already connected"), TemporaryRefusal),
+    (Contains("being stopped"), Outage),
+    (Contains("inactive for too"), Outage),
+    // Artemis: the connection was idle for too long.
+    (Contains("amq229014"), Outage),
+    // Spring.
+    (Message("failed to send message to executorsubscribablechannel"), Refusal),
+    (Message("connection to broker closed"), Outage),
+    (Message("broker not available"), Outage),
+    (Message("session closed"), Outage),
+    (Contains("transport failure"), Outage),
+    (Contains("failed to connect"), Outage),
+    (Contains("failed to forward"), Outage),
+    // stomp-broker.
+    (Message("broker is unavailable"), Outage),
+    (Message("too many sessions"), TemporaryRefusal),
+    (Contains("heart-beat timeout"), Outage),
+    // Any server.
+    (Contains("shutting down"), Outage),
+    (Contains("shuts down"), Outage),
+    (Contains("shut down"), Outage),
+];
+
+pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
+    // stomp-broker sets this header when pending requests may have taken effect.
+    if error.header("outcome").is_some_and(|outcome| outcome == "unknown") {
+        return Some(Outage);
+    }
+    // Quoted names are chosen by the application and can contain any phrase.
+    let text = summary(error).split('\'').step_by(2).collect::<String>().to_lowercase();
+    let rule = RULES.iter().find(|(pattern, _)| match pattern {
+        Message(start) => text.starts_with(start),
+        Contains(phrase) => text.contains(phrase),
+    });
+    rule.map(|(_, class)| *class)
+}
+
+/// Returns the destination, queue or exchange in a text such as "no exchange 'x' in vhost '/'".
+pub(crate) fn quoted_name(error: &Frame) -> Option<String> {
+    summary(error).split('\'').nth(1).filter(|name| !name.is_empty()).map(str::to_owned)
+}
+
+/// Joins `message` and the first line of the body. Later lines can hold a stack trace or a copy of our frame.
+fn summary(error: &Frame) -> String {
+    let line = error.body().trim_ascii_start().split(|byte| *byte == b'\n').next();
+    let line = String::from_utf8_lossy(line.unwrap_or_default());
+    match error.header("message") {
+        Some(message) => format!("{message}\n{line}"),
+        None => line.into_owned(),
+    }
+}
