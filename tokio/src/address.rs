@@ -1,6 +1,7 @@
 //! Where a broker is: `stomp://user:pass@host:61613/vhost`.
 
 use core::fmt;
+use core::net::IpAddr;
 use core::str::FromStr;
 
 use percent_encoding::percent_decode_str;
@@ -99,7 +100,7 @@ impl FromStr for Address {
         let url = Url::parse(&text).map_err(AddressError::Url)?;
         let (is_tls, is_websocket, port) = match url.scheme() {
             "stomp" => (false, false, 61613),
-            "stomps" if TLS => (true, false, 61614),
+            "stomps" | "stomp+ssl" if TLS => (true, false, 61614),
             "ws" if WEBSOCKET => (false, true, 80),
             "wss" if TLS && WEBSOCKET => (true, true, 443),
             scheme => return Err(AddressError::Scheme(scheme.to_owned())),
@@ -138,11 +139,38 @@ impl FromStr for Address {
     }
 }
 
-/// Finds the `#` in `stomp://user:12#3@host`. A URL parser reads that as port 12 of the machine `user`.
+/// Finds the `/` in `stomp://user:p@ss/word@host`. A URL parser would send `user:p` to the host `ss`.
+///
+/// An `@` after the apparent host is ambiguous, so it is accepted only in forms that credentials do not take.
 fn unescaped_in_credentials(text: &str) -> Option<char> {
-    let (_, rest) = text.split_once("://")?;
-    let (credentials, _) = rest.split_once('@').filter(|(before, _)| before.contains(':'))?;
-    credentials.chars().find(|character| "#/?".contains(*character))
+    let (scheme, rest) = text.split_once("://")?;
+    let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
+    let (before, after) = rest.rsplit_once('@')?;
+    // In a WebSocket URL, `url` reads the backslash of `DOMAIN\user` as a slash.
+    let delimiter =
+        before.chars().find(|it| "#/?".contains(*it) || (is_websocket && *it == '\\'))?;
+    let (authority, path) = before.split_once(delimiter)?;
+    let is_query_value =
+        is_websocket && path.split_once('?').is_some_and(|(_, query)| query.contains('='));
+    let is_plain_path = !before.contains([':', '@']) && !after.contains([':', '/']);
+    let is_after_host = match delimiter {
+        '/' => is_query_value || is_plain_path || ends_with_host(authority),
+        '?' => path.contains('=') && (is_plain_path || ends_with_host(authority)),
+        _ => false,
+    };
+    (!is_after_host).then_some(delimiter)
+}
+
+/// Returns whether `authority` clearly ends with a host, and not with the first part of a login or passcode.
+fn ends_with_host(authority: &str) -> bool {
+    let (credentials, rest) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let (host, port) = rest.rsplit_once(':').filter(|_| !rest.ends_with(']')).unwrap_or((rest, ""));
+    let is_literal = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    if credentials.contains(':') {
+        is_literal || port.parse::<u16>().is_ok_and(|port| port >= 1024)
+    } else {
+        is_literal && credentials.is_empty()
+    }
 }
 
 /// Takes the zone out of `[fe80::1%25eth0]` (RFC 6874), because `url` refuses it.
@@ -185,7 +213,9 @@ impl fmt::Display for AddressError {
         match self {
             Self::Url(error) => write!(f, "no URL such as stomp://host:61613: {error}"),
             Self::Scheme(scheme) => match &**scheme {
-                "stomps" => f.write_str("stomps:// needs the feature `tls` of stomp-tokio"),
+                "stomps" | "stomp+ssl" => {
+                    write!(f, "{scheme}:// needs the feature `tls` of stomp-tokio")
+                }
                 "ws" => f.write_str("ws:// needs the feature `websocket` of stomp-tokio"),
                 "wss" => {
                     f.write_str("wss:// needs the features `tls` and `websocket` of stomp-tokio")
@@ -250,6 +280,10 @@ mod tests {
             ("stomp://alice:4711/x@broker:61613/%2F", "%2F"),
             ("stomp://alice:hu?4711@broker", "%3F"),
             ("stomp://alice:a@4711#x@broker", "%23"),
+            ("stomp://alice@mail.test:4711/x@broker:61618", "%2F"),
+            ("stomp://alice:p@4711/w@broker", "%2F"),
+            ("stomp://corp/alice@broker:61613", "%2F"),
+            ("ws://corp\\alice:4711@broker/ws", "%5C"),
             ("stomp://broker?heart-beat=10000,10000", "`Config`"),
             ("stomp://broker/prod#eu", "%23"),
             ("alice:4711@broker", "stomp://"),
@@ -273,9 +307,34 @@ mod tests {
             ("STOMP://my_broker/a@b", "my_broker:61613"),
             ("stomp://bücher.example", "xn--bcher-kva.example:61613"),
             ("stomp://alice:h@[u%25s]h@broker", "broker:61613"),
+            ("stomp+ssl://broker", "broker:61614"),
+            ("stomp://me@mail.test:p@ss@broker", "broker:61613"),
+            ("stomp://127.0.0.1:1/team@prod", "127.0.0.1:1"),
+            ("stomp://u:p@[::1]/team@prod", "[::1]:61613"),
+            ("stomp://u:p@broker:61613/team@prod", "broker:61613"),
+            ("ws://broker:8080/ws?user=me@mail.test", "broker:8080"),
+            ("ws://broker?user=me@mail.test", "broker:80"),
             ("wss://broker/ws?token=hush", "broker:443"),
         ] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
         }
+    }
+
+    #[test]
+    fn unescaped_credentials_never_select_another_host() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let pieces = ["a", "b.c", "12", "@", "/", "\\", ":", "?", "#"];
+        let mut word = || -> String {
+            (0..random.usize(1..6)).map(|_| random.choice(pieces).unwrap()).collect()
+        };
+        let mut accepted = 0;
+        for scheme in ["stomp", "ws"].repeat(2000) {
+            let text = format!("{scheme}://{}:{}@broker", word(), word());
+            if let Ok(address) = text.parse::<Address>() {
+                assert_eq!(address.host, "broker", "{text}");
+                accepted += 1;
+            }
+        }
+        assert!(accepted > 100);
     }
 }
