@@ -31,6 +31,14 @@ impl Backoff {
         self.max_attempts.is_some_and(|max| max == 0 || failed >= max.max(addresses))
     }
 
+    /// Returns whether to wait after `failed` attempts in a row, or to try the next address at once.
+    pub(crate) fn waits_after(&self, failed: u32, addresses: u32) -> bool {
+        // Attempts without a wait would use up `max_attempts` within moments.
+        let saves_attempts =
+            self.max_attempts.is_some_and(|max| failed > addresses || max <= addresses);
+        saves_attempts || failed % addresses == 0
+    }
+
     /// The wait before an attempt; the first has number 1.
     pub(crate) fn wait(&self, attempt: u32) -> Duration {
         let doubled = self.first.saturating_mul(1 << attempt.saturating_sub(1).min(30));

@@ -40,6 +40,7 @@ use tracing::{debug, warn};
 use self::pump::Pump;
 use self::reporter::{First, Reporter};
 use self::session::Session;
+use self::transport::Candidates;
 use crate::address::Address;
 use crate::command::Shared;
 use crate::config::Config;
@@ -73,7 +74,7 @@ async fn run(mut pump: Pump, config: Config) {
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
         pump.session.reporter.address = address.to_string();
-        let result = attempt(&mut pump, &config, address).await;
+        let result = attempt(&mut pump, &config, address, &mut Candidates::default()).await;
         if pump.session.is_leaving() {
             return;
         }
@@ -97,8 +98,12 @@ async fn run(mut pump: Pump, config: Config) {
         if gives_up {
             return warn!(attempts = failed, "giving up");
         }
-        if failed % addresses == 0 {
+        if has_tried_all && config.backoff.waits_after(failed, addresses) {
             waits = waits.saturating_add(1);
+            if config.backoff.max_attempts.is_some() {
+                // The limit should last about as long with several addresses as with one.
+                waits = waits.max(failed.saturating_add(had_session.into()));
+            }
             let wait = config.backoff.wait(waits);
             debug!(?wait, "reconnecting");
             pump.during(sleep(wait)).await;
@@ -112,16 +117,46 @@ struct Ended {
     was_useful: bool,
 }
 
-/// Connects once, and runs the session to its end.
+/// Tries the IP addresses of one broker until one of them starts a session.
 async fn attempt(
     pump: &mut Pump,
     config: &Config,
     address: &Address,
+    candidates: &mut Candidates,
+) -> Result<Ended, ConnectError> {
+    let mut first_error = None;
+    loop {
+        let untried = candidates.untried();
+        let error = match run_connection(pump, config, address, candidates).await {
+            Ok(ended) => return Ok(ended),
+            Err(error) => error,
+        };
+        if candidates.untried() == untried {
+            // No further address accepted TCP, so the earlier failure is the informative one.
+            return Err(first_error.unwrap_or(error));
+        }
+        // Repeating a refused login at each node could lock the account.
+        let is_refused = matches!(error, ConnectError::Refused(CloseReason::Error { .. }))
+            && !is_transient(&error, &config.server);
+        if is_refused || candidates.untried() == Some(0) || pump.session.is_leaving() {
+            return Err(error);
+        }
+        debug!(%error, "trying the next IP address");
+        first_error.get_or_insert(error);
+    }
+}
+
+/// Opens one connection and runs its session to the end.
+async fn run_connection(
+    pump: &mut Pump,
+    config: &Config,
+    address: &Address,
+    candidates: &mut Candidates,
 ) -> Result<Ended, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
     let open = timeout(config.connect_timeout, async {
         let session = config.session(address).await?;
-        let transport = transport::open(address, config).await.map_err(unreachable)?;
+        let transport = transport::open(address, candidates, config).await.map_err(unreachable)?;
         Ok((session.subprotocol(transport.subprotocol()), transport))
     });
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;

@@ -10,13 +10,18 @@ mod websocket;
 use std::io;
 
 pub(super) use self::stream::Transport;
+pub(super) use self::tcp::Candidates;
 use crate::address::Address;
 use crate::config::Config;
 
-pub(super) async fn open(address: &Address, config: &Config) -> io::Result<Box<dyn Transport>> {
+pub(super) async fn open(
+    address: &Address,
+    candidates: &mut Candidates,
+    config: &Config,
+) -> io::Result<Box<dyn Transport>> {
     let socket = match &config.connector {
         Some(open) => open(address.clone()).await?,
-        None => Box::new(tcp::connect(&address.host, address.port).await?),
+        None => Box::new(candidates.connect(&address.host, address.port).await?),
     };
     // Without the features, `Address` refuses the schemes that need them.
     #[cfg(feature = "tls-no-provider")]

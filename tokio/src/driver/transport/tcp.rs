@@ -12,11 +12,29 @@ use tokio::time::sleep;
 /// How long an attempt runs alone (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
 
-pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let socket = race(lookup_host((host, port)).await?.collect(), TcpStream::connect).await?;
-    // A request is often one small frame.
-    socket.set_nodelay(true)?;
-    Ok(socket)
+/// The IP addresses of a host that have not accepted a connection in this attempt. `None` until one has.
+#[derive(Default)]
+pub(crate) struct Candidates(pub(crate) Option<Vec<SocketAddr>>);
+
+impl Candidates {
+    pub(crate) fn untried(&self) -> Option<usize> {
+        self.0.as_ref().map(Vec::len)
+    }
+
+    /// Connects to one of the addresses, and removes it from the list.
+    pub(super) async fn connect(&mut self, host: &str, port: u16) -> io::Result<TcpStream> {
+        let mut addresses = match &self.0 {
+            Some(addresses) => addresses.clone(),
+            None => lookup_host((host, port)).await?.collect(),
+        };
+        let connect = |address| async move { Ok((address, TcpStream::connect(address).await?)) };
+        let (chosen, socket) = race(addresses.clone(), connect).await?;
+        addresses.retain(|address| *address != chosen);
+        self.0 = Some(addresses);
+        // A request is often one small frame, which Nagle's algorithm would delay.
+        socket.set_nodelay(true)?;
+        Ok(socket)
+    }
 }
 
 async fn race<S, F>(
