@@ -1,4 +1,4 @@
-//! Where a broker is: `stomp://user:pass@host:61613/vhost`.
+//! Parses broker URLs such as `stomp://user:pass@host:61613/vhost`.
 
 use core::fmt;
 use core::net::IpAddr;
@@ -13,66 +13,68 @@ use crate::credentials::Credentials;
 ///
 /// | scheme | features | default port | the path is | default virtual host |
 /// |---|---|---|---|---|
-/// | `stomp://` | | 61613 | the virtual host | the name of the machine |
-/// | `stomps://` | `tls` | 61614 | the virtual host | the name of the machine |
-/// | `ws://` | `websocket` | 80 | the path of HTTP, with its query | `/` |
-/// | `wss://` | `tls`, `websocket` | 443 | the path of HTTP, with its query | `/` |
+/// | `stomp://` | | 61613 | the virtual host | the host name |
+/// | `stomps://`, `stomp+ssl://` | `tls` | 61614 | the virtual host | the host name |
+/// | `ws://` | `websocket` | 80 | the HTTP path and query | `/` |
+/// | `wss://` | `tls`, `websocket` | 443 | the HTTP path and query | `/` |
 ///
-/// ActiveMQ and Artemis expect the name of the machine. The default virtual host of RabbitMQ is `/`: write it
+/// ActiveMQ and Artemis expect the host name. The default virtual host of RabbitMQ is `/`: write it
 /// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
-/// `%3F`.
+/// `%3F`, and in a path write `@` as `%40`. A URL whose host is ambiguous without these escapes is refused,
+/// except that `stomp://a/b@c`, with no passcode or port, names the virtual host `b@c` on `a`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) virtual_host: String,
     pub(crate) credentials: Option<Credentials>,
-    /// With TLS: the name that the certificate must have.
+    /// The name that the certificate must match, if TLS is used.
     pub(crate) tls_name: Option<String>,
-    /// With WebSocket: the URL without the credentials.
+    /// The URL without credentials, if WebSocket is used.
     pub(crate) websocket: Option<String>,
 }
 
-/// Why a URL is no address of a broker.
+/// The error returned when a URL cannot be parsed as an [`Address`].
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// It is no URL.
+    /// The text is not a valid URL.
     Url(url::ParseError),
-    /// The scheme is unknown, or its feature is off.
+    /// The scheme is unknown, or needs a Cargo feature that is disabled.
     Scheme(String),
-    /// There is no name of a machine.
+    /// The URL has no host.
     MissingHost,
-    /// User, passcode or virtual host is not UTF-8 once its escapes are decoded.
+    /// The user, passcode or virtual host is not UTF-8 after percent-decoding.
     NotUtf8,
-    /// The user or the passcode seems to contain this character, which ends that part of a URL.
+    /// The host is ambiguous, because the user or passcode appears to contain this character unescaped.
     Unescaped(char),
-    /// The URL has a query or a fragment that means nothing to the client.
+    /// The URL has a fragment, or a query although it is not a WebSocket URL.
     Parameters,
 }
 
 impl Address {
-    /// The name or the IP address of the machine.
+    /// Returns the broker's host name or IP address.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The port.
+    /// Returns the broker's TCP port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Sets the virtual host, for which a URL with `ws://` has no place.
+    /// Sets the virtual host, which is sent as the `host` header. A WebSocket URL cannot express it.
     #[must_use]
     pub fn with_virtual_host(mut self, virtual_host: impl Into<String>) -> Self {
         self.virtual_host = virtual_host.into();
         self
     }
 
-    /// Uses TLS, and expects this name in the certificate in place of the host. A client needs it if it reaches
-    /// the broker through a tunnel or by an IP address.
+    /// Enables TLS and verifies the certificate against `name` instead of the host.
+    ///
+    /// Use it to reach a broker through a tunnel or by its IP address.
     #[cfg(feature = "tls-no-provider")]
     #[must_use]
     pub fn with_tls_name(mut self, name: impl Into<String>) -> Self {
@@ -189,7 +191,7 @@ fn decode(text: &str) -> Result<String, AddressError> {
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the credentials.
+        // `Display` leaves out the credentials.
         write!(f, "Address({self})")
     }
 }
@@ -201,7 +203,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// This is what a `main` prints when it returns the error, so it has the hint too.
+/// Includes the hint, because `main` prints this form when it returns the error.
 impl fmt::Debug for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AddressError({self})")
@@ -211,7 +213,9 @@ impl fmt::Debug for AddressError {
 impl fmt::Display for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Url(error) => write!(f, "no URL such as stomp://host:61613: {error}"),
+            Self::Url(error) => {
+                write!(f, "address is not a URL such as stomp://host:61613: {error}")
+            }
             Self::Scheme(scheme) => match &**scheme {
                 "stomps" | "stomp+ssl" => {
                     write!(f, "{scheme}:// needs the feature `tls` of stomp-tokio")
@@ -226,14 +230,14 @@ impl fmt::Display for AddressError {
             },
             Self::Unescaped(character) => write!(
                 f,
-                "write {character:?} in a user or passcode as %{:02X}, and '@' behind the host as %40",
+                "write {character:?} in a user or passcode as %{:02X}, and '@' after the host as %40",
                 u32::from(*character)
             ),
             Self::Parameters => f.write_str(
                 "URL takes no parameters: settings are methods of `Config`; \
                  in a name write '?' as %3F and '#' as %23",
             ),
-            Self::MissingHost => f.write_str("no host"),
+            Self::MissingHost => f.write_str("URL has no host"),
             Self::NotUtf8 => f.write_str("user, passcode or virtual host is not UTF-8"),
         }
     }
@@ -253,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_has_machine_port_virtual_host_and_credentials() {
+    fn url_has_host_port_virtual_host_and_credentials() {
         let address: Address = "stomp://al%3Ace:hu%2Fsh@broker:61614/%2F".parse().unwrap();
         assert_eq!((&*address.host, address.port, &*address.virtual_host), ("broker", 61614, "/"));
         assert_eq!(address.credentials, Some(Credentials::new("al:ce", "hu/sh")));
@@ -264,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_named() {
+    fn invalid_urls_give_typed_errors() {
         let error = |text: &str| text.parse::<Address>().unwrap_err();
         assert_eq!(error("http://broker"), AddressError::Scheme("http".to_owned()));
         assert_eq!(error("stomp:"), AddressError::MissingHost);
@@ -274,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_url_says_what_to_write_and_shows_no_credential() {
+    fn errors_give_a_hint_and_hide_credentials() {
         for (text, hint) in [
             ("stomp://alice:4711#x@broker", "%23"),
             ("stomp://alice:4711/x@broker:61613/%2F", "%2F"),

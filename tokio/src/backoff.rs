@@ -1,20 +1,25 @@
-//! How long to wait before the next attempt to connect.
+//! The delays between connection attempts.
 
 use core::time::Duration;
 
-/// The waits between attempts to reconnect: each twice as long as the one before, less a random part of up to
-/// half, so that a thousand clients do not come back at the same moment.
+/// Configures the exponential back-off between connection attempts.
 ///
-/// With several addresses the client tries all of them before it waits again. The waits also grow after each
-/// short session that has brought neither a receipt nor a message.
+/// Each delay is twice the previous one, less a random part of up to half, so that clients do not all
+/// reconnect at once. The delay also grows after a short session in which the broker delivered, confirmed
+/// and rejected nothing.
+///
+/// With several addresses, the client tries all of them between two delays, unless `max_attempts` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// The first wait. Default: 100 ms.
+    /// The first delay. Default: 100 ms.
     pub first: Duration,
-    /// The longest wait. Default: 30 s.
+    /// The maximum delay. Default: 30 s.
     pub longest: Duration,
-    /// After so many failed attempts in a row the client gives up, but not before it has tried each address.
-    /// With 0 it never reconnects. Default: it never gives up.
+    /// The number of consecutive failed attempts after which the client gives up. Default: no limit.
+    ///
+    /// Each address is tried at least once, except that `Some(0)` disables reconnecting. So that several
+    /// addresses do not use up the limit early, a delay precedes every attempt. Only the first round is
+    /// immediate, if the limit is larger than the number of addresses.
     pub max_attempts: Option<u32>,
 }
 
@@ -26,7 +31,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// Whether the client gives up after so many attempts that failed.
+    /// Returns whether the client gives up after `failed` attempts in a row.
     pub(crate) fn is_exhausted(&self, failed: u32, addresses: u32) -> bool {
         self.max_attempts.is_some_and(|max| max == 0 || failed >= max.max(addresses))
     }
@@ -39,7 +44,7 @@ impl Backoff {
         saves_attempts || failed % addresses == 0
     }
 
-    /// The wait before an attempt; the first has number 1.
+    /// Returns the delay before an attempt. Attempts count from 1.
     pub(crate) fn wait(&self, attempt: u32) -> Duration {
         let doubled = self.first.saturating_mul(1 << attempt.saturating_sub(1).min(30));
         let wait = doubled.min(self.longest);

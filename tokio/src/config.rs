@@ -17,7 +17,7 @@ use crate::credentials::Credentials;
 use crate::error::ConnectError;
 use crate::profile::{ErrorClass, Profile, Server};
 
-/// The configuration of a [`Client`](crate::Client): a builder.
+/// Configures and connects a [`Client`](crate::Client).
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -32,7 +32,7 @@ use crate::profile::{ErrorClass, Profile, Server};
 /// # }
 /// ```
 #[derive(Clone)]
-#[must_use = "`connect` makes a client of it"]
+#[must_use = "a configuration does nothing until `connect` is called"]
 pub struct Config {
     pub(crate) addresses: Vec<Address>,
     pub(crate) connector: Option<Connector>,
@@ -62,35 +62,37 @@ pub struct Config {
     pub(crate) websocket_headers: Vec<(String, String)>,
 }
 
-/// What happens to messages when it is not known whether the broker has received them, because the
-/// connection was lost before their receipts came. Messages of which no byte was written are always sent
-/// again.
+/// Selects whether a message is resent when the connection was lost before its receipt arrived.
+///
+/// A message that waits for a receipt and of which no byte was written is always sent in the next session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Resend {
-    /// The sender gets [`SendError::Unknown`](crate::SendError::Unknown) and decides.
+    /// The message is not resent. The sender gets [`SendError::Unknown`](crate::SendError::Unknown).
     #[default]
     Never,
-    /// They are sent again when the client has reconnected, so the broker can get them twice.
+    /// The message is resent after the reconnect, so the broker may receive it twice.
     ///
-    /// A message that may itself have ended the session is not sent again, because it would end every session.
-    /// Its sender gets `Unknown`. This happens after an ERROR that may be about it, and after ten lost sessions
-    /// in which it was the oldest pending message.
+    /// The sender still gets `Unknown` if the message itself may be what ends the sessions: after a refusal
+    /// that may be about it, after an [unrecognized](ErrorClass::Unrecognized) ERROR when it has been
+    /// resent before, and after ten lost sessions in which it was the oldest pending request.
     AtLeastOnce,
 }
 
-/// The client asks it at each attempt to connect.
+/// A callback that the client runs for each connection attempt.
 type Source<T> = Arc<dyn Fn() -> BoxFuture<Result<T, String>> + Send + Sync>;
 type Connector = Arc<dyn Fn(Address) -> BoxFuture<io::Result<Box<dyn Socket>>> + Send + Sync>;
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// A stream of bytes to a broker.
+/// A byte stream to a broker.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 impl Config {
-    /// The configuration for a broker: all versions, no heart-beats, and reconnecting for ever.
-    /// [`Config::recommended`] has better defaults for a service.
+    /// Creates a configuration that offers all STOMP versions, requests no heart-beats and reconnects
+    /// without limit.
+    ///
+    /// [`Config::recommended`] has better defaults for a long-running service.
     pub fn new(address: Address) -> Self {
         Self {
             addresses: vec![address],
@@ -122,8 +124,10 @@ impl Config {
         }
     }
 
-    /// The configuration for a service: [`Config::new`] with heart-beats every 10 s, a
-    /// [`receipt_timeout`](Self::receipt_timeout) of 30 s, and [`wait_for_broker`](Self::wait_for_broker).
+    /// Creates a configuration for a long-running service.
+    ///
+    /// It is [`Config::new`] with heart-beats every 10 s, a [`receipt_timeout`](Self::receipt_timeout) of
+    /// 30 s, and [`wait_for_broker`](Self::wait_for_broker).
     pub fn recommended(address: Address) -> Self {
         Self::new(address)
             .heart_beat(HeartBeat::every(Duration::from_secs(10)))
@@ -131,9 +135,11 @@ impl Config {
             .wait_for_broker(true)
     }
 
-    /// Whether [`connect`](Self::connect) tries again until the broker is up, as the [`Backoff`] says. It still
-    /// fails if waiting cannot help: after a refused login or certificate, or an answer that is not STOMP.
+    /// Sets whether [`connect`](Self::connect) retries, with the [`Backoff`], until the broker is up.
     /// Default: `false`.
+    ///
+    /// It retries after network errors, [outages and temporary refusals](ErrorClass). It still fails if
+    /// waiting cannot help: after a refused login or certificate, or a response that is not STOMP.
     pub fn wait_for_broker(mut self, waits: bool) -> Self {
         self.waits_for_broker = waits;
         self
@@ -186,14 +192,16 @@ impl Config {
         self
     }
 
-    /// Adds another broker. They are tried in turn.
+    /// Adds a failover address. The client tries its addresses in turn.
     pub fn or(mut self, address: Address) -> Self {
         self.addresses.push(address);
         self
     }
 
-    /// Where the credentials come from, in place of those in the address. It is asked for each attempt to
-    /// connect, because tokens expire. An error is that of the attempt.
+    /// Sets a function that supplies the credentials, in place of those in the URL.
+    ///
+    /// It is called for each connection attempt, so it can refresh a token. An error fails the attempt with
+    /// [`ConnectError::Credentials`].
     pub fn credentials<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -209,8 +217,10 @@ impl Config {
         self
     }
 
-    /// Where further headers of CONNECT come from, such as `Authorization` with a token that expires. The client
-    /// asks at each attempt to connect. An error ends the attempt with [`ConnectError::Credentials`].
+    /// Sets a function that supplies additional CONNECT headers, such as `Authorization`.
+    ///
+    /// It is called for each connection attempt, so it can refresh a token. An error fails the attempt with
+    /// [`ConnectError::Credentials`].
     pub fn headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -241,85 +251,97 @@ impl Config {
         self
     }
 
-    /// Which deviations from STOMP the client accepts. Default: [`Leniency::LENIENT`].
+    /// Sets which deviations from the specification the client accepts. Default: [`Leniency::LENIENT`].
     pub fn leniency(mut self, leniency: Leniency) -> Self {
         self.leniency = leniency;
         self
     }
 
-    /// The versions to offer. Default: all.
+    /// Sets the STOMP versions to offer. Default: 1.0, 1.1 and 1.2.
     pub fn versions(mut self, versions: impl Into<VersionSet>) -> Self {
         self.versions = versions.into();
         self
     }
 
-    /// The heart-beats to offer. Default: none. Without them a broker that has vanished is noticed only when
-    /// something is sent.
+    /// Sets the heart-beat intervals to offer. Default: none.
+    ///
+    /// Without heart-beats, an idle client takes minutes to notice that its broker has vanished.
     pub fn heart_beat(mut self, heart_beat: HeartBeat) -> Self {
         self.heart_beat = heart_beat;
         self
     }
 
-    /// How early the client sends heart-beats, and how late those of the broker may come.
+    /// Sets how early the client sends its heart-beats, and how late the broker's may arrive. Default:
+    /// [`HeartBeatTiming::default`].
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
         self.heart_beat_timing = timing;
         self
     }
 
-    /// The time to reach the broker, and again for its answer. Default: 10 s.
+    /// Sets the timeout for opening a connection and, separately, for the response to CONNECT. Default: 10
+    /// s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// The time for each call, such as `send`, `subscribe` or `commit`. It counts from the call, also while there
-    /// is no connection. A request that still waits in the client after this time is never sent. Default: no limit.
+    /// Sets the timeout for each call, such as `send`, `subscribe` or `commit`. Default: none.
+    ///
+    /// It starts with the call and also runs while there is no connection. A request that times out before
+    /// it is queued on a connection is never sent.
     pub fn receipt_timeout(mut self, timeout: Duration) -> Self {
         self.receipt_timeout = Some(timeout);
         self
     }
 
-    /// How many messages can be sent and not confirmed. Further calls wait. Default: 1,000; at least 1.
+    /// Sets how many messages can wait for their receipts at a time. Further sends wait for a free slot.
+    /// Default: 1,000; at least 1.
     pub fn max_pending(mut self, max: usize) -> Self {
         self.max_pending = max.max(1);
         self
     }
 
-    /// Which messages are sent again after the connection was lost. Default: [`Resend::Never`].
+    /// Sets whether unconfirmed messages are resent after a lost connection. Default: [`Resend::Never`].
     pub fn resend(mut self, resend: Resend) -> Self {
         self.resend = resend;
         self
     }
 
-    /// Where the replies to [`Client::request`](crate::Client::request) go. No other client may read it.
-    /// Default: `/temp-queue/` and a random name, which RabbitMQ, ActiveMQ and `stomp-broker` understand.
+    /// Sets the destination for replies to [`Client::request`](crate::Client::request). No other client may
+    /// consume from it.
+    ///
+    /// Default: a random name under `/temp-queue/`, which RabbitMQ, ActiveMQ and `stomp-broker` support.
     pub fn reply_queue(mut self, destination: impl Into<String>) -> Self {
         self.reply_queue = Some(destination.into());
         self
     }
 
-    /// How the client reconnects.
+    /// Sets the delays between connection attempts, and when to give up. Default: [`Backoff::default`].
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = backoff;
         self
     }
 
-    /// The limits of memory. Default: [`Limits::CLIENT`].
+    /// Sets the size limits of frames and buffers, and the timeouts of DISCONNECT. Default:
+    /// [`Limits::CLIENT`].
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// The certificates to trust and to show, for `stomps://` and `wss://`. Default: those that the platform
-    /// trusts, read once for the process, and none to show.
+    /// Sets the rustls configuration for `stomps://` and `wss://`.
+    ///
+    /// Default: the platform's root certificates, loaded once per process, and no client certificate.
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, config: Arc<tokio_rustls::rustls::ClientConfig>) -> Self {
         self.tls = Some(config);
         self
     }
 
-    /// Opens each connection with this function in place of TCP: through a proxy, a tunnel or a Unix socket.
-    /// The client puts TLS and WebSocket on top of the stream if the address asks for them.
+    /// Sets a function that opens each connection in place of TCP, for example through a proxy or a Unix
+    /// socket.
+    ///
+    /// The client adds TLS and WebSocket on top of the stream if the URL's scheme calls for them.
     pub fn connector<F, R, S>(mut self, open: F) -> Self
     where
         F: Fn(Address) -> R + Send + Sync + 'static,
@@ -337,7 +359,7 @@ impl Config {
         self.receipts.unwrap_or(self.server.sends_receipts())
     }
 
-    /// What one session with a broker needs.
+    /// Builds the protocol configuration for one connection, with fresh credentials and headers.
     pub(crate) async fn session(&self, address: &Address) -> Result<ClientConfig, ConnectError> {
         let credentials = match &self.credentials {
             Some(source) => Some(source().await.map_err(ConnectError::Credentials)?),

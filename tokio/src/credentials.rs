@@ -1,8 +1,8 @@
-//! The user and the passcode of a login.
+//! The login and passcode of CONNECT.
 
 use core::fmt;
 
-/// The user and the passcode of a login.
+/// A user name and password for the `login` and `passcode` headers. `Debug` shows neither.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     pub(crate) login: String,
@@ -10,7 +10,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// A user and a passcode.
+    /// Creates credentials from a user name and a password.
     pub fn new(login: impl Into<String>, passcode: impl Into<String>) -> Self {
         Self { login: login.into(), passcode: passcode.into() }
     }

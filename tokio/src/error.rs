@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! The error types of the client.
 
 use core::fmt;
 use std::io;
@@ -6,117 +6,120 @@ use std::sync::Arc;
 
 use stomp_proto::{CloseReason, Frame, RequestError};
 
-/// Why an attempt to connect has failed.
+/// The error returned when a connection attempt fails.
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The broker cannot be reached, or TLS or WebSocket has failed. The text names the broker.
+    /// The broker is unreachable, or the TLS or WebSocket handshake failed. The message includes the
+    /// address.
     Io(io::Error),
-    /// CONNECTED has not come in time.
+    /// The connection or the CONNECTED frame took longer than
+    /// [`connect_timeout`](crate::Config::connect_timeout).
     TimedOut,
-    /// The broker has answered with ERROR or has ended the connection, or it does not speak STOMP.
+    /// The broker responded with ERROR, closed the connection, or does not speak STOMP.
     Refused(CloseReason),
-    /// The configuration makes no valid CONNECT.
+    /// The configuration does not produce a valid CONNECT frame.
     Config(RequestError),
-    /// There are no credentials, for the reason that their source gives.
+    /// A function that supplies credentials or headers returned this error.
     Credentials(String),
-    /// The client was told to disconnect.
+    /// The application disconnected the client before a session started.
     Disconnected,
 }
 
-/// Why a client has or had no session: the [`last_error`](crate::State::last_error) of its state.
+/// A failed connection attempt or a lost session. See [`State::last_error`](crate::State::last_error).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Failure {
-    /// An attempt to connect has failed.
+    /// A connection attempt failed.
     #[non_exhaustive]
     Connect {
         /// The address of the broker, without credentials.
         address: String,
-        /// Why.
+        /// The reason the attempt failed.
         error: Arc<ConnectError>,
     },
-    /// A session has ended.
+    /// An established session ended.
     #[non_exhaustive]
     Session {
         /// The address of the broker, without credentials.
         address: String,
-        /// How it ended. After an ERROR it has the whole frame.
+        /// The reason the session ended, including the ERROR frame if there was one.
         reason: CloseReason,
-        /// Why the connection was lost, if that is the reason.
+        /// The I/O error that ended the connection, if any.
         io: Option<Arc<io::Error>>,
     },
 }
 
-/// Why a subscription gets no more messages: the result of
+/// The reason a subscription receives no more messages. See
 /// [`Subscription::end_reason`](crate::Subscription::end_reason).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EndReason {
-    /// The client has disconnected or has given up.
+    /// The client disconnected or gave up reconnecting.
     Closed,
-    /// The application has called [`drain`](crate::Subscription::drain).
+    /// The application called [`drain`](crate::Subscription::drain).
     Drained,
-    /// Too many messages waited for the application, so the client has unsubscribed.
+    /// The client unsubscribed because too many unread messages were buffered.
     Overflow {
-        /// The [limit](crate::Subscribe::max_parked_len), in bytes.
+        /// The [limit](crate::Subscribe::max_parked_len) that was exceeded, in bytes.
         max_parked_len: usize,
     },
-    /// After a reconnect the broker has refused the subscription with an ERROR.
+    /// The broker refused the subscription when the client resubscribed after a reconnect.
     Rejected {
-        /// The `message` header of the ERROR.
+        /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
-        /// The body of the ERROR, which explains it.
+        /// The body of the ERROR frame.
         explanation: String,
     },
-    /// After a reconnect the client could not subscribe again. For example, the STOMP version of the new
-    /// session cannot carry a header.
+    /// The client could not resubscribe after a reconnect, for example because the new session's STOMP
+    /// version cannot encode one of the headers.
+    #[doc(alias = "resubscribe")]
     NotRenewed,
 }
 
-/// Why a message was not confirmed.
+/// The error returned when the broker did not confirm a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SendError {
-    /// The broker has refused the message with an ERROR.
+    /// The broker refused the message with an ERROR frame.
     Rejected {
-        /// The `message` header of the ERROR.
+        /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
-        /// The body of the ERROR, which explains it.
+        /// The body of the ERROR frame.
         explanation: String,
     },
-    /// The connection was lost before the receipt came, and it is not known whether the broker has
-    /// processed the message.
+    /// The session ended before the receipt arrived. The broker may or may not have processed the message.
     Unknown {
-        /// Whether the broker has received it: it has confirmed a later one.
+        /// Whether the message is known to have reached the broker, because a later frame was confirmed.
         received: bool,
     },
-    /// The receipt has not come in time. The broker may still process the message.
+    /// No receipt arrived within [`receipt_timeout`](crate::Config::receipt_timeout). The broker may still
+    /// process the message.
     TimedOut,
-    /// The message was not sent: a header or the state of the client forbids it.
+    /// The message was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
-    /// The message was not sent: the client has disconnected or has given up.
+    /// The message was not sent, because the client disconnected or gave up reconnecting.
     Closed,
-    /// The message was not sent: it has [expired](crate::Send::expires) while it waited in the client.
+    /// The message was not sent, because it [expired](crate::Send::expires) while it waited in the client.
     Expired,
 }
 
-/// Why a request other than a message was not carried out.
+/// The error returned by calls such as `subscribe`, `ack`, `commit` and `request`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// The broker has refused it with an ERROR. The [`last_error`](crate::State::last_error) of the client has
-    /// the body of the ERROR too.
+    /// The broker refused the request with an ERROR frame. [`State::last_error`](crate::State::last_error)
+    /// has the whole frame.
     Rejected {
-        /// The `message` header of the ERROR.
+        /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
     },
-    /// The connection was lost, and with it the message or transaction of the request.
+    /// The session, subscription or transaction that the request belongs to has ended.
     ConnectionLost,
-    /// The receipt or the reply has not come in time.
+    /// The receipt or reply did not arrive within the call's timeout.
     TimedOut,
-    /// It was not sent: a header or the state of the client forbids it.
+    /// The request was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
-    /// The client has disconnected or has given up.
+    /// The client disconnected or gave up reconnecting.
     Closed,
 }
 
@@ -141,7 +144,7 @@ impl From<SendError> for Error {
     }
 }
 
-/// This is what a `main` prints when it returns the error.
+/// Written for people to read, because `main` prints this form when it returns the error.
 impl fmt::Debug for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -160,11 +163,11 @@ impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io(error) => write!(f, "cannot reach the broker: {error}"),
-            Self::TimedOut => f.write_str("broker did not answer in time"),
-            Self::Refused(reason) => write!(f, "no session: {reason}"),
+            Self::TimedOut => f.write_str("broker did not answer in time (`connect_timeout`)"),
+            Self::Refused(reason) => write!(f, "STOMP handshake failed: {reason}"),
             Self::Config(error) => write!(f, "invalid configuration: {error}"),
-            Self::Credentials(error) => write!(f, "no credentials: {error}"),
-            Self::Disconnected => f.write_str("disconnected by the application"),
+            Self::Credentials(error) => write!(f, "cannot obtain credentials: {error}"),
+            Self::Disconnected => f.write_str("client was disconnected by the application"),
         }
     }
 }
@@ -180,7 +183,9 @@ impl fmt::Display for SendError {
             Self::Unknown { received: false } => {
                 f.write_str("connection lost before the message was confirmed")
             }
-            Self::TimedOut => f.write_str("broker did not confirm the message in time"),
+            Self::TimedOut => {
+                f.write_str("broker did not confirm the message in time (`receipt_timeout`)")
+            }
             Self::Refused(error) => write!(f, "message was not sent: {error}"),
             Self::Closed => f.write_str("message was not sent: client is closed"),
         }
@@ -192,7 +197,9 @@ impl fmt::Display for Error {
         match self {
             Self::Rejected { message } => write!(f, "broker refused the request: {message:?}"),
             Self::ConnectionLost => f.write_str("connection lost"),
-            Self::TimedOut => f.write_str("request was not answered in time"),
+            Self::TimedOut => f.write_str(
+                "request was not answered in time (`receipt_timeout` or `Request::timeout`)",
+            ),
             Self::Refused(error) => write!(f, "request was not sent: {error}"),
             Self::Closed => f.write_str("client is closed"),
         }
@@ -202,7 +209,7 @@ impl fmt::Display for Error {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // It names the broker itself.
+            // An I/O error already includes the address.
             Self::Connect { error, .. } if matches!(**error, ConnectError::Io(_)) => error.fmt(f),
             Self::Connect { address, error } => write!(f, "{address}: {error}"),
             Self::Session { address, reason, io: None } => write!(f, "{address}: {reason}"),
@@ -226,7 +233,7 @@ impl fmt::Display for EndReason {
             Self::Rejected { message, explanation } => {
                 refusal(f, "subscription", message, explanation)
             }
-            Self::NotRenewed => f.write_str("subscription could not be made in the new session"),
+            Self::NotRenewed => f.write_str("client could not resubscribe after a reconnect"),
         }
     }
 }
@@ -247,20 +254,20 @@ fn refusal(
     if line.is_empty() || line == message { Ok(()) } else { write!(f, ": {line:?}") }
 }
 
-/// Puts words in front of an error. It keeps its kind, and the original becomes the source.
-pub(crate) fn explain(words: impl fmt::Display, source: io::Error) -> io::Error {
-    io::Error::new(source.kind(), Explained { words: words.to_string(), source })
+/// Prefixes an error with context. The kind is kept, and the original error becomes the source.
+pub(crate) fn explain(context: impl fmt::Display, source: io::Error) -> io::Error {
+    io::Error::new(source.kind(), Explained { context: context.to_string(), source })
 }
 
 #[derive(Debug)]
 struct Explained {
-    words: String,
+    context: String,
     source: io::Error,
 }
 
 impl fmt::Display for Explained {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.words, self.source)
+        write!(f, "{}: {}", self.context, self.source)
     }
 }
 

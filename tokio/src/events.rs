@@ -1,4 +1,4 @@
-//! What happens to the connection.
+//! The connection's state and events, as the application sees them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use tokio::time::Instant;
 use crate::error::{ConnectError, Failure};
 use crate::profile::Profile;
 
-/// The state of a client: the result of [`Client::state`](crate::Client::state).
+/// A snapshot of a client's connection, returned by [`Client::state`](crate::Client::state).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct State {
-    /// Whether there is a session.
+    /// Whether the client is connecting, connected or closed.
     pub status: Status,
-    /// When the status has changed.
+    /// The time at which the status last changed.
     pub since: Instant,
-    /// How many sessions have begun.
+    /// The number of sessions started so far. Each reconnect adds one.
     pub sessions: u64,
-    /// Why the last session or attempt has failed. It stays when the next session begins.
+    /// The most recent failed attempt or lost session. A successful reconnect does not clear it.
     pub last_error: Option<Failure>,
     /// The server profile of the latest session, or [`Profile::Generic`] before the first.
     pub profile: Profile,
@@ -27,26 +27,26 @@ pub struct State {
     pub connected_frame: Option<Frame>,
 }
 
-/// Whether a client has a session.
+/// Indicates whether a client is connecting, connected or closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// The client connects, or waits for its next attempt.
+    /// The client is connecting, or waiting for its next attempt.
     Connecting,
-    /// There is a session.
+    /// A session is established.
     #[non_exhaustive]
     Connected {
         /// The address of the broker, without credentials.
         address: String,
-        /// The version of the session.
+        /// The negotiated STOMP version.
         version: Version,
     },
-    /// The client has disconnected or has given up.
+    /// The client disconnected or gave up reconnecting.
     Closed,
 }
 
 impl State {
-    /// Whether there is a session.
+    /// Returns `true` if a session is established.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         matches!(self.status, Status::Connected { .. })
@@ -59,29 +59,29 @@ impl State {
     }
 }
 
-/// What happens to the connection of a client: the items of [`Client::events`](crate::Client::events).
+/// A change of a client's connection, received from [`Client::events`](crate::Client::events).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ConnectionEvent {
-    /// A session has begun. Subscriptions continue in it.
+    /// A session started. The client restores its subscriptions in it.
     Connected {
         /// The address of the broker, without credentials.
         address: String,
-        /// The version of the session.
+        /// The negotiated STOMP version.
         version: Version,
     },
-    /// The session has ended; the client reconnects, unless it was told to disconnect.
+    /// The session ended. The client reconnects unless the application is disconnecting it.
     Disconnected {
-        /// How it ended.
+        /// A description of why the session ended.
         reason: String,
     },
-    /// An attempt to connect has failed.
+    /// A connection attempt failed.
     ConnectFailed {
-        /// How often in a row.
+        /// The number of consecutive failed attempts, starting at 1.
         attempt: u32,
-        /// Why.
+        /// The reason the attempt failed.
         error: Arc<ConnectError>,
     },
-    /// The client has given up, or has disconnected. Nothing more happens.
+    /// The client disconnected or gave up reconnecting. This is the last event.
     Closed,
 }

@@ -47,10 +47,10 @@ use crate::config::Config;
 use crate::error::{ConnectError, explain};
 use crate::profile::{ErrorClass, Server};
 
-/// The time to write the `close_notify` of TLS or the Close of WebSocket.
+/// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Spawns the task. Returns what the handles need to reach it.
+/// Spawns the task, and returns the state that it shares with the handles.
 pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
     let (commands, receiver) = mpsc::unbounded_channel();
     let (reporter, readers) = (Reporter::new(first), Arc::new(Notify::new()));
@@ -69,7 +69,7 @@ pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
 
 async fn run(mut pump: Pump, config: Config) {
     let addresses = u32::try_from(config.addresses.len()).unwrap_or(u32::MAX);
-    // Attempts that have failed in a row, and waits since the last session that was of use.
+    // Consecutive failed attempts, and delays since the last useful session.
     let (mut failed, mut waits) = (0_u32, 0_u32);
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
@@ -86,10 +86,10 @@ async fn run(mut pump: Pump, config: Config) {
             Ok(Ended { was_useful: true }) => waits = 0,
             Ok(Ended { was_useful: false }) => {}
             Err(error) => {
-                let goes_on =
+                let keeps_waiting =
                     config.waits_for_broker && !gives_up && is_transient(&error, &config.server);
                 let reporter = &mut pump.session.reporter;
-                if let Some(first) = reporter.first.take_if(|_| has_tried_all && !goes_on) {
+                if let Some(first) = reporter.first.take_if(|_| has_tried_all && !keeps_waiting) {
                     return drop(first.send(Err(error)));
                 }
                 reporter.attempt_failed(failed, error);
@@ -111,9 +111,10 @@ async fn run(mut pump: Pump, config: Config) {
     }
 }
 
-/// There was a session.
+/// A session that was established and has ended.
 struct Ended {
-    /// It has brought a receipt or a message, or it has lasted long.
+    /// Whether the broker delivered, confirmed or rejected something, or the session lasted long. This
+    /// resets the back-off.
     was_useful: bool,
 }
 
@@ -168,7 +169,7 @@ async fn run_connection(
     let result = match (&pump.session.live, reason, io) {
         (Some(live), reason, io) => {
             let was_useful = live.was_useful || start.elapsed() >= config.backoff.longest;
-            // Before the calls get their errors, so that their callers find the cause in the state.
+            // Update the state first, so that a caller who gets an error finds its cause there.
             if reason != CloseReason::Disconnected {
                 pump.session.reporter.session_failed(&reason, io);
             }
@@ -188,7 +189,7 @@ async fn run_connection(
     result
 }
 
-/// Whether a broker that is starting or stopping can cause this error.
+/// Returns whether a later attempt may succeed with the same configuration.
 fn is_transient(error: &ConnectError, server: &Server) -> bool {
     match error {
         ConnectError::Io(error) => !matches!(

@@ -1,4 +1,4 @@
-//! Tells the application about the connection: by the state, by events, and in the log.
+//! Reports changes of the connection through the state, the event channel and the log.
 
 use std::io;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::error::{ConnectError, Failure};
 use crate::events::{ConnectionEvent, State, Status};
 use crate::profile::Profile;
 
-/// How many events wait for a receiver that is slow.
+/// The number of events buffered for a slow receiver.
 const EVENTS: usize = 64;
 
-/// Gives `Config::connect` its result.
+/// Delivers the result of `Config::connect`.
 pub(crate) type First = oneshot::Sender<Result<(), ConnectError>>;
 
 pub(super) struct Reporter {
@@ -89,7 +89,7 @@ impl Reporter {
     }
 }
 
-/// The client ends, or its runtime does.
+/// Reports `Closed` on drop, so that it is also reported when the runtime shuts down.
 impl Drop for Reporter {
     fn drop(&mut self) {
         self.state

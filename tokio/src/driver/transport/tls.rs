@@ -1,4 +1,4 @@
-//! TLS, by rustls.
+//! The TLS handshake, using rustls.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -28,15 +28,15 @@ pub(super) async fn encrypt(
         Ok(socket) => return Ok(Box::new(socket)),
         Err(error) => error,
     };
-    let words = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+    let context = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => "no TLS at this port",
         Some(_) => "TLS handshake failed",
-        None => "closed during the TLS handshake; perhaps there is no TLS at this port",
+        None => "connection closed during the TLS handshake; perhaps there is no TLS at this port",
     };
-    Err(explain(words, error))
+    Err(explain(context, error))
 }
 
-/// Trusts the certificates that the platform trusts. It reads files, so it blocks.
+/// Builds a configuration with the platform's root certificates. It blocks while it reads them.
 fn platform() -> io::Result<Arc<ClientConfig>> {
     let provider = CryptoProvider::get_default().cloned();
     #[cfg(feature = "tls")]
@@ -48,7 +48,7 @@ fn platform() -> io::Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     let (added, _) = roots.add_parsable_certificates(found.certs);
     if let (0, Some(error)) = (added, found.errors.into_iter().next()) {
-        return Err(explain("cannot read the certificates of the platform", invalid(error)));
+        return Err(explain("cannot read the platform's root certificates", invalid(error)));
     }
     let builder = ClientConfig::builder_with_provider(provider);
     let builder = builder.with_safe_default_protocol_versions().map_err(invalid)?;
