@@ -113,7 +113,7 @@ pub enum Error {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
     },
-    /// The session, subscription or transaction that the request belongs to has ended.
+    /// The connection was lost, and with it the message or transaction that the request refers to.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.
     TimedOut,
@@ -121,6 +121,9 @@ pub enum Error {
     Refused(RequestError),
     /// The client disconnected or gave up reconnecting.
     Closed,
+    /// The acknowledgement was not sent, because it cannot take effect: the message's subscription has ended,
+    /// or the message was already settled in another way.
+    Stale,
 }
 
 impl SendError {
@@ -197,6 +200,7 @@ impl fmt::Display for Error {
         match self {
             Self::Rejected { message } => write!(f, "broker refused the request: {message:?}"),
             Self::ConnectionLost => f.write_str("connection lost"),
+            Self::Stale => f.write_str("message is already settled, or its subscription has ended"),
             Self::TimedOut => f.write_str(
                 "request was not answered in time (`receipt_timeout` or `Request::timeout`)",
             ),

@@ -139,6 +139,11 @@ impl Server {
             && headers.iter().any(|(name, _)| name == "activemq.subscriptionName")
     }
 
+    /// Returns whether a NACK in `client` mode also covers the earlier messages of its subscription.
+    pub(crate) fn nack_is_cumulative(&self) -> bool {
+        self.broker() != Profile::ActiveMq
+    }
+
     /// Returns how long the broker tolerates an idle client that has negotiated no heart-beats.
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
         (self.broker() == Profile::Artemis).then_some(Duration::from_secs(60))
