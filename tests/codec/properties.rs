@@ -12,6 +12,7 @@ use proptest::sample::select;
 use proptest::test_runner::Config;
 
 pub(crate) fn cases(cases: u32) -> Config {
+    let cases = stomp_test::quick_or_full(cases.div_ceil(10), cases);
     Config { cases, failure_persistence: None, ..Config::default() }
 }
 

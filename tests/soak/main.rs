@@ -36,7 +36,7 @@ const EACH: isize = 16;
 #[test]
 fn a_day_passes_without_memory_growth_or_leaks() {
     let pairs = std::env::var("STOMP_LIFE_PAIRS").ok().and_then(|pairs| pairs.parse().ok());
-    let pairs = pairs.unwrap_or(PAIRS);
+    let pairs = pairs.unwrap_or(stomp_test::quick_or_full(PAIRS / 10, PAIRS));
     let (mut live, mut world) = held(|| World::new(pairs));
     live += held(|| world.run_until(HOUR)).0;
     let first = live;

@@ -1,6 +1,7 @@
 //! `stomps://`: the same over TLS, and certificates that are not trusted.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
+#![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 
 #[expect(dead_code, reason = "other tests use more of it")]
 mod support;

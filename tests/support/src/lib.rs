@@ -49,6 +49,11 @@ pub const PRESETS: [Dialect; 3] = [Dialect::SPEC, Dialect::LENIENT, Dialect::KUB
 /// No events, or no frames.
 pub const NOTHING: [&str; 0] = [];
 
+/// Selects the size of a long test: `full` if `STOMP_TEST_FULL` is set, as it is in CI, and `quick` otherwise.
+pub fn quick_or_full<T>(quick: T, full: T) -> T {
+    if std::env::var_os("STOMP_TEST_FULL").is_some() { full } else { quick }
+}
+
 pub const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
