@@ -201,9 +201,11 @@ impl From<DestinationError> for PlanError {
 impl fmt::Display for DestinationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Blank => f.write_str("blank destination"),
-            Self::Invalid { kind, rest } => write!(f, "{rest:?} is no {kind} destination"),
-            Self::Unknown(destination) => write!(f, "{destination:?} is no destination"),
+            Self::Blank => f.write_str("the destination is empty"),
+            Self::Invalid { kind, rest } => write!(f, "{rest:?} is not a valid {kind} destination"),
+            Self::Unknown(destination) => {
+                write!(f, "{destination:?} does not start with a known prefix such as /queue/")
+            }
         }
     }
 }
@@ -214,24 +216,38 @@ impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Destination(error) => error.fmt(f),
-            Self::MissingDestination(command) => write!(f, "{command} without destination"),
+            Self::MissingDestination(command) => write!(f, "{command} has no destination header"),
             Self::TempQueue { command, destination } => {
-                write!(f, "{command} with the temporary queue {destination:?} for a destination")
+                write!(
+                    f,
+                    "{command} cannot use the temporary queue {destination:?} as its destination"
+                )
             }
             Self::OutsideOriginal(destination) => {
-                write!(f, "{destination:?} is no destination of the original scheme")
+                write!(f, "{destination:?} is not a valid destination in Scheme::Original")
             }
-            Self::MessageIdOnSend => f.write_str("SEND with a message-id"),
-            Self::MissingId => f.write_str("durable subscription without id"),
-            Self::InvalidValue { name } => write!(f, "invalid {name}"),
-            Self::Duplicate(tag) => write!(f, "subscription with {} exists", tag.origin()),
-            Self::UnknownSubscription(tag) => write!(f, "no subscription with {}", tag.origin()),
-            Self::MissingIdAndDestination => f.write_str("UNSUBSCRIBE without id and destination"),
-            Self::UnsubscribeTempQueue => f.write_str("UNSUBSCRIBE of a temporary queue"),
+            Self::MessageIdOnSend => f.write_str("SEND must not have a message-id header"),
+            Self::MissingId => f.write_str("a durable subscription requires an id header"),
+            Self::InvalidValue { name } => write!(f, "the {name} header has an invalid value"),
+            Self::Duplicate(tag) => write!(f, "subscription with {} already exists", tag.origin()),
+            Self::UnknownSubscription(tag) => {
+                write!(f, "there is no subscription with {}", tag.origin())
+            }
+            Self::MissingIdAndDestination => {
+                f.write_str("UNSUBSCRIBE requires an id or destination header")
+            }
+            Self::UnsubscribeTempQueue => f.write_str("UNSUBSCRIBE cannot end a temporary queue"),
             Self::Cancelled(tag) => {
-                write!(f, "subscription with {} was ended by the broker", tag.origin())
+                write!(f, "subscription with {} was cancelled by the broker", tag.origin())
             }
-            Self::LimitExceeded { kind, max } => write!(f, "more than {max} {kind}"),
+            Self::LimitExceeded { kind, max } => {
+                let setting = match kind {
+                    PlannerLimit::Queues => "max_queues",
+                    PlannerLimit::Subscriptions => "max_subscriptions",
+                    PlannerLimit::TempQueues => "max_temp_queues",
+                };
+                write!(f, "limit exceeded: more than {max} {kind} (PlannerConfig::{setting})")
+            }
         }
     }
 }

@@ -55,34 +55,44 @@ fn display_describes_each_error() {
     let id = || ConsumerTag::of_id("9");
     let invalid = DestinationError::Invalid { kind: Kind::ReplyQueue, rest: "/".into() };
     let temp_queue = PlanError::TempQueue { command, destination: "/temp-queue/X".into() };
-    for (error, says) in [
-        (DestinationError::Blank.into(), "blank destination"),
-        (invalid.into(), "\"/\" is no reply_queue destination"),
-        (DestinationError::Unknown("/x".into()).into(), "\"/x\" is no destination"),
-        (PlanError::MissingDestination(command), "SUBSCRIBE without destination"),
-        (temp_queue, "SUBSCRIBE with the temporary queue \"/temp-queue/X\" for a destination"),
+    for (error, expected) in [
+        (DestinationError::Blank.into(), "the destination is empty"),
+        (invalid.into(), "\"/\" is not a valid reply_queue destination"),
+        (
+            DestinationError::Unknown("/x".into()).into(),
+            "\"/x\" does not start with a known prefix such as /queue/",
+        ),
+        (PlanError::MissingDestination(command), "SUBSCRIBE has no destination header"),
+        (
+            temp_queue,
+            "SUBSCRIBE cannot use the temporary queue \"/temp-queue/X\" as its destination",
+        ),
         (
             PlanError::OutsideOriginal("/x".into()),
-            "\"/x\" is no destination of the original scheme",
+            "\"/x\" is not a valid destination in Scheme::Original",
         ),
-        (PlanError::MessageIdOnSend, "SEND with a message-id"),
-        (PlanError::MissingId, "durable subscription without id"),
-        (PlanError::InvalidValue { name: "ack" }, "invalid ack"),
-        (PlanError::Duplicate(id()), "subscription with id='9' exists"),
-        (PlanError::UnknownSubscription(id()), "no subscription with id='9'"),
-        (PlanError::MissingIdAndDestination, "UNSUBSCRIBE without id and destination"),
-        (PlanError::UnsubscribeTempQueue, "UNSUBSCRIBE of a temporary queue"),
-        (PlanError::Cancelled(id()), "subscription with id='9' was ended by the broker"),
+        (PlanError::MessageIdOnSend, "SEND must not have a message-id header"),
+        (PlanError::MissingId, "a durable subscription requires an id header"),
+        (PlanError::InvalidValue { name: "ack" }, "the ack header has an invalid value"),
+        (PlanError::Duplicate(id()), "subscription with id='9' already exists"),
+        (PlanError::UnknownSubscription(id()), "there is no subscription with id='9'"),
+        (PlanError::MissingIdAndDestination, "UNSUBSCRIBE requires an id or destination header"),
+        (PlanError::UnsubscribeTempQueue, "UNSUBSCRIBE cannot end a temporary queue"),
+        (PlanError::Cancelled(id()), "subscription with id='9' was cancelled by the broker"),
         (
             PlanError::LimitExceeded { kind: PlannerLimit::Queues, max: 2 },
-            "more than 2 queues of a session",
+            "limit exceeded: more than 2 queues of a session (PlannerConfig::max_queues)",
         ),
         (
             PlanError::LimitExceeded { kind: PlannerLimit::Subscriptions, max: 2 },
-            "more than 2 subscriptions",
+            "limit exceeded: more than 2 subscriptions (PlannerConfig::max_subscriptions)",
+        ),
+        (
+            PlanError::LimitExceeded { kind: PlannerLimit::TempQueues, max: 2 },
+            "limit exceeded: more than 2 temporary queues (PlannerConfig::max_temp_queues)",
         ),
     ] {
-        assert_eq!(error.to_string(), says);
+        assert_eq!(error.to_string(), expected);
     }
 }
 
