@@ -1,4 +1,4 @@
-//! `data/clauses.tsv` names tests that exist, and tests cite clauses that it has.
+//! Checks the references between `data/clauses.tsv` and the tests, in both directions.
 //! `data/README.md` documents the format.
 
 #![cfg(test)]
@@ -24,7 +24,7 @@ fn table() -> HashMap<String, Vec<String>> {
         let [id, versions, _, _, _, _, tests] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{place}: not seven columns with tabs between them");
         };
-        assert!(parts(id).is_some(), "{place}: {id:?} is no id like HB-007");
+        assert!(parts(id).is_some(), "{place}: {id:?} is not an id like HB-007");
         let tests = tests.split(", ").map(str::to_owned).collect();
         let known = |version: &str| matches!(version, "1.0" | "1.1" | "1.2");
         assert!(versions == "all" || versions.split(", ").all(known), "{place}: {versions}");
@@ -34,7 +34,7 @@ fn table() -> HashMap<String, Vec<String>> {
     table
 }
 
-/// `HB-007`: `HB` and 7.
+/// Splits an id such as `HB-007` into its group and number.
 fn parts(id: &str) -> Option<(&str, u32)> {
     let (group, number) = id.split_once('-')?;
     let is_group =
@@ -45,7 +45,7 @@ fn parts(id: &str) -> Option<(&str, u32)> {
     Some((group, number.parse().ok()?))
 }
 
-/// The clauses of `M-001 to M-003, SU-010`: four.
+/// Extracts the clause ids from text such as `M-001 to M-003, SU-010`, expanding ranges.
 fn clauses(text: &str) -> Vec<String> {
     let words = text.split(|it: char| it != '-' && !it.is_ascii_alphanumeric());
     let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
@@ -75,7 +75,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn each_clause_is_shown_by_tests_that_are_there() {
+fn every_test_listed_for_a_clause_exists() {
     let vectors = text("tests/data/codec-vectors.jsonl");
     for (id, tests) in table() {
         for test in tests {
@@ -97,7 +97,7 @@ fn each_clause_is_shown_by_tests_that_are_there() {
 }
 
 #[test]
-fn each_clause_that_a_test_names_is_in_the_table() {
+fn every_clause_cited_by_a_test_exists() {
     let table = table();
     let mut files = Vec::new();
     for directory in ["src", "tests", "examples", "broker"] {

@@ -1,0 +1,23 @@
+//! Runs the Rust examples in the manual as doc tests.
+//!
+//! stomp-proto cannot include these pages itself, because most are not in its published package.
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../README.md")]
+mod readme {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../src/README.md")]
+mod packaged_readme {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/dialects.md")]
+mod dialects {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/limits.md")]
+mod limits {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/versions.md")]
+mod versions {}
