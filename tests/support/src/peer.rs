@@ -95,11 +95,14 @@ pub fn read_frame(socket: &mut impl Read) -> io::Result<String> {
 
 /// Reads what is left; the other end must have ended its stream or dropped its socket.
 pub fn assert_ended(socket: &mut TcpStream) {
-    let ended = socket
-        .set_read_timeout(Some(Duration::from_secs(10)))
-        .and_then(|()| socket.read_to_end(&mut Vec::new()));
-    if let Err(error) = ended {
-        assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "the stream is still open");
+    // macOS refuses to set options on a socket that was reset. Reading it does not block.
+    if let Err(error) = socket.set_read_timeout(Some(Duration::from_secs(10))) {
+        assert!(cfg!(target_os = "macos"), "{error}");
+    }
+    if let Err(error) = socket.read_to_end(&mut Vec::new()) {
+        // Windows can report a reset as an abort.
+        let reset = [io::ErrorKind::ConnectionReset, io::ErrorKind::ConnectionAborted];
+        assert!(reset.contains(&error.kind()), "the stream is still open: {error}");
     }
 }
 
