@@ -1,0 +1,313 @@
+//! The test broker's sessions, queues and consumers. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::Buf;
+use stomp_proto::server::{
+    ConnectResponse, Delivery, Dialect, ErrorResponse, Event, SendFrame, SubscribeFrame,
+    SubscriptionId, Tolerance, TransactionOperation, UnackedDelivery,
+};
+use stomp_proto::{Frame, HeartBeat, Io, Limits, Server, ServerConfig};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::{BUFFER_LEN, routing};
+
+pub(super) type ConnectionId = u64;
+pub(super) type Session = Server<Instant, Unacked>;
+
+#[derive(Default)]
+pub(super) struct State {
+    is_strict: bool,
+    config: ServerConfig,
+    activity: Activity,
+    connections: BTreeMap<ConnectionId, Connection>,
+    last_connection: ConnectionId,
+    pub(super) queues: BTreeMap<String, Queue>,
+    /// In round-robin order: the first one gets the next message.
+    pub(super) consumers: VecDeque<Consumer>,
+    pub(super) refused: BTreeSet<String>,
+    pub(super) received: Vec<Frame>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Activity {
+    #[default]
+    Running,
+    Paused,
+    Stopped,
+}
+
+struct Connection {
+    session: Session,
+    /// Wakes the task that serves the connection.
+    changed: Arc<Notify>,
+    /// Set when the test ends the connection, which takes effect even while the broker is paused.
+    is_closing: bool,
+    /// Unacknowledged messages of ended subscriptions. They are requeued when the session ends.
+    abandoned: Vec<UnackedDelivery<Unacked>>,
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    pub(super) waiting: VecDeque<Delivery>,
+    pub(super) unacknowledged: usize,
+}
+
+pub(super) struct Consumer {
+    id: (ConnectionId, SubscriptionId),
+    pub(super) destination: String,
+    queue: String,
+    /// The unused part of the prefetch count.
+    credit: usize,
+}
+
+/// What the broker needs in order to requeue an unacknowledged message.
+pub(super) struct Unacked {
+    queue: String,
+    message: Delivery,
+}
+
+impl State {
+    pub(super) fn strict() -> Self {
+        let dialect = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
+        let limits = Limits {
+            max_transactions: usize::MAX,
+            max_transaction_frames: usize::MAX,
+            max_transaction_len: usize::MAX,
+            ..Limits::SERVER
+        };
+        let config = ServerConfig::new().dialect(dialect).limits(limits);
+        Self { is_strict: true, config, ..Self::default() }
+    }
+
+    /// Adds a connection, unless the broker is stopped.
+    pub(super) fn connect(&mut self) -> Option<(ConnectionId, Arc<Notify>)> {
+        if self.activity == Activity::Stopped {
+            return None;
+        }
+        self.last_connection += 1;
+        let changed = Arc::new(Notify::new());
+        let connection = Connection {
+            session: Server::new(self.config.clone(), Instant::now()),
+            changed: Arc::clone(&changed),
+            is_closing: false,
+            abandoned: Vec::new(),
+        };
+        self.connections.insert(self.last_connection, connection);
+        Some((self.last_connection, changed))
+    }
+
+    /// Removes a finished connection and its temporary queues.
+    pub(super) fn remove(&mut self, id: ConnectionId) -> Option<()> {
+        if self.is_strict {
+            self.queues.retain(|name, _| routing::owner(name) != Some(id));
+        }
+        self.connections.remove(&id).map(drop)
+    }
+
+    pub(super) fn set_activity(&mut self, activity: Activity) {
+        self.activity = activity;
+        for connection in self.connections.values() {
+            connection.changed.notify_one();
+        }
+    }
+
+    pub(super) fn close_all(&mut self, close: impl Fn(&mut Session)) {
+        for connection in self.connections.values_mut() {
+            close(&mut connection.session);
+            connection.is_closing = true;
+            connection.changed.notify_one();
+        }
+    }
+
+    pub(super) fn session(&mut self, id: ConnectionId) -> Option<&mut Session> {
+        self.connections.get_mut(&id).map(|connection| &mut connection.session)
+    }
+
+    /// Handles a connection's events. Returns its next I/O step and a copy of the bytes to write.
+    pub(super) fn poll(&mut self, id: ConnectionId) -> Option<(Io<Instant>, Vec<u8>)> {
+        if self.activity == Activity::Paused && !self.connections.get(&id)?.is_closing {
+            return Some((Io::Wait { read: false, write: false, deadline: None }, Vec::new()));
+        }
+        while let Some(event) = self.session(id)?.poll_event(Instant::now()) {
+            self.handle(id, event)?;
+        }
+        self.dispatch();
+        let session = self.session(id)?;
+        Some((session.poll_io(Instant::now()), session.outbox().take(BUFFER_LEN).chunk().to_vec()))
+    }
+
+    fn handle(&mut self, id: ConnectionId, event: Event<Unacked>) -> Option<()> {
+        let (responder, result) = match event {
+            Event::Connect { frame, responder } => {
+                let HeartBeat { outgoing, incoming } = frame.heart_beat();
+                let heart_beat = HeartBeat { outgoing: incoming, incoming: outgoing };
+                let response = ConnectResponse::new(id.to_string()).heart_beat(heart_beat);
+                return self.session(id)?.accept(responder, &response).ok().map(drop);
+            }
+            Event::Send { frame, responder } => {
+                (responder, self.commit(id, vec![TransactionOperation::Send(frame)]))
+            }
+            Event::Ack { frame, deliveries, responder } => {
+                (responder, self.commit(id, vec![TransactionOperation::Ack { frame, deliveries }]))
+            }
+            Event::Nack { frame, deliveries, responder } => {
+                (responder, self.commit(id, vec![TransactionOperation::Nack { frame, deliveries }]))
+            }
+            Event::Commit { operations, responder, .. } => (responder, self.commit(id, operations)),
+            Event::Subscribe { frame, responder } => (responder, self.subscribe(id, &frame)),
+            Event::Unsubscribe { frame, responder } => {
+                self.consumers.retain(|consumer| consumer.id != (id, frame.subscription()));
+                if self.is_strict {
+                    // The session refuses an ACK for a message that was released.
+                    let Connection { session, abandoned, .. } = self.connections.get_mut(&id)?;
+                    abandoned.extend(session.release(frame.subscription()));
+                }
+                (responder, Ok(()))
+            }
+            Event::Disconnect { responder, .. } => (responder, Ok(())),
+            Event::Closed { open, .. } => {
+                self.consumers.retain(|consumer| consumer.id.0 != id);
+                let mut unacked = core::mem::take(&mut self.connections.get_mut(&id)?.abandoned);
+                unacked.extend(open);
+                self.settle(id, unacked, true);
+                return Some(());
+            }
+        };
+        match result {
+            Ok(()) => self.session(id)?.confirm(responder),
+            Err(error) => self.session(id)?.fail(responder, &error),
+        }
+        Some(())
+    }
+
+    fn check_access(&self, destination: &str) -> Result<(), ErrorResponse> {
+        if self.refused.contains(destination) {
+            let explanation = format!("access to '{destination}' is refused");
+            return Err(ErrorResponse::new("access_refused").explanation(explanation));
+        }
+        Ok(())
+    }
+
+    /// Returns the broker-wide name of a destination that is private to the connection.
+    fn private_queue(&self, id: ConnectionId, destination: &str) -> Option<String> {
+        routing::reply_queue(id, destination).filter(|_| self.is_strict)
+    }
+
+    fn subscribe(&mut self, id: ConnectionId, frame: &SubscribeFrame) -> Result<(), ErrorResponse> {
+        let (id, destination) = ((id, frame.subscription()), frame.destination().into_owned());
+        self.check_access(&destination)?;
+        let queue = if destination.starts_with(routing::TOPIC) {
+            format!("{id:?}")
+        } else {
+            self.private_queue(id.0, &destination).unwrap_or_else(|| destination.clone())
+        };
+        let prefetch = frame.headers().get("prefetch-count").and_then(|it| it.parse().ok());
+        let credit = prefetch.filter(|count| *count > 0).unwrap_or(usize::MAX);
+        self.consumers.push_back(Consumer { id, destination, queue, credit });
+        Ok(())
+    }
+
+    /// Applies all operations, or none if a SEND is refused.
+    fn commit(
+        &mut self,
+        id: ConnectionId,
+        operations: Vec<TransactionOperation<Unacked>>,
+    ) -> Result<(), ErrorResponse> {
+        let result = operations.iter().try_for_each(|operation| match operation {
+            TransactionOperation::Send(frame) => self.check_access(&frame.destination()),
+            TransactionOperation::Ack { .. } | TransactionOperation::Nack { .. } => Ok(()),
+        });
+        for operation in operations {
+            match operation {
+                TransactionOperation::Send(frame) if result.is_ok() => self.accept(id, &frame),
+                TransactionOperation::Send(_) => {}
+                TransactionOperation::Ack { deliveries, .. } => {
+                    self.settle(id, deliveries, result.is_err());
+                }
+                TransactionOperation::Nack { frame, deliveries } => {
+                    let requeue = frame.headers().get("requeue").as_deref() != Some("false");
+                    self.settle(id, deliveries, requeue || result.is_err());
+                }
+            }
+        }
+        result
+    }
+
+    fn accept(&mut self, id: ConnectionId, frame: &SendFrame) {
+        self.received.push(frame.as_frame().to_compact());
+        let mut message = Delivery::relay(frame);
+        let reply_to = frame.headers().get("reply-to");
+        if let Some(queue) = reply_to.and_then(|name| self.private_queue(id, &name)) {
+            message = message.set_header("reply-to", queue);
+        }
+        let destination = frame.destination();
+        let private = self.private_queue(id, &destination);
+        self.publish(private.as_deref().unwrap_or(&destination), message.build());
+    }
+
+    pub(super) fn publish(&mut self, destination: &str, message: Delivery) {
+        if destination.starts_with(routing::TOPIC) {
+            for Consumer { destination: pattern, queue, .. } in &self.consumers {
+                if pattern == destination
+                    || self.is_strict && routing::matches(pattern, destination)
+                {
+                    self.queues
+                        .entry(queue.clone())
+                        .or_default()
+                        .waiting
+                        .push_back(message.clone());
+                }
+            }
+            return;
+        }
+        let owner = routing::owner(destination).filter(|_| self.is_strict);
+        if owner.is_none_or(|owner| self.connections.contains_key(&owner)) {
+            self.queues.entry(destination.to_owned()).or_default().waiting.push_back(message);
+        }
+    }
+
+    fn settle(&mut self, id: ConnectionId, unacked: Vec<UnackedDelivery<Unacked>>, requeue: bool) {
+        for UnackedDelivery { subscription, value, .. } in unacked.into_iter().rev() {
+            if let Some(consumer) = self.consumers.iter_mut().find(|it| it.id == (id, subscription))
+            {
+                consumer.credit += 1;
+            }
+            let Some(queue) = self.queues.get_mut(&value.queue) else { continue };
+            queue.unacknowledged -= 1;
+            if requeue {
+                queue.waiting.push_front(if self.is_strict {
+                    value.message.with_header("redelivered", "true")
+                } else {
+                    value.message
+                });
+            }
+        }
+    }
+
+    /// Delivers messages round-robin until no consumer can take one.
+    pub(super) fn dispatch(&mut self) {
+        let mut skipped = 0;
+        while self.activity == Activity::Running && skipped < self.consumers.len() {
+            skipped = if self.deliver_to_first().is_some() { 0 } else { skipped + 1 };
+            self.consumers.rotate_left(1);
+        }
+    }
+
+    fn deliver_to_first(&mut self) -> Option<()> {
+        let consumer = self.consumers.front_mut().filter(|consumer| consumer.credit > 0)?;
+        let queue = self.queues.get_mut(&consumer.queue)?;
+        let message = queue.waiting.front()?;
+        let connection = self.connections.get_mut(&consumer.id.0)?;
+        let unacked = Unacked { queue: consumer.queue.clone(), message: message.clone() };
+        let delivered = connection.session.deliver(consumer.id.1, message, unacked).ok()?;
+        if delivered.settled.is_none() {
+            consumer.credit -= 1;
+            queue.unacknowledged += 1;
+        }
+        connection.changed.notify_one();
+        queue.waiting.pop_front().map(drop)
+    }
+}
