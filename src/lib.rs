@@ -76,6 +76,8 @@ pub mod blocking;
 pub mod client;
 pub mod codec;
 pub mod destination;
+#[cfg(feature = "std")]
+pub mod driver;
 pub mod frame;
 // Pages and nothing else; so it is not compiled.
 #[cfg(any(doc, doctest))]

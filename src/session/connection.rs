@@ -1,10 +1,13 @@
 //! One connection, as either end sees it: what is read, what is written, and how it ends.
 
+mod hooks;
+
 use alloc::boxed::Box;
 use core::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 
+pub(crate) use self::hooks::Hooks;
 use super::error::{CloseReason, LimitExceeded, LimitKind, ProtocolError};
 use super::foreign::{self, Recognised};
 use super::heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
@@ -26,6 +29,7 @@ pub(crate) struct Connection<I> {
     pub(crate) outbox: Outbox,
     pub(crate) clock: KeepAlive<I>,
     peer: Role,
+    phase: Phase,
     transport: Transport,
     /// The intervals that were agreed.
     heart_beat: HeartBeat,
@@ -43,6 +47,23 @@ pub(crate) struct Connection<I> {
     end: Option<Box<End>>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Handshake,
+    Connected,
+    /// The client has queued DISCONNECT.
+    Disconnecting,
+}
+
+/// The progress of closing the sending direction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HalfClose {
+    NotRequested,
+    /// The driver has reported that its transport is still flushing or closing.
+    Pending,
+    Done,
+}
+
 /// Which directions still work.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Transport {
@@ -57,6 +78,8 @@ enum Transport {
 /// Whether the small buffers are worth their memory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Activity {
+    /// The transport has received bytes that are not in the inbox yet.
+    Receiving,
     Working,
     /// `poll_event` has found nothing since bytes last moved.
     Drained,
@@ -68,8 +91,7 @@ enum Activity {
 struct End {
     /// Until the event `Closed` has it.
     reason: Option<CloseReason>,
-    /// Whether the driver was told to end our stream.
-    has_closed_write: bool,
+    half_close: HalfClose,
     /// The first bytes of what is not STOMP.
     rejected: Box<[u8]>,
 }
@@ -98,6 +120,7 @@ impl<I: Instant> Connection<I> {
             outbox: Outbox::new(),
             clock,
             peer,
+            phase: Phase::Handshake,
             transport: Transport::Open,
             heart_beat: HeartBeat::NONE,
             known_written: 0,
@@ -113,6 +136,7 @@ impl<I: Instant> Connection<I> {
 
     /// Ends the handshake: the next frames follow `version`, and heart-beats start with the next call.
     pub(crate) fn connected(&mut self, version: Version, ours: HeartBeat, theirs: HeartBeat) {
+        self.phase = Phase::Connected;
         self.inbox.decoder.set_version(version);
         self.heart_beat = ours.negotiate(theirs);
         self.clock.stop(Timer::Answer);
@@ -304,11 +328,12 @@ impl<I: Instant> Connection<I> {
             self.clock.stop(Timer::Write);
             self.clock.restart(Timer::Close, self.limits().close_timeout);
         }
-        self.clock.advance(now, new_len > 0, has_written);
-        if has_written || new_len > 0 {
+        let has_read = new_len > 0 || self.activity == Activity::Receiving;
+        self.clock.advance(now, has_read, has_written);
+        if has_written || has_read {
             self.activity = Activity::Working;
             if self.clock.is_set(Timer::Progress)
-                && (has_written || !self.inbox.ends_with_beats(new_len))
+                && (has_written || new_len == 0 || !self.inbox.ends_with_beats(new_len))
             {
                 self.clock.restart(Timer::Progress, self.limits().disconnect_timeout);
             }
@@ -362,11 +387,12 @@ impl<I: Instant> Connection<I> {
         let (read, write, can_write) =
             (self.wants_read(), !self.outbox.is_empty(), self.can_write());
         if let Some(end) = self.end.as_mut().filter(|_| !write) {
-            if can_write && !end.has_closed_write {
-                end.has_closed_write = true;
+            if can_write && end.half_close == HalfClose::NotRequested {
+                end.half_close = HalfClose::Done;
                 return Io::CloseWrite;
             }
-            if end.reason.is_none() && self.transport != Transport::Open {
+            if end.reason.is_none() && self.transport != Transport::Open && !self.is_close_pending()
+            {
                 return Io::Finished;
             }
         }
@@ -403,6 +429,7 @@ impl<I: Instant> Connection<I> {
     /// Client: DISCONNECT was queued, and its answer is owed.
     pub(crate) fn disconnecting(&mut self, now: I) {
         self.advance(now);
+        self.phase = Phase::Disconnecting;
         let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
         self.clock.stop_heart_beats();
         self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
@@ -443,7 +470,7 @@ impl<I: Instant> Connection<I> {
         if self.end.is_some() {
             self.inbox.discard();
         }
-        if self.can_read() || !self.outbox.is_empty() {
+        if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
             self.clock.start(Timer::Close, self.limits().close_timeout);
         } else {
             self.clock.stop(Timer::Close);
@@ -466,8 +493,16 @@ impl<I: Instant> Connection<I> {
         };
         self.inbox.discard();
         self.clock.stop_all();
-        self.end = Some(Box::new(End { reason: Some(reason), has_closed_write: false, rejected }));
+        self.end = Some(Box::new(End {
+            reason: Some(reason),
+            half_close: HalfClose::NotRequested,
+            rejected,
+        }));
         self.must_poll = true;
+    }
+
+    fn is_close_pending(&self) -> bool {
+        self.can_write() && self.end.as_ref().is_some_and(|it| it.half_close == HalfClose::Pending)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

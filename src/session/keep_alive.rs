@@ -47,7 +47,7 @@ impl<I: Copy + Ord + Add<Duration, Output = I> + 'static> Instant for I {}
 
 /// The time that is so much later; `None`: the clock does not reach it.
 #[inline]
-fn later<I: Instant>(since: I, by: Duration) -> Option<I> {
+pub(crate) fn later<I: Instant>(since: I, by: Duration) -> Option<I> {
     // `Add` cannot say that it will overflow, and both of these panic then.
     let any: &dyn Any = &since;
     if let Some(since) = any.downcast_ref::<Duration>() {

@@ -64,7 +64,7 @@ pub use outbox::{FramePiece, Outbox, OutgoingFrame};
 ///
 /// The trait is sealed: [`Client`](crate::Client) and [`Server`](crate::Server) implement it, and nothing
 /// else can, so that methods can be added to it.
-pub trait Session: sealed::Sealed {
+pub trait Session: sealed::Sealed + sealed::Driven {
     /// The clock of the driver.
     type Instant: Instant;
     /// What the session tells the application.
@@ -125,6 +125,12 @@ pub trait Session: sealed::Sealed {
 /// Gives a session the methods of [`Session`] as its own, for code that does not import the trait.
 macro_rules! inherent_session_methods {
     (impl<I $(, $parameter:ident)*> $session:ty, $event:ty) => {
+        impl<I: $crate::Instant $(, $parameter)*> $crate::session::sealed::Driven for $session {
+            fn driver_hooks(session: &mut Self) -> &mut impl $crate::session::connection::Hooks {
+                &mut session.connection
+            }
+        }
+
         impl<I: $crate::Instant $(, $parameter)*> $session {
             /// The next event: [`Session::poll_event`](crate::Session::poll_event).
             #[inline]
@@ -186,6 +192,15 @@ pub(crate) use inherent_session_methods;
 pub(crate) mod sealed {
     /// Keeps others from implementing [`Session`](super::Session).
     pub trait Sealed {}
+
+    /// Gives the drivers of this crate access to the connection.
+    pub trait Driven {
+        // Not a method, so that it does not show up in generic code of other crates.
+        #[doc(hidden)]
+        fn driver_hooks(session: &mut Self) -> &mut impl super::connection::Hooks
+        where
+            Self: Sized;
+    }
 }
 
 /// What a driver does next: the answer of [`Session::poll_io`].

@@ -194,6 +194,20 @@ impl Outbox {
         Ok(written)
     }
 
+    /// Calls a non-blocking vectored write once, and removes the bytes that it accepts.
+    ///
+    /// This implements [`Transport::poll_write`](crate::driver::Transport::poll_write) for a byte
+    /// stream. Nothing is removed if `write` is pending or fails.
+    #[cfg(feature = "std")]
+    pub fn poll_write_with(
+        &mut self,
+        write: impl FnOnce(&[std::io::IoSlice<'_>]) -> core::task::Poll<std::io::Result<usize>>,
+    ) -> core::task::Poll<std::io::Result<()>> {
+        let mut slices = [std::io::IoSlice::new(&[]); 64];
+        let filled = self.chunks_vectored(&mut slices);
+        write(slices.get(..filled).unwrap_or_default()).map_ok(|len| self.advance(len))
+    }
+
     /// How many bytes were handed out since the session began.
     pub(crate) fn written(&self) -> u64 {
         self.written

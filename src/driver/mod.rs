@@ -1,0 +1,116 @@
+//! A poll-based driver that runs a [`Client`](crate::Client) or a [`Server`](crate::Server) on any
+//! async runtime.
+//!
+//! You implement [`Transport`] for your connection, pass the current time to
+//! [`Driver::poll_event`], and set a timer for [`Driver::deadline`]. The
+//! [guide](crate::guide::loops#other-runtimes) does this for smol. For tokio use
+//! `stomp_tokio::Driver`, and for threads use [`blocking::Driver`](crate::blocking::Driver). Both
+//! are built on this module.
+//!
+//! The driver follows all the [rules for drivers](crate::Io#rules-for-drivers).
+
+mod link;
+mod schedule;
+mod transport;
+
+use core::convert::Infallible;
+use core::fmt;
+use core::task::{Context, Poll};
+use std::io;
+
+pub use self::link::{Link, Step};
+pub use self::schedule::Next;
+pub(crate) use self::schedule::Schedule;
+pub use self::transport::{Received, Transport};
+use crate::session::Session;
+
+/// Drives a session over a [`Transport`], without a runtime, timer or clock of its own.
+///
+/// The driver only works while you poll it. A handler that takes longer than the heart-beat
+/// interval should run in another task.
+pub struct Driver<S: Session, T> {
+    session: S,
+    link: Link<T>,
+    schedule: Schedule<S::Instant>,
+}
+
+impl<S: Session, T: Transport> Driver<S, T> {
+    /// Creates a driver for a session and its connected transport.
+    pub fn new(session: S, transport: T) -> Self {
+        Self { session, link: Link::new(transport), schedule: Schedule::new() }
+    }
+
+    /// Performs I/O and returns the next event, or `None` when the connection is finished.
+    ///
+    /// After [`Poll::Pending`], call again when the task is woken, at the
+    /// [`deadline`](Self::deadline), or after you have used the session. Continue after the
+    /// `Closed` event until the result is `None`, so that a final ERROR or RECEIPT is written.
+    pub fn poll_event(&mut self, cx: &mut Context<'_>, now: S::Instant) -> Poll<Option<S::Event>> {
+        self.poll_event_or(cx, now, |_| Poll::<Infallible>::Pending)
+            .map(|next| next.map(|Next::Event(event)| event))
+    }
+
+    /// Like [`poll_event`](Self::poll_event), but also polls a source of outgoing work, such as a
+    /// channel.
+    ///
+    /// `work` is polled only while the session is connected and its outbox has capacity, so a slow
+    /// peer slows the source down. Events and work cannot starve each other.
+    pub fn poll_event_or<W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: S::Instant,
+        work: impl FnMut(&mut Context<'_>) -> Poll<W>,
+    ) -> Poll<Option<Next<S::Event, W>>> {
+        self.schedule.poll_next(cx, &mut self.session, &mut self.link, now, work)
+    }
+
+    /// Writes and flushes all queued frames. After [`Poll::Pending`], wait as for
+    /// [`poll_event`](Self::poll_event).
+    ///
+    /// Polling for events also writes, so this is only needed before you stop polling for a while.
+    /// No events are consumed. If the peer does not read until its own output is read, a large
+    /// flush can therefore wait indefinitely.
+    ///
+    /// # Errors
+    ///
+    /// [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the transport has failed, with the cause in
+    /// [`error`](Self::error), or [`TimedOut`](io::ErrorKind::TimedOut) if the peer missed a deadline.
+    pub fn poll_flush(&mut self, cx: &mut Context<'_>, now: S::Instant) -> Poll<io::Result<()>> {
+        self.schedule.poll_flush(cx, &mut self.session, &mut self.link, now)
+    }
+
+    /// Returns the time at which to poll again after [`Poll::Pending`], if a timer is needed.
+    pub fn deadline(&self) -> Option<S::Instant> {
+        self.schedule.deadline
+    }
+
+    /// Returns the session, for requests and responses. Later polls write the frames.
+    pub fn session(&mut self) -> &mut S {
+        &mut self.session
+    }
+
+    /// Returns the transport.
+    pub fn transport(&mut self) -> &mut T {
+        self.link.transport_mut()
+    }
+
+    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    pub fn error(&self) -> Option<&io::Error> {
+        self.link.error()
+    }
+
+    /// Drops the transport and returns the session, for example to
+    /// [reconnect](crate::Client::reconnect).
+    pub fn into_session(self) -> S {
+        self.session
+    }
+}
+
+impl<S: Session + fmt::Debug, T> fmt::Debug for Driver<S, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Driver")
+            .field("session", &self.session)
+            .field("link", &self.link)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,156 @@
+//! Decides whose turn it is: I/O, the session's events or the application's work.
+
+use core::task::{Context, Poll};
+use core::time::Duration;
+use std::io::{self, ErrorKind};
+
+use bytes::Buf;
+
+use super::link::{Link, Step};
+use super::transport::Transport;
+use crate::session::connection::Hooks;
+use crate::session::keep_alive::later;
+use crate::session::{Instant, Session};
+
+/// While events or work are ready, I/O is postponed for at most this long, so that the output of
+/// quick handlers shares one write.
+const BATCH_TIME: Duration = Duration::from_millis(1);
+
+/// The most calls that postpone I/O. This bounds a batch when the clock is coarse or paused.
+const BATCH_CALLS: u32 = 1024;
+
+/// This many bytes of output are written without waiting for more.
+const BATCH_LEN: usize = 64 << 10;
+
+/// After this many events in a row, the application's work is polled first.
+const MAX_EVENTS_IN_A_ROW: u32 = 16;
+
+/// After this many steps without a result, a call yields to other tasks and gets a fresh time.
+const MAX_STEPS: u32 = 32;
+
+/// An event of the session, or the output of the application's work. See
+/// [`Driver::poll_event_or`](super::Driver::poll_event_or).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next<E, W> {
+    /// The session produced an event.
+    Event(E),
+    /// The application's work is ready, and the outbox has capacity for a frame.
+    Work(W),
+}
+
+pub(crate) struct Schedule<I> {
+    /// The deadline of the last step, if it had to wait.
+    pub(crate) deadline: Option<I>,
+    last_step: Option<I>,
+    calls_since_step: u32,
+    events_in_a_row: u32,
+}
+
+impl<I: Instant> Schedule<I> {
+    pub(crate) fn new() -> Self {
+        Self { deadline: None, last_step: None, calls_since_step: 0, events_in_a_row: 0 }
+    }
+
+    pub(crate) fn poll_next<S: Session<Instant = I>, W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut S,
+        link: &mut Link<impl Transport>,
+        now: I,
+        mut work: impl FnMut(&mut Context<'_>) -> Poll<W>,
+    ) -> Poll<Option<Next<S::Event, W>>> {
+        self.calls_since_step += 1;
+        if self.is_io_due(session, now) {
+            // Events are polled next whatever the result is.
+            let _ = self.step(cx, session, link, now);
+        }
+        for _ in 0..MAX_STEPS {
+            if let Some(next) = self.take_ready(session, now, || work(cx)) {
+                return Poll::Ready(Some(next));
+            }
+            match self.step(cx, session, link, now) {
+                Step::Progress => {}
+                Step::Wait { .. } => return Poll::Pending,
+                Step::Finished => return Poll::Ready(None),
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    pub(crate) fn poll_flush<S: Session<Instant = I>>(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut S,
+        link: &mut Link<impl Transport>,
+        now: I,
+    ) -> Poll<io::Result<()>> {
+        let step = self.step(cx, session, link, now);
+        if !S::driver_hooks(session).is_writable() {
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+        }
+        if link.flushed() == session.outbox().end() {
+            return Poll::Ready(Ok(()));
+        }
+        if S::driver_hooks(session).has_timed_out() {
+            return Poll::Ready(Err(ErrorKind::TimedOut.into()));
+        }
+        if step == Step::Progress {
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    pub(crate) fn step<S: Session<Instant = I>>(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut S,
+        link: &mut Link<impl Transport>,
+        now: I,
+    ) -> Step<I> {
+        let step = link.step(cx, session, now);
+        (self.last_step, self.calls_since_step) = (Some(now), 0);
+        self.deadline = match step {
+            Step::Wait { deadline } => deadline,
+            Step::Progress | Step::Finished => None,
+        };
+        step
+    }
+
+    fn is_io_due<S: Session>(&self, session: &mut S, now: I) -> bool {
+        let queued = session.outbox().remaining();
+        queued >= BATCH_LEN
+            || (queued > 0 && !S::driver_hooks(session).accepts_output())
+            || self.calls_since_step >= BATCH_CALLS
+            || self.last_step.and_then(|at| later(at, BATCH_TIME)).is_none_or(|due| due <= now)
+    }
+
+    /// Returns an event or work that is available without I/O.
+    fn take_ready<S: Session<Instant = I>, W>(
+        &mut self,
+        session: &mut S,
+        now: I,
+        mut work: impl FnMut() -> Poll<W>,
+    ) -> Option<Next<S::Event, W>> {
+        let mut take_work = |session: &mut S, events_in_a_row: &mut u32| {
+            if !S::driver_hooks(session).accepts_output() {
+                return None;
+            }
+            *events_in_a_row = 0;
+            match work() {
+                Poll::Ready(work) => Some(Next::Work(work)),
+                Poll::Pending => None,
+            }
+        };
+        if self.events_in_a_row >= MAX_EVENTS_IN_A_ROW {
+            if let Some(work) = take_work(session, &mut self.events_in_a_row) {
+                return Some(work);
+            }
+        }
+        let Some(event) = session.poll_event(now) else {
+            return take_work(session, &mut self.events_in_a_row);
+        };
+        self.events_in_a_row = self.events_in_a_row.saturating_add(1);
+        Some(Next::Event(event))
+    }
+}
