@@ -1,0 +1,152 @@
+//! The stream that the driver uses: the TCP socket itself, or a TLS library on top of it.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use core::fmt;
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The most bytes that a [`Socket`] buffers. This is well above what one TLS write produces.
+const MAX_UNSENT_LEN: usize = 256 << 10;
+
+/// A non-blocking stream. Any method can fail with `WouldBlock`.
+pub(super) trait Layer: Send {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize>;
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
+    fn flush(&mut self) -> io::Result<()>;
+    fn close(&mut self) -> io::Result<()>;
+}
+
+impl Layer for Arc<TcpStream> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (&**self).read(buffer)
+    }
+
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        (&**self).write_vectored(slices)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn close(&mut self) -> io::Result<()> {
+        self.shutdown(Shutdown::Write)
+    }
+}
+
+/// The caller's stream, with a second handle to the socket under it.
+pub(super) struct Wrapped<T> {
+    stream: T,
+    socket: Socket,
+    close: Option<fn(&mut T)>,
+}
+
+impl<T> Wrapped<T> {
+    pub(super) fn new(
+        tcp: &Arc<TcpStream>,
+        open: impl FnOnce(Socket) -> io::Result<T>,
+        close: fn(&mut T),
+    ) -> io::Result<Self> {
+        let output = Arc::default();
+        let socket = || Socket { tcp: Arc::clone(tcp), output: Arc::clone(&output) };
+        Ok(Self { stream: open(socket())?, socket: socket(), close: Some(close) })
+    }
+}
+
+impl<T: Read + Write + Send> Layer for Wrapped<T> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.stream.read(buffer)
+    }
+
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.stream.write_vectored(slices)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let flushed = self.stream.flush();
+        let mut output = self.socket.send_buffered();
+        match output.error.take() {
+            Some(error) => Err(error),
+            None if output.unsent.is_empty() => flushed,
+            None => flushed.and(Err(ErrorKind::WouldBlock.into())),
+        }
+    }
+
+    fn close(&mut self) -> io::Result<()> {
+        if let Some(close) = self.close.take() {
+            close(&mut self.stream);
+        }
+        self.flush()?;
+        self.socket.tcp.close()
+    }
+}
+
+/// The TCP socket that [`Driver::with_stream`](super::Driver::with_stream) gives to a TLS library.
+///
+/// It buffers what the operating system does not accept at once, and reports write errors to the
+/// driver rather than to the library. A TLS stream may otherwise refuse to read while it cannot
+/// write, which would deadlock two busy peers and hide a final ERROR frame.
+pub struct Socket {
+    tcp: Arc<TcpStream>,
+    output: Arc<Mutex<Output>>,
+}
+
+#[derive(Default)]
+struct Output {
+    unsent: VecDeque<u8>,
+    error: Option<io::Error>,
+}
+
+impl Socket {
+    /// Writes buffered bytes until the socket would block, and returns what remains.
+    fn send_buffered(&self) -> MutexGuard<'_, Output> {
+        let mut output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
+        while !output.unsent.is_empty() {
+            match (&*self.tcp).write(output.unsent.as_slices().0) {
+                Ok(len @ 1..) => drop(output.unsent.drain(..len)),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                result => {
+                    output.unsent.clear();
+                    output.error.get_or_insert(result.err().unwrap_or(ErrorKind::WriteZero.into()));
+                }
+            }
+        }
+        output
+    }
+}
+
+impl Read for Socket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        // During a handshake, the peer answers only after it has all of our bytes.
+        drop(self.send_buffered());
+        (&*self.tcp).read(buffer)
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut output = self.send_buffered();
+        let capacity = MAX_UNSENT_LEN - output.unsent.len();
+        if capacity == 0 {
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        let bytes = bytes.get(..capacity).unwrap_or(bytes);
+        output.unsent.extend(bytes);
+        drop(output);
+        drop(self.send_buffered());
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Socket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Socket").field("tcp", &self.tcp).finish_non_exhaustive()
+    }
+}

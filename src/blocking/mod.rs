@@ -1,0 +1,275 @@
+//! A driver for programs without an async runtime, over TCP or TLS.
+//!
+//! This is the only module that uses a socket, a clock or a thread. It needs the `std` feature.
+//!
+//! ```
+//! use std::net::TcpStream;
+//! use std::time::Instant;
+//!
+//! use stomp_proto::blocking::Driver;
+//! use stomp_proto::client::{Event, SendRequest};
+//! use stomp_proto::{Client, ClientConfig, CloseReason};
+//! # use stomp_proto::server::{self, ConnectResponse, Server, ServerConfig};
+//! # let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+//! # let address = listener.local_addr()?;
+//! # std::thread::spawn(move || {
+//! #     let server = Server::<_, ()>::new(ServerConfig::new(), Instant::now());
+//! #     let mut driver = Driver::new(server, listener.accept().unwrap().0).unwrap();
+//! #     while let Some(event) = driver.next_event() {
+//! #         match event {
+//! #             server::Event::Connect { responder, .. } => {
+//! #                 driver.session().accept(responder, &ConnectResponse::new("s")).unwrap()
+//! #             }
+//! #             server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
+//! #             _ => {}
+//! #         }
+//! #     }
+//! # });
+//!
+//! let socket = TcpStream::connect(address)?;
+//! let mut driver = Driver::new(Client::new(ClientConfig::new("/"), Instant::now())?, socket)?;
+//! while let Some(event) = driver.next_event() {
+//!     match event {
+//!         Event::Connected(_) => {
+//!             driver.session().send(&SendRequest::new("/queue/a").body("hello"))?;
+//!             driver.session().disconnect(Instant::now())?;
+//!         }
+//!         Event::Closed(reason) => assert_eq!(reason, CloseReason::Disconnected),
+//!         _ => {}
+//!     }
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod layer;
+mod transport;
+mod waiter;
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::task::Wake;
+use core::convert::Infallible;
+use core::fmt;
+use core::sync::atomic::Ordering;
+use core::task::{self, Context, Poll};
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+pub use self::layer::Socket;
+use self::layer::{Layer, Wrapped};
+use self::transport::StdTransport;
+use self::waiter::{Signal, Waiter};
+use crate::driver::{Link, Next, Schedule, Step};
+use crate::session::Session;
+
+/// Drives a [`Client`](crate::Client) or a [`Server`](crate::Server) over TCP or TLS, blocking the
+/// calling thread.
+///
+/// The driver reads, writes and sends heart-beats only during your calls. A handler that takes
+/// longer than the heart-beat interval should run in [another thread](crate::guide::threads).
+/// Dropping the driver closes the connection.
+///
+/// # Platform-specific behaviour
+///
+/// On Unix the driver starts one thread, which waits for input and ends with the driver. On other
+/// systems it checks the socket at intervals that grow to 5 ms while the connection is idle.
+pub struct Driver<S> {
+    session: S,
+    link: Link<StdTransport>,
+    schedule: Schedule<Instant>,
+    waker: Waker,
+}
+
+/// Wakes a [`Driver`] from another thread.
+#[derive(Clone, Debug)]
+pub struct Waker(Arc<Signal>);
+
+impl<S: Session<Instant = Instant>> Driver<S> {
+    /// Creates a driver over a connected socket.
+    ///
+    /// It sets `TCP_NODELAY`, and controls the socket's blocking mode and timeouts from then on.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a socket option cannot be set or the thread cannot be started.
+    pub fn new(session: S, socket: TcpStream) -> io::Result<Self> {
+        socket.set_nodelay(true)?;
+        let socket = Arc::new(socket);
+        Ok(Self::from_parts(session, Arc::clone(&socket), Waiter::new(socket, cfg!(unix))?))
+    }
+
+    /// Creates a driver over a stream that wraps a connected socket, usually for TLS.
+    ///
+    /// `open` builds the stream. While it runs, the socket keeps the blocking mode and timeouts
+    /// that you set, so it can complete a handshake. Afterwards the stream must pass on
+    /// [`WouldBlock`](io::ErrorKind::WouldBlock) errors. `close` is called once, after the last
+    /// frame, and can queue a `close_notify` alert.
+    ///
+    /// The [guide](crate::guide::loops#blocking-tls) has an example with rustls.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of `open`, or fails like [`new`](Self::new).
+    pub fn with_stream<T: Read + Write + Send + 'static>(
+        session: S,
+        socket: TcpStream,
+        open: impl FnOnce(Socket) -> io::Result<T>,
+        close: fn(&mut T),
+    ) -> io::Result<Self> {
+        socket.set_nodelay(true)?;
+        let socket = Arc::new(socket);
+        let stream = Wrapped::new(&socket, open, close)?;
+        Ok(Self::from_parts(session, stream, Waiter::new(socket, cfg!(unix))?))
+    }
+
+    fn from_parts(session: S, stream: impl Layer + 'static, waiter: Waiter) -> Self {
+        let waker = Waker(Arc::clone(&waiter.signal));
+        let link = Link::new(StdTransport::new(Box::new(stream), waiter));
+        Self { session, link, schedule: Schedule::new(), waker }
+    }
+
+    /// Returns the session, for requests and responses. Later calls of the driver write the frames.
+    pub fn session(&mut self) -> &mut S {
+        &mut self.session
+    }
+
+    /// Closes the connection and returns the session, for example to
+    /// [reconnect](crate::Client::reconnect).
+    pub fn into_session(self) -> S {
+        self.session
+    }
+
+    /// Returns a handle with which other threads can signal that they have queued work.
+    pub fn waker(&self) -> Waker {
+        self.waker.clone()
+    }
+
+    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    pub fn error(&self) -> Option<&io::Error> {
+        self.link.error()
+    }
+
+    /// Waits for the next event. Returns `None` when the connection is finished.
+    ///
+    /// Continue after the `Closed` event until the result is `None`, so that a final ERROR or
+    /// RECEIPT is written. A [`Waker`] does not interrupt this method.
+    pub fn next_event(&mut self) -> Option<S::Event> {
+        self.next_event_or(|| None::<Infallible>).map(|Next::Event(event)| event)
+    }
+
+    /// Waits for the next event or for outgoing work, such as `|| receiver.try_recv().ok()`.
+    ///
+    /// `work` must not block, and is called again after each [`Waker::wake`]. It is called only
+    /// while the session is connected and its outbox has capacity, so a slow peer slows the source
+    /// down. Events and work cannot starve each other.
+    pub fn next_event_or<W>(
+        &mut self,
+        mut work: impl FnMut() -> Option<W>,
+    ) -> Option<Next<S::Event, W>> {
+        self.block_on(|Self { session, link, schedule, .. }, cx| {
+            schedule.poll_next(cx, session, link, Instant::now(), |_| {
+                work().map_or(Poll::Pending, Poll::Ready)
+            })
+        })
+    }
+
+    /// Writes and flushes all queued frames, for example before a long job.
+    ///
+    /// # Errors
+    ///
+    /// See [`poll_flush`](crate::driver::Driver::poll_flush), which also explains how long this can
+    /// wait.
+    pub fn flush(&mut self) -> io::Result<()> {
+        self.block_on(|Self { session, link, schedule, .. }, cx| {
+            schedule.poll_flush(cx, session, link, Instant::now())
+        })
+    }
+
+    /// Waits until bytes were read or written, a deadline took effect, or a [`Waker`] was used.
+    /// Returns `false` when the connection is finished.
+    ///
+    /// Poll all of the session's events before each call. Nothing is written while you handle
+    /// them, so prefer [`next_event_or`](Self::next_event_or) unless your handlers are quick.
+    #[must_use = "`false` ends the loop"]
+    pub fn complete_io(&mut self) -> bool {
+        self.block_on(|Self { session, link, schedule, waker }, cx| {
+            let is_woken = waker.0.is_woken.swap(false, Ordering::AcqRel);
+            match schedule.step(cx, session, link, Instant::now()) {
+                Step::Wait { .. } if !is_woken => Poll::Pending,
+                step => Poll::Ready(step != Step::Finished),
+            }
+        })
+    }
+
+    fn block_on<R>(&mut self, mut poll: impl FnMut(&mut Self, &mut Context<'_>) -> Poll<R>) -> R {
+        let waker = task::Waker::from(Arc::clone(&self.waker.0));
+        loop {
+            if let Poll::Ready(result) = poll(self, &mut Context::from_waker(&waker)) {
+                return result;
+            }
+            if let Err(error) = self.link.transport_mut().wait(self.schedule.deadline) {
+                self.link.keep_error(error);
+                self.session.handle_lost();
+            }
+        }
+    }
+}
+
+impl Waker {
+    /// Makes [`Driver::next_event_or`] check for work, and makes the current or next call of
+    /// [`Driver::complete_io`] return.
+    ///
+    /// It never blocks, and does nothing after the driver was dropped.
+    pub fn wake(&self) {
+        // A swap, so that the driver sees the work of every thread that has set the flag.
+        self.0.is_woken.swap(true, Ordering::AcqRel);
+        self.0.wake_by_ref();
+    }
+}
+
+impl<S: fmt::Debug> fmt::Debug for Driver<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Driver").field("session", &self.session).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+    use std::net::TcpListener;
+    use std::thread;
+
+    use super::*;
+    use crate::client::{Event, SendRequest};
+    use crate::{Client, ClientConfig, CloseReason};
+
+    /// Runs the way of waiting that Windows uses.
+    #[test]
+    fn works_without_a_thread_or_socket_timeouts() {
+        const LEN: u64 = 12 << 20;
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = Arc::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+        let broker = thread::spawn(move || {
+            let mut socket = listener.accept().unwrap().0;
+            socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
+            // The pauses make the driver wait, first to write and then to read.
+            thread::sleep(Duration::from_millis(50));
+            assert_eq!(io::copy(&mut (&socket).take(LEN), &mut io::sink()).unwrap(), LEN);
+            thread::sleep(Duration::from_millis(50));
+            socket.write_all(b"ERROR\n\n\0").unwrap();
+            io::copy(&mut socket, &mut io::sink()).unwrap();
+        });
+        let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
+        let waiter = Waiter::new(Arc::clone(&socket), false).unwrap();
+        let mut driver = Driver::from_parts(client, Arc::clone(&socket), waiter);
+        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        let body = alloc::vec![b'x'; LEN.try_into().unwrap()];
+        driver.session().send(&SendRequest::new("/q").body(body)).unwrap();
+        assert!(matches!(driver.next_event(), Some(Event::Closed(CloseReason::Error { .. }))));
+        assert_eq!((socket.read_timeout().unwrap(), socket.write_timeout().unwrap()), (None, None));
+        drop(driver);
+        assert_eq!(Arc::strong_count(&socket), 1, "nothing keeps the socket open");
+        broker.join().unwrap();
+    }
+}

@@ -1,0 +1,134 @@
+//! Waits for a non-blocking socket, a deadline or another thread, using only `std`.
+//!
+//! `std` has no `poll`, so the portable way to wait is to retry after a short pause. On Unix a
+//! helper thread blocks in `peek` instead, which reports input at once and costs nothing when idle.
+//! Windows cannot use that thread, because `shutdown` does not interrupt a blocked read there.
+//! Socket timeouts are not an alternative: Winsock leaves the socket in an undefined state.
+
+use alloc::sync::Arc;
+use alloc::task::Wake;
+use core::sync::atomic::{AtomicBool, Ordering};
+use core::time::Duration;
+use std::io::{self, ErrorKind};
+use std::net::{Shutdown, TcpStream};
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread;
+use std::time::Instant;
+
+const MIN_PAUSE: Duration = Duration::from_micros(50);
+const MAX_PAUSE: Duration = Duration::from_millis(5);
+
+pub(super) struct Waiter {
+    socket: Arc<TcpStream>,
+    pub(super) signal: Arc<Signal>,
+    wake_ups: Receiver<()>,
+    /// Asks the helper thread, if there is one, to wait for input once.
+    watcher: Option<SyncSender<()>>,
+    /// The pause before the next retry. It doubles while no bytes move.
+    pause: Duration,
+}
+
+/// The state that other threads share with the waiter.
+#[derive(Debug)]
+pub(super) struct Signal {
+    wake_ups: SyncSender<()>,
+    /// Whether the application has asked for a wake-up.
+    pub(super) is_woken: AtomicBool,
+    is_watching: AtomicBool,
+    /// The error that `peek` took from the socket. The lock is held during `peek`.
+    peek_error: Mutex<Option<io::Error>>,
+}
+
+impl Waiter {
+    pub(super) fn new(socket: Arc<TcpStream>, uses_thread: bool) -> io::Result<Self> {
+        socket.set_read_timeout(None)?;
+        socket.set_nonblocking(true)?;
+        let (sender, wake_ups) = sync_channel(1);
+        let signal = Arc::new(Signal {
+            wake_ups: sender,
+            is_woken: AtomicBool::new(false),
+            is_watching: AtomicBool::new(false),
+            peek_error: Mutex::new(None),
+        });
+        let watcher = uses_thread.then(|| spawn_watcher(&socket, &signal)).transpose()?;
+        Ok(Self { socket, signal, wake_ups, watcher, pause: MIN_PAUSE })
+    }
+
+    /// Waits until a blocked `read` or `write` is worth retrying. It can return early.
+    pub(super) fn wait(
+        &mut self,
+        read: bool,
+        write: bool,
+        deadline: Option<Instant>,
+    ) -> io::Result<()> {
+        let mut timeout =
+            deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+        let watcher = self.watcher.as_ref().filter(|_| read);
+        if write || (read && watcher.is_none()) {
+            timeout = timeout.min(self.pause);
+            self.pause = (self.pause * 2).min(MAX_PAUSE);
+        }
+        if let Some(watcher) = watcher {
+            // The mode is shared by both threads. A `peek` that starts late merely returns early.
+            self.socket.set_nonblocking(false)?;
+            if !self.signal.is_watching.swap(true, Ordering::AcqRel) {
+                let _ = watcher.send(());
+            }
+            let _ = self.wake_ups.recv_timeout(timeout);
+            self.socket.set_nonblocking(true)?;
+        } else if timeout > MAX_PAUSE {
+            let _ = self.wake_ups.recv_timeout(timeout);
+        } else if self.wake_ups.try_recv().is_err() {
+            // On Windows, `sleep` has a much finer resolution than a timed wait.
+            thread::sleep(timeout);
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_progress(&mut self) {
+        self.pause = MIN_PAUSE;
+    }
+
+    /// Checks that an EOF is real. A socket reports a reset only once, perhaps to the helper
+    /// thread, and EOF from then on.
+    pub(super) fn confirm_eof(&self) -> io::Result<()> {
+        if self.watcher.is_some() {
+            // TLS can end before TCP does, so the thread may still be blocked.
+            let _ = self.socket.shutdown(Shutdown::Read);
+        }
+        self.signal.peek_error.lock().ok().and_then(|mut error| error.take()).map_or(Ok(()), Err)
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        // Ends the helper thread's `peek`.
+        let _ = self.socket.shutdown(Shutdown::Both);
+    }
+}
+
+impl Wake for Signal {
+    fn wake(self: Arc<Self>) {
+        // If the channel is full, a wake-up is already pending.
+        let _ = self.wake_ups.try_send(());
+    }
+}
+
+fn spawn_watcher(socket: &Arc<TcpStream>, signal: &Arc<Signal>) -> io::Result<SyncSender<()>> {
+    let (socket, signal) = (Arc::clone(socket), Arc::clone(signal));
+    let (sender, requests) = sync_channel(1);
+    thread::Builder::new().name("stomp-reader".into()).spawn(move || {
+        for () in requests {
+            if let Ok(mut slot) = signal.peek_error.lock() {
+                let error = socket.peek(&mut [0]).err().filter(|error| {
+                    !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted)
+                });
+                *slot = slot.take().or(error);
+            }
+            signal.is_watching.store(false, Ordering::Release);
+            signal.wake_by_ref();
+        }
+    })?;
+    Ok(sender)
+}
