@@ -12,6 +12,10 @@ mod error;
 mod events;
 mod profile;
 
+// Drives one protocol session over one connection.
+mod session_driver;
+pub mod transport;
+
 // What the handles and the driver share.
 mod command;
 mod inbox;
@@ -44,8 +48,10 @@ pub use message::Message;
 pub use profile::{ErrorClass, Profile};
 pub use request::Request;
 pub use send::{Receipt, Send};
+pub use session_driver::Driver;
 pub use stomp_proto as proto;
 pub use stomp_proto::codec::ContentLength;
+pub use stomp_proto::driver::Next;
 pub use stomp_proto::{AckMode, CloseReason, HeartBeat, Version};
 pub use subscription::{Overflow, Subscribe, Subscription};
 #[cfg(feature = "tls-no-provider")]

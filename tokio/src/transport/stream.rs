@@ -1,0 +1,96 @@
+//! STOMP over a byte stream.
+
+use core::fmt;
+use core::pin::{Pin, pin};
+use core::task::{Context, Poll};
+use std::io;
+
+use bytes::BytesMut;
+use stomp_proto::Outbox;
+use stomp_proto::driver::{Received, Transport};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::net::TcpStream;
+
+/// The size of a new read buffer.
+const READ_LEN: usize = 16 << 10;
+
+/// Sets the socket options that suit a STOMP connection, including one under TLS or WebSocket.
+///
+/// `TCP_NODELAY` sends small frames without delay. On Linux and Android, `TCP_NOTSENT_LOWAT` limits
+/// the unsent bytes in the kernel to 16 KiB. Without it the socket only becomes writable after the
+/// peer has read a megabyte or more, and a slow but steady reader can exceed the server's
+/// [`write_timeout`](stomp_proto::ServerConfig::write_timeout).
+///
+/// # Errors
+///
+/// Fails if `TCP_NODELAY` cannot be set.
+pub fn configure_tcp(socket: &TcpStream) -> io::Result<()> {
+    // Some sandboxes lack this option, and the connection works without it.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    if let Err(error) = socket2::SockRef::from(socket).set_tcp_notsent_lowat(16 << 10) {
+        tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT");
+    }
+    socket.set_nodelay(true)
+}
+
+/// A [`Transport`] over any tokio byte stream, such as TCP, TLS or a Unix socket.
+///
+/// It reads directly into the session's inbox and uses vectored writes. Wrap a stream that is not
+/// [`Unpin`] in [`Box::pin`].
+pub struct ByteStream<T>(T);
+
+impl<T> ByteStream<T> {
+    /// Wraps a connected stream.
+    pub fn new(stream: T) -> Self {
+        Self(stream)
+    }
+
+    /// Returns a reference to the stream.
+    pub fn get_ref(&self) -> &T {
+        &self.0
+    }
+
+    /// Returns a mutable reference to the stream.
+    pub fn get_mut(&mut self) -> &mut T {
+        &mut self.0
+    }
+
+    /// Returns the stream.
+    pub fn into_inner(self) -> T {
+        self.0
+    }
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Transport for ByteStream<T> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        inbox: &mut BytesMut,
+    ) -> Poll<io::Result<Received>> {
+        // Messages share the buffer, so reserving before every read would allocate every time.
+        if inbox.capacity() - inbox.len() < READ_LEN / 4 {
+            inbox.reserve(READ_LEN);
+        }
+        let read = pin!(self.0.read_buf(inbox)).poll(cx);
+        read.map_ok(|len| if len == 0 { Received::Eof } else { Received::Data })
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
+        outbox.poll_write_with(|slices| Pin::new(&mut self.0).poll_write_vectored(cx, slices))
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+impl<T> fmt::Debug for ByteStream<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The stream is omitted, because its buffers can contain credentials.
+        f.debug_struct("ByteStream").finish_non_exhaustive()
+    }
+}

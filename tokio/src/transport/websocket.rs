@@ -1,0 +1,198 @@
+//! STOMP over a stream and sink of WebSocket messages.
+
+use core::fmt;
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
+use std::io::{self, ErrorKind};
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures_core::Stream;
+use futures_sink::Sink;
+use stomp_proto::Outbox;
+use stomp_proto::driver::{Received, Transport};
+#[cfg(feature = "websocket")]
+use tokio_tungstenite::tungstenite::{self, Message, Utf8Bytes};
+
+type BoxError = Box<dyn core::error::Error + Send + Sync>;
+
+/// Roughly how many bytes are passed to the sink between two flushes.
+const WRITE_LEN: usize = 64 << 10;
+
+/// A [`Transport`] over an open WebSocket `W` whose messages have the type `M`.
+///
+/// Each frame is sent as one message: text if it is valid UTF-8, and binary otherwise. Incoming
+/// frames can be split over messages in any way. The WebSocket library buffers a whole message
+/// before the session sees it, so set that library's size limit too.
+pub struct WebSocket<W, M> {
+    socket: W,
+    to_message: fn(Bytes) -> M,
+    to_payload: fn(M) -> Option<Bytes>,
+    /// Returns `Eof` or an error for a Close message, and `Data` for any other.
+    check_close: fn(&M) -> io::Result<Received>,
+    max_message_len: usize,
+    /// The unsent part of a frame that is being split.
+    rest: Bytes,
+}
+
+impl<W, M> WebSocket<W, M> {
+    /// Wraps the WebSocket of any library, such as axum.
+    ///
+    /// `payload` returns the bytes of a text or binary message, and `None` for ping, pong and
+    /// close messages. The connection ends when the stream does. The
+    /// [chat server](https://docs.rs/stomp-proto/latest/stomp_proto/guide/websocket/) in the guide
+    /// of `stomp-proto` is an example.
+    pub fn new(socket: W, payload: fn(M) -> Option<Bytes>) -> Self
+    where
+        W: Sink<M>,
+        M: From<String> + From<Vec<u8>>,
+    {
+        Self {
+            socket,
+            to_message: |bytes| {
+                String::from_utf8(bytes.into()).map_or_else(|it| it.into_bytes().into(), M::from)
+            },
+            to_payload: payload,
+            check_close: |_| Ok(Received::Data),
+            max_message_len: usize::MAX,
+            rest: Bytes::new(),
+        }
+    }
+
+    /// Splits frames of more than `len` bytes over several messages. By default nothing is split.
+    ///
+    /// Text is split between characters, so a `len` below 4 is treated as 4. Spring limits the size
+    /// of a message and reassembles frames, whereas ActiveMQ needs each frame in one message.
+    pub fn set_max_message_len(&mut self, len: usize) {
+        self.max_message_len = len.max(4);
+    }
+
+    /// Returns a reference to the underlying WebSocket.
+    pub fn get_ref(&self) -> &W {
+        &self.socket
+    }
+
+    /// Returns a mutable reference to the underlying WebSocket, for example to send a ping.
+    pub fn get_mut(&mut self) -> &mut W {
+        &mut self.socket
+    }
+
+    /// Returns the underlying WebSocket.
+    pub fn into_inner(self) -> W {
+        self.socket
+    }
+}
+
+#[cfg(feature = "websocket")]
+impl<W> WebSocket<W, Message> {
+    /// Wraps a WebSocket of `tokio-tungstenite` 0.30. For other versions, use [`new`](Self::new).
+    ///
+    /// A Close message with a code other than 1000 becomes a
+    /// [`ConnectionAborted`](ErrorKind::ConnectionAborted) error that shows the code and reason.
+    pub fn tungstenite(socket: W) -> Self
+    where
+        W: Sink<Message>,
+    {
+        use tungstenite::protocol::frame::coding::CloseCode;
+        Self {
+            to_message: |bytes| {
+                Utf8Bytes::try_from(bytes.clone()).map_or(Message::Binary(bytes), Message::Text)
+            },
+            check_close: |message| match message {
+                Message::Close(Some(close)) if close.code != CloseCode::Normal => {
+                    let text =
+                        format!("WebSocket was closed with {} {:?}", close.code, &*close.reason);
+                    Err(io::Error::new(ErrorKind::ConnectionAborted, text))
+                }
+                Message::Close(_) => Ok(Received::Eof),
+                _ => Ok(Received::Data),
+            },
+            ..Self::new(socket, |it| (it.is_text() || it.is_binary()).then(|| it.into_data()))
+        }
+    }
+}
+
+impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
+    /// Passes the rest of the current frame to the sink.
+    fn poll_send_rest(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.rest.is_empty() {
+            ready!(Pin::new(&mut self.socket).poll_ready(cx)).map_err(to_io)?;
+            let max = self.max_message_len.min(self.rest.len());
+            // UTF-8 continuation bytes have the form 10xxxxxx, and a character has at most three.
+            let is_boundary = |at: &usize| self.rest.get(*at).is_none_or(|it| it & 0xc0 != 0x80);
+            let len = (1..=max).rev().take(4).find(is_boundary).unwrap_or(max);
+            let message = (self.to_message)(self.rest.split_to(len));
+            Pin::new(&mut self.socket).start_send(message).map_err(to_io)?;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<W, M, E> Transport for WebSocket<W, M>
+where
+    W: Stream<Item = Result<M, E>> + Sink<M, Error: Into<BoxError>> + Unpin,
+    E: Into<BoxError>,
+{
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        inbox: &mut BytesMut,
+    ) -> Poll<io::Result<Received>> {
+        let Some(message) = ready!(Pin::new(&mut self.socket).poll_next(cx)) else {
+            return Poll::Ready(Ok(Received::Eof));
+        };
+        let message = message.map_err(to_io)?;
+        let received = (self.check_close)(&message);
+        inbox.extend_from_slice(&(self.to_payload)(message).unwrap_or_default());
+        Poll::Ready(received)
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
+        let before = outbox.remaining();
+        // A frame counts as written when it leaves the outbox, so the sink has to be ready first.
+        while self.poll_send_rest(cx)?.is_ready()
+            && before - outbox.remaining() < WRITE_LEN
+            && Pin::new(&mut self.socket).poll_ready(cx).map_err(to_io)?.is_ready()
+        {
+            let Some(frame) = outbox.next_frame() else { break };
+            self.rest = frame.bytes;
+        }
+        if outbox.remaining() == before { Poll::Pending } else { Poll::Ready(Ok(())) }
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send_rest(cx))?;
+        Pin::new(&mut self.socket).poll_flush(cx).map_err(to_io)
+    }
+
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_close(cx).map_err(to_io)
+    }
+}
+
+impl<W, M> fmt::Debug for WebSocket<W, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The socket is omitted, because its buffers can contain credentials.
+        f.debug_struct("WebSocket").finish_non_exhaustive()
+    }
+}
+
+/// Converts the error of a WebSocket library, keeping the kind of an underlying I/O error.
+pub(crate) fn to_io(error: impl Into<BoxError>) -> io::Error {
+    let error: BoxError = error.into();
+    #[cfg(feature = "websocket")]
+    let error = {
+        use tungstenite::error::ProtocolError::ResetWithoutClosingHandshake;
+        match error.downcast().map(|error| *error) {
+            Ok(tungstenite::Error::Io(error)) => return error,
+            Ok(error @ tungstenite::Error::Protocol(ResetWithoutClosingHandshake)) => {
+                return io::Error::new(ErrorKind::ConnectionReset, error);
+            }
+            Ok(error) => error.into(),
+            Err(error) => error,
+        }
+    };
+    let outer: &(dyn core::error::Error + 'static) = &*error;
+    let cause = core::iter::successors(Some(outer), |it| it.source())
+        .find_map(|it| it.downcast_ref::<io::Error>());
+    io::Error::new(cause.map_or(ErrorKind::InvalidData, io::Error::kind), error)
+}
