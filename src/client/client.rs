@@ -6,13 +6,13 @@ use core::fmt;
 
 use bytes::BytesMut;
 
-use super::config::{ClientConfig, Leniency};
+use super::config::{ClientConfig, Tolerances};
 use super::event::Event;
 use super::handshake::Offer;
 use super::notice::{HarmlessErrors, Notice, Notices};
 use super::receipts::{ReceiptDeadlines, Receipts, Unconfirmed};
 use super::renewals::Renewals;
-use super::state::{SessionId, State};
+use super::state::{Reply, SessionId, State};
 use super::subscriptions::Subscriptions;
 use crate::codec::DecoderConfig;
 use crate::frame::Role;
@@ -40,7 +40,7 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(crate) connection: Connection<I>,
     pub(super) state: State,
     pub(super) offer: Offer,
-    pub(super) leniency: Leniency,
+    pub(super) tolerances: Tolerances,
     /// Reserves the address that tells this client from all others.
     _identity: Identity,
     pub(super) session: SessionId,
@@ -77,7 +77,7 @@ impl<I: Instant> Client<I> {
             connection,
             state: State::Connecting,
             offer,
-            leniency: config.leniency,
+            tolerances: config.tolerances,
             _identity: identity,
             session: SessionId::first(owner),
             receipts: Receipts::new(owner),
@@ -118,7 +118,7 @@ impl<I: Instant> Client<I> {
         LimitExceeded::check(LimitKind::Subscriptions, self.subscriptions.len(), max)?;
         let (connection, offer) = Self::open(&config, now)?;
         let unconfirmed = self.unconfirmed().collect();
-        (self.connection, self.offer, self.leniency) = (connection, offer, config.leniency);
+        (self.connection, self.offer, self.tolerances) = (connection, offer, config.tolerances);
         self.state = State::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
@@ -172,6 +172,16 @@ impl<I: Instant> Client<I> {
     #[must_use]
     pub fn has_room(&self) -> bool {
         !self.connection.is_full()
+    }
+
+    /// Returns `true` if the broker sent the RECEIPT for this session's DISCONNECT, which proves
+    /// that it received every earlier frame.
+    ///
+    /// [`CloseReason::Disconnected`](crate::CloseReason::Disconnected) alone does not prove that:
+    /// it is also reported when the broker closes the connection instead of replying.
+    #[must_use]
+    pub fn is_disconnect_confirmed(&self) -> bool {
+        self.state.disconnect().is_some_and(|it| it.reply == Some(Reply::Receipt))
     }
 
     /// The version of the session; `None` before CONNECTED.
@@ -233,7 +243,9 @@ impl<I: Instant> Session for Client<I> {
     fn handle_eof(&mut self) {
         if let State::Disconnecting(_, disconnect) = &mut self.state {
             let is_written = disconnect.frame.end <= self.connection.outbox.written();
-            disconnect.is_answered_by_eof |= is_written && self.connection.can_read();
+            if is_written && self.connection.can_read() {
+                disconnect.reply.get_or_insert(Reply::Eof);
+            }
         }
         self.connection.handle_eof();
     }

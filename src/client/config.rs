@@ -36,7 +36,7 @@ pub struct ClientConfig {
     pub(super) heart_beat: HeartBeat,
     pub(super) heart_beat_timing: HeartBeatTiming,
     pub(super) malformed_header: MalformedHeader,
-    pub(super) leniency: Leniency,
+    pub(super) tolerances: Tolerances,
     pub(super) receipt_timeout: Option<Duration>,
     pub(super) limits: Limits,
 }
@@ -88,7 +88,10 @@ impl ClientConfig {
             heart_beat: HeartBeat::NONE,
             heart_beat_timing: HeartBeatTiming::default(),
             malformed_header: MalformedHeader::Keep,
-            leniency: Leniency::default(),
+            tolerances: Tolerances {
+                leniency: Leniency::default(),
+                missing_ack: Tolerance::Refuse,
+            },
             receipt_timeout: None,
             limits: Limits::CLIENT,
         }
@@ -172,7 +175,18 @@ impl ClientConfig {
 
     /// What is accepted although the texts forbid it to the broker. Default: [`Leniency::LENIENT`].
     pub fn leniency(mut self, leniency: Leniency) -> Self {
-        self.leniency = leniency;
+        self.tolerances.leniency = leniency;
+        self
+    }
+
+    /// Accepts a STOMP 1.2 MESSAGE that has no `ack` header although its subscription uses the
+    /// `client` or `client-individual` mode. By default such a frame ends the session.
+    ///
+    /// Spring's simple broker sends these, because it ignores acknowledgements. The message has no
+    /// [`token`](super::Message::token) and reports [`Deviation::MissingAck`]. This setting is
+    /// independent of [`leniency`](Self::leniency).
+    pub fn accept_missing_ack(mut self) -> Self {
+        self.tolerances.missing_ack = Tolerance::Accept;
         self
     }
 
@@ -209,7 +223,8 @@ impl fmt::Debug for ClientConfig {
             .field("heart_beat", &self.heart_beat)
             .field("heart_beat_timing", &self.heart_beat_timing)
             .field("malformed_header", &self.malformed_header)
-            .field("leniency", &self.leniency)
+            .field("leniency", &self.tolerances.leniency)
+            .field("missing_ack", &self.tolerances.missing_ack)
             .field("receipt_timeout", &self.receipt_timeout)
             .field("limits", &self.limits)
             .finish()
@@ -267,15 +282,25 @@ impl Leniency {
         missing_subscription: Tolerance::Refuse,
         invalid_heart_beat: Tolerance::Refuse,
     };
+}
 
-    /// Whether a deviation is accepted.
-    pub(super) fn of(self, deviation: Deviation) -> Tolerance {
-        match deviation {
-            Deviation::MissingDestination => self.missing_destination,
-            Deviation::MissingMessageId => self.missing_message_id,
-            Deviation::MissingSubscription => self.missing_subscription,
-            Deviation::InvalidHeartBeat => self.invalid_heart_beat,
-        }
+/// A [`Leniency`] plus the settings that cannot be added to that exhaustive struct.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Tolerances {
+    pub(super) leniency: Leniency,
+    pub(super) missing_ack: Tolerance,
+}
+
+impl Tolerances {
+    pub(super) fn accepts(self, deviation: Deviation) -> bool {
+        let tolerance = match deviation {
+            Deviation::MissingDestination => self.leniency.missing_destination,
+            Deviation::MissingMessageId => self.leniency.missing_message_id,
+            Deviation::MissingSubscription => self.leniency.missing_subscription,
+            Deviation::InvalidHeartBeat => self.leniency.invalid_heart_beat,
+            Deviation::MissingAck => self.missing_ack,
+        };
+        tolerance.accepts()
     }
 }
 
@@ -297,6 +322,9 @@ pub enum Deviation {
     MissingSubscription,
     /// An invalid `heart-beat` in CONNECTED.
     InvalidHeartBeat,
+    /// A STOMP 1.2 MESSAGE that needs an acknowledgement has no `ack` header. See
+    /// [`ClientConfig::accept_missing_ack`].
+    MissingAck,
 }
 
 impl fmt::Display for Deviation {
@@ -306,6 +334,7 @@ impl fmt::Display for Deviation {
             Self::MissingMessageId => "MESSAGE without message-id",
             Self::MissingSubscription => "MESSAGE without subscription",
             Self::InvalidHeartBeat => "CONNECTED with an invalid heart-beat",
+            Self::MissingAck => "MESSAGE without ack",
         })
     }
 }
@@ -317,11 +346,12 @@ pub(super) struct Deviations(u8);
 impl Deviations {
     pub(super) const NONE: Self = Self(0);
 
-    const ALL: [Deviation; 4] = [
+    const ALL: [Deviation; 5] = [
         Deviation::MissingDestination,
         Deviation::MissingMessageId,
         Deviation::MissingSubscription,
         Deviation::InvalidHeartBeat,
+        Deviation::MissingAck,
     ];
 
     pub(super) fn add(&mut self, deviation: Deviation) {

@@ -6,7 +6,7 @@ use core::fmt;
 
 use bytes::Bytes;
 
-use super::config::{Deviation, Deviations, Leniency};
+use super::config::{Deviation, Deviations, Tolerances};
 use super::request::{AckHeaders, AckToken};
 use super::state::SessionId;
 use super::subscriptions::{SubscriptionHandle, Subscriptions};
@@ -158,7 +158,7 @@ impl Message {
         Some(AckToken::new(self.session, headers))
     }
 
-    /// What the broker must not do, but the [`Leniency`] of the client accepts.
+    /// What the broker must not do, but the [`Leniency`](super::Leniency) of the client accepts.
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.meta.deviations.iter()
     }
@@ -199,7 +199,7 @@ impl MessageMeta {
         headers: Headers<'_>,
         version: Version,
         subscriptions: &Subscriptions,
-        leniency: Leniency,
+        tolerances: Tolerances,
     ) -> Result<Self, ProtocolError> {
         let positions = Positions::of(headers);
         // Only 1.0 lets a broker leave `subscription` out.
@@ -208,7 +208,7 @@ impl MessageMeta {
             || positions.message_id == MISSING
             || (has_no_subscription && version > Version::V1_0)
         {
-            return Self::of_incomplete(positions, headers, version, subscriptions, leniency);
+            return Self::of_incomplete(positions, headers, version, subscriptions, tolerances);
         }
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
         let receiver = if let Some(id) = bytes(positions.subscription) {
@@ -219,16 +219,19 @@ impl MessageMeta {
             same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
         };
         let receiver = receiver.unwrap_or_default();
+        let mut deviations = Deviations::NONE;
         let mut ack_version = receiver.is_by_client.then_some(version);
         if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
             // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
             // earlier subscription with the same id may not need it.
             if !receiver.may_be_auto {
-                return Err(missing(name::ACK));
+                if !tolerances.accepts(Deviation::MissingAck) {
+                    return Err(missing(name::ACK));
+                }
+                deviations.add(Deviation::MissingAck);
             }
             ack_version = None;
         }
-        let deviations = Deviations::NONE;
         Ok(Self { positions, subscription: receiver.subscription, ack_version, deviations })
     }
 
@@ -239,7 +242,7 @@ impl MessageMeta {
         headers: Headers<'_>,
         version: Version,
         subscriptions: &Subscriptions,
-        leniency: Leniency,
+        tolerances: Tolerances,
     ) -> Result<Self, ProtocolError> {
         let mut deviations = Deviations::NONE;
         let mut first_missing = None;
@@ -254,7 +257,7 @@ impl MessageMeta {
                 continue;
             }
             deviations.add(deviation);
-            if !leniency.of(deviation).accepts() {
+            if !tolerances.accepts(deviation) {
                 return Err(missing(name));
             }
             first_missing = first_missing.or(Some(name));
@@ -281,6 +284,10 @@ impl MessageMeta {
         let ack_version = match missing_for_ack {
             None => receiver.is_by_client.then_some(version),
             Some(_) if needs_no_ack() => None,
+            Some(name::ACK) if tolerances.accepts(Deviation::MissingAck) => {
+                deviations.add(Deviation::MissingAck);
+                None
+            }
             // A token with a guessed value could acknowledge another message.
             Some(name) => return Err(missing(name)),
         };
@@ -335,8 +342,12 @@ const MISSING: u32 = Headers::NOWHERE;
 mod tests {
     use super::super::request::SubscribeRequest;
     use super::*;
+    use crate::client::Leniency;
     use crate::frame::AckMode;
-    use crate::session::Identity;
+    use crate::session::{Identity, Tolerance};
+
+    const STRICT: Tolerances =
+        Tolerances { leniency: Leniency::STRICT, missing_ack: Tolerance::Refuse };
 
     fn subscriptions(ack_mode: AckMode) -> Subscriptions {
         let mut subscriptions = Subscriptions::new(Identity::new().owner());
@@ -353,7 +364,7 @@ mod tests {
 
     fn ack_headers(frame: Frame, version: Version, ack_mode: AckMode) -> Option<AckHeaders> {
         let subscriptions = subscriptions(ack_mode);
-        let meta = MessageMeta::of(frame.headers(), version, &subscriptions, Leniency::STRICT);
+        let meta = MessageMeta::of(frame.headers(), version, &subscriptions, STRICT);
         let session = SessionId::first(Identity::new().owner());
         let token = Message::new(frame, meta.unwrap(), session).token()?;
         let token_of = |headers| AckToken::new(session, headers);
@@ -396,13 +407,9 @@ mod tests {
             for (index, (name, _)) in all.iter().enumerate() {
                 let others: Vec<_> = all.iter().copied().filter(|it| it.0 != *name).collect();
                 let subscriptions = subscriptions(AckMode::Client);
-                let error = MessageMeta::of(
-                    frame(&others).headers(),
-                    version,
-                    &subscriptions,
-                    Leniency::STRICT,
-                )
-                .err();
+                let error =
+                    MessageMeta::of(frame(&others).headers(), version, &subscriptions, STRICT)
+                        .err();
                 let is_needed = match index {
                     0 | 1 => true,
                     2 => version > Version::V1_0,

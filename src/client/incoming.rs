@@ -6,7 +6,7 @@ use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message, MessageMeta};
 use super::notice::Notice;
-use super::state::State;
+use super::state::{Reply, State};
 use crate::codec::Layout;
 use crate::frame::{Command, Frame, Header, HeaderEncoding, SharedStr, name};
 use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError, ReceiptId};
@@ -28,7 +28,7 @@ impl<I: Instant> Client<I> {
             if let (Command::Message, Some(version)) = (layout.command, self.state.version()) {
                 let headers = self.connection.inbox.decoder.found_headers(layout);
                 let meta =
-                    match MessageMeta::of(headers, version, &self.subscriptions, self.leniency) {
+                    match MessageMeta::of(headers, version, &self.subscriptions, self.tolerances) {
                         Ok(meta) => meta,
                         Err(error) => break CloseReason::Protocol(error),
                     };
@@ -104,7 +104,7 @@ impl<I: Instant> Client<I> {
         let theirs = match theirs {
             None => HeartBeat::NONE,
             Some(Some(theirs)) => theirs,
-            Some(None) if self.leniency.invalid_heart_beat.accepts() => {
+            Some(None) if self.tolerances.accepts(Deviation::InvalidHeartBeat) => {
                 deviations.add(Deviation::InvalidHeartBeat);
                 HeartBeat::NONE
             }
@@ -138,12 +138,14 @@ impl<I: Instant> Client<I> {
         }
         // The broker cannot answer a frame before it was written to its end.
         let written = self.connection.outbox.written();
-        let disconnect = self.state.disconnect().filter(|it| it.frame.end <= written);
-        if let Some(disconnect) =
-            disconnect.filter(|it| self.receipts.issued(&id) == Some(it.receipt))
-        {
-            self.receipts.answered(disconnect.frame.start);
-            return Err(CloseReason::Disconnected);
+        if let State::Disconnecting(_, disconnect) = &mut self.state {
+            if disconnect.frame.end <= written
+                && self.receipts.issued(&id) == Some(disconnect.receipt)
+            {
+                disconnect.reply = Some(Reply::Receipt);
+                self.receipts.answered(disconnect.frame.start);
+                return Err(CloseReason::Disconnected);
+            }
         }
         // It can answer a frame of `send_frame`, which was queued behind all renewals.
         self.receipts.answered(self.renewals.end());
@@ -176,7 +178,7 @@ impl<I: Instant> Client<I> {
             // STOMP 1.2, "Connection Lingering": the broker may close so fast that its last RECEIPT
             // is lost.
             (CloseReason::Eof, None)
-                if self.state.disconnect().is_some_and(|it| it.is_answered_by_eof) =>
+                if self.state.disconnect().is_some_and(|it| it.reply == Some(Reply::Eof)) =>
             {
                 CloseReason::Disconnected
             }
@@ -190,18 +192,19 @@ impl<I: Instant> Client<I> {
         if self.state.is_connecting() {
             frame.reread(self.offer.refusal_encoding());
         }
-        let (receipt, renewal) =
-            match frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes) {
-                Some(id) => {
-                    (self.take_pending(&id), self.renewals.answer(&id).map(|(handle, _)| handle))
-                }
-                None => (
-                    None,
-                    self.renewals.suspect(self.receipts.received, self.connection.outbox.written()),
-                ),
-            };
+        let receipt_id = frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes);
+        let is_named = receipt_id.is_some();
+        let (receipt, renewal) = match receipt_id {
+            Some(id) => {
+                (self.take_pending(&id), self.renewals.answer(&id).map(|(handle, _)| handle))
+            }
+            None => (
+                None,
+                self.renewals.suspect(self.receipts.received, self.connection.outbox.written()),
+            ),
+        };
         if let Some(subscription) = renewal {
-            self.notices.push(Notice::RenewalRefused { subscription });
+            self.notices.push(Notice::RenewalRefused { subscription, is_named });
         }
         CloseReason::Error { frame: Box::new(frame), receipt: receipt.map(|(receipt, _)| receipt) }
     }

@@ -16,19 +16,26 @@ const MAX_NOTICES: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
-    /// The ERROR that has ended the session is about the renewal of this subscription. The notice is there
-    /// when [`Event::Closed`](super::Event::Closed) is.
+    /// The session ended with an ERROR while this subscription was being resubscribed. The notice
+    /// is available as soon as [`Event::Closed`](super::Event::Closed) has been returned.
     ///
-    /// The next session renews the subscription again. To drop it, call
-    /// [`unsubscribe`](super::Client::unsubscribe) right after [`reconnect`](super::Client::reconnect).
-    ///
-    /// The `receipt-id` of the ERROR names the renewal. RabbitMQ sends none. Then it is the first renewal with
-    /// neither a RECEIPT nor a MESSAGE, if the broker has confirmed a SUBSCRIBE of this client before, and has
-    /// confirmed no later frame. Otherwise there is no notice.
+    /// The next session tries again. To give up on the subscription, call
+    /// [`unsubscribe`](super::Client::unsubscribe) right after
+    /// [`reconnect`](super::Client::reconnect). Check `is_named` first.
+    #[doc(alias = "resubscribe")]
     #[non_exhaustive]
     RenewalRefused {
-        /// The subscription.
+        /// The subscription that was being resubscribed.
         subscription: SubscriptionHandle,
+        /// `true` if the ERROR's `receipt-id` identified this SUBSCRIBE, so the refusal is certain.
+        ///
+        /// `false` if the ERROR had no `receipt-id`, which RabbitMQ never sends. The subscription
+        /// is then a guess, and the ERROR may be about something else, such as a shutdown. Read
+        /// the ERROR before you drop the subscription.
+        ///
+        /// The guess is the first resubscription that got neither a RECEIPT nor a MESSAGE. It is
+        /// made only if the broker is known to confirm SUBSCRIBE and has confirmed no later frame.
+        is_named: bool,
     },
     /// After an UNSUBSCRIBE the broker has sent an ERROR whose `message` is `Subscription not found` or
     /// `No subscription found`. The session goes on. RabbitMQ 4 sends one for each message that was under way.

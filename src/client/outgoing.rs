@@ -246,9 +246,26 @@ impl<I: Instant> Client<I> {
             Ok(())
         })?;
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
-        let disconnect = Disconnect { receipt, frame, is_answered_by_eof: false };
+        let disconnect = Disconnect { receipt, frame, reply: None };
         self.state = State::Disconnecting(version, Box::new(disconnect));
         self.connection.disconnecting(now);
+        Ok(())
+    }
+
+    /// Queues one heart-beat now, even if none were negotiated. Does nothing if the outbox already
+    /// has bytes to write.
+    ///
+    /// Negotiated heart-beats are sent automatically. This method is for brokers and proxies that
+    /// close idle connections, as Artemis does after 60 seconds.
+    ///
+    /// # Errors
+    ///
+    /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected.
+    pub fn send_heart_beat(&mut self) -> Result<(), RequestError> {
+        self.ready()?;
+        if self.connection.outbox.is_empty() {
+            self.connection.outbox.beat();
+        }
         Ok(())
     }
 

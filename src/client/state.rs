@@ -30,8 +30,14 @@ pub(super) struct Disconnect {
     /// The receipt that it asks for, which ends the session.
     pub(super) receipt: ReceiptId,
     pub(super) frame: OutboxRange,
-    /// Whether the broker has ended its stream after the frame was written.
-    pub(super) is_answered_by_eof: bool,
+    pub(super) reply: Option<Reply>,
+}
+
+/// How the broker responded after DISCONNECT was completely written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    Receipt,
+    Eof,
 }
 
 impl State {

@@ -396,3 +396,23 @@ fn a_driver_that_asks_for_io_first_is_told_once_to_poll_the_end() {
     }
     assert_eq!(app.events_at(1_000_000), ["CLOSED Eof"]);
 }
+
+#[test]
+fn disconnect_is_confirmed_by_its_receipt_and_not_by_eof() {
+    for (has_receipt, has_eof) in [(true, false), (true, true), (false, true)] {
+        let mut app = ClientEnd::connected(V1_2);
+        let id = app.disconnect();
+        assert!(!app.client.is_disconnect_confirmed());
+        if has_receipt {
+            app.feed(receipt(&id));
+        }
+        if has_eof {
+            app.client.handle_eof();
+        }
+        assert_eq!(app.events(), ["CLOSED Disconnected"]);
+        app.client.handle_eof();
+        assert_eq!(app.client.is_disconnect_confirmed(), has_receipt);
+        app.reconnect(config());
+        assert!(!app.client.is_disconnect_confirmed());
+    }
+}

@@ -183,3 +183,14 @@ fn the_timing_of_the_config_holds() {
     assert_eq!(app.written_at(500), ["\n"]);
     app.assert_due(3500, "CLOSED PeerSilent");
 }
+
+#[test]
+fn manual_heart_beat_needs_a_connected_session_and_an_empty_outbox() {
+    assert_eq!(ClientEnd::new(config()).client.send_heart_beat(), Err(RequestError::NotConnected));
+    let mut app = ClientEnd::connected(V1_2);
+    app.client.send_heart_beat().unwrap();
+    app.client.send_heart_beat().unwrap();
+    assert_eq!(app.written(), ["\n"]);
+    app.hears_eof();
+    assert_eq!(app.client.send_heart_beat(), Err(RequestError::Ended));
+}

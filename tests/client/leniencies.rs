@@ -187,3 +187,25 @@ fn deviations_have_words_for_a_log() {
     assert_eq!(words, "CONNECTED with an invalid heart-beat");
     assert_eq!(Leniency::default(), Leniency::LENIENT);
 }
+
+#[test]
+fn missing_ack_is_accepted_only_when_configured() {
+    use Deviation::{MissingAck, MissingMessageId};
+    for mode in [AckMode::Client, AckMode::ClientIndividual] {
+        for (lines, deviations) in
+            [("message-id:m\n", &[MissingAck][..]), ("", &[MissingMessageId, MissingAck])]
+        {
+            let bytes = format!("MESSAGE\nsubscription:1\ndestination:/queue/a\n{lines}\nx\0");
+            assert_eq!(subscribed(config(), V1_2, mode).ends(&bytes), missing("ack"));
+
+            let config = config().accept_missing_ack().leniency(Leniency::LENIENT);
+            let mut app = subscribed(config, V1_2, mode);
+            let accepted = app.message(&bytes);
+            assert!(accepted.subscription().is_some());
+            assert_eq!((accepted.token(), &*of_message(&accepted)), (None, deviations));
+            assert!(app.message(message("1", "complete")).token().is_some());
+        }
+    }
+    let mut app = subscribed(config().accept_missing_ack(), V1_1, AckMode::Client);
+    assert_eq!(app.ends("MESSAGE\nsubscription:1\n\n\0"), missing("message-id"));
+}

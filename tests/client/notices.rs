@@ -178,3 +178,16 @@ fn a_broker_that_confirms_only_sends_gets_no_renewal_blamed() {
     app.ends(REFUSED);
     assert_eq!(notices(&mut app), NOTHING);
 }
+
+#[test]
+fn notice_distinguishes_a_named_subscribe_from_a_guess() {
+    for (header, expected) in [("receipt-id:renewal-1", true), ("message:shutting down", false)] {
+        let mut app = renewing(true);
+        app.written();
+        app.ends(format!("ERROR\n{header}\n\n\0"));
+        let Some(Notice::RenewalRefused { is_named, .. }) = app.client.poll_notice() else {
+            panic!("no notice")
+        };
+        assert_eq!(is_named, expected, "{header}");
+    }
+}
