@@ -13,14 +13,12 @@ use super::request::{
 use super::state::{Disconnect, State};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
-use crate::frame::{Command, Frame, name};
+use crate::frame::{AckMode, Command, Frame, name};
 use crate::session::{Instant, ReceiptId, Refused, RequestError, UsageError};
 use crate::version::Version;
 
 #[cfg(doc)]
 use super::{event::Event, request::AckToken};
-#[cfg(doc)]
-use crate::frame::AckMode;
 #[cfg(doc)]
 use crate::session::CloseReason;
 
@@ -121,8 +119,12 @@ impl<I: Instant> Client<I> {
         self.connection.check_room()?;
         let repeated = self.renewals.left_unconfirmed(request.subscription);
         let is_repeated = repeated.is_some();
-        let subscription =
+        let mut subscription =
             repeated.map_or_else(|| self.subscriptions.get(request.subscription), Ok)?.clone();
+        if is_repeated && subscription.ack_mode == AckMode::Auto {
+            // In `auto` mode, whatever the broker sent between the two frames would be consumed.
+            subscription.ack_mode = AckMode::Client;
+        }
         let write = |head: &mut HeadWriter<'_>| {
             head.header(name::ID.as_bytes(), subscription.id.as_bytes())?;
             request.headers.write_with_receipt(head, request.receipt)

@@ -348,3 +348,25 @@ fn a_client_counts_each_session_from_zero() {
     assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (0, 1, 0));
     assert_eq!((stats.bytes_written, stats.bytes_received), (0, 0));
 }
+
+#[test]
+fn repeated_unsubscribe_never_subscribes_in_auto_mode() {
+    use AckMode::{Auto, Client, ClientIndividual};
+    for version in Version::ALL {
+        for (mode, sent) in [(Auto, Client), (Client, Client), (ClientIndividual, ClientIndividual)]
+        {
+            let mut app = ClientEnd::connected(version);
+            let subscription = app.subscribe("d", mode);
+            let request = UnsubscribeRequest::new(subscription).receipt(app.client.next_receipt());
+            app.client.unsubscribe(request).unwrap();
+            app.reconnect(config());
+            connect(&mut app, version);
+            app.events();
+
+            app.client.unsubscribe(subscription).unwrap();
+            assert_eq!(app.message(message("d", "in between")).subscription(), None);
+            let subscribe = format!("SUBSCRIBE\nid:d\ndestination:/q\nack:{sent}\n\n\0");
+            assert_eq!(app.written(), [&subscribe, "UNSUBSCRIBE\nid:d\n\n\0"]);
+        }
+    }
+}
