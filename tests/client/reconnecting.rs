@@ -139,6 +139,19 @@ fn tokens_of_another_session_are_stale() {
     assert_stale(Scene::new(app), &token, transaction, receipt);
 }
 
+/// requirement SE-001
+#[test]
+fn tokens_of_a_dropped_client_are_stale() {
+    for _ in 0..20 {
+        let Scene { app, subscription, token, transaction, receipt } =
+            Scene::new(ClientEnd::connected(V1_2));
+        drop(app);
+        let mut next = Scene::new(ClientEnd::connected(V1_2));
+        assert_eq!(next.app.client.unsubscribe(subscription), Err(UsageError::Stale.into()));
+        assert_stale(next, &token, transaction, receipt);
+    }
+}
+
 fn assert_stale(mut ours: Scene, token: &AckToken, transaction: Transaction, receipt: ReceiptId) {
     assert!(ours.token != *token && ours.receipt != receipt);
     let (client, stale) = (&mut ours.app.client, Err(RequestError::from(UsageError::Stale)));

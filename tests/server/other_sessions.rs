@@ -44,3 +44,29 @@ fn a_subscription_of_another_session_is_stale_and_names_nothing() {
     assert_eq!(theirs.server.release(strange).len(), 2);
     assert_eq!(ours.server.subscription_name(known).as_deref(), Some("0"));
 }
+
+/// requirement SE-003
+#[test]
+fn responders_and_ids_of_a_dropped_session_have_no_effect() {
+    let connecting = || ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    let working = || {
+        let mut broker = ServerEnd::with_open(V1_2, "client", 1).0;
+        broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0".repeat(2));
+        broker
+    };
+    for _ in 0..20 {
+        let late = connecting().connect.unwrap();
+        let mut next = connecting();
+        next.server.accept(late, &ConnectResponse::new("s")).unwrap();
+        assert_eq!(next.written(), NOTHING);
+
+        let ServerEnd { server, subscriptions, mut responders, .. } = working();
+        drop(server);
+        let (mut next, id) = (working(), subscriptions[0]);
+        next.server.confirm(responders.remove(0));
+        next.server.fail(responders.remove(0), &ErrorResponse::new("no"));
+        assert_eq!(refused(next.server.deliver(id, &plain(), 2), 2), UsageError::Stale.into());
+        assert_eq!((next.server.release(id), next.server.subscription_name(id)), (vec![], None));
+        assert_eq!((next.written(), next.events()), (vec![], vec![]));
+    }
+}
