@@ -1,16 +1,16 @@
 //! The client: its parts, how a session is opened and reopened, and what the driver calls.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::BytesMut;
 
 use super::config::{ClientConfig, Tolerances};
+use super::deadlines::ReceiptDeadlines;
 use super::event::Event;
 use super::handshake::Offer;
 use super::notice::{HarmlessErrors, Notice, Notices};
-use super::receipts::{ReceiptDeadlines, Receipts, Unconfirmed};
+use super::receipts::{Receipts, Unconfirmed};
 use super::renewals::Renewals;
 use super::state::{Reply, SessionId, State};
 use super::subscriptions::Subscriptions;
@@ -45,8 +45,7 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     _identity: Identity,
     pub(super) session: SessionId,
     pub(super) receipts: Receipts,
-    /// In a box, because most sessions have none.
-    pub(super) receipt_deadlines: Option<Box<ReceiptDeadlines<I>>>,
+    pub(super) receipt_deadlines: Option<ReceiptDeadlines<I>>,
     pub(super) subscriptions: Subscriptions,
     pub(super) renewals: Renewals,
     pub(super) harmless_errors: HarmlessErrors<I>,
@@ -81,7 +80,7 @@ impl<I: Instant> Client<I> {
             _identity: identity,
             session: SessionId::first(owner),
             receipts: Receipts::new(owner),
-            receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::boxed),
+            receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::new),
             subscriptions: Subscriptions::new(owner),
             renewals: Renewals::default(),
             harmless_errors: HarmlessErrors::NONE,
@@ -122,7 +121,7 @@ impl<I: Instant> Client<I> {
         self.state = State::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
-        self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::boxed);
+        self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::new);
         self.subscriptions.reconnect();
         self.renewals.reconnect();
         self.harmless_errors = HarmlessErrors::NONE;
@@ -235,7 +234,7 @@ impl<I: Instant> Session for Client<I> {
     fn poll_io(&mut self, now: I) -> Io<I> {
         self.connection.advance(now);
         if let Some(deadlines) = &mut self.receipt_deadlines {
-            deadlines.judge(&mut self.connection);
+            deadlines.poll_io(&mut self.connection);
         }
         self.connection.next_io()
     }

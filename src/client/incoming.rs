@@ -19,6 +19,11 @@ impl<I: Instant> Client<I> {
         if self.connection.is_closed() {
             return self.connection.take_close_reason().map(Event::Closed);
         }
+        if let Some(deadlines) = &mut self.receipt_deadlines {
+            if let Some(receipt) = deadlines.poll_event(&mut self.connection) {
+                return Some(Event::ReceiptOverdue(receipt));
+            }
+        }
         let end = loop {
             let layout = match self.connection.find_frame() {
                 Ok(Some(layout)) => layout,
@@ -62,8 +67,7 @@ impl<I: Instant> Client<I> {
         if is_idle {
             deadlines.shrink();
         }
-        deadlines.watch(&mut self.connection.clock);
-        deadlines.next_overdue()
+        deadlines.pop_overdue()
     }
 
     /// The event of a frame other than MESSAGE, if it makes one. The error says how the frame ends the session.

@@ -64,6 +64,7 @@
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;
 mod config;
+mod deadlines;
 mod event;
 mod handshake;
 mod incoming;

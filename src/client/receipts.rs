@@ -1,16 +1,10 @@
 //! The receipts that requests ask for and the broker has not sent yet.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use core::time::Duration;
 
 use crate::codec::HeadWriter;
 use crate::frame::{Command, name, text};
-use crate::session::connection::Connection;
-use crate::session::keep_alive::{KeepAlive, Timer};
-use crate::session::{
-    Instant, LimitExceeded, LimitKind, Owner, ReceiptId, RequestError, UsageError,
-};
+use crate::session::{LimitExceeded, LimitKind, Owner, ReceiptId, RequestError, UsageError};
 
 /// A request whose receipt has not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,73 +169,6 @@ impl Receipts {
 
     fn id(&self, number: u64) -> ReceiptId {
         ReceiptId { number, owner: self.owner }
-    }
-}
-
-/// When the pending receipts are overdue, if the configuration has a `receipt_timeout`.
-///
-/// The keys are the starts of the requests in the outbox. They tell two requests apart that ask for the same
-/// receipt, one after the other.
-pub(super) struct ReceiptDeadlines<I> {
-    timeout: Duration,
-    /// A request is queued without a time, so the last ones have no deadline until the driver polls.
-    waiting: BTreeMap<u64, (ReceiptId, Option<I>)>,
-    /// Those of which the application has to be told.
-    overdue: BTreeMap<u64, ReceiptId>,
-}
-
-impl<I: Instant> ReceiptDeadlines<I> {
-    pub(super) fn boxed(timeout: Duration) -> Box<Self> {
-        Box::new(Self { timeout, waiting: BTreeMap::new(), overdue: BTreeMap::new() })
-    }
-
-    pub(super) fn add(&mut self, receipt: ReceiptId, request: OutboxRange) {
-        self.waiting.insert(request.start, (receipt, None));
-    }
-
-    /// The receipt of that request has come.
-    pub(super) fn remove(&mut self, request: OutboxRange) {
-        self.waiting.remove(&request.start);
-        self.overdue.remove(&request.start);
-    }
-
-    pub(super) fn next_overdue(&mut self) -> Option<ReceiptId> {
-        self.overdue.pop_first().map(|(_, receipt)| receipt)
-    }
-
-    /// Starts the time of new requests, and lets the timer run for the oldest one.
-    pub(super) fn watch(&mut self, clock: &mut KeepAlive<I>) {
-        for (_, due) in self.waiting.values_mut().rev().take_while(|(_, due)| due.is_none()) {
-            *due = clock.after(self.timeout);
-        }
-        match self.waiting.values().next() {
-            Some((_, Some(due))) => clock.postpone(Timer::Receipt, *due),
-            Some((_, None)) | None => clock.stop(Timer::Receipt),
-        }
-    }
-
-    /// Finds the receipts that are overdue.
-    pub(super) fn judge(&mut self, connection: &mut Connection<I>) {
-        let is_reading = connection.wants_read();
-        let clock = &mut connection.clock;
-        self.watch(clock);
-        if !clock.judge_input(Timer::Receipt, self.timeout, is_reading) {
-            return;
-        }
-        let has_passed = |(_, due): &(_, Option<I>)| due.is_some_and(|due| clock.has_passed(due));
-        while let Some(oldest) = self.waiting.first_entry().filter(|it| has_passed(it.get())) {
-            let (request, (receipt, _)) = oldest.remove_entry();
-            self.overdue.insert(request, receipt);
-        }
-        self.watch(clock);
-        connection.require_poll();
-    }
-
-    /// Frees the memory that empty maps keep.
-    pub(super) fn shrink(&mut self) {
-        if self.waiting.is_empty() && self.overdue.is_empty() {
-            (self.waiting, self.overdue) = Default::default();
-        }
     }
 }
 

@@ -374,3 +374,56 @@ fn a_receipt_that_is_used_again_gets_its_whole_time_and_is_overdue_once() {
     }
     assert_eq!(app.deadline(), None);
 }
+
+#[test]
+fn receipt_timeout_fires_although_the_inbox_never_empties() {
+    // The driver refills between events, and each message takes 10 ms.
+    for max_inbox_len in [0, 500, usize::MAX] {
+        let config = limited(|it| it.max_inbox_len = max_inbox_len).receipt_timeout(ms(1000));
+        let mut app = ClientEnd::connected_with(config, V1_2);
+        app.ask(1);
+        let mut buffered = 0;
+        loop {
+            if app.wants_read() && buffered < 10 {
+                app.feed(message("0", "m").repeat(10));
+                buffered += 10;
+            }
+            if app.next_event().unwrap() == "RECEIPT 1 is overdue" {
+                break;
+            }
+            buffered -= 1;
+            app.now += ms(10);
+            assert!(app.now <= ms(1300), "not reported with a limit of {max_inbox_len}");
+        }
+        assert!(app.now >= ms(1000));
+    }
+}
+
+#[test]
+fn slow_consumer_gets_the_timeout_after_one_more_read() {
+    let mut app = with_receipt_timeout();
+    app.ask(2);
+    let mut reported = Vec::new();
+    // The deadline passes during the first read's messages. The second read ends with a receipt.
+    for last in ["", &receipt("1")] {
+        app.feed(message("0", "m").repeat(10) + last);
+        while let Some(event) = app.next_event() {
+            app.now += ms(333);
+            reported.push(event);
+        }
+        assert!(app.wants_read());
+    }
+    assert_eq!(reported[20..], ["RECEIPT 1", "RECEIPT 2 is overdue"]);
+}
+
+#[test]
+fn zero_receipt_timeout_does_not_spin_while_reading_is_paused() {
+    let config = limited(|it| it.max_inbox_len = 10).receipt_timeout(Duration::ZERO);
+    let mut app = ClientEnd::connected_with(config, V1_2);
+    app.ask(1);
+    app.feed(message("0", "m"));
+    assert_eq!((app.wants_read(), app.deadline()), (false, Some(100)));
+    assert_eq!((app.events(), app.wants_read()), (vec!["MESSAGE m".into()], true));
+    app.assert_due(100, "RECEIPT 1 is overdue");
+    assert_eq!(app.deadline(), None);
+}
