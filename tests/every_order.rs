@@ -138,6 +138,7 @@ fn predict(model: &mut Model, operation: &Operation) -> String {
     match operation {
         Operation::Request(what, _) => match model.process(what) {
             Outcome::Told(words) => words,
+            Outcome::Aborted(events) => events.join("\n"),
             Outcome::Silent => String::new(),
             Outcome::Fault(..) | Outcome::Malformed => {
                 format!("CLOSED Protocol {:?}", model.close())

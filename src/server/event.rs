@@ -263,11 +263,25 @@ pub struct AckFrame {
     pub(super) frame: Frame,
     pub(super) subscription: SubscriptionId,
     pub(super) scope: AckScope,
+    pub(super) is_from_abort: bool,
 }
 
 frame_access!(AckFrame);
 
 impl AckFrame {
+    pub(super) fn new(frame: Frame, subscription: SubscriptionId, scope: AckScope) -> Self {
+        Self { frame, subscription, scope, is_from_abort: false }
+    }
+
+    /// Returns `true` if the session generated this NACK to return deliveries after an ABORT.
+    ///
+    /// The client did not reject these messages, so requeue them. The frame has no headers. See
+    /// [`Server::release`](super::Server::release).
+    #[must_use]
+    pub fn is_from_abort(&self) -> bool {
+        self.is_from_abort
+    }
+
     /// The subscription of the deliveries.
     #[must_use]
     pub fn subscription(&self) -> SubscriptionId {

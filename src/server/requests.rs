@@ -13,7 +13,7 @@ use super::event::{
 };
 use super::server::Server;
 use super::state::State;
-use super::subscriptions::{Stage, SubscriptionId, WireId};
+use super::subscriptions::{SubscriptionId, WireId};
 use super::transactions::HeldFrame;
 use crate::codec::HeadWriter;
 use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
@@ -49,11 +49,13 @@ impl<T> Accepted<T> {
             Self::Unsubscribe(subscription) => {
                 Event::Unsubscribe { frame: UnsubscribeFrame { frame, subscription }, responder }
             }
-            Self::Ack(Receiver { subscription, scope, .. }, deliveries) => {
-                Event::Ack { frame: AckFrame { frame, subscription, scope }, deliveries, responder }
-            }
+            Self::Ack(Receiver { subscription, scope, .. }, deliveries) => Event::Ack {
+                frame: AckFrame::new(frame, subscription, scope),
+                deliveries,
+                responder,
+            },
             Self::Nack(Receiver { subscription, scope, .. }, deliveries) => Event::Nack {
-                frame: AckFrame { frame, subscription, scope },
+                frame: AckFrame::new(frame, subscription, scope),
                 deliveries,
                 responder,
             },
@@ -121,8 +123,11 @@ impl<I: Instant, T> Server<I, T> {
             }
             Command::Disconnect => {
                 // STOMP 1.2, "BEGIN": open transactions are aborted.
-                let frames = self.transactions.end_all();
-                self.abort(frames);
+                for frame in self.transactions.end_all() {
+                    if let HeldFrame::Acknowledge(_, hold) = frame {
+                        self.deliveries.abort(hold);
+                    }
+                }
                 self.state = State::Disconnecting(version);
                 self.connection.clock.ignore_silence();
                 Ok(Some(Accepted::Disconnect))
@@ -244,7 +249,7 @@ impl<I: Instant, T> Server<I, T> {
         self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
         let (Receiver { subscription, scope, .. }, hold) =
             self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
-        let frame = AckFrame { frame: frame.to_compact(), subscription, scope };
+        let frame = AckFrame::new(frame.to_compact(), subscription, scope);
         self.transactions.hold(&transaction, HeldFrame::Acknowledge(frame, hold));
         Ok(None)
     }
@@ -286,11 +291,9 @@ impl<I: Instant, T> Server<I, T> {
             operations.push(match frame {
                 HeldFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
                 HeldFrame::Acknowledge(frame, hold) => {
-                    let deliveries = self.deliveries.commit(hold);
+                    let deliveries = self.deliveries.settle_held(hold);
                     self.forget_finished(frame.subscription);
                     match frame.frame.command() {
-                        // The application has released them.
-                        _ if deliveries.is_empty() => continue,
                         Command::Ack => TransactionOperation::Ack { frame, deliveries },
                         _ => TransactionOperation::Nack { frame, deliveries },
                     }
@@ -302,21 +305,51 @@ impl<I: Instant, T> Server<I, T> {
 
     fn abort(&mut self, frames: Vec<HeldFrame>) {
         for frame in frames {
-            if let HeldFrame::Acknowledge(_, hold) = frame {
+            let HeldFrame::Acknowledge(ack, hold) = frame else { continue };
+            if self.subscriptions.is_released(ack.subscription) {
+                self.aborted.push_back((ack.subscription, ack.scope, hold));
+            } else {
                 self.deliveries.abort(hold);
             }
         }
     }
 
-    /// Takes the unacknowledged deliveries of a subscription back from the client, oldest first. A later ACK
-    /// of one counts as that of a settled delivery.
+    /// Returns the deliveries of one aborted ACK or NACK to the application.
+    #[cold]
+    pub(super) fn next_aborted(&mut self) -> Option<Event<T>> {
+        let (subscription, scope, hold) = self.aborted.pop_front()?;
+        if self.aborted.is_empty() {
+            self.aborted.shrink_to_fit();
+        }
+        // No input will wake a driver that takes one event per turn.
+        self.connection.require_poll();
+        let deliveries = self.deliveries.settle_held(hold);
+        self.forget_finished(subscription);
+        // Not the client's frame: a header such as `requeue:false` was aborted with it.
+        let frame = Frame::builder(Command::Nack).build();
+        let frame = AckFrame { frame, subscription, scope, is_from_abort: true };
+        let responder =
+            Responder { receipt: None, answers: Answers::Other, owner: self.identity.owner() };
+        Some(Event::Nack { frame, deliveries, responder })
+    }
+
+    /// Takes back a subscription's unacknowledged deliveries, oldest first, so that you can
+    /// requeue them. A later ACK for one of them falls under
+    /// [`Dialect::ack_of_settled`](super::Dialect::ack_of_settled).
     ///
-    /// Deliveries that the client has acknowledged in an open transaction stay while the subscription is
-    /// live. After UNSUBSCRIBE they come back too, because nobody would ask for them after an ABORT. Their
-    /// ACKs and NACKs are then left out of [`Event::Commit`].
+    /// Deliveries with an ACK or NACK in an open transaction are not included, because that
+    /// transaction can still commit. Each of them is returned exactly once, later:
+    ///
+    /// * by [`Event::Commit`], if the transaction commits;
+    /// * by [`Event::Nack`], if it aborts and you had called `release` after UNSUBSCRIBE (see
+    ///   [`AckFrame::is_from_abort`]). Otherwise ABORT just makes them unacknowledged again;
+    /// * by [`Event::Closed`], if the session ends first.
     pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
-        let Some(known) = self.subscriptions.get(subscription) else { return Vec::new() };
-        let released = self.deliveries.release(subscription, known.stage == Stage::Ended);
+        if self.subscriptions.get(subscription).is_none() {
+            return Vec::new();
+        }
+        let released = self.deliveries.release(subscription);
+        self.subscriptions.mark_released(subscription);
         self.forget_finished(subscription);
         released
     }

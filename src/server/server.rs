@@ -1,12 +1,13 @@
 //! A server session: what it holds, how it is driven, and how it ends.
 
+use alloc::collections::VecDeque;
 use core::fmt;
 use core::time::Duration;
 
 use bytes::BytesMut;
 
-use super::config::{Dialect, FrameEnd, ServerConfig};
-use super::deliveries::Deliveries;
+use super::config::{AckScope, Dialect, FrameEnd, ServerConfig};
+use super::deliveries::{Deliveries, Hold};
 use super::error_frame::{ErrorFrame, unread_receipt};
 use super::event::Event;
 use super::state::State;
@@ -71,6 +72,9 @@ pub struct Server<
     pub(super) subscriptions: Subscriptions,
     pub(super) deliveries: Deliveries<T>,
     pub(super) transactions: Transactions,
+    /// Aborted acknowledgements of released subscriptions, each to become an [`Event::Nack`]. Their
+    /// deliveries stay in the table until then, so that [`Event::Closed`] cannot miss them.
+    pub(super) aborted: VecDeque<(SubscriptionId, AckScope, Hold)>,
 }
 
 impl<I: Instant, T> Server<I, T> {
@@ -110,6 +114,7 @@ impl<I: Instant, T> Server<I, T> {
             subscriptions,
             deliveries: Deliveries::new(),
             transactions: Transactions::new(),
+            aborted: VecDeque::new(),
         }
     }
 
@@ -250,8 +255,12 @@ impl<I: Instant, T> Session for Server<I, T> {
             if self.connection.is_closed() {
                 let reason = self.connection.take_close_reason()?;
                 self.transactions = Transactions::new();
+                self.aborted = VecDeque::new();
                 self.subscriptions = Subscriptions::new(self.identity.owner());
                 return Some(Event::Closed { reason, open: self.deliveries.drain() });
+            }
+            if !self.aborted.is_empty() {
+                return self.next_aborted();
             }
             if matches!(self.state, State::Answering(_) | State::Disconnecting(_)) {
                 // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.

@@ -90,6 +90,8 @@ pub(super) enum Stage {
     Live,
     /// It gets no more deliveries. It stays until those that it has are settled.
     Ended,
+    /// Ended, and the application has taken back every delivery that no transaction holds.
+    Released,
 }
 
 impl Subscriptions {
@@ -231,9 +233,20 @@ impl Subscriptions {
         }
     }
 
+    /// Records a call of `Server::release`. It has a lasting effect only after UNSUBSCRIBE.
+    pub(super) fn mark_released(&mut self, handle: SubscriptionId) {
+        if let Some(ended) = self.get_mut(handle).filter(|it| it.stage == Stage::Ended) {
+            ended.stage = Stage::Released;
+        }
+    }
+
+    pub(super) fn is_released(&self, handle: SubscriptionId) -> bool {
+        self.get(handle).is_some_and(|it| it.stage == Stage::Released)
+    }
+
     /// Drops a subscription that has ended and whose deliveries are settled.
     pub(super) fn forget_ended(&mut self, handle: SubscriptionId) {
-        if self.get(handle).is_some_and(|it| it.stage == Stage::Ended) {
+        if self.get(handle).is_some_and(|it| matches!(it.stage, Stage::Ended | Stage::Released)) {
             self.slots.remove(handle.index);
             self.slots.compact();
         }

@@ -235,21 +235,64 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
     }
 }
 
+/// A session whose subscription `#0` was ended and released while transaction `t` has an ACK of
+/// delivery 2 and a NACK of delivery 4.
+fn released_during_transaction(version: Version) -> ServerEnd {
+    let (mut broker, messages) = ServerEnd::with_open(version, "client-individual", 4);
+    broker.feed([BEGIN, "SEND\ndestination:/a\ntransaction:t\n\none\0"].concat());
+    broker.feed(messages[1].settle("ACK", IN_T));
+    broker.feed(messages[3].settle("NACK", "transaction:t\nrequeue:false\n"));
+    broker.unsubscribe("0");
+    assert_eq!(broker.release(0), [1, 3]);
+    broker
+}
+
+/// requirement U-008
 #[test]
-fn release_after_unsubscribe_also_gives_what_a_transaction_holds() {
-    for (end, told) in [(ABORT, &[][..]), (COMMIT, &["COMMIT t: "])] {
-        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
-        broker.feed(BEGIN);
-        broker.feed(messages[1].settle("ACK", IN_T));
-        broker.unsubscribe("0");
-        assert_eq!(broker.release(0), [1, 2, 3]);
-        // They take the places of the old subscription and its deliveries.
-        broker.subscribe("0", "client");
-        let new = [4, 5, 6].map(|value| broker.deliver(1, value));
-        assert_eq!(broker.hears(end), told);
-        assert_eq!(broker.hears(new[2].ack()), ["ACK #1 [4, 5, 6]"]);
-        assert_eq!(broker.server.unacknowledged(), 0);
+fn release_leaves_transacted_deliveries_to_commit_or_abort() {
+    for version in Version::ALL {
+        for (end, events) in [
+            (COMMIT, &[r#"COMMIT t: SEND /a "one", ACK #0 [2], NACK #0 [4]"#][..]),
+            (ABORT, &["NACK #0 [2]", "NACK #0 [4]"]),
+        ] {
+            let mut broker = released_during_transaction(version);
+            broker.subscribe("0", "client");
+            let new = [5, 6].map(|value| broker.deliver(1, value));
+            assert_eq!(broker.hears(end), events);
+            assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
+            assert_eq!(broker.hears(new[1].ack()), ["ACK #1 [5, 6]"]);
+            assert_eq!(broker.server.unacknowledged(), 0);
+        }
     }
+}
+
+#[test]
+fn nack_after_abort_is_marked_and_has_no_header_of_the_client() {
+    let mut broker = released_during_transaction(V1_2);
+    broker.feed("ABORT\ntransaction:t\nreceipt:r\n\n\0");
+    for _ in 0..2 {
+        let Some(Event::Nack { frame, responder, .. }) = broker.event() else { panic!("no NACK") };
+        assert!(frame.is_from_abort());
+        assert_eq!(frame.headers().iter().count(), 0);
+        broker.server.confirm(responder);
+    }
+    assert_eq!(broker.written(), [receipt("r")]);
+}
+
+#[test]
+fn end_of_session_returns_transacted_deliveries_of_a_released_subscription_once() {
+    assert_eq!(released_during_transaction(V1_2).hears_eof(), ["CLOSED Eof [2, 4]"]);
+
+    let mut broker = released_during_transaction(V1_2);
+    assert_eq!(broker.hears("DISCONNECT\n\n\0"), ["DISCONNECT"]);
+    broker.confirm();
+    assert_eq!(broker.events(), ["CLOSED Disconnected [2, 4]"]);
+
+    let mut broker = released_during_transaction(V1_2);
+    broker.feed(ABORT);
+    assert_eq!(broker.next_event().unwrap(), "NACK #0 [2]");
+    broker.fail(&ErrorResponse::new("no"));
+    assert_eq!(broker.events(), ["CLOSED Failed: no [4]"]);
 }
 
 #[test]

@@ -240,7 +240,7 @@ impl<T> Deliveries<T> {
     }
 
     /// Settles what a transaction held. That is nothing if it was released since.
-    pub(super) fn commit(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
+    pub(super) fn settle_held(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         let settled = self.remove(hold.list, |list| {
             let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
             let unlinked = taken.unwrap_or_default().into_vec();
@@ -266,21 +266,11 @@ impl<T> Deliveries<T> {
         }
     }
 
-    /// Settles the open deliveries of a subscription without an ACK, oldest first. If it `has_ended`, also
-    /// those that transactions hold.
-    pub(super) fn release(
-        &mut self,
-        subscription: SubscriptionId,
-        has_ended: bool,
-    ) -> Vec<UnackedDelivery<T>> {
+    /// Settles the open deliveries of a subscription without an ACK, oldest first.
+    pub(super) fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
         let released = self.remove(subscription.index, |list| {
-            let mut unlinked = Vec::new();
-            if let Some(Transacted { held, reopened }) = list.transacted.as_deref_mut() {
-                unlinked = mem::take(reopened).into_vec();
-                if has_ended {
-                    unlinked.extend(mem::take(held).into_values().flat_map(Held::into_vec));
-                }
-            }
+            let reopened = list.transacted.as_mut().map(|it| mem::take(&mut it.reopened));
+            let unlinked = reopened.unwrap_or_default().into_vec();
             Covered { unlinked, chain: Chain { next: list.first, last_tag: u64::MAX } }
         });
         let Some((_, mut released)) = released else { return Vec::new() };

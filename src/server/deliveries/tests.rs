@@ -114,7 +114,7 @@ proptest! {
                 (9..=11, _) => {
                     for &hold in holds.iter().filter(|it| it.transaction == transaction) {
                         if operation == 9 {
-                            assert_settled(&all.commit(hold), &mut rows, |row| row.1 == Some(hold));
+                            assert_settled(&all.settle_held(hold), &mut rows, |row| row.1 == Some(hold));
                         } else {
                             all.abort(hold);
                             rows.iter_mut().filter(|row| row.1 == Some(hold)).for_each(|row| row.1 = None);
@@ -123,11 +123,7 @@ proptest! {
                     holds.retain(|it| it.transaction != transaction);
                 }
                 (12..=14, Some(named)) => assert_settled(&all.settle(named).unwrap().1, &mut rows, is_covered),
-                (15, _) => {
-                    let has_ended = place < 2;
-                    let meant = |row: &Row| is_open(row) || (has_ended && row.0.list == list);
-                    assert_settled(&all.release(to.subscription, has_ended), &mut rows, meant);
-                }
+                (15, _) => assert_settled(&all.release(to.subscription), &mut rows, is_open),
                 _ => all.shrink(),
             }
             for (open, hold) in &rows {

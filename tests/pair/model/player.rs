@@ -218,6 +218,10 @@ impl Player {
         let place = self.reference.subscriptions.len();
         match self.reference.process(&request.what) {
             Outcome::Silent => self.apply(request.receipt, Effect::Nothing),
+            Outcome::Aborted(events) => {
+                self.expected_events.extend(events);
+                self.apply(request.receipt, Effect::Nothing);
+            }
             Outcome::Malformed => panic!("a client wrote {request:?}"),
             Outcome::Fault(reason, message) => {
                 let about = request.receipt.map(|receipt| format!(" about {receipt}"));

@@ -183,6 +183,10 @@ impl BrokerApp {
                 self.carry_out(TransactionOperation::Ack { frame, deliveries });
                 Pending::Other(responder)
             }
+            Event::Nack { frame, deliveries, responder } if frame.is_from_abort() => {
+                self.return_to_queue(&deliveries);
+                return server.confirm(responder);
+            }
             Event::Nack { frame, deliveries, responder } => {
                 assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
                 self.carry_out(TransactionOperation::Nack { frame, deliveries });

@@ -58,6 +58,8 @@ pub enum Outcome {
     Told(String),
     /// The session answers it by itself.
     Silent,
+    /// The session confirms an ABORT by itself, and returns deliveries in these NACK events.
+    Aborted(Vec<String>),
     /// The session ends: its reason, and what the ERROR says.
     Fault(&'static str, &'static str),
     /// The session ends because of a request that a `Client` never writes.
@@ -93,6 +95,8 @@ pub struct Subscription {
     pub mode: AckMode,
     pub is_confirmed: bool,
     pub has_ended: bool,
+    /// Whether `release` was called after it ended.
+    is_released: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -151,9 +155,16 @@ impl Model {
                 told(format!("COMMIT {transaction}: {}", work.join(", ")))
             }
             What::Abort(transaction) => {
-                let held = self.end(*transaction);
-                self.give_back(held);
-                Outcome::Silent
+                let mut events = Vec::new();
+                for held in self.end(*transaction) {
+                    let Held::Settle { of, places, .. } = held else { continue };
+                    if self.subscriptions[of].is_released {
+                        events.push(self.carry_out(Held::Settle { nack: true, of, places }));
+                    } else {
+                        self.set(&places, State::Open);
+                    }
+                }
+                Outcome::Aborted(events)
             }
             What::Disconnect => {
                 self.abort_all();
@@ -204,6 +215,7 @@ impl Model {
             mode,
             is_confirmed: false,
             has_ended: false,
+            is_released: false,
         });
         told(format!("SUBSCRIBE #{place} {destination} {mode}"))
     }
@@ -374,16 +386,9 @@ impl Model {
         }
     }
 
-    /// Takes what is open of a subscription; if it has ended, also what transactions hold.
+    /// Takes back the deliveries of a subscription that no transaction holds.
     pub fn release(&mut self, of: usize) -> Vec<u64> {
-        if self.subscriptions[of].has_ended {
-            for (_, held) in &mut self.transactions {
-                held.retain(|it| !matches!(it, Held::Settle { of: its, .. } if *its == of));
-            }
-            for made in self.made.iter_mut().filter(|it| it.of == of && it.state == State::Held) {
-                made.state = State::Open;
-            }
-        }
+        self.subscriptions[of].is_released = self.subscriptions[of].has_ended;
         let is_free = |place: &usize| self.made[*place].of == of && is_open(&self.made[*place]);
         let places: Vec<_> = (0..self.made.len()).filter(is_free).collect();
         self.set(&places, State::Gone);
