@@ -197,12 +197,14 @@ impl<I: Instant, T> Server<I, T> {
             }
             (None, _) => return Err(missing(frame, name::ID)),
         };
+        let accepts_repeat = self.dialect.unsubscribe_of_ended.accepts();
         let subscription = match live {
             Some(subscription) => subscription,
-            None if has_ended => return Ok(None),
+            None if has_ended && accepts_repeat => return Ok(None),
             None => return Err(ProtocolError::UnknownSubscription),
         };
-        if self.dialect.unsubscribe_of_ended.accepts() {
+        // On 1.1 the id is also needed to recognise a repeated ACK.
+        if accepts_repeat || version == Version::V1_1 {
             all.remember_ended(subscription, version);
         }
         all.end(subscription);

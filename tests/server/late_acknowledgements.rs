@@ -160,3 +160,20 @@ fn an_ack_of_a_consumed_delivery_is_ignored_though_a_settled_one_had_its_id() {
         }
     }
 }
+
+#[test]
+fn repeated_ack_does_not_settle_a_redelivery_under_the_generated_message_id() {
+    for dialect in [LENIENT, Dialect { unsubscribe_of_ended: Tolerance::Refuse, ..LENIENT }] {
+        for version in [V1_1, V1_2] {
+            let mut broker = ServerEnd::subscribed(dialect, version, &["client-individual"; 2]);
+            let first = broker.deliver(0, 1);
+            assert_eq!(broker.hears(first.settle("NACK", "")), ["NACK #0 [1]"]);
+            let again = broker.send(1, &named(first.header("message-id").unwrap()), 2);
+            let repeats = first.settle("NACK", "") + &first.ack();
+            assert_eq!(broker.hears(&repeats), NOTHING);
+            broker.unsubscribe("0");
+            assert_eq!(broker.hears(&repeats), NOTHING);
+            assert_eq!(broker.hears(again.ack()), ["ACK #1 [2]"]);
+        }
+    }
+}

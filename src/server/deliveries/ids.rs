@@ -84,7 +84,15 @@ impl<T> Search<'_, T> {
         if let Some(lookup) = self.first_open(named) {
             return lookup;
         }
-        if self.remembers(|it| it.pairs.contains(Fingerprint::of(id).and(message_id))) {
+        // Generated ids are not recorded, so any real subscription may have settled this one.
+        // Ignoring the frame risks a redelivery, whereas settling another copy could lose it.
+        let may_be_repeated = self.deliveries.remembered.pairs
+            && parse(message_id.as_bytes())
+                .is_some_and(|it| it.0 <= self.deliveries.last_generated && self.is_gone(it))
+            && (subscriptions.by_id(id).is_some() || subscriptions.remembers_id(id));
+        if may_be_repeated
+            || self.remembers(|it| it.pairs.contains(Fingerprint::of(id).and(message_id)))
+        {
             return Lookup::Settled;
         }
         let tolerance = self.dialect.ack_with_wrong_subscription;

@@ -50,6 +50,8 @@ pub(super) struct Deliveries<T> {
     /// By the index of their subscription.
     lists: BTreeMap<Index, List>,
     next_tag: u64,
+    /// The tag of the newest delivery that was added with a generated `message-id`, or 0.
+    last_generated: u64,
     /// `None` until the application chooses an id: most choose none.
     chosen: Option<Box<ChosenIdIndex>>,
     /// The most that were unacknowledged.
@@ -149,6 +151,7 @@ impl<T> Deliveries<T> {
             entries: Slots::new(),
             lists: BTreeMap::new(),
             next_tag: 1,
+            last_generated: 0,
             chosen: None,
             max_len: 0,
             remembered: Remembered::default(),
@@ -202,6 +205,9 @@ impl<T> Deliveries<T> {
     pub(super) fn insert(&mut self, receiver: Receiver, ids: ChosenIds, value: T) -> DeliveryTag {
         let (tag, index) = (self.next_tag, self.entries.next_index());
         self.next_tag += 1;
+        if ids.message_id.is_none() {
+            self.last_generated = tag;
+        }
         if ids.message_id.is_some() || ids.ack_id.is_some() {
             self.chosen.get_or_insert_default().insert(&ids, receiver, tag, index);
         }
