@@ -65,7 +65,7 @@ impl<I: Instant> Client<I> {
         request: &SubscribeRequest<'_>,
     ) -> Result<SubscriptionHandle, RequestError> {
         let version = self.ready()?;
-        if request.destination().is_empty() {
+        if request.effective_destination().is_empty() {
             return Err(UsageError::MissingDestination.into());
         }
         check_headers(Command::Subscribe, request.headers.names())?;

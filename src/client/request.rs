@@ -42,14 +42,15 @@ use crate::session::{ReceiptId, UsageError};
 #[derive(Clone)]
 #[must_use]
 pub struct SendRequest<'a> {
-    pub(super) destination: &'a str,
-    /// The message that is passed on, in place of `destination`.
+    /// `None` means the destination of the relayed frame.
+    destination: Option<&'a str>,
     relayed: Option<&'a Frame>,
     pub(super) transaction: Option<&'a Transaction>,
     pub(super) headers: ExtraHeaders<'a>,
     pub(super) receipt: Option<ReceiptId>,
     pub(super) body: Bytes,
-    content_length: ContentLength,
+    /// `None` omits the header unless the body needs it.
+    content_length: Option<ContentLength>,
 }
 
 impl<'a> SendRequest<'a> {
@@ -57,13 +58,13 @@ impl<'a> SendRequest<'a> {
     #[inline]
     pub fn new(destination: &'a str) -> Self {
         Self {
-            destination,
+            destination: Some(destination),
             relayed: None,
             transaction: None,
             headers: ExtraHeaders::default(),
             receipt: None,
             body: Bytes::new(),
-            content_length: ContentLength::default(),
+            content_length: Some(ContentLength::default()),
         }
     }
 
@@ -72,7 +73,15 @@ impl<'a> SendRequest<'a> {
     /// the session of the frame (`receipt`, `transaction`, `message-id`, `subscription`, `ack` and
     /// `content-length`) are left out. A frame without `destination` is refused when it is sent.
     pub fn relay(frame: &'a Frame) -> Self {
-        Self { relayed: Some(frame), body: frame.body().clone(), ..Self::new("") }
+        let content_length =
+            frame.headers().find(name::CONTENT_LENGTH).map(|_| ContentLength::Automatic);
+        Self {
+            destination: None,
+            relayed: Some(frame),
+            content_length,
+            body: frame.body().clone(),
+            ..Self::new("")
+        }
     }
 
     /// Adds a header after the others; not one that the request
@@ -86,7 +95,22 @@ impl<'a> SendRequest<'a> {
     /// Sets a header, in the place of all of that name that were [relayed](Self::relay) or added before. Of
     /// repeated headers the first counts, so [`header`](Self::header) cannot change a relayed one.
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
-        self.headers.set(name, value);
+        self.headers.replace(name, Some(value));
+        self
+    }
+
+    /// Removes every header with this name that was [relayed](Self::relay) or added so far.
+    ///
+    /// Names are case-sensitive. Headers that the request
+    /// [owns](SendRequest#headers-that-a-request-owns) are still written.
+    pub fn remove_header(mut self, name: &'a str) -> Self {
+        self.headers.replace(name, None);
+        self
+    }
+
+    /// Replaces the destination, for example that of a [relayed](Self::relay) frame.
+    pub fn destination(mut self, destination: &'a str) -> Self {
+        self.destination = Some(destination);
         self
     }
 
@@ -111,58 +135,62 @@ impl<'a> SendRequest<'a> {
 
     /// Whether `content-length` is written. `ActiveMQ` takes a message that has it for binary.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
-        self.content_length = content_length;
+        self.content_length = Some(content_length);
         self
     }
 
     #[inline]
     pub(super) fn has_destination(&self) -> bool {
-        let relayed = self.relayed.and_then(|frame| frame.headers().find(name::DESTINATION));
-        !self.destination.is_empty() || relayed.is_some_and(|it| !it.raw_value().is_empty())
+        match self.destination {
+            Some(destination) => !destination.is_empty(),
+            None => self
+                .relayed
+                .and_then(|frame| frame.headers().find(name::DESTINATION))
+                .is_some_and(|it| !it.raw_value().is_empty()),
+        }
     }
 
     #[inline]
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
-        match self.relayed {
-            None => {
-                head.inlined_header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?;
-            }
-            Some(frame) => relay(frame, &self.headers, head)?,
+        if let Some(destination) = self.destination {
+            head.inlined_header(name::DESTINATION.as_bytes(), destination.as_bytes())?;
+        }
+        if let Some(frame) = self.relayed {
+            self.write_relayed(frame, head)?;
         }
         if let Some(transaction) = self.transaction {
             transaction.write(head);
         }
         self.headers.write_with_receipt(head, self.receipt)?;
-        head.content_length(&self.body, self.content_length)
+        match self.content_length {
+            None if !self.body.contains(&0) => Ok(()),
+            content_length => head.content_length(&self.body, content_length.unwrap_or_default()),
+        }
     }
-}
 
-/// Writes `destination` and the headers of a message that do not belong to its session.
-#[cold]
-fn relay(
-    frame: &Frame,
-    added: &ExtraHeaders<'_>,
-    head: &mut HeadWriter<'_>,
-) -> Result<(), EncodeError> {
-    if let Some(destination) = frame.headers().find(name::DESTINATION) {
-        head.entry(destination)?;
+    #[cold]
+    fn write_relayed(&self, frame: &Frame, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        if let (None, Some(original)) = (self.destination, frame.headers().find(name::DESTINATION))
+        {
+            head.entry(original)?;
+        }
+        for header in self.headers.kept_of(frame).filter(|it| !name::is_of_session(it.raw_name())) {
+            head.entry(header)?;
+        }
+        Ok(())
     }
-    for header in added.kept_of(frame).filter(|it| !name::is_of_session(it.raw_name())) {
-        head.entry(header)?;
-    }
-    Ok(())
 }
 
 impl fmt::Debug for SendRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SendRequest")
-            .field("destination", &self.destination)
+            .field("destination", &self.destination.unwrap_or_default())
             .field("is_relayed", &self.relayed.is_some())
             .field("transaction", &self.transaction)
             .field("headers", &self.headers)
             .field("receipt", &self.receipt)
             .field("body_len", &self.body.len())
-            .field("content_length", &self.content_length)
+            .field("content_length", &self.content_length.unwrap_or(ContentLength::Omit))
             .finish()
     }
 }
@@ -176,8 +204,8 @@ impl fmt::Debug for SendRequest<'_> {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct SubscribeRequest<'a> {
-    pub(super) destination: &'a str,
-    /// The SUBSCRIBE that is passed on, in place of `destination`.
+    /// `None` means the destination of the relayed frame.
+    destination: Option<&'a str>,
     pub(super) relayed: Option<&'a Frame>,
     pub(super) id: Option<&'a str>,
     pub(super) ack_mode: AckMode,
@@ -190,7 +218,14 @@ impl<'a> SubscribeRequest<'a> {
     pub fn new(destination: &'a str) -> Self {
         let headers = ExtraHeaders::default();
         let ack_mode = AckMode::default();
-        Self { destination, relayed: None, id: None, ack_mode, headers, receipt: None }
+        Self {
+            destination: Some(destination),
+            relayed: None,
+            id: None,
+            ack_mode,
+            headers,
+            receipt: None,
+        }
     }
 
     /// Destination, ack mode and headers of a SUBSCRIBE, for a proxy: a
@@ -198,7 +233,11 @@ impl<'a> SubscribeRequest<'a> {
     /// `receipt` belong to its session and are left out. An unknown ack mode is read as `auto`.
     pub fn relay(frame: &'a Frame) -> Self {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
-        Self { relayed: Some(frame), ..Self::new("").ack_mode(ack_mode.unwrap_or_default()) }
+        Self {
+            destination: None,
+            relayed: Some(frame),
+            ..Self::new("").ack_mode(ack_mode.unwrap_or_default())
+        }
     }
 
     /// The `id` header, which a durable subscription has to keep. Default: a decimal number.
@@ -217,9 +256,21 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
+    /// Replaces the destination, for example that of a [relayed](Self::relay) frame.
+    pub fn destination(mut self, destination: &'a str) -> Self {
+        self.destination = Some(destination);
+        self
+    }
+
+    /// Removes every header with this name. See [`SendRequest::remove_header`].
+    pub fn remove_header(mut self, name: &'a str) -> Self {
+        self.headers.replace(name, None);
+        self
+    }
+
     /// Sets a header, as [`SendRequest::set_header`] does.
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
-        self.headers.set(name, value);
+        self.headers.replace(name, Some(value));
         self
     }
 
@@ -238,9 +289,9 @@ impl<'a> SubscribeRequest<'a> {
 }
 
 impl SubscribeRequest<'_> {
-    pub(super) fn destination(&self) -> Cow<'_, str> {
-        let relayed = self.relayed.and_then(|frame| frame.header(name::DESTINATION));
-        relayed.unwrap_or(Cow::Borrowed(self.destination))
+    pub(super) fn effective_destination(&self) -> Cow<'_, str> {
+        let relayed = || self.relayed?.header(name::DESTINATION);
+        self.destination.map(Cow::Borrowed).or_else(relayed).unwrap_or_default()
     }
 
     /// The headers that the request does not own: those of a relayed frame, then those of the caller.
@@ -480,7 +531,8 @@ impl From<Transaction> for EndTransaction<'_> {
 /// Headers of the application, in its order.
 #[derive(Clone, Default)]
 pub(super) struct ExtraHeaders<'a> {
-    all: SmallVec<[(&'a str, &'a str); 4]>,
+    /// An entry without a value only removes relayed headers.
+    all: SmallVec<[(&'a str, Option<&'a str>); 4]>,
     /// So many of the first ones replace relayed headers.
     replacing: usize,
 }
@@ -488,26 +540,27 @@ pub(super) struct ExtraHeaders<'a> {
 impl<'a> ExtraHeaders<'a> {
     #[inline]
     pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
-        self.all.push((name, value));
+        self.all.push((name, Some(value)));
     }
 
-    fn set(&mut self, name: &'a str, value: &'a str) {
-        let at = self.names().take(self.replacing).filter(|it| *it != name).count();
+    fn replace(&mut self, name: &'a str, value: Option<&'a str>) {
+        let at = self.replaced_names().filter(|it| *it != name).count();
         self.all.retain(|(it, _)| *it != name);
         self.all.insert(at, (name, value));
         self.replacing = at + 1;
     }
 
+    fn replaced_names(&self) -> impl Iterator<Item = &'a str> {
+        self.all.iter().take(self.replacing).map(|(name, _)| *name)
+    }
+
     /// The headers of a relayed frame that were not replaced.
     fn kept_of<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
-        relayed
-            .headers()
-            .iter()
-            .filter(|it| !self.names().take(self.replacing).any(|name| it.name() == name))
+        relayed.headers().iter().filter(|it| !self.replaced_names().any(|name| it.name() == name))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.all.iter().copied()
+        self.all.iter().filter_map(|&(name, value)| Some((name, value?)))
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {

@@ -138,7 +138,7 @@ impl Subscriptions {
                 owner: self.owner,
             },
             id,
-            destination: request.destination().into(),
+            destination: request.effective_destination().into(),
             ack_mode: request.ack_mode,
             headers: headers.map(|(name, value)| (name.into(), value.into())).collect(),
         })

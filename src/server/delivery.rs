@@ -81,6 +81,9 @@ const END_LEN: usize = 32;
 /// Bytes reserved for headers that are not known yet.
 const HEADERS_LEN: usize = 128;
 
+/// The most unused bytes that a finished message keeps. Messages can wait in queues for long.
+const MAX_PADDING: usize = 512;
+
 /// Up to this length in bytes, a relayed body is copied, so that it does not keep the read buffer.
 const COPIED: usize = 64 << 10;
 
@@ -237,21 +240,48 @@ impl DeliveryBuilder {
     ///     Delivery::relay(send).set_header("redelivered", "true").build()
     /// }
     /// ```
-    pub fn set_header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+    pub fn set_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+        self.remove_header(&name).header(name, value)
+    }
+
+    /// Removes every header with this name that was relayed or added so far.
+    ///
+    /// Names are case-sensitive. Headers that the server
+    /// [owns](Delivery#headers-that-the-server-owns) are not affected.
+    ///
+    /// ```
+    /// use stomp_proto::server::{Delivery, SendFrame};
+    /// fn broadcast(send: &SendFrame) -> Delivery {
+    ///     Delivery::relay(send).destination("/topic/chat").remove_header("Authorization").build()
+    /// }
+    /// ```
+    pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
         if name::is_of_session(name) {
             return self;
         }
-        let mut start = self.lines_start();
-        while let Some(line) = self.buffer.get(start..).and_then(|rest| lines(rest).next()) {
-            let end = start + line.len();
-            if *unescape_line(line).0 == *name {
-                self.buffer.drain(start..end);
-            } else {
-                start = end;
+        let (mut next, mut kept) = (self.lines_start(), self.lines_start());
+        while let Some(line) = self.buffer.get(next..).and_then(|rest| lines(rest).next()) {
+            let len = line.len();
+            if *unescape_line(line).0 != *name {
+                self.buffer.copy_within(next..next + len, kept);
+                kept += len;
             }
+            next += len;
         }
-        self.push(name, value.as_ref().as_bytes());
+        self.buffer.truncate(kept);
+        self
+    }
+
+    /// Replaces the destination, for example that of a [relayed](Delivery::relay) SEND.
+    pub fn destination(mut self, destination: impl AsRef<str>) -> Self {
+        let start = self.lines_start();
+        let old_line = self.buffer.get(start..).and_then(|all| lines(all).next());
+        self.buffer.drain(start..start + old_line.map_or(0, <[u8]>::len));
+        let others_len = self.buffer.len() - start;
+        self.push(name::DESTINATION.as_bytes(), destination.as_ref().as_bytes());
+        // `write_tails` expects the destination in the first line.
+        self.buffer.get_mut(start..).unwrap_or_default().rotate_left(others_len);
         self
     }
 
@@ -295,8 +325,10 @@ impl DeliveryBuilder {
         } else {
             write_tails(&mut buffer, start, length).map(Option::unwrap_or_default)
         };
-        // `Bytes` takes a full vector without another allocation.
-        buffer.resize(buffer.capacity(), 0);
+        if buffer.capacity() - buffer.len() <= MAX_PADDING {
+            // Padding avoids the reallocation by which `into_boxed_slice` frees spare capacity.
+            buffer.resize(buffer.capacity(), 0);
+        }
         let buffer = Bytes::from(buffer.into_boxed_slice());
         let (copied_len, body) = match body {
             Body::Shared(body) => (0, body),

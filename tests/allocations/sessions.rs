@@ -379,3 +379,21 @@ fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
         assert!(session.poll_event(Duration::from_secs(seconds)).is_none());
     }
 }
+
+#[test]
+fn relayed_message_holds_about_its_own_size() {
+    const BODY_LEN: usize = 60_000;
+    for escapes in [0, 1, 40, 400] {
+        let value = ":".repeat(escapes);
+        let frame = stomp_proto::Frame::builder(stomp_proto::Command::Send)
+            .header("destination", "/q")
+            .header("meta", &value)
+            .header("after", "plain")
+            .body(vec![1; BODY_LEN])
+            .build();
+        let (held, _delivery) = held(|| Delivery::relay_frame(&frame).build());
+        // The head is stored twice: as it is for 1.0, and escaped for later versions.
+        let most = BODY_LEN + 3 * escapes + 1024;
+        assert!(usize::try_from(held).unwrap() <= most, "{held} bytes with {escapes} escapes");
+    }
+}

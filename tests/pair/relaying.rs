@@ -42,8 +42,7 @@ fn a_relayed_send_keeps_no_header_of_its_session_and_takes_more() {
     let receipt = app.client.next_receipt();
     let request = SendRequest::relay(&frame).header("via", "proxy").receipt(receipt);
     app.client.send(&request.transaction(&transaction)).unwrap();
-    let send = "SEND\ndestination:/q\nk:1\ntransaction:1\nvia:proxy\nreceipt:1\n\
-                content-length:1\n\nx\0";
+    let send = "SEND\ndestination:/q\nk:1\ntransaction:1\nvia:proxy\nreceipt:1\n\nx\0";
     assert_eq!(app.written(), ["BEGIN\ntransaction:1\n\n\0", send]);
 }
 
@@ -132,4 +131,61 @@ fn an_ack_says_whether_it_is_cumulative() {
         };
         assert_eq!(frame.scope(), scope, "{version} {mode}");
     }
+}
+
+#[test]
+fn relayed_send_gets_a_content_length_only_if_needed_or_requested() {
+    let frame = received(V1_2, "SEND\ndestination:/q\n\nhi\0");
+    let relay = || SendRequest::relay(&frame);
+    for (request, rest) in [
+        (relay(), "\nhi"),
+        (relay().body("text"), "\ntext"),
+        (relay().body("a\0"), "content-length:2\n\na\0"),
+        (
+            relay().content_length(stomp_proto::codec::ContentLength::Automatic),
+            "content-length:2\n\nhi",
+        ),
+    ] {
+        let mut app = ClientEnd::connected(V1_2);
+        app.client.send(&request).unwrap();
+        assert_eq!(app.written(), [format!("SEND\ndestination:/q\n{rest}\0")]);
+    }
+}
+
+#[test]
+fn gateway_changes_the_destination_and_removes_headers() {
+    // 1.0 cannot represent the old destination or the removed name, which must not matter.
+    let lines = "a\\cb:1\ndestination:/o\\nld\nk:v\na\\cb:2\ndestination:/second\nA:kept\n";
+    let frame = received(V1_2, &format!("SEND\n{lines}\nhi\0"));
+    for (version, new, written) in
+        [(V1_0, "/n:", "/n:"), (V1_1, "/longer", "/longer"), (V1_2, "/n:", "/n\\c")]
+    {
+        let head = format!("destination:{written}\nk:v\nA:kept\n");
+        let mut app = ClientEnd::connected(version);
+        let send = SendRequest::relay(&frame).header("a", "added").destination(new);
+        app.client.send(&send.remove_header("a:b").remove_header("a")).unwrap();
+        let subscribe = SubscribeRequest::relay(&frame).destination(new).remove_header("a:b");
+        app.client.subscribe(&subscribe.remove_header("destination")).unwrap();
+        assert_eq!(
+            app.written(),
+            [format!("SEND\n{head}\nhi\0"), format!("SUBSCRIBE\nid:1\n{head}\n\0")]
+        );
+
+        let mut broker = ServerEnd::subscribed(server::Dialect::SPEC, version, &["auto"]);
+        let delivery = Delivery::relay_frame(&frame).remove_header("destination").destination(new);
+        let message = broker.send(0, &delivery.remove_header("a:b").remove_header("a").build(), 1);
+        assert_eq!(
+            message.0,
+            format!("MESSAGE\nsubscription:0\nmessage-id:1\n{head}content-length:2\n\nhi\0")
+        );
+    }
+}
+
+#[test]
+fn empty_replacement_destination_does_not_fall_back_to_the_relayed_one() {
+    let frame = received(V1_2, "SEND\ndestination:/q\n\n\0");
+    let mut client = ClientEnd::connected(V1_2).client;
+    let missing = Some(UsageError::MissingDestination.into());
+    assert_eq!(client.send(&SendRequest::relay(&frame).destination("")).err(), missing);
+    assert_eq!(client.subscribe(&SubscribeRequest::relay(&frame).destination("")).err(), missing);
 }
