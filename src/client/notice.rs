@@ -1,8 +1,6 @@
 //! News that is no event, and the one kind of ERROR that does not end a session.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use core::num::NonZeroU64;
 
 use super::subscriptions::SubscriptionHandle;
 use crate::frame::{Frame, SharedStr, name};
@@ -52,12 +50,11 @@ pub enum Notice {
 
 /// The notices that wait, oldest first. They outlive a session.
 #[derive(Default)]
-#[expect(clippy::box_collection, reason = "an idle session is small, and most never have a notice")]
-pub(super) struct Notices(Option<Box<VecDeque<Notice>>>);
+pub(super) struct Notices(VecDeque<Notice>);
 
 impl Notices {
     pub(super) fn push(&mut self, notice: Notice) {
-        let waiting = self.0.get_or_insert_default();
+        let waiting = &mut self.0;
         if waiting.len() == MAX_NOTICES {
             let needs_no_action = |it: &Notice| matches!(it, Notice::SubscriptionNotFound { .. });
             waiting.remove(waiting.iter().position(needs_no_action).unwrap_or(0));
@@ -66,8 +63,10 @@ impl Notices {
     }
 
     pub(super) fn pop(&mut self) -> Option<Notice> {
-        let notice = self.0.as_mut()?.pop_front();
-        self.0.take_if(|waiting| waiting.is_empty());
+        let notice = self.0.pop_front();
+        if self.0.is_empty() {
+            self.0.shrink_to_fit();
+        }
         notice
     }
 }
@@ -78,8 +77,8 @@ impl Notices {
 /// request that it is about (STOMP 1.2, "ERROR").
 pub(super) struct HarmlessErrors<I> {
     /// How many bytes are written when the first UNSUBSCRIBE is.
-    unsubscribed_at: Option<NonZeroU64>,
-    last: Option<Box<LastError<I>>>,
+    unsubscribed_at: Option<u64>,
+    last: Option<LastError<I>>,
 }
 
 struct LastError<I> {
@@ -94,29 +93,29 @@ impl<I: Instant> HarmlessErrors<I> {
     pub(super) const NONE: Self = Self { unsubscribed_at: None, last: None };
 
     pub(super) fn unsubscribe_queued(&mut self, end: u64) {
-        self.unsubscribed_at = self.unsubscribed_at.or(NonZeroU64::new(end));
+        self.unsubscribed_at.get_or_insert(end);
     }
 
     /// The notice for an ERROR, if it is harmless.
     pub(super) fn accept(&mut self, error: &Frame, connection: &Connection<I>) -> Option<Notice> {
-        self.unsubscribed_at.filter(|end| end.get() <= connection.outbox.written())?;
+        self.unsubscribed_at.filter(|end| *end <= connection.outbox.written())?;
         let message = error.header(name::MESSAGE)?;
         let is_echo = matches!(&*message, "Subscription not found" | "No subscription found");
         // With a `receipt-id` it refuses a request, for whose answer the application waits.
         if !is_echo || error.header(name::RECEIPT_ID).is_some() {
             return None;
         }
-        self.last = Some(Box::new(LastError {
+        self.last = Some(LastError {
             frame: error.to_compact(),
             frames_received: connection.stats().frames_received,
             until: connection.clock.after(connection.limits().close_timeout),
-        }));
+        });
         Some(Notice::SubscriptionNotFound { explanation: SharedStr::new(&explanation(error)) })
     }
 
     /// The last one, if it is recent and no frame has followed it.
     pub(super) fn take_last_words(&mut self, connection: &Connection<I>) -> Option<Frame> {
-        let LastError { frame, frames_received, until } = *self.last.take()?;
+        let LastError { frame, frames_received, until } = self.last.take()?;
         let is_recent = until.is_none_or(|until| !connection.clock.has_passed(until));
         (is_recent && frames_received == connection.stats().frames_received).then_some(frame)
     }

@@ -1,7 +1,5 @@
 //! Requests of the application: each is checked, then queued, then remembered.
 
-use alloc::boxed::Box;
-
 use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
@@ -249,7 +247,7 @@ impl<I: Instant> Client<I> {
         })?;
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
         let disconnect = Disconnect { receipt, frame, reply: None };
-        self.state = State::Disconnecting(version, Box::new(disconnect));
+        self.state = State::Disconnecting(version, disconnect);
         self.connection.disconnecting(now);
         Ok(())
     }

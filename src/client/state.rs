@@ -1,7 +1,5 @@
 //! The states of a client session, and what tells one session from the next.
 
-use alloc::boxed::Box;
-
 use super::receipts::OutboxRange;
 use crate::session::{Owner, ReceiptId, UsageError};
 use crate::version::Version;
@@ -21,7 +19,7 @@ use crate::version::Version;
 pub(super) enum State {
     Connecting,
     Connected(Version),
-    Disconnecting(Version, Box<Disconnect>),
+    Disconnecting(Version, Disconnect),
 }
 
 /// The DISCONNECT that was queued.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use crate::codec::Limits;
+use crate::session::keep_alive::LONGEST_TIMEOUT;
 use crate::session::{HeartBeatTiming, Tolerance};
 use crate::version::{EmptyAcceptVersion, Version, VersionSet};
 
@@ -20,7 +21,7 @@ pub struct ServerConfig {
     pub(super) dialect: Dialect,
     pub(super) frame_end: FrameEnd,
     pub(super) limits: Limits,
-    pub(super) write_timeout_ms: u32,
+    pub(super) write_timeout: Duration,
     pub(super) heart_beat_timing: HeartBeatTiming,
 }
 
@@ -33,7 +34,7 @@ impl ServerConfig {
             dialect: Dialect::default(),
             frame_end: FrameEnd::default(),
             limits: Limits::SERVER,
-            write_timeout_ms: 60_000,
+            write_timeout: Duration::from_secs(60),
             heart_beat_timing: HeartBeatTiming::default(),
         }
     }
@@ -78,7 +79,7 @@ impl ServerConfig {
     /// runs, anew with each byte that the socket takes. When it is over, the output is discarded, the frames that
     /// have come are delivered, and the session ends with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
     pub fn write_timeout(mut self, timeout: Duration) -> Self {
-        self.write_timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        self.write_timeout = timeout.min(LONGEST_TIMEOUT);
         self
     }
 

@@ -62,9 +62,9 @@ pub struct Server<
     /// The version of the WebSocket subprotocol.
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
-    write_timeout_ms: u32,
+    write_timeout: Duration,
     /// How many requests that ask for a receipt are not answered yet.
-    pub(super) pending_receipts: u32,
+    pub(super) pending_receipts: u64,
     /// Every responder and subscription of this session carries its address.
     pub(super) identity: Identity,
     pub(crate) connection: Connection<I>,
@@ -92,7 +92,7 @@ impl<I: Instant, T> Server<I, T> {
             limits,
             heart_beat_timing: timing,
             frame_end,
-            write_timeout_ms,
+            write_timeout,
             ..
         } = config;
         let decoder = DecoderConfig { limits, malformed_header };
@@ -106,7 +106,7 @@ impl<I: Instant, T> Server<I, T> {
             open_versions,
             subprotocol,
             dialect,
-            write_timeout_ms,
+            write_timeout,
             pending_receipts: 0,
             identity,
             connection,
@@ -315,7 +315,7 @@ impl<I: Instant, T> Session for Server<I, T> {
     #[inline]
     fn poll_io(&mut self, now: I) -> Io<I> {
         self.connection.advance(now);
-        self.connection.watch_writes(Duration::from_millis(self.write_timeout_ms.into()));
+        self.connection.watch_writes(self.write_timeout);
         let is_answering =
             matches!(self.state, State::Answering(_)) && !self.connection.is_closed();
         match self.connection.next_io() {

@@ -1,6 +1,5 @@
 //! Tables that keep little memory: a slab that shrinks after a burst, and fingerprints of recent names.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use core::mem;
 
@@ -15,59 +14,53 @@ const SMALL: usize = 64;
 /// A larger slab is given up when it has this many places for each value.
 const SPARSE: usize = 16;
 
-/// Values by index. `None` before the first, so that a session that only sends is small.
-#[derive(Debug)]
-pub(super) struct Slots<T>(Option<Box<Values<T>>>);
-
 /// A slab cannot shrink below its highest index, and indexes are in ids that others hold. So the few values
 /// that outlive a burst move to a map, and come back when a new slab grows to their index.
 ///
 /// Invariant: every index in `survivors` is above those of `slab`, and is not its vacant key.
 #[derive(Debug)]
-struct Values<T> {
+pub(super) struct Slots<T> {
     slab: Slab<T>,
     survivors: BTreeMap<Index, T>,
 }
 
 impl<T> Slots<T> {
     pub(super) fn new() -> Self {
-        Self(None)
+        Self { slab: Slab::new(), survivors: BTreeMap::new() }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.as_ref().map_or(0, |it| it.slab.len() + it.survivors.len())
+        self.slab.len() + self.survivors.len()
     }
 
     /// The index that the next [`Slots::insert`] uses.
     pub(super) fn next_index(&self) -> Index {
-        self.0.as_ref().map_or(0, |it| index(it.slab.vacant_key()))
+        index(self.slab.vacant_key())
     }
 
     #[inline]
     pub(super) fn insert(&mut self, value: T) {
-        let empty = || Box::new(Values { slab: Slab::new(), survivors: BTreeMap::new() });
-        let values = self.0.get_or_insert_with(empty);
-        values.slab.insert(value);
-        if !values.survivors.is_empty() {
-            values.take_survivors_back();
+        self.slab.insert(value);
+        if !self.survivors.is_empty() {
+            self.take_survivors_back();
         }
     }
 
     #[inline]
     pub(super) fn get(&self, index: Index) -> Option<&T> {
-        let Values { slab, survivors } = self.0.as_deref()?;
+        let Self { slab, survivors } = self;
         slab.get(index as usize).or_else(|| survivors.get(&index))
     }
 
     #[inline]
     pub(super) fn get_mut(&mut self, index: Index) -> Option<&mut T> {
-        let Values { slab, survivors } = self.0.as_deref_mut()?;
+        let Self { slab, survivors } = self;
         slab.get_mut(index as usize).or_else(|| survivors.get_mut(&index))
     }
 
     #[inline]
     pub(super) fn remove(&mut self, index: Index) -> Option<T> {
-        let Values { slab, survivors } = self.0.as_deref_mut()?;
+        let Self { slab, survivors } = self;
         if slab.contains(index as usize) {
             slab.try_remove(index as usize)
         } else {
@@ -78,18 +71,17 @@ impl<T> Slots<T> {
     /// Gives back the memory of a burst that is over. The removals that made the slab sparse pay for it.
     #[inline]
     pub(super) fn compact(&mut self) {
-        let Some(values) = &mut self.0 else { return };
-        let capacity = values.slab.capacity();
-        if capacity > SMALL && values.slab.len() <= capacity / SPARSE {
-            let left = mem::take(&mut values.slab).into_iter();
-            values.survivors.extend(left.map(|(key, value)| (index(key), value)));
-            values.take_survivors_back();
+        let capacity = self.slab.capacity();
+        if capacity > SMALL && self.slab.len() <= capacity / SPARSE {
+            let left = mem::take(&mut self.slab).into_iter();
+            self.survivors.extend(left.map(|(key, value)| (index(key), value)));
+            self.take_survivors_back();
         }
     }
 
     /// Gives back the room that is kept for steady work.
     pub(super) fn shrink(&mut self) {
-        let Some(Values { slab, survivors }) = self.0.as_deref_mut() else { return };
+        let Self { slab, survivors } = self;
         if survivors.is_empty() {
             *survivors = BTreeMap::new();
         }
@@ -99,13 +91,9 @@ impl<T> Slots<T> {
     }
 
     pub(super) fn into_values(self) -> impl Iterator<Item = T> {
-        self.0.into_iter().flat_map(|it| {
-            it.slab.into_iter().map(|(_, value)| value).chain(it.survivors.into_values())
-        })
+        self.slab.into_iter().map(|(_, value)| value).chain(self.survivors.into_values())
     }
-}
 
-impl<T> Values<T> {
     #[cold]
     fn take_survivors_back(&mut self) {
         while let Some(value) = self.survivors.remove(&index(self.slab.vacant_key())) {
@@ -185,7 +173,7 @@ mod tests {
                 }
                 stays
             });
-            assert!(slots.0.as_ref().unwrap().slab.capacity() <= SMALL, "round {round}");
+            assert!(slots.slab.capacity() <= SMALL, "round {round}");
             slots.shrink();
             assert_eq!(slots.len(), model.len());
             for index in 0..2100 {

@@ -55,7 +55,7 @@ pub(super) struct Deliveries<T> {
     /// `None` until the application chooses an id: most choose none.
     chosen: Option<Box<ChosenIdIndex>>,
     /// The most that were unacknowledged.
-    max_len: u32,
+    max_len: usize,
     pub(super) remembered: Remembered,
 }
 
@@ -165,7 +165,7 @@ impl<T> Deliveries<T> {
 
     /// The most that were unacknowledged.
     pub(super) fn max_len(&self) -> usize {
-        self.max_len as usize
+        self.max_len
     }
 
     pub(super) fn has_unacknowledged(&self, subscription: SubscriptionId) -> bool {
@@ -221,7 +221,7 @@ impl<T> Deliveries<T> {
         }
         let links = Some(Links { previous, next: None });
         self.entries.insert(Entry { tag, list: receiver.subscription.index, links, ids, value });
-        self.max_len = self.max_len.max(u32::try_from(self.entries.len()).unwrap_or(u32::MAX));
+        self.max_len = self.max_len.max(self.entries.len());
         DeliveryTag(tag)
     }
 
