@@ -4,6 +4,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
 use super::receipts::{OutboxRange, own_number};
+use super::renewals::RECEIPT_PREFIX;
 use super::request::{
     AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
     check_headers,
@@ -39,6 +40,11 @@ impl<I: Instant> Client<I> {
         let version = self.ready()?;
         if !request.has_destination() {
             return Err(UsageError::MissingDestination.into());
+        }
+        if let Some(id) = request.untracked_receipt {
+            if own_number(id.strip_prefix(RECEIPT_PREFIX).unwrap_or(id).as_bytes()).is_some() {
+                return Err(UsageError::ReservedNumber(name::RECEIPT).into());
+            }
         }
         check_headers(Command::Send, request.headers.names())?;
         self.check_transaction(request.transaction)?;

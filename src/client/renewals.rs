@@ -17,7 +17,7 @@ use crate::version::Version;
 
 /// The `receipt` of a renewal is this and the number of its handle. So it takes no number from the
 /// application's receipts.
-const RECEIPT_PREFIX: &str = "renewal-";
+pub(super) const RECEIPT_PREFIX: &str = "renewal-";
 
 #[derive(Default)]
 pub(super) struct Renewals {

@@ -48,6 +48,7 @@ pub struct SendRequest<'a> {
     pub(super) transaction: Option<&'a Transaction>,
     pub(super) headers: ExtraHeaders<'a>,
     pub(super) receipt: Option<ReceiptId>,
+    pub(super) untracked_receipt: Option<&'a str>,
     pub(super) body: Bytes,
     /// `None` omits the header unless the body needs it.
     content_length: Option<ContentLength>,
@@ -63,6 +64,7 @@ impl<'a> SendRequest<'a> {
             transaction: None,
             headers: ExtraHeaders::default(),
             receipt: None,
+            untracked_receipt: None,
             body: Bytes::new(),
             content_length: Some(ContentLength::default()),
         }
@@ -129,7 +131,20 @@ impl<'a> SendRequest<'a> {
 
     /// Asks for a receipt.
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
-        self.receipt = Some(receipt);
+        (self.receipt, self.untracked_receipt) = (Some(receipt), None);
+        self
+    }
+
+    /// Requests a receipt that you track yourself, in place of [`receipt`](Self::receipt).
+    ///
+    /// The session keeps no record of it, so no limit or timeout applies, and the reply arrives as
+    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Use it for receipts that may never
+    /// arrive: RabbitMQ confirms a transaction's SENDs only after COMMIT.
+    ///
+    /// Sending fails with [`UsageError::ReservedNumber`] if `id` has the form of the session's own
+    /// ids: a positive decimal number, optionally preceded by `renewal-`.
+    pub fn untracked_receipt(mut self, id: &'a str) -> Self {
+        (self.receipt, self.untracked_receipt) = (None, Some(id));
         self
     }
 
@@ -162,6 +177,9 @@ impl<'a> SendRequest<'a> {
             transaction.write(head);
         }
         self.headers.write_with_receipt(head, self.receipt)?;
+        if let Some(id) = self.untracked_receipt {
+            head.header(name::RECEIPT.as_bytes(), id.as_bytes())?;
+        }
         match self.content_length {
             None if !self.body.contains(&0) => Ok(()),
             content_length => head.content_length(&self.body, content_length.unwrap_or_default()),
@@ -189,6 +207,7 @@ impl fmt::Debug for SendRequest<'_> {
             .field("transaction", &self.transaction)
             .field("headers", &self.headers)
             .field("receipt", &self.receipt)
+            .field("untracked_receipt", &self.untracked_receipt)
             .field("body_len", &self.body.len())
             .field("content_length", &self.content_length.unwrap_or(ContentLength::Omit))
             .finish()

@@ -427,3 +427,18 @@ fn zero_receipt_timeout_does_not_spin_while_reading_is_paused() {
     app.assert_due(100, "RECEIPT 1 is overdue");
     assert_eq!(app.deadline(), None);
 }
+
+#[test]
+fn untracked_receipt_has_no_limit_or_deadline_and_cannot_collide() {
+    let config = limited(|it| it.max_pending_receipts = 0).receipt_timeout(ms(1000));
+    let mut app = ClientEnd::connected_with(config, V1_2);
+    let request = SendRequest::new("/q").receipt(app.client.next_receipt());
+    for id in ["1", "7", "renewal-1"] {
+        let result = app.client.send(&request.clone().untracked_receipt(id));
+        assert_eq!(result, Err(UsageError::ReservedNumber("receipt").into()));
+    }
+    app.client.send(&request.untracked_receipt("t:1")).unwrap();
+    assert_eq!(app.written(), ["SEND\ndestination:/q\nreceipt:t\\c1\n\n\0"]);
+    assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
+    assert_eq!(app.hears(receipt("t\\c1")), ["RECEIPT t:1, unknown"]);
+}
