@@ -1,5 +1,7 @@
 //! The configuration of a server, and its dialect.
 
+use alloc::format;
+use alloc::string::String;
 use core::time::Duration;
 
 use crate::codec::Limits;
@@ -20,6 +22,7 @@ pub struct ServerConfig {
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
     pub(super) frame_end: FrameEnd,
+    pub(super) message_id_prefix: String,
     pub(super) limits: Limits,
     pub(super) write_timeout: Duration,
     pub(super) heart_beat_timing: HeartBeatTiming,
@@ -33,6 +36,7 @@ impl ServerConfig {
             subprotocol: None,
             dialect: Dialect::default(),
             frame_end: FrameEnd::default(),
+            message_id_prefix: String::new(),
             limits: Limits::SERVER,
             write_timeout: Duration::from_secs(60),
             heart_beat_timing: HeartBeatTiming::default(),
@@ -62,6 +66,34 @@ impl ServerConfig {
     /// How frames end. Default: [`FrameEnd::Nul`].
     pub fn frame_end(mut self, frame_end: FrameEnd) -> Self {
         self.frame_end = frame_end;
+        self
+    }
+
+    /// Sets the text that starts every `message-id` this session generates. Default: empty.
+    ///
+    /// **Without a prefix, generated ids repeat in every session**, so a consumer that deduplicates
+    /// by `message-id` discards new messages after it reconnects. Give each session a prefix that
+    /// is unique across restarts and ends with a separator. If a redelivered message must keep its
+    /// id, set [`DeliveryBuilder::message_id`](super::DeliveryBuilder::message_id) instead.
+    ///
+    /// `:`, `\`, `%` and all bytes other than visible ASCII are percent-encoded, so that the id is
+    /// the same in every STOMP version.
+    ///
+    /// ```
+    /// use stomp_proto::ServerConfig;
+    /// # let (started_at_ms, session_number) = (1_700_000_000_000_u64, 7);
+    /// let prefix = format!("{started_at_ms}-{session_number}-");
+    /// let config = ServerConfig::new().message_id_prefix(prefix);
+    /// ```
+    pub fn message_id_prefix(mut self, prefix: impl AsRef<str>) -> Self {
+        let encode = |byte: u8| {
+            if byte.is_ascii_graphic() && !b":\\%".contains(&byte) {
+                char::from(byte).into()
+            } else {
+                format!("%{byte:02X}")
+            }
+        };
+        self.message_id_prefix = prefix.as_ref().bytes().map(encode).collect();
         self
     }
 

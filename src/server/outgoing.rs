@@ -221,7 +221,10 @@ impl<I: Instant, T> Server<I, T> {
             }
             match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
-                None => head.raw_header(name::MESSAGE_ID, made.message_id()),
+                None => head.line(name::MESSAGE_ID, |out| {
+                    out.extend_from_slice(self.deliveries.message_id_prefix.as_bytes());
+                    out.extend_from_slice(made.message_id());
+                }),
             }
             match ack_id {
                 Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,

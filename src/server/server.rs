@@ -92,6 +92,7 @@ impl<I: Instant, T> Server<I, T> {
             limits,
             heart_beat_timing: timing,
             frame_end,
+            message_id_prefix,
             write_timeout,
             ..
         } = config;
@@ -112,7 +113,7 @@ impl<I: Instant, T> Server<I, T> {
             connection,
             state: State::AwaitConnect,
             subscriptions,
-            deliveries: Deliveries::new(),
+            deliveries: Deliveries::new(message_id_prefix.into()),
             transactions: Transactions::new(),
             aborted: VecDeque::new(),
         }

@@ -262,3 +262,24 @@ fn a_relayed_message_is_whole_for_short_and_long_heads_and_bodies() {
         }
     }
 }
+
+#[test]
+fn generated_message_ids_start_with_the_configured_prefix() {
+    for version in Version::ALL {
+        for (prefix, written) in [("s7-", "s7-"), (" a:\n%é", "%20a%3A%0A%25%C3%A9")] {
+            let config = ServerConfig::new().message_id_prefix(prefix);
+            let mut broker = ServerEnd::connected_with(config, version);
+            broker.subscribe("0", "client-individual");
+            broker.subscribe("1", "auto");
+            // The application takes the id that would be generated next.
+            let chosen = broker.send(0, &named(&format!("{written}2-1")), 1);
+            let (generated, consumed) = (broker.deliver(0, 2), broker.deliver(1, 3));
+            for (message, id) in [(&chosen, "2-1"), (&generated, "3-1"), (&consumed, "4")] {
+                assert_eq!(message.header("message-id").unwrap(), format!("{written}{id}"));
+            }
+            assert_eq!(broker.hears(generated.ack().repeat(2)), ["ACK #0 [2]"]);
+            assert_eq!(broker.hears(chosen.ack()), ["ACK #0 [1]"]);
+            broker.refuses_ack("ACK\nid:3-1\nsubscription:0\nmessage-id:3-1\n\n\0");
+        }
+    }
+}

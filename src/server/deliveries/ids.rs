@@ -10,6 +10,8 @@
 use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
 
+use smallvec::SmallVec;
+
 use super::{Deliveries, Hold, Open, Receiver};
 use crate::frame::{SharedStr, text};
 use crate::server::config::{AckInAuto, Dialect};
@@ -87,7 +89,9 @@ impl<T> Search<'_, T> {
         // Generated ids are not recorded, so any real subscription may have settled this one.
         // Ignoring the frame risks a redelivery, whereas settling another copy could lose it.
         let may_be_repeated = self.deliveries.remembered.pairs
-            && parse(message_id.as_bytes())
+            && self
+                .deliveries
+                .parse_message_id(message_id)
                 .is_some_and(|it| it.0 <= self.deliveries.last_generated && self.is_gone(it))
             && (subscriptions.by_id(id).is_some() || subscriptions.remembers_id(id));
         if may_be_repeated
@@ -161,8 +165,9 @@ impl<T> Search<'_, T> {
 
     /// What a `message-id` names if it names nothing that is unacknowledged.
     fn past_message(&self, message_id: &str) -> Lookup {
-        let is_settled = parse(message_id.as_bytes()).is_some_and(|id| self.is_gone(id))
-            || self.remembers(|it| it.message_ids.contains(Fingerprint::of(message_id)));
+        let is_settled =
+            self.deliveries.parse_message_id(message_id).is_some_and(|id| self.is_gone(id))
+                || self.remembers(|it| it.message_ids.contains(Fingerprint::of(message_id)));
         if is_settled { Lookup::Settled } else { Lookup::Unknown }
     }
 
@@ -230,8 +235,12 @@ impl<T> Deliveries<T> {
         is_open.then_some(Open { tag: entry.tag, index, list: entry.list })
     }
 
+    fn parse_message_id(&self, id: &str) -> Option<(u64, Index)> {
+        parse(id.strip_prefix(&*self.message_id_prefix)?.as_bytes())
+    }
+
     fn with_made_message_id(&self, id: &str) -> Option<Index> {
-        let (tag, index) = parse(id.as_bytes())?;
+        let (tag, index) = self.parse_message_id(id)?;
         let entry = self.entries.get(index)?;
         (entry.tag == tag && entry.ids.message_id.is_none()).then_some(index)
     }
@@ -468,8 +477,10 @@ impl ChosenIdIndex {
         self.by_subscription.contains_key(&(message.key, to.id, to.subscription.number))
     }
 
-    pub(super) fn collides_with(&self, made: &MadeId) -> bool {
-        self.messages.contains_key(&SharedStr::from_checked(made.message_id()))
+    pub(super) fn collides_with(&self, prefix: &str, made: &MadeId) -> bool {
+        let mut message_id = SmallVec::<[u8; 64]>::from_slice(prefix.as_bytes());
+        message_id.extend_from_slice(made.message_id());
+        self.messages.contains_key(&SharedStr::from_checked(&message_id))
             || self.by_ack_id.contains_key(&SharedStr::from_checked(made.ack_id()))
     }
 

@@ -49,6 +49,7 @@ pub(super) struct Deliveries<T> {
     entries: Slots<Entry<T>>,
     /// By the index of their subscription.
     lists: BTreeMap<Index, List>,
+    pub(super) message_id_prefix: Box<str>,
     next_tag: u64,
     /// The tag of the newest delivery that was added with a generated `message-id`, or 0.
     last_generated: u64,
@@ -146,8 +147,9 @@ pub(super) struct Open {
 }
 
 impl<T> Deliveries<T> {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(message_id_prefix: Box<str>) -> Self {
         Self {
+            message_id_prefix,
             entries: Slots::new(),
             lists: BTreeMap::new(),
             next_tag: 1,
@@ -186,7 +188,7 @@ impl<T> Deliveries<T> {
     /// open deliveries: it may have them from another session of this crate.
     pub(super) fn skip_chosen_ids(&mut self, is_auto: bool) {
         let Some(chosen) = &self.chosen else { return };
-        while chosen.collides_with(&self.next_id(is_auto)) {
+        while chosen.collides_with(&self.message_id_prefix, &self.next_id(is_auto)) {
             self.next_tag += 1;
         }
     }
@@ -286,7 +288,7 @@ impl<T> Deliveries<T> {
 
     /// Removes everything, oldest first.
     pub(super) fn drain(&mut self) -> Vec<UnackedDelivery<T>> {
-        let empty = Self { max_len: self.max_len, ..Self::new() };
+        let empty = Self { max_len: self.max_len, ..Self::new(Box::default()) };
         let Self { entries, lists, .. } = mem::replace(self, empty);
         let open = entries.into_values().filter_map(|Entry { tag, list, value, .. }| {
             let subscription = lists.get(&list)?.receiver.subscription;

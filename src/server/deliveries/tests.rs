@@ -18,7 +18,7 @@ fn search(deliveries: &Deliveries<()>, transaction: Option<u64>) -> Search<'_, (
 
 #[test]
 fn a_made_id_is_open_settled_or_unknown() {
-    let (mut deliveries, to) = (Deliveries::new(), receiver(0, AckScope::Individual));
+    let (mut deliveries, to) = (Deliveries::new("".into()), receiver(0, AckScope::Individual));
     let open = |tag, index| Open { tag, index, list: 0 };
     deliveries.insert(to, ChosenIds::default(), ());
     deliveries.insert(to, ChosenIds::default(), ());
@@ -40,7 +40,7 @@ fn a_made_id_is_open_settled_or_unknown() {
 
 #[test]
 fn a_chosen_id_replaces_the_made_one() {
-    let mut deliveries = Deliveries::new();
+    let mut deliveries = Deliveries::new("".into());
     let ids = ChosenIds { message_id: Some("9-9".into()), ack_id: Some("a9-9".into()) };
     deliveries.insert(receiver(0, AckScope::Individual), ids, ());
     let (search, open) =
@@ -51,7 +51,7 @@ fn a_chosen_id_replaces_the_made_one() {
 
 #[test]
 fn held_copies_of_a_message_are_passed_over_once_and_found_again_after_an_abort() {
-    let (mut all, mut holds) = (Deliveries::new(), Vec::new());
+    let (mut all, mut holds) = (Deliveries::new("".into()), Vec::new());
     let copy = |list| Open { tag: u64::from(list) + 1, index: list, list };
     for list in 0..5 {
         all.insert(
@@ -92,7 +92,7 @@ proptest! {
     fn in_any_order_each_delivery_is_settled_once_and_oldest_first(
         operations in prop::collection::vec((0..16u8, 0..3u32, 0..3u64, 0..4usize), 0..80),
     ) {
-        let (mut all, mut rows, mut holds) = (Deliveries::new(), Vec::<Row>::new(), Vec::<Hold>::new());
+        let (mut all, mut rows, mut holds) = (Deliveries::new("".into()), Vec::<Row>::new(), Vec::<Hold>::new());
         for (operation, list, transaction, place) in operations {
             let to = receiver(list, if list == 0 { AckScope::Individual } else { AckScope::Cumulative });
             let is_open = |row: &Row| row.0.list == list && row.1.is_none();
