@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::event::ErrorResponse;
-use crate::codec::DecodeErrorKind;
+use crate::codec::{DecodeError, DecodeErrorKind, Position};
 use crate::frame::text::EscapeRules;
 use crate::frame::{Command, SharedStr, name, text};
 use crate::session::ProtocolError;
@@ -125,6 +125,23 @@ impl ErrorFrame {
     }
 }
 
+/// Returns whether the command that starts `unread` was rejected for a lower-case letter.
+///
+/// Bytes after the error are ignored, so that the result does not depend on the size of reads.
+pub(super) fn is_wrong_case(error: &ProtocolError, unread: &[u8]) -> bool {
+    let ProtocolError::Decode(DecodeError {
+        kind: DecodeErrorKind::UnknownCommand,
+        position: Position::CommandLine { byte },
+        ..
+    }) = error
+    else {
+        return false;
+    };
+    let Some(typed @ [.., b'a'..=b'z']) = unread.get(..*byte) else { return false };
+    let typed = typed.to_ascii_uppercase();
+    Command::ALL.iter().any(|command| command.as_str().as_bytes().starts_with(&typed))
+}
+
 fn decode_message(kind: DecodeErrorKind) -> &'static str {
     match kind {
         DecodeErrorKind::UnknownCommand => "unknown command",
@@ -163,7 +180,6 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::{DecodeError, Position};
     use crate::session::ForeignProtocol;
 
     /// What else an ERROR says is in `tests/server/errors.rs`, byte by byte.

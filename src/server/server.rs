@@ -8,7 +8,7 @@ use bytes::BytesMut;
 
 use super::config::{AckScope, Dialect, FrameEnd, ServerConfig};
 use super::deliveries::{Deliveries, Hold};
-use super::error_frame::{ErrorFrame, unread_receipt};
+use super::error_frame::{ErrorFrame, is_wrong_case, unread_receipt};
 use super::event::Event;
 use super::state::State;
 use super::subscriptions::{SubscriptionId, Subscriptions};
@@ -163,7 +163,10 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Ends the session because of what the client did. ERROR names the `receipt` of the frame.
     fn reject(&mut self, error: ProtocolError, receipt: Option<&SharedStr>) {
-        if let Some(answer) = ErrorFrame::of(&error) {
+        if let Some(mut answer) = ErrorFrame::of(&error) {
+            if is_wrong_case(&error, self.connection.inbox.decoder.buffer()) {
+                answer.explanation.push_str("; STOMP commands are upper case");
+            }
             self.queue_error(receipt, &answer);
         }
         self.connection.close(CloseReason::Protocol(error));

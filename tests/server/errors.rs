@@ -19,7 +19,7 @@ fn decode() {
         let body = explanation(ServerEnd::connected(V1_2), bytes, message);
         assert_eq!(body, format!("{text} (stream offset {})", connected + at));
     };
-    for (bytes, at) in [("SENDX\n", 4), ("SENDS", 4), ("send\n", 0), ("\rX", 1), ("GET / HTTP", 0)]
+    for (bytes, at) in [("SENDX\n", 4), ("SENDS", 4), ("hello\n", 0), ("\rX", 1), ("GET / HTTP", 0)]
     {
         let text = format!("unknown command at byte {} of its line", at + 1);
         assert_says(bytes.as_bytes(), at, "unknown command", &text);
@@ -323,4 +323,19 @@ fn an_error_names_one_of_many_frames_by_its_number_without_counting_heart_beats(
     assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Protocol(UnknownDelivery) []"]);
     let body = format!("NACK (frame 4 of the connection) {}", broker.wrong);
     assert_eq!(broker.written(), [explained("", "unknown ack id", &body)]);
+}
+
+#[test]
+fn error_for_a_lower_case_command_names_the_cause() {
+    for typed in ["connect\n", "\r\nConnect\n", "stomp\n", "send\n", "SENd\n"] {
+        for read_len in [1, typed.len()] {
+            for mut broker in [ServerEnd::default(), ServerEnd::connected(V1_2)] {
+                for read in typed.as_bytes().chunks(read_len) {
+                    broker.hears(read);
+                }
+                let body = format!("{}; STOMP commands are upper case", broker.wrong);
+                assert_eq!(broker.written(), [explained("", "unknown command", &body)]);
+            }
+        }
+    }
 }
