@@ -41,17 +41,30 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does what the command line says, its program name left out.
+/// Runs the command given by `args`, which exclude the program name.
 pub(crate) fn run(
     args: impl IntoIterator<Item: Into<OsString>>,
     passcode: Option<OsString>,
     stdin: &mut dyn Read,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
+    run_with_warnings(args, passcode, stdin, out, &mut |warning| {
+        let _ = writeln!(io::stderr(), "client: warning: {warning}");
+    })
+}
+
+/// Like [`run`], but passes warnings to `warn` instead of printing them.
+pub(crate) fn run_with_warnings(
+    args: impl IntoIterator<Item: Into<OsString>>,
+    passcode: Option<OsString>,
+    stdin: &mut dyn Read,
+    out: &mut dyn Write,
+    warn: &mut dyn FnMut(&str),
+) -> Result<(), Failure> {
     let Some(options) = options::parse(args, passcode)? else {
         return out.write_all(options::USAGE.as_bytes()).map_err(Failure::session);
     };
-    let Options { address, config, destination, action } = options;
+    let Options { address, config, destination, headers, action } = options;
     // What CONNECT cannot say is to be told before there is a broker that waits for it.
     Client::new(config.clone(), Instant::now())?;
     let driver = || -> Result<_, Failure> {
@@ -65,10 +78,10 @@ pub(crate) fn run(
         Action::Send { body } => {
             // Before there is a broker that waits for it.
             let body = body.map_or_else(|| read(stdin), |body| Ok(body.into()))?;
-            send::send(driver()?, &destination, body)
+            send::send(driver()?, &destination, &headers, body)
         }
         Action::Subscribe(subscribe) => {
-            subscribe::subscribe(driver()?, &destination, &subscribe, out)
+            subscribe::subscribe(driver()?, &destination, &headers, &subscribe, out, warn)
         }
     }
 }

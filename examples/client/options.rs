@@ -1,7 +1,8 @@
 //! The command line.
 
+use core::net::Ipv6Addr;
 use core::num::NonZeroU64;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use lexopt::{Arg, Error, Parser, ValueExt};
 use stomp_proto::client::AckMode;
@@ -14,7 +15,7 @@ Usage: client [OPTIONS] ADDR send DESTINATION [BODY]
        client [OPTIONS] ADDR subscribe DESTINATION [--ack MODE] [--count N] [--json]
 
 ADDR is HOST:PORT, an IPv6 address in brackets. Without BODY, it is read from standard input; a BODY
-that starts with - stands behind --.
+that starts with - must follow --.
 
     send       Ends when the broker has confirmed the message by a receipt.
     subscribe  Acknowledges each message when it is printed. Control characters and invisible
@@ -27,8 +28,11 @@ Options:
                           users can see the arguments of a process.
     --versions LIST       The versions to offer. Default: 1.0,1.1,1.2.
     --heart-beat OUT,IN   Milliseconds between heart-beats, sent and wanted. Default: 0,0, none.
-    --ack MODE            auto, client or client-individual. Default: auto, where a message counts
-                          as consumed once the broker has sent it.
+    --header NAME:VALUE   Add a header to SEND or SUBSCRIBE, such as persistent:true. Repeatable.
+                          Spaces after the colon are ignored.
+    --ack MODE            auto, client or client-individual. In auto mode, a message is consumed as
+                          soon as the broker sends it. Default: auto; with --count it is client,
+                          so that the remaining messages stay in the queue.
     --count N             End after that many messages, at least 1. Default: when the broker ends.
     --json                Print JSON, an object a line: {\"headers\":[[name,value],…],\"body\":\"…\"},
                           the body as Rust's escape_ascii writes it. Malformed header lines
@@ -41,7 +45,7 @@ Exit status:
        without --count, the broker ended the connection without an ERROR; or standard output was
        closed.
     1  The network or the session failed before that: the broker could not be reached, sent an ERROR,
-       fell silent, broke the protocol or ended the connection.
+       missed its heart-beats, violated the protocol or closed the connection.
     2  The command line is invalid, or the STOMP version cannot carry one of its values.
 ";
 
@@ -50,6 +54,7 @@ pub(crate) struct Options {
     pub(crate) address: String,
     pub(crate) config: ClientConfig,
     pub(crate) destination: String,
+    pub(crate) headers: Vec<(String, String)>,
     pub(crate) action: Action,
 }
 
@@ -63,7 +68,7 @@ pub(crate) enum Action {
 
 /// How to go about a subscription.
 pub(crate) struct Subscribe {
-    pub(crate) ack: AckMode,
+    pub(crate) ack: Option<AckMode>,
     /// Messages to take; `None`: all.
     pub(crate) count: Option<NonZeroU64>,
     pub(crate) json: bool,
@@ -87,6 +92,7 @@ pub(crate) fn parse(
             Arg::Long("heart-beat") => given.heart_beat = parser.value()?.parse_with(heart_beat)?,
             Arg::Long("ack") => given.ack = Some(parser.value()?.parse_with(ack_mode)?),
             Arg::Long("count") => given.count = Some(parser.value()?.parse_with(count)?),
+            Arg::Long("header") => given.headers.push(header(&parser.value()?)?),
             Arg::Long("json") => given.json = true,
             Arg::Value(value) => given.values.push(value.string()?),
             _ => return Err(arg.unexpected()),
@@ -107,16 +113,25 @@ struct Given {
     ack: Option<AckMode>,
     count: Option<NonZeroU64>,
     json: bool,
+    headers: Vec<(String, String)>,
     values: Vec<String>,
 }
 
 impl Given {
     fn config(&self, passcode: Option<OsString>) -> Result<ClientConfig, Error> {
         let address = self.values.first().ok_or("no ADDR given, see --help")?;
-        let host = host_of(address).ok_or_else(|| format!("{address:?} is not HOST:PORT"))?;
+        let host = host_of(address).ok_or_else(|| {
+            if may_have_password(address) {
+                "ADDR is not HOST:PORT; pass credentials with --login and STOMP_PASSCODE".into()
+            } else {
+                format!("{address:?} is not HOST:PORT")
+            }
+        })?;
         let config = ClientConfig::new(self.host.as_deref().unwrap_or(host))
             .versions(self.versions.unwrap_or(VersionSet::ALL))
             .heart_beat(self.heart_beat);
+        // `--count` selects `client` mode by itself, so it must work where ACKs are unsupported.
+        let config = if self.ack.is_none() { config.accept_missing_ack() } else { config };
         match (&self.login, self.passcode.clone().or(passcode)) {
             (Some(login), Some(passcode)) => {
                 // Not shown, as other arguments that make no sense are.
@@ -141,16 +156,14 @@ impl Given {
         let action = match &*action {
             "send" if is_bare => Action::Send { body: values.next() },
             "send" => return Err("--ack, --count and --json are for subscribe".into()),
-            "subscribe" => Action::Subscribe(Subscribe {
-                ack: self.ack.unwrap_or_default(),
-                count: self.count,
-                json: self.json,
-            }),
-            _ => return Err(format!("{action:?} is neither send nor subscribe").into()),
+            "subscribe" => {
+                Action::Subscribe(Subscribe { ack: self.ack, count: self.count, json: self.json })
+            }
+            _ => return Err(format!("{:?} is neither send nor subscribe", redact(&action)).into()),
         };
         match values.next() {
-            Some(value) => Err(Error::UnexpectedArgument(value.into())),
-            None => Ok(Options { address, config, destination, action }),
+            Some(value) => Err(Error::UnexpectedArgument(redact(&value).into())),
+            None => Ok(Options { address, config, destination, headers: self.headers, action }),
         }
     }
 }
@@ -160,7 +173,29 @@ fn host_of(address: &str) -> Option<&str> {
     let (host, port) = address.rsplit_once(':')?;
     let _: u16 = port.parse().ok()?;
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    Some(bare.unwrap_or(host)).filter(|host| !host.is_empty())
+    let host = bare.unwrap_or(host);
+    let is_ipv6 = host.split('%').next().is_some_and(|it| it.parse::<Ipv6Addr>().is_ok());
+    let is_valid =
+        !host.is_empty() && !host.contains(['@', '/']) && (is_ipv6 || !host.contains(':'));
+    is_valid.then_some(host)
+}
+
+/// Returns whether an argument could be a URL or `user:password`, and so must not be printed.
+fn may_have_password(argument: &str) -> bool {
+    let is_port = |text: &str| text.len() <= 5 && text.bytes().all(|it| it.is_ascii_digit());
+    argument.contains(['@', '='])
+        || argument.split_once(':').is_some_and(|(_, rest)| !is_port(rest))
+}
+
+fn redact(argument: &str) -> &str {
+    if may_have_password(argument) { "…" } else { argument }
+}
+
+/// Parses `NAME:VALUE`. The error omits the argument, which may be a token.
+fn header(argument: &OsStr) -> Result<(String, String), &'static str> {
+    let parts = argument.to_str().ok_or("--header is not UTF-8")?.split_once(':');
+    let (name, value) = parts.filter(|it| !it.0.is_empty()).ok_or("--header needs NAME:VALUE")?;
+    Ok((name.into(), value.trim_start_matches(' ').into()))
 }
 
 fn versions(list: &str) -> Result<VersionSet, &'static str> {

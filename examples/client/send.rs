@@ -11,10 +11,13 @@ use super::failure::{Failure, unless_closed};
 pub(crate) fn send(
     mut driver: Driver<Client<Instant>>,
     destination: &str,
+    headers: &[(String, String)],
     body: Vec<u8>,
 ) -> Result<(), Failure> {
     let receipt = driver.session().next_receipt();
     let request = SendRequest::new(destination).body(body).receipt(receipt);
+    let request =
+        headers.iter().fold(request, |request, (name, value)| request.header(name, value));
     let mut is_confirmed = false;
     while let Some(event) = driver.next_event() {
         match event {

@@ -14,10 +14,20 @@ use super::print;
 pub(crate) fn subscribe(
     mut driver: Driver<Client<Instant>>,
     destination: &str,
+    headers: &[(String, String)],
     options: &Subscribe,
     out: &mut dyn Write,
+    warn: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
-    let request = SubscribeRequest::new(destination).ack_mode(options.ack);
+    // With `client`, which all versions have, the broker keeps what is not printed.
+    let default = if options.count.is_some() { AckMode::Client } else { AckMode::Auto };
+    let mode = options.ack.unwrap_or(default);
+    if mode == AckMode::Auto && options.count.is_some() {
+        warn("with --ack auto, messages that the broker sends beyond --count are lost");
+    }
+    let request = SubscribeRequest::new(destination).ack_mode(mode);
+    let request =
+        headers.iter().fold(request, |request, (name, value)| request.header(name, value));
     let mut wanted = options.count.map_or(u64::MAX, Into::into);
     let mut is_connected = false;
     while let Some(event) = driver.next_event() {
@@ -47,10 +57,16 @@ pub(crate) fn subscribe(
             // Without a count it goes on for as long as the broker does.
             Event::Closed(CloseReason::Eof) if is_connected && options.count.is_none() => break,
             // In mode auto nothing is left to be done behind the last message.
-            Event::Closed(_) if wanted == 0 && options.ack == AckMode::Auto => break,
+            Event::Closed(_) if wanted == 0 && mode == AckMode::Auto => break,
             Event::Closed(reason) => {
                 let rejected = driver.session().rejected_bytes().to_vec();
-                return Err(Failure::closed(&reason, driver.error(), &rejected));
+                let failure = Failure::closed(&reason, driver.error(), &rejected);
+                if wanted > 0 || options.ack.is_some() {
+                    return Err(failure);
+                }
+                // The user asked only for the messages, and has them all.
+                warn(&format!("the printed messages may be delivered again: {failure}"));
+                break;
             }
         }
     }

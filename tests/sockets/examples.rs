@@ -344,6 +344,8 @@ fn a_command_line_that_makes_no_sense_is_one_line() {
         ("h:1 send /q --json=1", r#"unexpected argument for option '--json': "1""#),
         ("h:1 send /q --login a", "--login without --passcode or STOMP_PASSCODE"),
         ("h:1 send /q --passcode p", "--passcode without --login"),
+        ("--header secret", "--header needs NAME:VALUE"),
+        ("--header :x", "--header needs NAME:VALUE"),
         ("--count 0", r#"cannot parse argument "0": not a number of messages from 1 up"#),
         ("--count -1", r#"cannot parse argument "-1": not a number of messages from 1 up"#),
         ("--count many", r#"cannot parse argument "many": not a number of messages from 1 up"#),
@@ -354,6 +356,56 @@ fn a_command_line_that_makes_no_sense_is_one_line() {
     ];
     for (args, complaint) in cases {
         assert_eq!(client(args), failed(2, complaint), "{args:?}");
+    }
+}
+
+#[test]
+fn count_leaves_the_other_messages_or_warns() {
+    let lost = "with --ack auto, messages that the broker sends beyond --count are lost";
+    for version in ["1.0", "1.1", "1.2"] {
+        for (option, left, expected) in [("--", 4, ""), ("--ack auto", 0, lost)] {
+            let args = format!("{SUBSCRIBE} --versions {version} --count 1 {option}");
+            let ((.., warnings), seen) = served(holding(&plain(), 5), &args, |args| {
+                let mut warnings = String::new();
+                let warn = &mut |it: &str| warnings.push_str(it);
+                client::run_with_warnings(
+                    args.split(' '),
+                    None,
+                    &mut &*STDIN,
+                    &mut io::sink(),
+                    warn,
+                )
+                .unwrap();
+                (0, String::new(), warnings)
+            });
+            assert_eq!((seen.log.returned.len(), &*warnings), (left, expected), "{args}");
+        }
+    }
+}
+
+#[test]
+fn header_option_applies_to_send_and_subscribe() {
+    for action in ["send /q x", "subscribe /queue/a --count 1"] {
+        let args = format!("ADDR {action} --header url:a:b --header empty:");
+        let ((status, ..), seen) = served(holding(&plain(), 1), &args, client);
+        let values = ["url", "empty"].map(|name| seen.log.frames[1].header(name).unwrap());
+        assert_eq!((status, values), (0, ["a:b".into(), "".into()]));
+    }
+}
+
+#[test]
+fn password_in_a_mistyped_address_is_not_printed() {
+    for address in [
+        "stomp://u:hush@localhost:1",
+        "u:hush@localhost",
+        "u:hush:localhost:1",
+        "u:hush",
+        "localhost/?passcode=hush",
+    ] {
+        for args in ["ADDR send /q x", "127.0.0.1:1 ADDR send /q", "127.0.0.1:1 send /q x ADDR"] {
+            let (status, _, complaint) = client(&args.replace("ADDR", address));
+            assert!(status == 2 && !complaint.contains("hush"), "{complaint}");
+        }
     }
 }
 
