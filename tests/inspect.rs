@@ -8,7 +8,6 @@ use core::cell::Cell;
 use std::io::{self, ErrorKind, Write};
 #[cfg(target_os = "linux")]
 use std::process::{Command, Stdio};
-#[cfg(target_os = "linux")]
 use std::{env, fs};
 
 use inspect::Verdict::{self, Broken, Sound};
@@ -574,6 +573,34 @@ fn a_capture_that_starts_with_the_server_has_the_right_senders() {
     let shown = "← RECEIPT\n    k: :\n→ ACK\n";
     assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Sound, shown));
     assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Sound, "← 1 EOL\n"));
+}
+
+#[test]
+fn capture_that_starts_after_the_handshake_has_no_handshake_limits() {
+    let body = "x".repeat(70_000);
+    for (command, direction) in [("SEND", "c2s"), ("MESSAGE", "s2c")] {
+        let raw = format!("\n{command}\ndestination:/q\n\n{body}\0{}", "\n".repeat(100));
+        let (first, rest) = raw.as_bytes().split_at(2);
+        let reads = [first, rest].map(|it| format!("0 {direction} {}\n", it.escape_ascii()));
+        for input in [&raw, &format!("connection 1 tcp\n{}", reads.concat())] {
+            let (verdict, shown) = inspect(&["-"], input).unwrap();
+            assert!(verdict == Sound && shown.contains("[70000 bytes]"), "{shown}");
+        }
+        assert_eq!(inspect(&["--version", "pre", "-"], raw).unwrap().0, Broken);
+    }
+    assert_eq!(inspect(&["-"], format!("CONNECT\nk:{body}\n\n\0")).unwrap().0, Broken);
+}
+
+#[test]
+fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
+    let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
+    let path = env::temp_dir().join(format!("inspect-raw-{}", std::process::id()));
+    for start in ["53454e44", "========"] {
+        assert_json(&["-"], start.repeat(500) + "\0SEND\n\n\0", Broken, &[error]);
+        fs::write(&path, start.repeat(5000) + "\0SEND\n\n\0").unwrap();
+        assert_json(&[path.to_str().unwrap()], "", Broken, &[error]);
+    }
+    fs::remove_file(path).unwrap();
 }
 
 #[test]

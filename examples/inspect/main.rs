@@ -19,7 +19,7 @@ use core::error::Error;
 use std::env;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -135,10 +135,15 @@ fn inspect(
 ) -> Result<(), Trouble> {
     let start = read_start(input).map_err(Trouble::Input)?;
     let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&start);
-    if text.trim_ascii_start().starts_with(hex::RULE) {
+    let is_followed = text.trim_ascii_start().starts_with(hex::RULE);
+    // A capture that starts inside a body can look like a hex dump, but only frames contain NUL.
+    let is_dump = (is_followed || hex::is_hex(text))
+        && !start.contains(&0)
+        && !file_has_nul(&options.file).map_err(Trouble::Input)?;
+    if is_dump && is_followed {
         return inspect_followed(text.chain(input), options, output);
     }
-    if hex::is_hex(text) {
+    if is_dump {
         return inspect(
             &mut hex::OneDirection::new(BufReader::new(text.chain(input))),
             options,
@@ -161,12 +166,28 @@ fn inspect(
     inspect_stream(start.as_slice().chain(input), Stream::new(from, version), output)
 }
 
+/// Searches a regular file for NUL. Returns `false` for a pipe, which can be read only once.
+fn file_has_nul(path: &Path) -> io::Result<bool> {
+    if path == Path::new("-") || !path.is_file() {
+        return Ok(false);
+    }
+    let mut file = BufReader::new(File::open(path)?);
+    loop {
+        let chunk = file.fill_buf()?;
+        if chunk.is_empty() || chunk.contains(&0) {
+            return Ok(!chunk.is_empty());
+        }
+        let len = chunk.len();
+        file.consume(len);
+    }
+}
+
 /// Reads as much as it takes to tell what it is.
 fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     // Line ends may stand in front of a frame.
     while start.trim_ascii_start().len() < START_LEN && start.len() < READ_LEN {
-        let mut chunk = [0; 1024];
+        let mut chunk = [0; READ_LEN];
         match input.read(&mut chunk) {
             Ok(0) => break,
             Ok(count) => start.extend(chunk.iter().take(count)),

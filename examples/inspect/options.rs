@@ -28,6 +28,8 @@ TRANSCRIPT holds both directions in time order:
 A line is a read: milliseconds, c2s (client to server) or s2c, and the bytes as Rust's escape_ascii
 writes them; without bytes it is the end of that direction. There may be several connections.
 
+Input that contains a NUL is never read as a hex dump; of a pipe, only the first read is checked.
+
 A pcap file holds packets. This prints both directions of its first connection; --from then says who
 tshark's Node 0 is:
 
@@ -37,7 +39,8 @@ Options:
     --json     Print JSON, an object a line, for machines: lossless, so credentials too are shown.
     --version  The STOMP version of all of FILE; pre means that none is agreed yet.
                Default: pre, and then the version of CONNECTED, or the highest one that CONNECT
-               or STOMP offers.
+               or STOMP offers. Give it for a capture that starts after the handshake: without a
+               version, header escapes are not decoded.
     --from     Who sent FILE: a malformed header line is an error from a client and kept apart from
                a server. Default: server if FILE starts with a command of servers, else client.
     --help     Print this.

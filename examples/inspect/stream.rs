@@ -74,15 +74,9 @@ pub(crate) struct Stream {
 
 impl Stream {
     pub(crate) fn new(from: Role, version_source: VersionSource) -> Self {
-        // The configuration of the end that receives the stream.
-        let (malformed_header, limits) = match from {
-            Role::Client => (MalformedHeader::Reject, Limits::SERVER),
-            Role::Server => (MalformedHeader::Keep, Limits::CLIENT),
-        };
-        let config = DecoderConfig { limits, malformed_header };
         let mut stream = Self {
             from,
-            decoder: Decoder::new(config),
+            decoder: Decoder::new(decoder_config(from)),
             version_source,
             version: None,
             has_failed: false,
@@ -102,7 +96,13 @@ impl Stream {
 
     /// Takes bytes in and adds what they complete to `entries`.
     pub(crate) fn receive(&mut self, bytes: &[u8], at_ms: Option<u64>, entries: &mut Vec<Entry>) {
-        self.start.extend(bytes.iter().take(KEPT_LEN - self.start.len()));
+        let known_len = self.start.len();
+        let was_undecided = starts_mid_session(&self.start).is_none();
+        self.start.extend(bytes.iter().take(KEPT_LEN - known_len));
+        let is_given = matches!(self.version_source, VersionSource::Given(_));
+        if was_undecided && !is_given && starts_mid_session(&self.start) == Some(true) {
+            self.lift_handshake_limits(known_len);
+        }
         self.decoder.push(bytes);
         while !self.has_failed {
             match self.decoder.next_item() {
@@ -130,6 +130,17 @@ impl Stream {
     /// Whether it broke the protocol: nothing that follows is looked at.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed
+    }
+
+    /// Restarts decoding without the small limits that apply before the handshake. The first
+    /// `known_len` bytes contain no frame, and their line endings have been reported.
+    fn lift_handshake_limits(&mut self, known_len: usize) {
+        let mut config = decoder_config(self.from);
+        config.limits.max_connect_head_len = config.limits.max_body_len;
+        config.limits.max_idle_eols = usize::MAX;
+        self.decoder = Decoder::new(config);
+        self.decoder.push(self.start.get(..known_len).unwrap_or_default());
+        while let Ok(Some(_)) = self.decoder.next_item() {}
     }
 
     fn add(&mut self, happening: Happening, at_ms: Option<u64>, entries: &mut Vec<Entry>) {
@@ -177,6 +188,21 @@ impl Stream {
             self.decoder.set_version(version);
         }
     }
+}
+
+/// Returns the configuration that the receiver of the stream would use.
+fn decoder_config(from: Role) -> DecoderConfig {
+    let (malformed_header, limits) = match from {
+        Role::Client => (MalformedHeader::Reject, Limits::SERVER),
+        Role::Server => (MalformedHeader::Keep, Limits::CLIENT),
+    };
+    DecoderConfig { limits, malformed_header }
+}
+
+/// Returns whether the first command cannot be part of a handshake, or `None` if too little of it
+/// has arrived.
+fn starts_mid_session(start: &[u8]) -> Option<bool> {
+    Some(!matches!(start.trim_ascii_start().get(..3)?, b"CON" | b"STO" | b"ERR"))
 }
 
 /// The other protocol that a session names when it receives these bytes first.
