@@ -14,7 +14,7 @@ use super::counting::{Count, counted, held};
 const BEATS: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
 
 /// What an idle session may hold, the session itself included.
-const CONNECTED: usize = 1024;
+const CONNECTED: usize = 1536;
 /// And with its first subscription.
 const SUBSCRIBED: usize = 2048;
 

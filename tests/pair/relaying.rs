@@ -141,10 +141,7 @@ fn relayed_send_gets_a_content_length_only_if_needed_or_requested() {
         (relay(), "\nhi"),
         (relay().body("text"), "\ntext"),
         (relay().body("a\0"), "content-length:2\n\na\0"),
-        (
-            relay().content_length(stomp_proto::codec::ContentLength::Automatic),
-            "content-length:2\n\nhi",
-        ),
+        (relay().content_length(codec::ContentLength::Automatic), "content-length:2\n\nhi"),
     ] {
         let mut app = ClientEnd::connected(V1_2);
         app.client.send(&request).unwrap();
