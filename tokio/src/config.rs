@@ -46,8 +46,8 @@ pub struct Config {
     escapes_connect: bool,
     leniency: Leniency,
     pub(crate) versions: VersionSet,
-    heart_beat: HeartBeat,
-    heart_beat_timing: HeartBeatTiming,
+    pub(crate) heart_beat: HeartBeat,
+    pub(crate) heart_beat_timing: HeartBeatTiming,
     pub(crate) connect_timeout: Duration,
     pub(crate) waits_for_broker: bool,
     pub(crate) receipt_timeout: Option<Duration>,
@@ -59,7 +59,11 @@ pub struct Config {
     #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<Arc<tokio_rustls::rustls::ClientConfig>>,
     #[cfg(feature = "websocket")]
-    pub(crate) websocket_headers: Vec<(String, String)>,
+    websocket_headers: Vec<(String, String)>,
+    #[cfg(feature = "websocket")]
+    websocket_header_source: Option<Source<Vec<(String, String)>>>,
+    #[cfg(feature = "websocket")]
+    pub(crate) websocket_max_message_len: Option<usize>,
 }
 
 /// Selects whether a message is resent when the connection was lost before its receipt arrived.
@@ -121,6 +125,10 @@ impl Config {
             tls: None,
             #[cfg(feature = "websocket")]
             websocket_headers: Vec::new(),
+            #[cfg(feature = "websocket")]
+            websocket_header_source: None,
+            #[cfg(feature = "websocket")]
+            websocket_max_message_len: None,
         }
     }
 
@@ -235,6 +243,30 @@ impl Config {
     #[cfg(feature = "websocket")]
     pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.websocket_headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Sets a function that supplies headers for the HTTP request that opens a WebSocket.
+    ///
+    /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
+    /// the same name. An error fails the attempt with [`ConnectError::Credentials`].
+    #[cfg(feature = "websocket")]
+    pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
+    where
+        F: Fn() -> R + Send + Sync + 'static,
+        R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
+    {
+        self.websocket_header_source = Some(Arc::new(move || Box::pin(source())));
+        self
+    }
+
+    /// Splits outgoing frames into WebSocket messages of at most `len` bytes; at least 4.
+    ///
+    /// Use it if the server closes the connection with code 1009. ActiveMQ Classic cannot reassemble frames.
+    /// Default: one message per frame, unless the [`Profile`] has a limit.
+    #[cfg(feature = "websocket")]
+    pub fn websocket_max_message_len(mut self, len: usize) -> Self {
+        self.websocket_max_message_len = Some(len);
         self
     }
 
@@ -357,6 +389,16 @@ impl Config {
 
     pub(crate) fn uses_receipts(&self) -> bool {
         self.receipts.unwrap_or(self.server.sends_receipts())
+    }
+
+    /// Returns the HTTP headers for one WebSocket handshake.
+    #[cfg(feature = "websocket")]
+    pub(crate) async fn upgrade_headers(&self) -> Result<Vec<(String, String)>, ConnectError> {
+        let mut headers = self.websocket_headers.clone();
+        if let Some(source) = &self.websocket_header_source {
+            headers.extend(source().await.map_err(ConnectError::Credentials)?);
+        }
+        Ok(headers)
     }
 
     /// Builds the protocol configuration for one connection, with fresh credentials and headers.

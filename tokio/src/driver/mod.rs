@@ -46,6 +46,7 @@ use crate::command::Shared;
 use crate::config::Config;
 use crate::error::{ConnectError, explain};
 use crate::profile::{ErrorClass, Server};
+use crate::transport::Transport;
 
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -154,10 +155,9 @@ async fn run_connection(
     address: &Address,
     candidates: &mut Candidates,
 ) -> Result<Ended, ConnectError> {
-    let unreachable = |error| ConnectError::Io(explain(address, error));
     let open = timeout(config.connect_timeout, async {
         let session = config.session(address).await?;
-        let transport = transport::open(address, candidates, config).await.map_err(unreachable)?;
+        let transport = transport::open(address, candidates, config).await?;
         Ok((session.subprotocol(transport.subprotocol()), transport))
     });
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
@@ -165,7 +165,7 @@ async fn run_connection(
     let start = Instant::now();
     pump.session.begin(session, start).map_err(ConnectError::Config)?;
 
-    let (reason, io) = pump.run(&mut *transport).await;
+    let (reason, io) = pump.run(&mut transport).await;
     let result = match (&pump.session.live, reason, io) {
         (Some(live), reason, io) => {
             let was_useful = live.was_useful || start.elapsed() >= config.backoff.longest;
@@ -177,7 +177,7 @@ async fn run_connection(
             Ok(Ended { was_useful })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
-        (None, CloseReason::Lost, Some(io)) => Err(unreachable(io)),
+        (None, CloseReason::Lost, Some(io)) => Err(ConnectError::Io(explain(address, io))),
         (None, reason, _) => Err(ConnectError::Refused(reason)),
     };
     let close = timeout(CLOSE_TIMEOUT, poll_fn(|context| transport.poll_close(context)));

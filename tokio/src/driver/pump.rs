@@ -13,8 +13,8 @@ use tracing::debug;
 
 use super::inboxes::Reading;
 use super::session::Session;
-use super::transport::Transport;
 use crate::command::Command;
+use crate::transport::{Received, Transport};
 
 /// How many commands are taken before one write. The limit keeps busy senders from stopping the reads.
 const COMMANDS_A_TURN: usize = 1024;
@@ -33,7 +33,7 @@ pub(super) struct Pump {
 
 /// A connection, and what the pump remembers of it.
 struct Wire<'a> {
-    transport: &'a mut dyn Transport,
+    transport: &'a mut (dyn Transport + Send),
     /// Whether the transport may hold bytes that it has accepted, as TLS does.
     is_unflushed: bool,
     error: Option<io::Error>,
@@ -67,7 +67,7 @@ impl Pump {
     /// Runs a connection whose CONNECT is queued, until it is over.
     pub(super) async fn run(
         &mut self,
-        transport: &mut dyn Transport,
+        transport: &mut (dyn Transport + Send),
     ) -> (CloseReason, Option<io::Error>) {
         let mut wire = Wire { transport, is_unflushed: false, error: None };
         loop {
@@ -166,8 +166,8 @@ impl Wire<'_> {
         }
         match self.transport.poll_read(context, protocol.buffers().0) {
             Poll::Pending => return moved,
-            Poll::Ready(Ok(true)) => return Poll::Ready(()),
-            Poll::Ready(Ok(false)) => protocol.handle_eof(),
+            Poll::Ready(Ok(Received::Data | Received::Partial)) => return Poll::Ready(()),
+            Poll::Ready(Ok(Received::Eof)) => protocol.handle_eof(),
             Poll::Ready(Err(error)) => {
                 debug!(%error, "cannot read");
                 // An alert of TLS says more than the broken pipe before it.

@@ -107,7 +107,7 @@ impl Server {
         }
         // A relay does not forward frames for `/app`, so its broker would see a busy client as silent.
         let timing = HeartBeatTiming { policy: HeartBeatPolicy::Always, ..timing };
-        config.heart_beat_timing(timing)
+        config.heart_beat_timing(timing).accept_missing_ack()
     }
 
     /// Returns whether `reply-to` opens a temporary queue. Such a broker refuses a SUBSCRIBE to it.

@@ -1,37 +1,138 @@
-//! Opens a connection: TCP or a stream of the caller, then perhaps TLS, then perhaps WebSocket.
+//! Opens a connection, with TLS and WebSocket if the address calls for them, and keeps it alive.
 
-mod stream;
 mod tcp;
+mod ticker;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
 #[cfg(feature = "websocket")]
+mod upgrade;
+#[cfg(feature = "websocket")]
 mod websocket;
 
+use core::task::{Context, Poll};
 use std::io;
 
-pub(super) use self::stream::Transport;
+use bytes::BytesMut;
+use stomp_proto::{Client, Outbox, Version};
+use tokio::time::Instant;
+
 pub(super) use self::tcp::Candidates;
+use self::ticker::Ticker;
 use crate::address::Address;
-use crate::config::Config;
+use crate::config::{Config, Socket};
+use crate::error::{ConnectError, explain};
+use crate::profile::Server;
+use crate::transport::{ByteStream, Received, Transport};
+
+/// An open connection to a broker.
+pub(super) struct Connection {
+    framing: Framing,
+    subprotocol: Option<Version>,
+    /// Paces the heart-beats for a broker that needs them although none were negotiated.
+    heart_beats: Ticker,
+}
+
+enum Framing {
+    Bytes(ByteStream<Box<dyn Socket>>),
+    #[cfg(feature = "websocket")]
+    WebSocket(Box<websocket::MonitoredWebSocket>),
+}
 
 pub(super) async fn open(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
-) -> io::Result<Box<dyn Transport>> {
+) -> Result<Connection, ConnectError> {
+    let unreachable = |error| ConnectError::Io(explain(address, error));
+    let heart_beats = Ticker::default();
+    // Without a feature, `Address` refuses the schemes that need it.
+    #[cfg(feature = "websocket")]
+    if let Some(url) = &address.websocket {
+        let headers = config.upgrade_headers().await?;
+        let mut socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
+        let (subprotocol, unread) =
+            upgrade::upgrade(&mut socket, url, &headers, config).await.map_err(unreachable)?;
+        let socket = Box::new(websocket::MonitoredWebSocket::new(socket, unread, config).await);
+        return Ok(Connection { framing: Framing::WebSocket(socket), subprotocol, heart_beats });
+    }
+    let socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
+    Ok(Connection {
+        framing: Framing::Bytes(ByteStream::new(socket)),
+        subprotocol: None,
+        heart_beats,
+    })
+}
+
+async fn open_socket(
+    address: &Address,
+    candidates: &mut Candidates,
+    config: &Config,
+) -> io::Result<Box<dyn Socket>> {
     let socket = match &config.connector {
         Some(open) => open(address.clone()).await?,
         None => Box::new(candidates.connect(&address.host, address.port).await?),
     };
-    // Without the features, `Address` refuses the schemes that need them.
     #[cfg(feature = "tls-no-provider")]
-    let socket = match &address.tls_name {
-        Some(name) => tls::encrypt(socket, name, config).await?,
-        None => socket,
-    };
-    #[cfg(feature = "websocket")]
-    if let Some(url) = &address.websocket {
-        return Ok(Box::new(websocket::upgrade(socket, url, config).await?));
+    if let Some(name) = &address.tls_name {
+        return tls::encrypt(socket, name, config).await;
     }
-    Ok(Box::new(socket))
+    Ok(socket)
+}
+
+impl Connection {
+    /// Returns the version that the WebSocket handshake selected.
+    pub(super) fn subprotocol(&self) -> Option<Version> {
+        self.subprotocol
+    }
+
+    /// Keeps the server from closing the connection for idleness or for an oversized WebSocket message.
+    /// Call it before each I/O step of an established session.
+    pub(super) fn keep_alive(
+        &mut self,
+        cx: &mut Context<'_>,
+        protocol: &mut Client<Instant>,
+        server: &Server,
+    ) {
+        let agreed = protocol.heart_beat();
+        let idle_timeout = server.idle_timeout().filter(|_| agreed.outgoing.is_none());
+        if idle_timeout.is_some_and(|timeout| self.heart_beats.is_due(cx, timeout / 3)) {
+            // This only fails when the session is ending.
+            let _: Result<(), _> = protocol.send_heart_beat();
+        }
+        #[cfg(feature = "websocket")]
+        if let Framing::WebSocket(socket) = &mut self.framing {
+            socket.limit_messages(server);
+            socket.ping_if_due(cx, agreed);
+        }
+    }
+
+    fn transport(&mut self) -> &mut dyn Transport {
+        match &mut self.framing {
+            Framing::Bytes(stream) => stream,
+            #[cfg(feature = "websocket")]
+            Framing::WebSocket(socket) => &mut **socket,
+        }
+    }
+}
+
+impl Transport for Connection {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        inbox: &mut BytesMut,
+    ) -> Poll<io::Result<Received>> {
+        self.transport().poll_read(cx, inbox)
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
+        self.transport().poll_write(cx, outbox)
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.transport().poll_flush(cx)
+    }
+
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.transport().poll_close(cx)
+    }
 }

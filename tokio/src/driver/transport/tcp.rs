@@ -5,12 +5,16 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// How long an attempt runs alone (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
+
+/// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
+const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
 /// The IP addresses of a host that have not accepted a connection in this attempt. `None` until one has.
 #[derive(Default)]
@@ -33,6 +37,10 @@ impl Candidates {
         self.0 = Some(addresses);
         // A request is often one small frame, which Nagle's algorithm would delay.
         socket.set_nodelay(true)?;
+        let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
+        if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&keepalive) {
+            tracing::debug!(%error, "cannot enable TCP keepalive");
+        }
         Ok(socket)
     }
 }
@@ -94,5 +102,13 @@ mod tests {
             let result = race(addresses, connect).await.map_err(|error| error.kind());
             assert_eq!((result, start.elapsed().as_millis()), (winner, ms));
         }
+    }
+
+    #[tokio::test]
+    async fn sockets_have_keepalive_and_nodelay() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let socket = Candidates::default().connect("127.0.0.1", port).await.unwrap();
+        assert!(SockRef::from(&socket).keepalive().unwrap() && socket.nodelay().unwrap());
     }
 }
