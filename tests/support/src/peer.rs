@@ -97,7 +97,7 @@ pub fn read_frame(socket: &mut impl Read) -> io::Result<String> {
 pub fn assert_ended(socket: &mut TcpStream) {
     // macOS refuses to set options on a socket that was reset. Reading it does not block.
     if let Err(error) = socket.set_read_timeout(Some(Duration::from_secs(10))) {
-        assert!(cfg!(target_os = "macos"), "{error}");
+        assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }
     if let Err(error) = socket.read_to_end(&mut Vec::new()) {
         // Windows can report a reset as an abort.
