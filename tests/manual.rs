@@ -112,13 +112,13 @@ fn both_readmes_have_the_same_features_and_example() {
 #[test]
 fn the_guide_names_each_error_variant() {
     let page = read("src/guide/errors.md");
-    let sources = ["src", "tokio/src"].iter().flat_map(|it| files(&root().join(it), "rs"));
-    let code: String = sources.map(read).collect();
+    let paths = ["src", "tokio/src"].iter().flat_map(|it| files(&root().join(it), "rs"));
+    let source: String = paths.map(read).collect();
     let core = ["RequestError", "UsageError", "CloseReason", "ProtocolError"].map(|it| (it, it));
     let tokio = ["ConnectError", "SendError", "Error", "EndReason"].map(|it| (it, "tokio"));
     for (name, heading) in core.into_iter().chain(tokio) {
         let section = page.split("\n# ").find(|it| it.lines().next().unwrap().contains(heading));
-        let body = code.split_once(&format!("pub enum {name} {{")).unwrap().1;
+        let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1;
         let lines = body.lines().take_while(|line| *line != "}").map(str::trim);
         let variants: Vec<_> = lines.filter(|line| line.starts_with(char::is_uppercase)).collect();
         assert!(!variants.is_empty(), "found no variant of {name}");
