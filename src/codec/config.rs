@@ -1,10 +1,10 @@
-//! The configuration of a decoder, and the rules that follow from it and from the version.
+//! Decoder settings, and the limits that apply before and after the handshake.
 
 use super::limits::Limits;
 use crate::frame::{Command, MAX_HEAD_LEN};
 use crate::version::Version;
 
-/// The configuration of a [`Decoder`](super::Decoder) or [`Scanner`](super::Scanner). The default is for a
+/// Settings for a [`Decoder`](super::Decoder) or [`Scanner`](super::Scanner). The defaults suit a
 /// server.
 ///
 /// ```
@@ -13,9 +13,9 @@ use crate::version::Version;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecoderConfig {
-    /// How much the peer can make the decoder keep. Default: [`Limits::SERVER`].
+    /// The size limits for incoming frames. Default: [`Limits::SERVER`].
     pub limits: Limits,
-    /// What to do with malformed header lines. Default: [`MalformedHeader::Reject`].
+    /// The policy for malformed header lines. Default: [`MalformedHeader::Reject`].
     pub malformed_header: MalformedHeader,
 }
 
@@ -25,26 +25,29 @@ impl Default for DecoderConfig {
     }
 }
 
-/// What to do with a header line that has no colon, an empty name, an undefined escape, invalid UTF-8, or on
-/// 1.2 a CR inside.
+/// Selects how a decoder handles malformed header lines.
 ///
-/// A NUL in a head and an invalid `content-length` are always errors, so that both ends agree where a frame
-/// ends.
+/// A line is malformed if it has no colon, an empty name, an undefined escape, invalid UTF-8 or, in
+/// STOMP 1.2, a CR that is not part of its line ending.
+///
+/// A NUL in a head and an invalid `content-length` are always errors, so that both ends agree where
+/// a frame ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MalformedHeader {
-    /// Such a line is an error. For servers.
+    /// Fails with a [`DecodeError`](super::DecodeError) at a malformed line. Recommended for
+    /// servers.
     #[default]
     Reject,
-    /// The frame is decoded without the line, which
-    /// [`Frame::malformed_headers`](crate::Frame::malformed_headers) returns. If `content-length` entries
-    /// contradict each other, the first counts.
+    /// Decodes the frame, and sets malformed lines aside in
+    /// [`Frame::malformed_headers`](crate::Frame::malformed_headers). If `content-length` headers
+    /// conflict, the first applies.
     ///
-    /// For clients: brokers relay such lines, so with [`Reject`](Self::Reject) one bad producer would
-    /// disconnect every consumer.
+    /// Recommended for clients. Brokers relay such lines, so with [`Reject`](Self::Reject) one
+    /// faulty producer would disconnect every consumer.
     Keep,
 }
 
-/// The rules under which frames are decoded.
+/// A decoder's settings, together with the negotiated version.
 ///
 /// Invariant: the limits for a head are at most [`MAX_HEAD_LEN`].
 #[derive(Clone, Debug)]
@@ -56,7 +59,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// The rules before the version is known.
+    /// Creates the rules that apply before the handshake.
     pub(super) fn new(config: DecoderConfig) -> Self {
         let DecoderConfig { mut limits, malformed_header } = config;
         for limit in [&mut limits.max_head_len, &mut limits.max_connect_head_len] {
@@ -72,8 +75,8 @@ impl Rules {
         }
     }
 
-    /// The body of a CONNECT has the limit of its head. The body of an ERROR before login has the usual
-    /// limit: it can explain why the login failed.
+    /// Before the handshake, `max_connect_head_len` also limits bodies. ERROR is exempt, because
+    /// its body may explain why the login failed.
     pub(super) fn max_body_len(&self, command: Command) -> usize {
         match self.version {
             None if command != Command::Error => self.limits.max_connect_head_len,

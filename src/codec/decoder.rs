@@ -1,4 +1,4 @@
-//! A scanner with an inbox: bytes in, owned frames out.
+//! A [`Scanner`] combined with its own input buffer.
 
 use core::fmt;
 
@@ -13,7 +13,8 @@ use crate::version::Version;
 
 /// Decodes a stream of bytes into owned frames.
 ///
-/// The bytes of a frame are not copied out of the inbox: the frame shares them.
+/// Frames share the decoder's input buffer instead of copying from it. Call
+/// [`set_version`](Self::set_version) once the handshake has chosen a version.
 ///
 /// ```
 /// use stomp_proto::codec::{Decoder, DecoderConfig, Item};
@@ -28,40 +29,44 @@ use crate::version::Version;
 /// decoder.finish()
 /// # }
 /// ```
-// Invariant: `inbox` is the buffer that `scanner` has scanned, without the bytes that it has consumed.
+// Invariant: `inbox` is the buffer that `scanner` has scanned, without the bytes that it has
+// consumed.
 pub struct Decoder {
     scanner: Scanner,
     inbox: BytesMut,
 }
 
-/// An item of the stream.
+/// A frame or a heart-beat decoded from a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for every frame")]
 pub enum Item {
-    /// A line end between frames. A heart-beat is such a line end.
+    /// A line ending between frames, which is how STOMP sends a heart-beat.
+    #[doc(alias = "heartbeat")]
     Eol,
-    /// A frame.
+    /// A complete frame.
     Frame(Frame),
 }
 
 impl Decoder {
-    /// A decoder at the start of a stream, before the version is known.
+    /// Creates a decoder for a new connection whose version has not been negotiated yet.
     #[must_use]
     pub fn new(config: DecoderConfig) -> Self {
         Self { scanner: Scanner::new(config), inbox: BytesMut::new() }
     }
 
-    /// Sets the version. Its rules apply to everything that was not returned as an item yet, also to bytes
-    /// that were pushed already: set the version before taking the first item after CONNECT or CONNECTED.
+    /// Sets the STOMP version for all items that have not been returned yet, including buffered
+    /// ones.
     ///
-    /// Before that, nothing is unescaped or trimmed, and heads and bodies are limited by
-    /// [`Limits::max_connect_head_len`]. The body of an ERROR is not: a server that uses a decoder without a
-    /// session should check the [command](Self::command).
+    /// Call it before taking the first item after CONNECT or CONNECTED.
+    ///
+    /// Until then, headers are not unescaped or trimmed, and [`Limits::max_connect_head_len`]
+    /// limits both heads and bodies. The body of an ERROR is exempt, so a server should check
+    /// [`command`](Self::command) to reject one early.
     pub fn set_version(&mut self, version: Version) {
         self.scanner.set_version(version);
     }
 
-    /// Appends bytes to the inbox. After an error they are dropped.
+    /// Copies received bytes into the input buffer. After a decoding error, they are discarded.
     #[inline]
     pub fn push(&mut self, bytes: &[u8]) {
         if !self.scanner.has_failed() {
@@ -69,8 +74,8 @@ impl Decoder {
         }
     }
 
-    /// Consumes `bytes` if they are one heart-beat and nothing is buffered, without copying it to the inbox.
-    /// Returns whether it did.
+    /// Consumes a lone heart-beat without buffering it, so that an idle session needs no buffer.
+    /// Returns `true` if it did.
     #[inline]
     pub(crate) fn take_heart_beat(&mut self, bytes: &[u8]) -> bool {
         bytes == b"\n"
@@ -79,29 +84,31 @@ impl Decoder {
             && self.scanner.skip_heart_beat()
     }
 
-    /// Whether the inbox starts between two frames, as far as it was scanned.
+    /// Returns `true` unless a frame has been partly scanned.
     pub(crate) fn is_between_frames(&self) -> bool {
         self.scanner.is_between_frames()
     }
 
-    /// The inbox, for reading into it without a copy. Only append to it, and do not change the bytes that it
-    /// contains. After an error its bytes are not used.
+    /// Returns the input buffer, so that a socket can read directly into it.
+    ///
+    /// Only append to the buffer; do not change the bytes that it holds. After a decoding error,
+    /// its contents are ignored.
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.inbox
     }
 
-    /// The number of bytes in the inbox: those that were not returned as items yet.
+    /// Returns the number of buffered bytes that have not been returned as items yet.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.inbox.len()
     }
 
-    /// The number of bytes received since the start of the stream.
+    /// Returns the number of bytes received since the start of the stream.
     pub(crate) fn received(&self) -> u64 {
         self.scanner.offset().wrapping_add(self.inbox.len() as u64)
     }
 
-    /// How many line ends between frames a session has skipped.
+    /// Returns the number of line endings that the session has skipped between frames.
     pub(crate) fn line_ends(&self) -> u64 {
         self.scanner.skipped_eols().into()
     }
@@ -116,18 +123,18 @@ impl Decoder {
         self.scanner.limits()
     }
 
-    /// The command of the frame that is being received, once its line is complete.
+    /// Returns the command of a partly received frame, once its first line has been decoded.
     #[must_use]
     pub fn command(&self) -> Option<Command> {
         self.scanner.command()
     }
 
-    /// Takes the next item; `None` if more bytes are needed.
+    /// Decodes the next frame or heart-beat. Returns `None` if more bytes are needed.
     ///
     /// # Errors
     ///
-    /// The bytes break the protocol or a limit. All items before the error have been returned. Every later
-    /// call returns the same error.
+    /// Fails if the input is malformed or exceeds a limit. All items before the error have been
+    /// returned by then, and every later call returns the same error.
     #[inline]
     pub fn next_item(&mut self) -> Result<Option<Item>, DecodeError> {
         if self.scanner.skip_body(&self.inbox) { Ok(None) } else { self.take_item() }
@@ -153,11 +160,12 @@ impl Decoder {
         }
     }
 
-    /// Skips line ends and finds the next frame. The caller has to take its bytes from the inbox next.
+    /// Skips line endings and finds the next frame. The caller must then remove the frame's bytes
+    /// from the inbox.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "most polls end at its first line")]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
-        // Every turn of a driver ends with a poll that finds nothing.
+        // This is the common case, because drivers poll until nothing is left.
         if (self.inbox.is_empty() && self.is_between_frames())
             || self.scanner.skip_body(&self.inbox)
         {
@@ -177,30 +185,32 @@ impl Decoder {
         }
     }
 
-    /// The error that ended decoding.
+    /// Returns the error that ended decoding.
     #[cold]
     #[inline(never)]
     pub(crate) fn error(&mut self) -> DecodeError {
         self.scanner.failure(&self.inbox)
     }
 
-    /// The headers of the frame that was found.
+    /// Returns the headers of the frame that `find_frame` has just found.
     #[inline]
     pub(crate) fn found_headers(&self, layout: Layout) -> Headers<'_> {
         self.scanner.headers(layout, &self.inbox)
     }
 
-    /// Reports that the stream has ended. Call it after [`Decoder::next_item`] has returned `None`.
+    /// Checks that the stream ended between frames.
+    ///
+    /// Call it at end of input, after [`Decoder::next_item`] has returned `None`.
     ///
     /// # Errors
     ///
-    /// [`Truncated`](super::DecodeErrorKind::Truncated) if the stream ended inside a frame, or the error that
-    /// ended decoding before.
+    /// Returns [`Truncated`](super::DecodeErrorKind::Truncated) if the stream ended inside a frame,
+    /// or the earlier error if decoding had already failed.
     pub fn finish(&self) -> Result<(), DecodeError> {
         self.scanner.finish(&self.inbox)
     }
 
-    /// The frame that was found, over its bytes.
+    /// Builds the frame that `find_frame` has just found from its bytes.
     #[inline]
     pub(crate) fn found_frame(&self, layout: Layout, bytes: Bytes) -> Frame {
         let Layout { command, encoding, head_len, len, body } = layout;

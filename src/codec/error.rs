@@ -1,69 +1,76 @@
-//! The errors of decoding and encoding.
+//! Decoding and encoding errors.
 
 use core::fmt;
 
 use crate::frame::{Command, SharedStr, name};
 use crate::version::Version;
 
-/// The peer broke the protocol or a limit. Nothing more can be decoded: every later call returns the same
-/// error.
+/// The error returned when incoming bytes are malformed or exceed a limit.
 ///
-/// `Display` says what is wrong and where: `header line 3 (destination) is not UTF-8 at byte 41 (stream
-/// offset 512)`. Of what the peer wrote it shows only header names that the protocol texts define.
+/// It is fatal: the decoder returns the same error from every later call.
+///
+/// `Display` reports the problem and its location: `header line 3 (destination) is not UTF-8 at
+/// byte 41 (stream offset 512)`. It is safe to log, because it repeats none of the input except
+/// standard header names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecodeError {
-    /// What is wrong.
+    /// The reason that decoding failed.
     pub kind: DecodeErrorKind,
-    /// The offset in the stream of the wrong byte, header line or value: the number of bytes before it.
+    /// The zero-based offset in the stream of the offending byte, header line or value.
     pub offset: u64,
-    /// The position of the same byte in its frame.
+    /// The location of the offending byte within its frame.
     pub position: Position,
 }
 
-/// What is wrong with bytes from a peer.
+/// The reason for a [`DecodeError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeErrorKind {
-    /// The frame starts with none of the commands. The peer may speak another protocol.
+    /// The frame does not start with a STOMP command. The peer may be using another protocol.
     UnknownCommand,
-    /// A header line without a colon.
+    /// A header line has no colon.
     MissingColon,
-    /// A header line that starts with its colon.
+    /// A header line has no name before its colon.
     EmptyName,
-    /// A backslash that starts no escape that the version defines.
+    /// A header contains a backslash escape that the STOMP version does not define.
     InvalidEscape,
-    /// A header line that is not UTF-8.
+    /// A header line is not valid UTF-8.
     NotUtf8,
-    /// On 1.2, a CR in a header line that does not belong to its line end.
+    /// A STOMP 1.2 header line contains a CR that is not part of its line ending.
     StrayCarriageReturn,
-    /// A NUL before the blank line that ends the head.
+    /// A NUL byte appears before the empty line that ends the headers.
     NulInHead,
-    /// A head longer than allowed.
+    /// The command and headers exceed [`max_head_len`](super::Limits::max_head_len), or
+    /// [`max_connect_head_len`](super::Limits::max_connect_head_len) if no version has been set.
     HeadTooLong {
-        /// The maximum in bytes.
+        /// The limit that was exceeded, in bytes.
         limit: usize,
     },
-    /// More header lines than allowed.
+    /// The frame has more header lines than [`max_headers`](super::Limits::max_headers).
     TooManyHeaders {
-        /// The maximum.
+        /// The maximum number of header lines.
         limit: usize,
     },
-    /// A `content-length` that is not a plain decimal number.
+    /// A `content-length` value is not an unsigned decimal number.
     InvalidContentLength,
-    /// A `content-length` that is not the same number as one before it.
+    /// The frame has several `content-length` headers with different values.
     ConflictingContentLength,
-    /// A body longer than allowed. Reported as soon as its `content-length` is known.
+    /// The body exceeds [`max_body_len`](super::Limits::max_body_len), or
+    /// [`max_connect_head_len`](super::Limits::max_connect_head_len) if no version has been set.
+    ///
+    /// If the frame has a `content-length`, this is reported before the body arrives.
     BodyTooLong {
-        /// The maximum in bytes.
+        /// The limit that was exceeded, in bytes.
         limit: usize,
     },
-    /// The body of `content-length` bytes is not followed by a NUL.
+    /// The byte after `content-length` bytes of body is not the terminating NUL.
     MissingNul,
-    /// A body on a frame that must not have one.
+    /// The frame has a body, but its command does not allow one.
     UnexpectedBody,
-    /// More line ends than allowed before the version is known.
+    /// The peer sent more than [`max_idle_eols`](super::Limits::max_idle_eols) consecutive line
+    /// endings before the handshake.
     TooManyEols {
-        /// The maximum.
+        /// The maximum number of consecutive line endings.
         limit: usize,
     },
     /// The stream ended inside a frame.
@@ -156,7 +163,7 @@ impl fmt::Display for DecodeErrorKind {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FrameError {
     pub(super) kind: DecodeErrorKind,
-    /// Relative to the start of the frame.
+    /// The offset of the offending byte from the start of the frame.
     pub(super) at: usize,
 }
 
@@ -166,43 +173,45 @@ impl FrameError {
     }
 }
 
-/// A frame cannot be encoded. Nothing was written.
+/// The error returned when a frame or header cannot be encoded. None of it has been written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EncodeError {
-    /// A header contains a byte that the version cannot carry.
+    /// A header contains a character that the STOMP version cannot represent.
+    ///
+    /// [`encode`](super::encode) lists these characters.
     Unrepresentable {
-        /// The name of the header.
+        /// The name of the rejected header.
         name: SharedStr,
         /// The command of the frame. CONNECT, STOMP and CONNECTED have no escapes.
         command: Command,
-        /// The version.
+        /// The STOMP version that the frame was encoded for.
         version: Version,
     },
     /// A header has an empty name.
     EmptyName,
-    /// A `content-length` that is not the length of the body.
+    /// A `content-length` header does not match the length of the body.
     ContentLengthMismatch {
-        /// The length of the body in bytes.
+        /// The actual length of the body in bytes.
         body_len: usize,
     },
     /// The body contains a NUL, but [`ContentLength::Omit`](super::ContentLength::Omit) was given.
     NulWithoutContentLength,
-    /// A body on a frame that must not have one.
+    /// The frame has a body, but its command does not allow one.
     UnexpectedBody {
-        /// The command of the frame.
+        /// The command that does not allow a body.
         command: Command,
     },
-    /// The head is longer than this crate supports.
+    /// The headers exceed the fixed maximum of 16 MiB.
     HeadTooLong {
-        /// The maximum in bytes.
+        /// The limit that was exceeded, in bytes.
         limit: usize,
     },
-    /// The frame does not fit into a [`Buffer`](super::Buffer) of a fixed size.
+    /// The frame does not fit into a fixed-size [`Buffer`](super::Buffer).
     BufferTooSmall {
-        /// The bytes of the frame.
+        /// The size of the encoded frame in bytes.
         needed: usize,
-        /// The bytes that are free.
+        /// The free space in the buffer, in bytes.
         available: usize,
     },
 }
@@ -235,32 +244,32 @@ impl core::error::Error for EncodeError {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Position {
-    /// In the command line, or in a line end between two frames.
+    /// The byte is in the command line, or in a line ending between frames.
     CommandLine {
-        /// The number of the byte in the line.
+        /// The position of the byte in its line, starting at 1.
         byte: usize,
     },
-    /// In a header line, or in the blank line that ends the head.
+    /// The byte is in a header line, or in the empty line after the headers.
     HeaderLine {
-        /// The number of the line: 1 is the line after the command line.
+        /// The number of the header line, starting at 1 after the command line.
         line: usize,
-        /// The name of the header, if it is one of [`name`](crate::frame::name). Other names are left out:
-        /// they could be a part of a passcode that contains a line end.
+        /// The header's name, if it is a [standard one](crate::frame::name). Other names are
+        /// withheld, because they could be the rest of a passcode that contains a line break.
         name: Option<&'static str>,
-        /// The number of the byte in the line.
+        /// The position of the byte in its line, starting at 1.
         byte: usize,
     },
-    /// In the body.
+    /// The byte is in the frame's body.
     Body {
-        /// The number of the byte in the body.
+        /// The position of the byte in the body, starting at 1.
         byte: usize,
     },
 }
 
 impl Position {
-    /// The position of the byte at `at` in the frame at the start of `buffer`.
+    /// Locates the byte at offset `at` of the frame at the start of `buffer`.
     ///
-    /// Lines are counted here, once there is an error, so that the decoder need not count them.
+    /// Counting lines only after an error keeps that work out of the decoder's main loop.
     #[cold]
     #[inline(never)]
     pub(super) fn locate(buffer: &[u8], at: usize) -> Self {
@@ -282,13 +291,13 @@ impl Position {
     }
 }
 
-/// The number of the byte at `at` in the part that starts at `start`.
+/// Converts the offset `at` to a one-based position relative to `start`.
 fn byte_number(start: usize, at: usize) -> usize {
     at.saturating_sub(start).saturating_add(1)
 }
 
-/// The name of the header line at `start`, if the protocol texts define it. It has to lie before the wrong
-/// byte, because the bytes after it may not be received yet.
+/// Returns the standard header name at `start`, if any. Only bytes before the error are used, so
+/// that the result does not depend on how much more has been received.
 fn known_name(before: &[u8], start: usize) -> Option<&'static str> {
     let line = before.get(start..)?;
     name::DEFINED.into_iter().find(|name| {
@@ -297,7 +306,7 @@ fn known_name(before: &[u8], start: usize) -> Option<&'static str> {
 }
 
 impl fmt::Display for Position {
-    /// Writes the part of the frame without the byte: `header line 3 (destination)`.
+    /// Formats the line or body without the byte position, as in `header line 3 (destination)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::CommandLine { .. } => f.write_str("command line"),
@@ -341,14 +350,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_end_between_frames_is_no_blank_line() {
+    fn line_ending_between_frames_does_not_start_a_body() {
         assert_eq!(Position::locate(b"\rX", 1), Position::CommandLine { byte: 2 });
         assert_eq!(Position::locate(b"\n", 0), Position::CommandLine { byte: 1 });
         assert_eq!(Position::locate(b"", 0), Position::CommandLine { byte: 1 });
     }
 
     #[test]
-    fn only_a_name_of_the_protocol_texts_is_shown() {
+    fn only_standard_header_names_are_shown() {
         for (line, name) in [
             ("passcode:x", Some("passcode")),
             ("ack:x", Some("ack")),

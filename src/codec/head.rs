@@ -1,6 +1,6 @@
-//! Reading the head of a frame: the command, where the header lines lie, and every check that can fail.
+//! Parses and validates a frame's command line and header lines.
 //!
-//! Reading continues where it stopped, so a head in small pieces costs no more than a whole one.
+//! Parsing resumes where it stopped, so its cost stays linear when a head arrives in small reads.
 
 use alloc::vec::Vec;
 
@@ -15,10 +15,10 @@ use crate::frame::text::{Codes, EscapeRules};
 use crate::frame::{Command, HeaderEncoding, MAX_HEAD_LEN, Span, name, text};
 use crate::version::Version;
 
-/// The part of a head that was read so far. Positions are relative to the first byte of the frame.
+/// The parser state for one head. Positions are relative to the first byte of the frame.
 ///
-/// Invariant: once `command` is set, the other fields describe the bytes before `scanned`. `codes` belong to
-/// `escapes`.
+/// Invariant: once `command` is set, the other fields describe the bytes before `scanned`. `codes`
+/// belong to `escapes`.
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) command: Option<Command>,
@@ -29,7 +29,7 @@ pub(super) struct Head {
     codes: Codes,
     /// Where the last defined escape ends; 0 if there was none.
     last_escape_end: usize,
-    /// Whether there was a backslash that starts no defined escape, or whose code was not received yet.
+    /// Set by a backslash that starts an undefined escape, or that was the last byte of a read.
     has_undefined_escape: bool,
     scanned: usize,
     line: Line,
@@ -50,12 +50,12 @@ impl Head {
         }
     }
 
-    /// Whether `buffer` is shorter than what was read before.
+    /// Returns `true` if `buffer` is shorter than the part that has already been scanned.
     pub(super) fn has_read_more_than(&self, buffer: &[u8]) -> bool {
         self.command.is_some() && self.scanned > buffer.len()
     }
 
-    /// How the names and values of the complete head are written.
+    /// Returns the encoding of the completed head's names and values.
     pub(super) fn encoding(&self, rules: &Rules) -> HeaderEncoding {
         match rules.version {
             Some(Version::V1_0) => HeaderEncoding::Padded,
@@ -66,15 +66,16 @@ impl Head {
         }
     }
 
-    /// Continues to read. Returns the command and the length of the head, including the blank line; `None`
-    /// if the head is not complete.
+    /// Resumes parsing. Returns the command and the length of the head including its empty line, or
+    /// `None` if more bytes are needed.
     pub(super) fn advance(
         &mut self,
         buffer: &[u8],
         rules: &Rules,
     ) -> Result<Option<(Command, usize)>, FrameError> {
         let limit = rules.max_head_len();
-        // The window ends at the limit, so that an error behind the limit is not reported instead.
+        // Scanning stops at the limit. Otherwise a large read could report a later error where
+        // small reads report `HeadTooLong`.
         let window = buffer.get(..limit).unwrap_or(buffer);
         let command = match self.command {
             None => self.read_command(window, rules)?,
@@ -91,7 +92,7 @@ impl Head {
         Ok(None)
     }
 
-    /// Reads the command line; `None` if it is not complete.
+    /// Parses the command line. Returns `None` if more bytes are needed.
     fn read_command(
         &mut self,
         window: &[u8],
@@ -114,8 +115,8 @@ impl Head {
         Ok(self.command)
     }
 
-    /// Reads header lines up to the blank line, and returns the length of the head; `None` if it is not
-    /// complete.
+    /// Parses header lines up to the empty line. Returns the length of the head, or `None` if more
+    /// bytes are needed.
     #[inline(never)]
     fn read_headers(&mut self, window: &[u8], rules: &Rules) -> Result<Option<usize>, FrameError> {
         // Local variables stay in registers: this loop reads every byte of every head.
@@ -124,8 +125,8 @@ impl Head {
         let mut rest = window.get(at..).unwrap_or_default();
         loop {
             let marks = match rest.split_first_chunk::<BLOCK>() {
-                Some((block, behind)) => {
-                    rest = behind;
+                Some((block, after)) => {
+                    rest = after;
                     Marks::of(block)
                 }
                 None if rest.is_empty() => break,
@@ -147,14 +148,14 @@ impl Head {
                         if (1..=MAX_HEAD_LEN).contains(&name_len) {
                             self.end_line(line, name_len, position, window, rules)?;
                         } else if self.end_line_with_full_check(line, position, window, rules)?
-                            == LineEnd::Blank
+                            == LineKind::Empty
                         {
                             return Ok(Some(position + 1));
                         }
                         line = Line::starting_at(position + 1);
                     }
-                    // An error even if the blank line is just missing: a peer that only searches for
-                    // the next NUL would read other frames.
+                    // Never tolerated: a peer that splits frames at each NUL would disagree with us
+                    // about where this frame ends.
                     0 => return Err(FrameError::new(NulInHead, position)),
                     b'\\' => self.check_escape(&mut line, position, window),
                     b'\r' | 0x80.. => line.require_full_check(),
@@ -168,8 +169,8 @@ impl Head {
         Ok(None)
     }
 
-    /// Checks the escape that starts at `position`. If it is undefined or incomplete, the full check of the
-    /// line decides.
+    /// Checks the escape that starts at `position`. An undefined or incomplete one is left to
+    /// `end_line_with_full_check`.
     #[inline]
     fn check_escape(&mut self, line: &mut Line, position: usize, window: &[u8]) {
         if position < self.last_escape_end {
@@ -185,7 +186,7 @@ impl Head {
         }
     }
 
-    /// Ends a valid header line at `end`.
+    /// Records a valid header line that ends at `end`.
     #[inline]
     fn end_line(
         &mut self,
@@ -203,7 +204,7 @@ impl Head {
         Ok(())
     }
 
-    /// Ends a line that needs the full check.
+    /// Validates and records a line that the fast path could not accept.
     #[cold]
     fn end_line_with_full_check(
         &mut self,
@@ -211,14 +212,14 @@ impl Head {
         lf: usize,
         window: &[u8],
         rules: &Rules,
-    ) -> Result<LineEnd, FrameError> {
-        // One CR before the LF belongs to the line end, in every version.
+    ) -> Result<LineKind, FrameError> {
+        // One CR before the LF belongs to the line ending, in every version.
         let end = match window.get(line.start..lf) {
             Some([.., b'\r']) => lf - 1,
             _ => lf,
         };
         if end == line.start {
-            return Ok(LineEnd::Blank);
+            return Ok(LineKind::Empty);
         }
         let bytes = window.get(line.start..end).unwrap_or_default();
         let colon = memchr::memchr(b':', bytes);
@@ -226,16 +227,17 @@ impl Head {
         let error = find_error(bytes, colon, rules.version, self.escapes);
         let Some((kind, at)) = error else {
             self.end_line(line, line.name_len(), end, window, rules)?;
-            return Ok(LineEnd::Header);
+            return Ok(LineKind::Header);
         };
         if rules.malformed_header == MalformedHeader::Reject {
             return Err(FrameError::new(kind, line.start + at));
         }
         self.check_count(line, rules)?;
-        // Its `content-length` is checked all the same, so that both ends agree where the frame ends.
+        // Even a malformed `content-length` is checked, so that both sides agree where the frame
+        // ends.
         self.check_content_length(line, end, window, rules)?;
         self.spans.push(Span::malformed(narrow(line.start), narrow(end)));
-        Ok(LineEnd::Header)
+        Ok(LineKind::Header)
     }
 
     #[inline]
@@ -247,7 +249,7 @@ impl Head {
         Ok(())
     }
 
-    /// Reads a line if it is a `content-length`.
+    /// Records the body length if the line is a `content-length` header.
     #[inline(never)]
     fn check_content_length(
         &mut self,
@@ -272,19 +274,19 @@ fn narrow(position: usize) -> u32 {
 }
 
 #[derive(PartialEq, Eq)]
-enum LineEnd {
+enum LineKind {
     Header,
-    Blank,
+    Empty,
 }
 
 /// The result of reading the start of a frame.
 #[derive(Debug, PartialEq, Eq)]
 enum CommandLine {
-    /// A complete command line. `line_len` includes the line end.
+    /// A complete command line. `line_len` includes the line ending.
     Complete { command: Command, line_len: usize },
     /// The start of a command line; more bytes are needed.
     Partial,
-    /// No command line has the byte at `at` there.
+    /// The input stops matching any command at offset `at`.
     Unknown { at: usize },
 }
 
@@ -312,7 +314,7 @@ fn parse_command_line(window: &[u8]) -> CommandLine {
     line.unwrap_or_else(|| partial_or_unknown(window))
 }
 
-/// `N` is a constant, so that the compiler compares without a call.
+/// The constant length `N` lets the compiler inline the comparison instead of calling `memcmp`.
 #[inline]
 fn match_command<const N: usize>(
     window: &[u8],
@@ -339,7 +341,7 @@ fn partial_or_unknown(window: &[u8]) -> CommandLine {
 
 /// The header line that is being read.
 ///
-/// Invariant: `colon` is a position behind `start`, or equal to it, or one of [`NO_COLON`] and [`FULL_CHECK`].
+/// Invariant: `colon` is a position at or after `start`, [`NO_COLON`] or [`FULL_CHECK`].
 #[derive(Clone, Copy, Debug)]
 struct Line {
     start: usize,
@@ -348,7 +350,8 @@ struct Line {
 
 /// No colon was read yet. It is larger than every position, so `min` keeps the first colon.
 const NO_COLON: usize = usize::MAX;
-/// The line needs the full check. It is smaller than every position in a header line, so `min` keeps it.
+/// The line needs the full check. It is smaller than every position in a header line, so `min`
+/// keeps it.
 const FULL_CHECK: usize = 0;
 
 impl Line {
@@ -357,14 +360,15 @@ impl Line {
         Self { start, colon: NO_COLON }
     }
 
-    /// For a line with a CR, a byte that is not ASCII, or a backslash that may start no defined escape.
+    /// Takes the line off the fast path, because it has a CR, a non-ASCII byte or a doubtful
+    /// escape.
     #[inline]
     fn require_full_check(&mut self) {
         self.colon = FULL_CHECK;
     }
 
-    /// The length of the name. Larger than [`MAX_HEAD_LEN`] if there is no colon or the line needs the full
-    /// check.
+    /// The length of the name. Larger than [`MAX_HEAD_LEN`] if there is no colon or the line needs
+    /// the full check.
     #[inline]
     fn name_len(self) -> usize {
         const { assert!(MAX_HEAD_LEN < NO_COLON / 2) };
@@ -372,7 +376,8 @@ impl Line {
     }
 }
 
-/// What is wrong with a header line, and at which byte of the line. `colon` is its first colon.
+/// Validates a header line whose first colon is at `colon`. Returns the error and its offset in the
+/// line.
 fn find_error(
     line: &[u8],
     colon: Option<usize>,
@@ -393,7 +398,8 @@ fn find_error(
     if let Err(error) = core::str::from_utf8(line) {
         return Some((NotUtf8, error.valid_up_to()));
     }
-    // Name and value separately: a backslash at the end of the name does not escape the colon.
+    // Name and value are checked separately, because a backslash cannot escape the separating
+    // colon.
     let in_value = || Some(colon + escapes.first_undefined(value)?);
     let at = escapes.first_undefined(name).or_else(in_value)?;
     Some((InvalidEscape, at))
@@ -425,7 +431,7 @@ impl BodyLength {
         }
     }
 
-    /// Reads a value that is not the first one, or that is not just digits.
+    /// Handles a repeated `content-length`, or one that contains more than digits.
     #[cold]
     fn read_unusual(
         first: &mut Option<Self>,
@@ -438,7 +444,7 @@ impl BodyLength {
         }
         // 1.0 pads values. A frame before the version is known may turn out to be 1.0.
         let value = match rules.version {
-            Some(Version::V1_0) | None => text::trim_blanks(value),
+            Some(Version::V1_0) | None => text::trim_whitespace(value),
             Some(_) => value,
         };
         let invalid = FrameError::new(InvalidContentLength, at);

@@ -1,18 +1,17 @@
-//! The limits of decoders and sessions: memory and time.
+//! Memory limits and timeouts.
 
 use core::time::Duration;
 
-/// The limits of a decoder or a session: how much memory it uses, and how long it waits.
+/// The memory limits and timeouts of a decoder or a session.
 ///
-/// If the peer exceeds a limit of the decoder, that is a [`DecodeError`](super::DecodeError); if it exceeds
-/// another limit, a [`ProtocolError`](crate::ProtocolError). If the caller exceeds a limit, that is a
-/// [`RequestError`](crate::RequestError). Each error names the limit.
+/// A peer that exceeds a frame size limit causes a [`DecodeError`](super::DecodeError), and one
+/// that exceeds a session limit a [`ProtocolError`](crate::ProtocolError). A call that would exceed
+/// a limit returns a [`RequestError`](crate::RequestError). Each error names the limit.
 ///
-/// There is no default. Start with [`Limits::SERVER`] or [`Limits::CLIENT`], as below.
-/// The limits for a server are smaller, because everybody can connect to it. A
-/// client has to accept what its broker relays from other clients: if a message exceeds a limit of the client,
-/// the session ends before the message can be acknowledged, and the broker delivers it to the next consumer,
-/// where the same happens.
+/// Start from [`Limits::SERVER`] or [`Limits::CLIENT`], which are the defaults of the two roles. A
+/// server's limits are lower, because anyone can connect to it. A client should accept everything
+/// that its broker relays: an oversized message ends the session before it can be acknowledged, so
+/// the broker redelivers it and ends the next consumer's session too.
 ///
 /// ```
 /// use stomp_proto::Limits;
@@ -20,52 +19,67 @@ use core::time::Duration;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes in one head: command, header lines and blank line. Server: 64 KiB; client: 1 MiB. More than
-    /// 16 MiB means 16 MiB.
+    /// The maximum size in bytes of a frame's head: its command line, header lines and empty line.
+    ///
+    /// Default: 64 KiB for a server, 1 MiB for a client. Values above 16 MiB are treated as 16 MiB.
+    #[doc(alias = "max_header_size")]
     pub max_head_len: usize,
-    /// Bytes in one head, and in one body, before the version is known. The body of an ERROR is excepted: it
-    /// can explain why the login failed. Server: 16 KiB, enough for a token in a header; client: 64 KiB,
-    /// because an ERROR can explain the failure in a header too.
+    /// The maximum size in bytes of a frame's head, and of its body, before a version is
+    /// negotiated.
+    ///
+    /// The body of an ERROR is limited by [`max_body_len`](Self::max_body_len) instead, because it
+    /// may explain why the login failed.
+    ///
+    /// Default: 16 KiB for a server, which fits an access token; 64 KiB for a client, because an
+    /// ERROR may have a long `message` header.
     pub max_connect_head_len: usize,
-    /// Header lines in one frame, repeated and malformed ones included. Server: 128; client: 1,024.
+    /// The maximum number of header lines in a frame, including repeated and malformed ones.
+    ///
+    /// Default: 128 for a server, 1,024 for a client.
     pub max_headers: usize,
-    /// Bytes in one body. A `content-length` above it is an error at once, before the body arrives. Server:
-    /// 16 MiB; client: 128 MiB.
+    /// The maximum size of a frame's body in bytes. A larger `content-length` is rejected before
+    /// the body arrives.
+    ///
+    /// Default: 16 MiB for a server, 128 MiB for a client.
+    #[doc(alias("max_frame_size", "max_message_size"))]
     pub max_body_len: usize,
-    /// Line ends in a row before the version is known. Both: 64.
+    /// The maximum number of consecutive line endings between frames before a version is
+    /// negotiated. Default: 64.
     pub max_idle_eols: usize,
-    /// Bytes that were received but not decoded, because the application does not poll. At this number a
-    /// session stops reading. Both: 64 KiB.
+    /// The number of received bytes that may wait for the application to poll. Beyond it, the
+    /// session asks its driver to stop reading. Default: 64 KiB.
     pub max_inbox_len: usize,
-    /// Bytes that are queued because the peer does not read. Above this number requests and deliveries are
-    /// refused, and a server reads no more frames. Both: 16 MiB.
+    /// The number of outgoing bytes that may wait to be written. Beyond it, requests and deliveries
+    /// are refused, and a server stops reading frames. Default: 16 MiB.
     pub max_outbox_len: usize,
-    /// Subscriptions of a session: active ones, and ended ones with unacknowledged deliveries. Both: 1,024.
+    /// The maximum number of subscriptions per session, including ended ones that still have
+    /// unacknowledged messages. Default: 1,024.
     pub max_subscriptions: usize,
-    /// Server: unacknowledged deliveries of a session. 65,536.
+    /// The maximum number of unacknowledged messages per server session. Default: 65,536.
     pub max_unacknowledged: usize,
-    /// Server: open transactions of a session. 16.
+    /// The maximum number of open transactions per server session. Default: 16.
     pub max_transactions: usize,
-    /// Server: frames in one transaction. 1,024.
+    /// The maximum number of frames that a server buffers for one transaction. Default: 1,024.
     pub max_transaction_frames: usize,
-    /// Server: bytes in the open transactions of a session. 16 MiB.
+    /// The maximum total size in bytes of a server session's open transactions. Default: 16 MiB.
     pub max_transaction_len: usize,
-    /// Client: pending receipts. 65,536.
+    /// The maximum number of receipts that a client can wait for at once. Default: 65,536.
     pub max_pending_receipts: usize,
-    /// The time for the peer's part of the handshake. Received bytes do not extend it. Both: 10 s.
+    /// How long to wait for the peer's CONNECT or CONNECTED. Receiving part of it does not extend
+    /// the timeout. Default: 10 s.
     pub connect_timeout: Duration,
-    /// Client: the time for the answer to DISCONNECT. It restarts whenever bytes are written, or bytes other
-    /// than heart-beats are received. 5 s.
+    /// How long a client waits for the receipt of DISCONNECT while nothing happens. Writing bytes,
+    /// or receiving bytes other than heart-beats, restarts the timeout. Default: 5 s.
     pub disconnect_timeout: Duration,
-    /// Client: the total time for the answer to DISCONNECT, without restarts; at least
-    /// [`disconnect_timeout`](Self::disconnect_timeout). 60 s.
+    /// The longest total time that a client waits for the receipt of DISCONNECT. A value below
+    /// [`disconnect_timeout`](Self::disconnect_timeout) is raised to it. Default: 60 s.
     pub max_disconnect_timeout: Duration,
-    /// The time for the peer to close its stream, once everything was sent and received. Both: 5 s.
+    /// How long to wait for the peer to close the connection after the last frame. Default: 5 s.
     pub close_timeout: Duration,
 }
 
 impl Limits {
-    /// For a server.
+    /// The default limits of a server.
     pub const SERVER: Self = Self {
         max_head_len: 64 << 10,
         max_connect_head_len: 16 << 10,
@@ -86,8 +100,10 @@ impl Limits {
         close_timeout: Duration::from_secs(5),
     };
 
-    /// For a client: accepts what the largest brokers relay. By default RabbitMQ and ActiveMQ accept 1,000
-    /// header lines and a body of 100 MiB, and RabbitMQ 100 KiB in one header.
+    /// The default limits of a client, sized for what common brokers relay.
+    ///
+    /// By default, RabbitMQ and ActiveMQ accept up to 1,000 header lines and bodies of up to 100
+    /// MiB, and RabbitMQ accepts 100 KiB in one header.
     pub const CLIENT: Self = Self {
         max_head_len: 1 << 20,
         max_connect_head_len: 64 << 10,

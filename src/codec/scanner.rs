@@ -1,23 +1,22 @@
-//! Finds frames in a buffer that the caller owns. No byte is searched twice.
+//! Incremental frame decoding over a buffer that the caller owns.
+
+mod body;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::config::{DecoderConfig, Rules};
-use super::error::DecodeErrorKind::{
-    BodyTooLong, MissingNul, TooManyEols, Truncated, UnexpectedBody, UnknownCommand,
-};
+use super::error::DecodeErrorKind::{TooManyEols, Truncated, UnknownCommand};
 use super::error::{DecodeError, FrameError, Position};
 use super::head::Head;
 use super::limits::Limits;
-use super::special_bytes::has_nul;
 use crate::frame::{Command, FrameRef, HeaderEncoding, Headers, Span};
 use crate::version::Version;
 
-/// Finds frames in a buffer of the caller, without copying the bytes.
+/// Decodes frames from a buffer that you own, without copying them.
 ///
-/// Pass all bytes that are not consumed yet to each call. After [`Step::NeedMore`], pass the same bytes with
-/// more appended: the search continues where it stopped.
+/// Pass all unconsumed bytes to each call. After [`Step::NeedMore`], pass the same bytes with more
+/// appended: scanning resumes where it stopped.
 ///
 /// ```
 /// use stomp_proto::Version;
@@ -47,9 +46,9 @@ use crate::version::Version;
 #[derive(Debug)]
 pub struct Scanner {
     rules: Rules,
-    /// The number of bytes that were consumed, saturating: the offset of the buffer in the stream.
+    /// The offset of the buffer in the stream, which is the number of bytes consumed so far.
     offset: u64,
-    /// Line ends in a row; counted only before the version is known.
+    /// The number of consecutive line endings. Counted only until the version is known.
     eols: u32,
     /// Line ends between frames that a session has skipped, modulo 2^32: a plain addition, because
     /// heart-beats are on the fastest path.
@@ -60,26 +59,26 @@ pub struct Scanner {
     failure: Option<Box<DecodeError>>,
 }
 
-/// What is at the start of the buffer.
+/// The result of [`Scanner::advance`], which describes the start of the buffer.
 #[derive(Debug)]
 pub enum Step<'a> {
-    /// Nothing complete: call again with more bytes.
+    /// The buffer holds no complete item. Call again when more bytes have arrived.
     NeedMore,
-    /// A line end between frames. A heart-beat is such a line end.
+    /// A line ending between frames, which is how STOMP sends a heart-beat.
     Eol {
-        /// How many bytes to remove from the start of the buffer.
+        /// The number of bytes to remove from the start of the buffer.
         consumed: usize,
     },
-    /// NULs between frames. Ignore them.
+    /// Stray NUL bytes between frames, which can be ignored.
     Nul {
-        /// How many bytes to remove from the start of the buffer.
+        /// The number of bytes to remove from the start of the buffer.
         consumed: usize,
     },
-    /// A frame.
+    /// A complete frame.
     Frame {
-        /// How many bytes to remove from the start of the buffer.
+        /// The number of bytes to remove from the start of the buffer.
         consumed: usize,
-        /// The frame.
+        /// The decoded frame, which borrows from the buffer.
         frame: FrameRef<'a>,
     },
 }
@@ -89,13 +88,14 @@ pub enum Step<'a> {
 enum Phase {
     BetweenFrames,
     Head,
-    /// A body whose length is known.
+    /// A body whose length was given by `content-length`.
     CountedBody {
         command: Command,
         head_len: usize,
         len: usize,
     },
-    /// A body up to the first NUL. There is none before `searched`, and it must not be behind `max_nul`.
+    /// A body that ends at the first NUL. There is none before `searched`, and one after `max_nul`
+    /// would exceed the limit.
     BodyToNul {
         command: Command,
         head_len: usize,
@@ -106,7 +106,7 @@ enum Phase {
 }
 
 impl Scanner {
-    /// A scanner at the start of a stream, before the version is known.
+    /// Creates a scanner for a new connection whose version has not been negotiated yet.
     #[must_use]
     pub fn new(config: DecoderConfig) -> Self {
         Self {
@@ -120,24 +120,24 @@ impl Scanner {
         }
     }
 
-    /// Sets the version. Its rules apply to all following frames, and to the frame that is being received.
+    /// Sets the STOMP version for all following frames, including a partly received one.
     ///
-    /// Before that, nothing is unescaped or trimmed, and heads and bodies are limited by
-    /// [`Limits::max_connect_head_len`]. The body of an ERROR is not: a server that uses a scanner without a
-    /// session should check the [command](Self::command).
+    /// Until then, headers are not unescaped or trimmed, and [`Limits::max_connect_head_len`]
+    /// limits both heads and bodies. The body of an ERROR is exempt, so a server should check
+    /// [`command`](Self::command) to reject one early.
     pub fn set_version(&mut self, version: Version) {
         self.rules.version = Some(version);
         if !self.has_failed() {
-            // The start of a frame was read under other rules: read it again.
+            // A partly scanned frame must be scanned again under the new rules.
             self.phase = Phase::BetweenFrames;
         }
     }
 
-    /// Finds what is at the start of `buffer`.
+    /// Decodes the item at the start of `buffer`, and reports how many bytes it occupies.
     ///
     /// # Errors
     ///
-    /// The bytes break the protocol or a limit. Every later call returns the same error.
+    /// Fails if the input is malformed or exceeds a limit. Every later call returns the same error.
     #[inline]
     pub fn advance<'a>(&'a mut self, buffer: &'a [u8]) -> Result<Step<'a>, DecodeError> {
         if self.skip_body(buffer) {
@@ -153,11 +153,12 @@ impl Scanner {
         })
     }
 
-    /// Reports that the stream has ended, with `rest` not consumed.
+    /// Checks that the stream ended between frames. `rest` holds the bytes that were not consumed.
     ///
     /// # Errors
     ///
-    /// [`Truncated`] inside a frame, or the error that ended decoding before.
+    /// Returns [`Truncated`] if the stream ended inside a frame, or the earlier error if decoding
+    /// had already failed.
     pub fn finish(&self, rest: &[u8]) -> Result<(), DecodeError> {
         match self.phase {
             Phase::DecodingFailed(_) => Err(self.known_failure(rest)),
@@ -166,7 +167,7 @@ impl Scanner {
         }
     }
 
-    /// The command of the frame that is being received, once its line is complete.
+    /// Returns the command of a partly received frame, once its first line has been decoded.
     #[must_use]
     pub fn command(&self) -> Option<Command> {
         match self.phase {
@@ -176,20 +177,20 @@ impl Scanner {
         }
     }
 
-    /// Whether the buffer starts between two frames.
+    /// Returns `true` unless a frame has been partly scanned or decoding has failed.
     #[inline]
     pub(super) fn is_between_frames(&self) -> bool {
         matches!(self.phase, Phase::BetweenFrames)
     }
 
-    /// Whether decoding has failed.
+    /// Returns `true` if decoding has failed.
     #[inline]
     pub(super) fn has_failed(&self) -> bool {
         matches!(self.phase, Phase::DecodingFailed(_))
     }
 
-    /// Consumes a heart-beat that is the whole input. Returns `false`, and does nothing, before the version is
-    /// known: then line ends are limited.
+    /// Counts a one-byte heart-beat as consumed. Does nothing and returns `false` until the version
+    /// is known, because `max_idle_eols` must be checked then.
     #[inline]
     pub(super) fn skip_heart_beat(&mut self) -> bool {
         if self.rules.version.is_none() {
@@ -200,7 +201,7 @@ impl Scanner {
         true
     }
 
-    /// Counts a line end that a session skips.
+    /// Counts a line ending that a session skips.
     #[inline]
     pub(super) fn note_eol(&mut self) {
         self.skipped_eols = self.skipped_eols.wrapping_add(1);
@@ -214,7 +215,7 @@ impl Scanner {
         &self.rules.limits
     }
 
-    /// The offset of the buffer in the stream.
+    /// Returns the offset of the buffer in the stream.
     pub(super) fn offset(&self) -> u64 {
         self.offset
     }
@@ -228,7 +229,7 @@ impl Scanner {
         &self.head.spans
     }
 
-    /// The headers of the frame that was found.
+    /// Returns the headers of the frame that `scan` has just found.
     #[inline]
     pub(super) fn headers<'a>(&'a self, layout: Layout, buffer: &'a [u8]) -> Headers<'a> {
         let head = buffer.get(..layout.head_len).unwrap_or_default();
@@ -245,7 +246,7 @@ impl Scanner {
         FrameRef::new(layout.command, Headers::new(head, self.spans(), layout.encoding), body)
     }
 
-    /// Finds what is at the start of `buffer`, and counts it as consumed.
+    /// Finds the item at the start of `buffer`, and counts it as consumed.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "each caller matches the result again")]
     pub(super) fn scan(&mut self, buffer: &[u8]) -> Result<ScanResult, FrameError> {
@@ -259,25 +260,6 @@ impl Scanner {
             Err(error) => self.phase = Phase::DecodingFailed(*error),
         }
         found
-    }
-
-    /// Skips a read that lies in the middle of a body, as most reads of a large one do. Returns whether it
-    /// did: then [`Scanner::scan`] would find nothing.
-    #[inline]
-    pub(super) fn skip_body(&mut self, buffer: &[u8]) -> bool {
-        match &mut self.phase {
-            Phase::CountedBody { head_len, len, .. } => {
-                buffer.len().checked_sub(*head_len).is_some_and(|received| received <= *len)
-            }
-            Phase::BodyToNul { searched, max_nul, .. } => match buffer.get(*searched..) {
-                Some(new) if new.len() <= SHORT && buffer.len() <= *max_nul && !has_nul(new) => {
-                    *searched = buffer.len();
-                    true
-                }
-                _ => false,
-            },
-            Phase::BetweenFrames | Phase::Head | Phase::DecodingFailed(_) => false,
-        }
     }
 
     #[inline]
@@ -303,7 +285,7 @@ impl Scanner {
                 return self.find_nul(buffer, command, head_len, searched);
             }
             Phase::DecodingFailed(error) => return Err(error),
-            // The caller has removed bytes that were searched already: the search starts again.
+            // The caller has removed bytes that were already scanned, so start over.
             Phase::Head | Phase::CountedBody { .. } | Phase::BodyToNul { .. } => {
                 self.phase = Phase::BetweenFrames;
                 return self.step(buffer);
@@ -316,16 +298,17 @@ impl Scanner {
         self.read_body(buffer, command, head_len)
     }
 
-    /// Finds a line end or NULs; `None` if a frame starts here.
+    /// Scans a line ending or stray NULs. Returns `None` if a frame starts here.
     #[inline]
     fn scan_between_frames(&mut self, buffer: &[u8]) -> Result<Option<ScanResult>, FrameError> {
         let consumed = match buffer {
             [] | [b'\r'] => return Ok(Some(ScanResult::NeedMore)),
             [b'\n', ..] => 1,
             [b'\r', b'\n', ..] => 2,
-            // The byte after the CR is the wrong one.
+            // A CR could have started a line ending, so the error points at the byte after it.
             [b'\r', ..] => return Err(FrameError::new(UnknownCommand, 1)),
-            // Large brokers skip NULs too. Before login they may belong to another protocol (OpenWire).
+            // Common brokers skip stray NULs too. Before the handshake they are rejected, because
+            // they may be the start of another protocol such as OpenWire.
             [0, ..] if self.rules.version.is_some() => {
                 let consumed = buffer.iter().take_while(|byte| **byte == 0).count();
                 return Ok(Some(ScanResult::Nul { consumed }));
@@ -342,7 +325,8 @@ impl Scanner {
         Ok(Some(ScanResult::Eol { consumed }))
     }
 
-    /// The error that ended decoding. `buffer` must be as it was then; later calls ignore it.
+    /// Returns the error that ended decoding, and stores it. On the first call, `buffer` must still
+    /// hold the offending frame.
     #[cold]
     #[inline(never)]
     pub(super) fn failure(&mut self, buffer: &[u8]) -> DecodeError {
@@ -355,12 +339,12 @@ impl Scanner {
         match (&self.failure, self.phase) {
             (Some(error), _) => **error,
             (None, Phase::DecodingFailed(error)) => self.error(error, buffer),
-            // Not reached: the callers have failed.
+            // Unreachable, because this is only called after a failure.
             (None, _) => self.error(FrameError::new(Truncated, buffer.len()), buffer),
         }
     }
 
-    /// The public error for an error in the frame at the start of `buffer`.
+    /// Adds the stream offset and position to an error in the frame at the start of `buffer`.
     #[cold]
     #[inline(never)]
     fn error(&self, error: FrameError, buffer: &[u8]) -> DecodeError {
@@ -374,115 +358,7 @@ impl Scanner {
     }
 }
 
-/// Up to this length a NUL is searched without calling `memchr`.
-const SHORT: usize = 64;
-
-impl Scanner {
-    /// Finds the end of a frame whose head is complete.
-    #[inline]
-    fn read_body(
-        &mut self,
-        buffer: &[u8],
-        command: Command,
-        head_len: usize,
-    ) -> Result<ScanResult, FrameError> {
-        // A `content-length` on a command without a body is ignored: it was copied from a MESSAGE.
-        let Some(length) = self.head.content_length.filter(|_| command.may_have_body()) else {
-            return self.find_nul(buffer, command, head_len, head_len);
-        };
-        let limit = self.rules.max_body_len(command);
-        match usize::try_from(length.bytes) {
-            Ok(len) if len <= limit => self.find_end(buffer, command, head_len, len),
-            _ => Err(FrameError::new(BodyTooLong { limit }, length.at)),
-        }
-    }
-
-    /// Checks the NUL after a body whose length is known.
-    #[inline]
-    fn find_end(
-        &mut self,
-        buffer: &[u8],
-        command: Command,
-        head_len: usize,
-        len: usize,
-    ) -> Result<ScanResult, FrameError> {
-        let nul = head_len.saturating_add(len);
-        match buffer.get(nul) {
-            None => {
-                self.phase = Phase::CountedBody { command, head_len, len };
-                Ok(ScanResult::NeedMore)
-            }
-            Some(0) => Ok(self.end_frame(command, head_len, len, Body::Deliver)),
-            Some(_) => Err(FrameError::new(MissingNul, nul)),
-        }
-    }
-
-    /// Searches the NUL that ends a body of unknown length.
-    #[inline]
-    fn find_nul(
-        &mut self,
-        buffer: &[u8],
-        command: Command,
-        head_len: usize,
-        searched: usize,
-    ) -> Result<ScanResult, FrameError> {
-        let body = match (command.may_have_body(), self.rules.version) {
-            // Before the version is known it may turn out to be 1.0: the session decides.
-            (true, _) | (false, None) => Body::Deliver,
-            // STOMP 1.0 ignores the body of some commands, and never calls a body an error.
-            (false, Some(Version::V1_0)) => Body::Drop,
-            (false, Some(_)) => {
-                return match buffer.get(head_len) {
-                    None => {
-                        self.phase = Phase::BodyToNul {
-                            command,
-                            head_len,
-                            searched: head_len,
-                            max_nul: head_len,
-                        };
-                        Ok(ScanResult::NeedMore)
-                    }
-                    Some(0) => Ok(self.end_frame(command, head_len, 0, Body::Deliver)),
-                    Some(_) => Err(FrameError::new(UnexpectedBody, head_len)),
-                };
-            }
-        };
-        let limit = self.rules.max_body_len(command);
-        let max_nul = head_len.saturating_add(limit);
-        // One byte more than the limit, for the NUL.
-        let window = buffer.get(..=max_nul).unwrap_or(buffer);
-        let unsearched = window.get(searched..).unwrap_or_default();
-        match memchr::memchr(0, unsearched) {
-            Some(found) => {
-                let len = searched - head_len + found;
-                Ok(self.end_frame(command, head_len, len, body))
-            }
-            None if buffer.len() > max_nul => Err(FrameError::new(BodyTooLong { limit }, max_nul)),
-            None => {
-                self.phase =
-                    Phase::BodyToNul { command, head_len, searched: window.len(), max_nul };
-                Ok(ScanResult::NeedMore)
-            }
-        }
-    }
-
-    /// The whole frame was found.
-    #[inline]
-    fn end_frame(
-        &mut self,
-        command: Command,
-        head_len: usize,
-        len: usize,
-        body: Body,
-    ) -> ScanResult {
-        self.phase = Phase::BetweenFrames;
-        self.eols = 0;
-        let encoding = self.head.encoding(&self.rules);
-        ScanResult::Frame(Layout { command, encoding, head_len, len, body })
-    }
-}
-
-/// What the scanner found: a [`Step`] without the frame, for the owner of the buffer.
+/// Like [`Step`], but with positions instead of a borrowed frame, so that the buffer can be split.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ScanResult {
     NeedMore,
@@ -495,9 +371,10 @@ pub(super) enum ScanResult {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DecodingFailed;
 
-/// Where the parts of a frame lie in the buffer.
+/// The positions of a complete frame's parts in the buffer.
 ///
-/// Invariant: the buffer starts with `head_len` bytes of head and `len` bytes of body, and a NUL follows.
+/// Invariant: the buffer starts with `head_len` bytes of head and `len` bytes of body, and a NUL
+/// follows.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
     pub(crate) command: Command,
@@ -511,7 +388,7 @@ pub(crate) struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Body {
     Deliver,
-    /// 1.0 ignores the body of a command that has none.
+    /// STOMP 1.0 ignores a body on a command that does not take one.
     Drop,
 }
 

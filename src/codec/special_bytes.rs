@@ -1,8 +1,8 @@
-//! Fast search for the special bytes of a head: line ends, colons, backslashes, and what needs a check.
+//! Fast searches for line endings, colons, backslashes and other bytes that are special in a head.
 //!
-//! One pass finds all of them, and most heads need no other check. That is faster than `memchr` for each
-//! token, because lines are short. A register of eight bytes is compared at once, or sixteen with the feature
-//! `simd`. A whole block is compared before any special byte is handled, so that the inner loop stays small.
+//! Header lines are short, so one pass for all special bytes is faster than a `memchr` call per
+//! token. The pass compares 8 bytes at a time, or 16 with the `simd` feature. It classifies a whole
+//! block before any match is handled, which keeps the inner loop small.
 
 /// The number of bytes that are compared before special bytes are handled.
 pub(super) const BLOCK: usize = 64;
@@ -10,13 +10,13 @@ const WORD: usize = 8;
 
 /// The positions of the special bytes in a block, lowest first.
 ///
-/// Special are the control characters below 14 (among them NUL, LF and CR), `:`, `\` and every byte that is
-/// not ASCII. Without `simd` the byte after a special one may be marked too. The caller ignores it; that is
-/// cheaper than exact marks.
+/// The special bytes are control characters below 14 (including NUL, LF and CR), `:`, `\` and all
+/// non-ASCII bytes. Without `simd`, the byte after a special one may be a false positive. Ignoring
+/// it in the caller is cheaper than computing exact marks.
 pub(super) struct Marks(u64);
 
 impl Marks {
-    /// The marks of a block or of a part of one.
+    /// Marks the special bytes in up to one block.
     #[inline]
     pub(super) fn of<const LEN: usize>(block: &[u8; LEN]) -> Self {
         const { assert!(LEN <= BLOCK && LEN % REGISTER == 0, "one bit a byte, whole registers") };
@@ -24,8 +24,8 @@ impl Marks {
         Self(registers.rev().fold(0, |bits, marks| bits << REGISTER | marks))
     }
 
-    /// The marks of the last `unread` bytes of a window, which are fewer than a block. Also returns the
-    /// position in the window that their positions are relative to.
+    /// Marks the last `unread` bytes of `window`, which must be less than a block. Also returns the
+    /// offset in `window` that the marks are relative to.
     #[inline]
     pub(super) fn of_last(window: &[u8], unread: usize) -> (Self, usize) {
         Self::of_tail::<16>(window, unread)
@@ -34,7 +34,7 @@ impl Marks {
             .unwrap_or_else(|| (Self::of(&padded(window)).starting_at(window.len() - unread), 0))
     }
 
-    /// The tail includes bytes before the unread ones; their marks are removed.
+    /// Scans the last `LEN` bytes, and clears the marks of those that were already read.
     #[inline]
     fn of_tail<const LEN: usize>(window: &[u8], unread: usize) -> Option<(Self, usize)> {
         if unread > LEN {
@@ -75,10 +75,10 @@ fn padded(bytes: &[u8]) -> [u8; BLOCK] {
     block
 }
 
-/// Whether no byte needs an escape, or cannot be carried, in any version.
+/// Returns `true` if `text` can be written unchanged in every STOMP version.
 ///
-/// `false` also for a tab and other control characters; the slower [`HeadWriter`](super::HeadWriter) code
-/// then writes them as they are.
+/// The check is conservative: it also returns `false` for tabs and some other control characters,
+/// which the caller's slow path must handle.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "a call costs as much as the comparison")]
 pub(super) fn needs_no_escape(text: &[u8]) -> bool {
@@ -86,13 +86,13 @@ pub(super) fn needs_no_escape(text: &[u8]) -> bool {
     !any_byte(text, |byte| byte.saturating_sub(13).min(byte ^ b':').min(byte ^ b'\\') == 0)
 }
 
-/// Whether `text` contains a NUL. For short text this is faster than calling `memchr`.
+/// Returns `true` if `text` contains a NUL. For short input this is faster than calling `memchr`.
 #[inline]
 pub(super) fn has_nul(text: &[u8]) -> bool {
     any_byte(text, |byte| byte == 0)
 }
 
-/// Whether `is_hit` holds for a byte of a short text.
+/// Returns `true` if any byte of `text` matches `is_hit`. Optimised for short input.
 ///
 /// Chunks of a fixed size cover the text; the last two may overlap.
 #[inline(always)]
@@ -106,11 +106,11 @@ fn any_byte(text: &[u8], is_hit: impl Fn(u8) -> bool + Copy) -> bool {
 
     if let Some(last) = text.last_chunk::<16>() {
         let mut rest = text;
-        while let Some((chunk, behind @ [_, ..])) = rest.split_first_chunk::<16>() {
+        while let Some((chunk, after @ [_, ..])) = rest.split_first_chunk::<16>() {
             if any(chunk, is_hit) {
                 return true;
             }
-            rest = behind;
+            rest = after;
         }
         any(last, is_hit)
     } else if let (Some(first), Some(last)) = (text.first_chunk::<8>(), text.last_chunk::<8>()) {
@@ -125,7 +125,7 @@ fn any_byte(text: &[u8], is_hit: impl Fn(u8) -> bool + Copy) -> bool {
 /// At most 255 words are counted at once, because each lane is a counter of eight bits.
 const COUNTED_AT_ONCE: usize = 255 * WORD;
 
-/// The number of special ASCII bytes in `text`. The result may be too large, never too small.
+/// Returns an upper bound for the number of special ASCII bytes in `text`.
 #[inline]
 pub(super) fn count_special_bytes(text: &[u8]) -> usize {
     text.chunks(COUNTED_AT_ONCE).map(count_in_lanes).sum()
@@ -150,18 +150,18 @@ fn count_in_lanes(text: &[u8]) -> usize {
     (pairs.wrapping_mul(SUM) >> 48) as usize
 }
 
-/// Extends fewer bytes than a word to a word: with blanks, or by repeating some of them.
+/// Pads a short slice to a full word, with spaces or by repeating some of its bytes.
 #[inline]
 fn short_word(bytes: &[u8]) -> u64 {
-    const BLANKS: u64 = splat(b' ');
+    const SPACES: u64 = splat(b' ');
     if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
         return u64::from(u32::from_le_bytes(*first)) | u64::from(u32::from_le_bytes(*last)) << 32;
     }
     match *bytes {
-        [a, b, c, ..] => BLANKS << 24 | u64::from_le_bytes([a, b, c, 0, 0, 0, 0, 0]),
-        [a, b] => BLANKS << 16 | u64::from_le_bytes([a, b, 0, 0, 0, 0, 0, 0]),
-        [a] => BLANKS << 8 | u64::from(a),
-        [] => BLANKS,
+        [a, b, c, ..] => SPACES << 24 | u64::from_le_bytes([a, b, c, 0, 0, 0, 0, 0]),
+        [a, b] => SPACES << 16 | u64::from_le_bytes([a, b, 0, 0, 0, 0, 0, 0]),
+        [a] => SPACES << 8 | u64::from(a),
+        [] => SPACES,
     }
 }
 
@@ -175,7 +175,8 @@ fn marks(word: u64) -> u64 {
     let control = word.wrapping_sub(splat(14));
     let colon = (word ^ splat(b':')).wrapping_sub(ONE);
     let backslash = (word ^ splat(b'\\')).wrapping_sub(ONE);
-    // A byte that is not ASCII keeps its top bit: it cannot be lost in both `colon` and `backslash`.
+    // A byte that is not ASCII keeps its top bit: it cannot be lost in both `colon` and
+    // `backslash`.
     (control | colon | backslash) & TOP
 }
 
@@ -185,7 +186,7 @@ const REGISTER: usize = WORD;
 #[cfg(feature = "simd")]
 const REGISTER: usize = 16;
 
-/// A bit for each special byte of a register.
+/// Returns a mask with one bit set for each special byte.
 #[cfg(not(feature = "simd"))]
 #[inline]
 fn marks_of_register(bytes: &[u8]) -> u64 {
@@ -211,8 +212,8 @@ fn marks_of_register(bytes: &[u8]) -> u64 {
 #[cfg(not(feature = "simd"))]
 #[inline]
 fn gather(marks: u64) -> u8 {
-    // A bit for each multiple of 7. The multiplication moves bit 8n + 7 of lane n to 56 + n. No two bits
-    // move to the same place, so there is no carry.
+    // A bit for each multiple of 7. The multiplication moves bit 8n + 7 of lane n to 56 + n. No two
+    // bits move to the same place, so there is no carry.
     const SPREAD: u64 = 0x0002_0408_1020_4081;
     let [.., gathered] = marks.wrapping_mul(SPREAD).to_le_bytes();
     gathered
@@ -237,7 +238,8 @@ mod tests {
         byte < 14 || byte == b':' || byte == b'\\' || byte >= 0x80
     }
 
-    /// The marks of special bytes. Panics if another mark does not follow a mark.
+    /// Returns the marks without false positives, and checks that each of those follows another
+    /// mark.
     fn needed(block: [u8; BLOCK]) -> Vec<usize> {
         let mut before = None;
         let needed = |at: &usize| {
@@ -312,7 +314,7 @@ mod tests {
         for len in (0..80).chain(2030..2050).chain([text.len()]) {
             let text = &text[..len];
             let special = text.iter().filter(|byte| is_marked(**byte) && byte.is_ascii()).count();
-            // In a rest of less than a word some bytes are counted twice.
+            // A remainder shorter than a word has some of its bytes counted twice.
             let max = if len % COUNTED_AT_ONCE < WORD { special + WORD } else { special };
             assert!((special..=max).contains(&count_special_bytes(text)), "{len}");
         }

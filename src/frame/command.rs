@@ -1,17 +1,19 @@
-//! The commands of STOMP, and the modes of acknowledgement.
+//! STOMP commands, connection roles and acknowledgement modes.
 
 use core::fmt;
 
 use crate::version::Version;
 
-/// The command of a frame. Every other command is a protocol error.
+/// The command on the first line of a STOMP frame.
+///
+/// The decoder rejects any command that is not listed here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Opens a session.
     Connect,
-    /// The same as CONNECT, but easier to distinguish from HTTP; since 1.1.
+    /// Opens a session like CONNECT, but cannot be mistaken for HTTP. Added in STOMP 1.1.
     Stomp,
-    /// The server's answer to CONNECT.
+    /// Accepts a client's CONNECT and reports the negotiated version.
     Connected,
     /// Sends a message to a destination.
     Send,
@@ -19,9 +21,9 @@ pub enum Command {
     Subscribe,
     /// Ends a subscription.
     Unsubscribe,
-    /// Acknowledges a message: it was consumed.
+    /// Acknowledges that a message was consumed.
     Ack,
-    /// Tells the server that a message was not consumed; since 1.1.
+    /// Reports that a message was not consumed. Added in STOMP 1.1.
     Nack,
     /// Starts a transaction.
     Begin,
@@ -39,17 +41,17 @@ pub enum Command {
     Error,
 }
 
-/// One of the two ends of a connection.
+/// Identifies the client or the server side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// The end that opened the connection and sends CONNECT.
+    /// The side that opens the connection and sends CONNECT.
     Client,
-    /// The end that answers with CONNECTED.
+    /// The side that accepts the connection and replies with CONNECTED.
     Server,
 }
 
 impl Command {
-    /// Every command.
+    /// All STOMP commands.
     pub const ALL: [Self; 15] = [
         Self::Connect,
         Self::Stomp,
@@ -68,13 +70,13 @@ impl Command {
         Self::Error,
     ];
 
-    /// The command as it is written in a frame.
+    /// Returns the command's name on the wire, such as `"SEND"`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         self.line().trim_ascii_end()
     }
 
-    /// The first line of a frame.
+    /// Returns the command's name followed by LF.
     pub(crate) const fn line(self) -> &'static str {
         match self {
             Self::Connect => "CONNECT\n",
@@ -95,7 +97,7 @@ impl Command {
         }
     }
 
-    /// The end that sends this command.
+    /// Returns the side of the connection that sends this command.
     #[must_use]
     pub const fn sender(self) -> Role {
         match self {
@@ -104,13 +106,13 @@ impl Command {
         }
     }
 
-    /// Whether a frame with this command may have a body (STOMP 1.2, "Body").
+    /// Returns `true` for the commands that may have a body: SEND, MESSAGE and ERROR.
     #[must_use]
     pub const fn may_have_body(self) -> bool {
         matches!(self, Self::Send | Self::Message | Self::Error)
     }
 
-    /// The version that introduced the command.
+    /// Returns the STOMP version that introduced the command.
     #[must_use]
     pub const fn since(self) -> Version {
         match self {
@@ -119,7 +121,7 @@ impl Command {
         }
     }
 
-    /// Whether the headers are escaped, in versions with escapes.
+    /// Returns `true` if this command's headers are escaped in STOMP 1.1 and 1.2.
     ///
     /// STOMP 1.2, "Value Encoding", exempts CONNECT and CONNECTED. STOMP is treated like CONNECT.
     pub(crate) const fn escapes_headers(self) -> bool {
@@ -133,20 +135,20 @@ impl fmt::Display for Command {
     }
 }
 
-/// How the messages of a subscription are acknowledged: the `ack` header of SUBSCRIBE.
+/// The acknowledgement mode of a subscription, sent in the `ack` header of SUBSCRIBE.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum AckMode {
-    /// `auto`: a message counts as consumed once it is sent.
+    /// `auto`: the server considers a message consumed as soon as it has sent it.
     #[default]
     Auto,
-    /// `client`: an ACK or NACK covers all messages of the subscription up to its own.
+    /// `client`: an ACK or NACK is cumulative, and also covers the subscription's earlier messages.
     Client,
-    /// `client-individual`: an ACK or NACK covers its own message; since 1.1.
+    /// `client-individual`: an ACK or NACK covers a single message. Added in STOMP 1.1.
     ClientIndividual,
 }
 
 impl AckMode {
-    /// The mode as the header writes it.
+    /// Returns the value of the `ack` header for this mode.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -156,12 +158,12 @@ impl AckMode {
         }
     }
 
-    /// Whether the client acknowledges.
+    /// Returns `true` if the client must acknowledge messages.
     pub(crate) fn is_by_client(self) -> bool {
         self != Self::Auto
     }
 
-    /// The mode that a header value names.
+    /// Parses the value of an `ack` header. Returns `None` unless it matches a mode exactly.
     #[must_use]
     pub fn parse(value: &str) -> Option<Self> {
         let all = [Self::Auto, Self::Client, Self::ClientIndividual];

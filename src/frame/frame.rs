@@ -1,4 +1,4 @@
-//! A frame: owned, borrowed, or being built.
+//! Owned and borrowed frames, and their builder.
 
 use alloc::borrow::Cow;
 use core::fmt;
@@ -8,12 +8,20 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::command::Command;
 use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
 
-/// A frame that owns its bytes.
+/// An owned STOMP frame: a command, headers and a body.
 ///
-/// A received frame shares the read buffer with the frames around it, so keeping the frame keeps the whole
-/// buffer in memory. To keep a frame for long, call [`Frame::to_compact`].
+/// A received frame shares its read buffer with neighbouring frames, and keeps the whole buffer
+/// alive. Call [`Frame::to_compact`] before storing a frame for a long time.
 ///
-/// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.
+/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and truncates the body to
+/// 64 bytes.
+///
+/// ```
+/// use stomp_proto::{Command, Frame};
+/// let frame = Frame::builder(Command::Send).header("destination", "/queue/a").body("hi").build();
+/// assert_eq!(frame.header("destination").as_deref(), Some("/queue/a"));
+/// assert_eq!(frame.body(), "hi");
+/// ```
 // Invariant: `spans` are positions in `head`.
 #[derive(Clone)]
 pub struct Frame {
@@ -25,7 +33,7 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Starts a new frame.
+    /// Returns a builder for a frame with the given command.
     pub fn builder(command: Command) -> FrameBuilder {
         FrameBuilder { command, spans: Spans::new(), head: BytesMut::new(), body: Bytes::new() }
     }
@@ -38,79 +46,80 @@ impl Frame {
         head: Bytes,
         body: Bytes,
     ) -> Self {
-        // Filled in place: to move a filled array would cost more.
+        // Filling the inline array in place avoids copying it.
         let mut frame = Self { command, encoding, spans: Spans::new(), head, body };
         frame.spans.extend_from_slice(spans);
         frame
     }
 
-    /// The command.
+    /// Returns the frame's command.
     #[must_use]
     pub fn command(&self) -> Command {
         self.command
     }
 
-    /// The headers.
+    /// Returns the frame's headers.
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
         Headers::new(&self.head, &self.spans, self.encoding)
     }
 
-    /// The value of the first header named `name`.
+    /// Returns the unescaped value of the first header named `name`. Names are case-sensitive.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<Cow<'_, str>> {
         self.headers().get(name)
     }
 
-    /// The body; empty if there is none.
+    /// Returns the frame's body, which may be empty.
     #[must_use]
     pub fn body(&self) -> &Bytes {
         &self.body
     }
 
-    /// The malformed header lines, raw and without line end. There are some only under
-    /// [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep).
+    /// Returns the raw bytes of each malformed header line, without its line ending.
+    ///
+    /// Only frames decoded with [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep) can
+    /// have such lines.
     pub fn malformed_headers(&self) -> impl Iterator<Item = &[u8]> {
         self.headers().malformed()
     }
 
-    /// A copy of the frame that does not share the read buffer.
+    /// Copies the frame into a buffer of its own, so that the read buffer can be reused or freed.
     #[must_use]
     pub fn to_compact(&self) -> Self {
         self.as_frame_ref().to_frame()
     }
 
-    /// Changes how the headers are decoded: for a frame that was received before the version was known.
+    /// Reinterprets the headers of a frame that was received before the version was known.
     pub(crate) fn reread(&mut self, encoding: HeaderEncoding) {
         self.encoding = encoding;
     }
 
-    /// Drops the body of a frame that must not have one; 1.0 ignores it.
+    /// Discards the body. STOMP 1.0 ignores a body on a command that does not take one.
     pub(crate) fn drop_body(&mut self) {
         self.body = Bytes::new();
     }
 
-    /// The value of the header at a position among the header lines, as the peer wrote it. It shares the
-    /// bytes of the frame.
+    /// Returns the still-escaped value of the header line at index `position`, without copying it.
     pub(crate) fn shared_raw_value(&self, position: usize) -> Bytes {
         let value = self.headers().at(position).map(Header::raw_value);
         // `slice_ref` does not panic: the value is a part of the head, or empty.
         self.head.slice_ref(value.unwrap_or_default())
     }
 
-    /// The length of head and body in bytes.
+    /// Returns the combined length of head and body in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.as_frame_ref().bytes()
     }
 
-    /// The frame as a borrowed one.
+    /// Borrows the frame as a [`FrameRef`].
     #[must_use]
     pub fn as_frame_ref(&self) -> FrameRef<'_> {
         FrameRef::new(self.command, self.headers(), &self.body)
     }
 }
 
-/// Two frames are equal if their commands, their unescaped headers in order, and their bodies are.
+/// Compares the commands, the unescaped headers in order, and the bodies.
 impl PartialEq for Frame {
     fn eq(&self, other: &Self) -> bool {
         self.as_frame_ref() == other.as_frame_ref()
@@ -125,23 +134,23 @@ impl fmt::Debug for Frame {
     }
 }
 
-/// The accessors of a type that has a [`Frame`] in its field `frame`.
+/// Implements the frame accessors for a type that wraps a [`Frame`] in a field named `frame`.
 macro_rules! frame_access {
     ($name:ident) => {
         impl $name {
-            /// All headers.
+            /// Returns the frame's headers.
             #[must_use]
             pub fn headers(&self) -> $crate::frame::Headers<'_> {
                 self.frame.headers()
             }
 
-            /// The frame itself.
+            /// Returns a reference to the underlying frame.
             #[must_use]
             pub fn as_frame(&self) -> &Frame {
                 &self.frame
             }
 
-            /// The frame itself.
+            /// Consumes `self` and returns the underlying frame.
             #[must_use]
             pub fn into_frame(self) -> Frame {
                 self.frame
@@ -152,9 +161,10 @@ macro_rules! frame_access {
 
 pub(crate) use frame_access;
 
-/// A frame that borrows the bytes of a buffer or of a [`Frame`].
+/// A STOMP frame that borrows from a read buffer or from a [`Frame`].
 ///
-/// `Debug` hides the values of `login`, `passcode` and `authorization` and shows 64 bytes of the body.
+/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and truncates the body to
+/// 64 bytes.
 #[derive(Clone, Copy)]
 pub struct FrameRef<'a> {
     command: Command,
@@ -168,37 +178,39 @@ impl<'a> FrameRef<'a> {
         Self { command, headers, body }
     }
 
-    /// The command.
+    /// Returns the frame's command.
     #[must_use]
     pub fn command(self) -> Command {
         self.command
     }
 
-    /// The headers.
+    /// Returns the frame's headers.
     #[must_use]
     pub fn headers(self) -> Headers<'a> {
         self.headers
     }
 
-    /// The value of the first header named `name`.
+    /// Returns the unescaped value of the first header named `name`. Names are case-sensitive.
     #[must_use]
     pub fn header(self, name: &str) -> Option<Cow<'a, str>> {
         self.headers.get(name)
     }
 
-    /// The body; empty if there is none.
+    /// Returns the frame's body, which may be empty.
     #[must_use]
     pub fn body(self) -> &'a [u8] {
         self.body
     }
 
-    /// The malformed header lines, raw and without line end. There are some only under
-    /// [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep).
+    /// Returns the raw bytes of each malformed header line, without its line ending.
+    ///
+    /// Only frames decoded with [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep) can
+    /// have such lines.
     pub fn malformed_headers(self) -> impl Iterator<Item = &'a [u8]> {
         self.headers.malformed()
     }
 
-    /// A copy of the frame that owns its bytes.
+    /// Copies the borrowed bytes into an owned [`Frame`].
     #[must_use]
     pub fn to_frame(self) -> Frame {
         let Headers { head, spans, encoding } = self.headers;
@@ -207,13 +219,13 @@ impl<'a> FrameRef<'a> {
         Frame::new(self.command(), encoding, spans, head, bytes)
     }
 
-    /// The length of head and body in bytes.
+    /// Returns the combined length of head and body in bytes.
     pub(crate) fn bytes(self) -> usize {
         self.headers.bytes().saturating_add(self.body.len())
     }
 }
 
-/// Two frames are equal if their commands, their unescaped headers in order, and their bodies are.
+/// Compares the commands, the unescaped headers in order, and the bodies.
 impl PartialEq for FrameRef<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.command == other.command
@@ -233,7 +245,7 @@ impl fmt::Debug for FrameRef<'_> {
     }
 }
 
-/// Shows the first bytes of a body, and its length if there are more.
+/// Formats a body, truncating a long one and adding its length.
 struct DebugBody<'a>(&'a [u8]);
 
 impl fmt::Debug for DebugBody<'_> {
@@ -248,10 +260,11 @@ impl fmt::Debug for DebugBody<'_> {
     }
 }
 
-/// Builds a frame; see [`Frame::builder`].
+/// A builder for a [`Frame`], created by [`Frame::builder`].
 ///
-/// The builder accepts everything. [`encode`](crate::codec::encode) then refuses what the version cannot
-/// carry. A frame that is only written needs no builder: see [`FrameWriter`](crate::codec::FrameWriter).
+/// The builder does not validate its input: [`encode`](crate::codec::encode) rejects what the STOMP
+/// version cannot represent. If you only need the encoded bytes,
+/// [`FrameWriter`](crate::codec::FrameWriter) is faster.
 // Invariant: `spans` are positions in `head`.
 #[derive(Clone)]
 #[must_use]
@@ -263,7 +276,8 @@ pub struct FrameBuilder {
 }
 
 impl FrameBuilder {
-    /// Adds a header after the others. If a header is repeated, the first entry counts.
+    /// Appends a header. Pass the name and value unescaped. If a name is repeated, receivers use
+    /// the first value.
     pub fn header(mut self, name: &str, value: &str) -> Self {
         // Enough for most heads, which would otherwise grow five times.
         if self.head.is_empty() {
@@ -275,7 +289,7 @@ impl FrameBuilder {
         self.head.put_u8(b':');
         self.head.put_slice(value.as_bytes());
         let end = self.head.len();
-        // `Headers::literal_lines` needs it.
+        // With line endings in place, the encoder can copy all of `Headers::literal_lines` at once.
         self.head.put_u8(b'\n');
         self.spans.push(Span::header(clamp(start), clamp(colon), clamp(end)));
         self
@@ -287,7 +301,7 @@ impl FrameBuilder {
         self
     }
 
-    /// The frame.
+    /// Builds the frame.
     #[must_use]
     pub fn build(self) -> Frame {
         Frame::new(
@@ -307,8 +321,8 @@ impl fmt::Debug for FrameBuilder {
     }
 }
 
-/// A head so long that this changes a position is not written: it exceeds
-/// [`MAX_HEAD_LEN`](super::MAX_HEAD_LEN).
+/// Saturates a position to 32 bits. A head that long exceeds [`MAX_HEAD_LEN`](super::MAX_HEAD_LEN),
+/// so the encoder rejects it.
 fn clamp(position: usize) -> u32 {
     u32::try_from(position).unwrap_or(u32::MAX)
 }
@@ -392,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_shows_headers_in_order_and_no_endless_body() {
+    fn debug_keeps_header_order_and_truncates_the_body() {
         let builder = Frame::builder(Command::Send).header("b", "1").header("a\n", "2").body("x\0");
         let shown = r#"SEND { headers: {"b": "1", "a\n": "2"}, body: b"x\x00" }"#;
         assert_eq!(format!("{builder:?}"), shown);
@@ -400,10 +414,10 @@ mod tests {
         assert_eq!(format!("{frame:?}"), shown);
         let headers: Vec<_> = frame.headers().iter().collect();
         assert_eq!(format!("{headers:?}"), r#"["b": "1", "a\n": "2"]"#);
-        for (len, behind) in [(0, "\""), (63, "\""), (64, "\""), (65, "\"… (65 bytes)")] {
+        for (len, suffix) in [(0, "\""), (63, "\""), (64, "\""), (65, "\"… (65 bytes)")] {
             let frame = Frame::builder(Command::Send).body("x".repeat(len)).build();
             let start = "x".repeat(len.min(64));
-            let shown = format!("SEND {{ headers: {{}}, body: b\"{start}{behind} }}");
+            let shown = format!("SEND {{ headers: {{}}, body: b\"{start}{suffix} }}");
             assert_eq!(format!("{frame:?}"), shown);
         }
     }

@@ -1,4 +1,4 @@
-//! The headers of a frame: where each lies in the head, and how it is read.
+//! Header lookup and iteration over the bytes of a frame's head.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -9,11 +9,11 @@ use smallvec::SmallVec;
 use super::name;
 use super::text::{EscapeRules, trim_leading_blanks};
 
-/// The headers of a frame, in the order in which the peer wrote them.
+/// A borrowed view of a frame's headers, in wire order.
 ///
-/// If a header is repeated, the first entry counts (STOMP 1.2, "Repeated Header Entries"); the later
-/// entries are kept for relays. Names are compared unescaped. A value is borrowed unless it contains an
-/// escape.
+/// If a header is repeated, the first value applies (STOMP 1.2, "Repeated Header Entries");
+/// [`get_all`](Self::get_all) returns the others too. Names are case-sensitive and compared
+/// unescaped. Reading a value allocates only if it contains an escape.
 ///
 /// ```
 /// use stomp_proto::{Command, Frame};
@@ -38,46 +38,45 @@ impl<'a> Headers<'a> {
         Self { head, spans, encoding }
     }
 
-    /// The length of the head in bytes.
+    /// Returns the length of the head in bytes.
     pub(crate) fn bytes(self) -> usize {
         self.head.len()
     }
 
-    /// The value of the first header named `name`.
+    /// Returns the unescaped value of the first header named `name`.
     #[must_use]
     pub fn get(self, name: &str) -> Option<Cow<'a, str>> {
         self.iter().find(|header| header.is_named(name)).map(Header::value)
     }
 
-    /// The first header named `name`, which must contain no byte that has an escape.
+    /// Returns the first header named `name`, which must not need escaping.
     #[inline]
     pub(crate) fn find(self, name: &str) -> Option<Header<'a>> {
         let mut spans = self.spans.iter();
         spans.find(|span| span.is_named(name, self.head))?.header_in(self.head, self.encoding)
     }
 
-    /// The values of all headers named `name`.
+    /// Returns the unescaped values of all headers named `name`, in wire order.
     pub fn get_all(self, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
         self.iter().filter(move |header| header.is_named(name)).map(Header::value)
     }
 
-    /// The headers, repeated ones included.
+    /// Returns an iterator over the headers, including repeated ones.
     pub fn iter(self) -> impl Iterator<Item = Header<'a>> {
         self.spans.iter().filter_map(move |span| span.header_in(self.head, self.encoding))
     }
 
-    /// The names as the peer wrote them, each with its position among the header lines.
+    /// Returns the line index and still-escaped name of each header.
     ///
-    /// A name that the protocol texts define can be compared with these: it contains no byte that has
-    /// an escape.
+    /// Standard header names never need escaping, so they can be compared with these directly.
     #[inline]
     pub(crate) fn raw_names(self) -> impl Iterator<Item = (usize, &'a [u8])> {
         let names = self.spans.iter().enumerate();
         names.filter_map(move |(position, span)| Some((position, span.name(self.head)?)))
     }
 
-    /// For each of `names` the position of its first header among the header lines, or
-    /// [`NOWHERE`](Self::NOWHERE). The names must contain no byte that has an escape.
+    /// Returns the line index of the first header with each name, or [`NOWHERE`](Self::NOWHERE).
+    /// The names must not need escaping.
     #[inline]
     pub(crate) fn positions<const N: usize>(self, names: [&str; N]) -> [u32; N] {
         let mut found = [Self::NOWHERE; N];
@@ -97,17 +96,17 @@ impl<'a> Headers<'a> {
         found
     }
 
-    /// A position that is larger than every position among the header lines.
+    /// The line index of a missing header. It is larger than any real index.
     pub(crate) const NOWHERE: u32 = u32::MAX;
 
-    /// The header at a position among the header lines.
+    /// Returns the header at line index `position`.
     #[inline]
     pub(crate) fn at(self, position: usize) -> Option<Header<'a>> {
         self.spans.get(position)?.header_in(self.head, self.encoding)
     }
 
-    /// The header lines with their line ends, and their number. `None` if a name or value is escaped or
-    /// padded, if a line is malformed or has no name, or if there is no header.
+    /// Returns all header lines as one slice, and their count. Returns `None` if a name or value is
+    /// escaped or padded, a line is malformed or has no name, or there are no headers.
     #[inline]
     pub(crate) fn literal_lines(self) -> Option<(&'a [u8], usize)> {
         let (first, last) = (self.spans.first()?, self.spans.last()?);
@@ -117,23 +116,23 @@ impl<'a> Headers<'a> {
             return None;
         }
         let lines = self.head.get(first.start as usize..(last.end as usize).checked_add(1)?)?;
-        // After a line that ends with CR LF this is the CR.
+        // If the last line ends with CRLF, the slice ends at its CR and cannot be copied as it is.
         lines.ends_with(b"\n").then_some((lines, self.spans.len()))
     }
 
-    /// The number of headers, repeated ones included.
+    /// Returns the number of headers, including repeated ones.
     #[must_use]
     pub fn len(self) -> usize {
         self.spans.iter().filter(|span| !span.is_malformed()).count()
     }
 
-    /// Whether there is no header.
+    /// Returns `true` if the frame has no headers.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 
-    /// The malformed header lines that the decoder kept, raw and without line end.
+    /// Returns the malformed header lines that the decoder kept, without their line endings.
     pub(super) fn malformed(self) -> impl Iterator<Item = &'a [u8]> {
         let spans = self.spans.iter().filter(|span| span.is_malformed());
         spans.filter_map(move |span| self.head.get(span.start as usize..span.end as usize))
@@ -147,7 +146,7 @@ impl fmt::Debug for Headers<'_> {
     }
 }
 
-/// One header of a frame.
+/// A header's name and value, borrowed from a frame.
 // Invariant: `name` and `value` are parts of `line`, and all are UTF-8.
 #[derive(Clone, Copy)]
 pub struct Header<'a> {
@@ -158,46 +157,47 @@ pub struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    /// The name, unescaped.
+    /// Returns the header's unescaped name.
     #[must_use]
     pub fn name(self) -> Cow<'a, str> {
         text(self.name_bytes())
     }
 
-    /// The value, unescaped; on 1.0 without leading blanks.
+    /// Returns the header's unescaped value. In STOMP 1.0, leading spaces and tabs are removed.
     #[must_use]
     pub fn value(self) -> Cow<'a, str> {
         text(self.value_bytes())
     }
 
-    /// The line without its line end, if its name and value are written literally.
+    /// Returns the line without its line ending, if it is neither escaped nor padded.
     #[inline]
     pub(crate) fn literal_line(self) -> Option<&'a [u8]> {
         matches!(self.encoding, HeaderEncoding::Literal).then_some(self.line)
     }
 
-    /// The line without its line end, if it is escaped under `rules`.
+    /// Returns the line without its line ending, if it is escaped according to `rules`.
     #[inline]
     pub(crate) fn escaped_line(self, rules: EscapeRules) -> Option<&'a [u8]> {
         (self.encoding == HeaderEncoding::Escaped(rules)).then_some(self.line)
     }
 
-    /// The bytes of [`Header::name`].
+    /// Returns [`Header::name`] as bytes, which skips UTF-8 validation.
     #[inline]
     pub(crate) fn name_bytes(self) -> Cow<'a, [u8]> {
         self.encoding.escape_rules().unescape(self.name)
     }
 
-    /// The bytes of [`Header::value`].
+    /// Returns [`Header::value`] as bytes, which skips UTF-8 validation.
     #[inline]
     pub(crate) fn value_bytes(self) -> Cow<'a, [u8]> {
         self.encoding.escape_rules().unescape(self.raw_value())
     }
 
-    /// The value as the peer wrote it, still escaped; on 1.0 without leading blanks.
+    /// Returns the header's value as received, still escaped. In STOMP 1.0, leading spaces and tabs
+    /// are removed.
     ///
-    /// Echo a value (a receipt id, for example) in this form: some peers write a colon unescaped and do
-    /// not understand an escaped one.
+    /// Use this form to echo a value such as a receipt id: some peers send colons unescaped and do
+    /// not recognise the escaped form.
     #[inline]
     #[must_use]
     pub fn raw_value(self) -> &'a [u8] {
@@ -207,7 +207,7 @@ impl<'a> Header<'a> {
         }
     }
 
-    /// The name as the peer wrote it, still escaped.
+    /// Returns the name as received, still escaped.
     #[inline]
     pub(crate) fn raw_name(self) -> &'a [u8] {
         self.name
@@ -223,13 +223,13 @@ impl<'a> Header<'a> {
         }
     }
 
-    /// The value for `Debug`: `…` if it is a credential.
+    /// Returns the value for `Debug` output, with `…` in place of a credential.
     fn redacted_value(self) -> Cow<'a, str> {
         if name::is_secret(&self.name()) { Cow::Borrowed("…") } else { self.value() }
     }
 }
 
-/// Two headers are equal if their unescaped names and values are.
+/// Compares the unescaped names and values.
 impl PartialEq for Header<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.name() == other.name() && self.value() == other.value()
@@ -244,14 +244,15 @@ impl fmt::Debug for Header<'_> {
     }
 }
 
-/// How the names and values of one head are written.
+/// How the header names and values of a frame are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderEncoding {
-    /// Every byte stands for itself.
+    /// No escapes and no padding.
     Literal,
-    /// Literal, but leading blanks do not belong to a value: 1.0 pads values in its examples.
+    /// No escapes, and leading whitespace in a value is ignored, because the examples in the STOMP
+    /// 1.0 specification have it.
     Padded,
-    /// With escapes.
+    /// Names and values may contain backslash escapes.
     Escaped(EscapeRules),
 }
 
@@ -264,7 +265,8 @@ impl HeaderEncoding {
     }
 }
 
-/// The text of bytes that are known to be UTF-8: the decoder has checked them, or they come from a `str`.
+/// The text of bytes that are known to be UTF-8: the decoder has checked them, or they come from a
+/// `str`.
 fn text(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {
     match bytes {
         Cow::Borrowed(bytes) => Cow::Borrowed(core::str::from_utf8(bytes).unwrap_or_default()),
@@ -272,14 +274,15 @@ fn text(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {
     }
 }
 
-/// The hard cap for the length of a head, whatever the limits say: 16 MiB. It keeps every position in a
+/// The maximum length of a head, regardless of the configured limits. It keeps every position in a
 /// head below [`Span::MALFORMED`].
 pub(crate) const MAX_HEAD_LEN: usize = 16 << 20;
 
-/// The header lines of one frame; up to 12 need no allocation of their own.
+/// The positions of a frame's header lines. Up to 12 are stored inline.
 pub(super) type Spans = SmallVec<[Span; 12]>;
 
-/// Where one header line lies in its head: `start..colon` is the name, `colon + 1..end` the value.
+/// The position of a header line in its head: `start..colon` is the name, `colon + 1..end` the
+/// value.
 ///
 /// Invariant: `start <= colon < end`, or `colon` is [`Span::MALFORMED`].
 #[derive(Clone, Copy, Debug)]
@@ -310,13 +313,13 @@ impl Span {
 
     #[inline]
     fn is_named(self, name: &str, head: &[u8]) -> bool {
-        // Most names already differ in length. A malformed line seems to have a name that ends beyond
-        // the head.
+        // Comparing lengths first rules out most names. It also rules out malformed lines, whose
+        // `colon` is past the end of the head.
         self.colon.wrapping_sub(self.start) as usize == name.len()
             && head.get(self.start as usize..).is_some_and(|line| line.starts_with(name.as_bytes()))
     }
 
-    /// The name as the peer wrote it; `None` for a malformed line.
+    /// Returns the still-escaped name, or `None` for a malformed line.
     #[inline]
     fn name(self, head: &[u8]) -> Option<&[u8]> {
         // `MALFORMED` is beyond the end of every head.
@@ -325,7 +328,7 @@ impl Span {
 
     #[inline]
     fn header_in(self, head: &[u8], encoding: HeaderEncoding) -> Option<Header<'_>> {
-        // The colon of a malformed line is beyond its end.
+        // The split fails for a malformed line, because `MALFORMED` is past its end.
         let line = head.get(self.start as usize..self.end as usize)?;
         let (name, value) = line.split_at_checked(self.colon.wrapping_sub(self.start) as usize)?;
         let (_, value) = value.split_first()?;

@@ -1,7 +1,8 @@
-//! Frames: owned over shared bytes, borrowed over a buffer of the caller, or built from parts.
+//! STOMP frames, and their commands and headers.
 //!
-//! The decoder has made every check that can fail, so reading a frame cannot fail. Nothing is copied or
-//! unescaped before it is read.
+//! A [`Frame`] owns its bytes, a [`FrameRef`] borrows them, and a [`FrameBuilder`] creates a new
+//! frame. The decoder validates a frame up front, so its accessors cannot fail. Headers are
+//! unescaped only when they are read.
 
 mod command;
 #[expect(clippy::module_inception, reason = "the file is named after its type")]

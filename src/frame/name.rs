@@ -1,49 +1,51 @@
-//! The header names that the protocol texts define.
+//! Constants for the header names in the STOMP specification.
 
 use super::command::Command;
 
-/// `accept-version`, in CONNECT: the versions the client speaks.
+/// The `accept-version` header of CONNECT, which lists the versions that the client supports.
 pub const ACCEPT_VERSION: &str = "accept-version";
-/// `ack`: in SUBSCRIBE the acknowledgement mode, in a 1.2 MESSAGE the id for its ACK.
+/// The `ack` header: the acknowledgement mode in SUBSCRIBE, or the id to acknowledge in a STOMP 1.2
+/// MESSAGE.
 pub const ACK: &str = "ack";
-/// `content-length`: the number of bytes of the body.
+/// The `content-length` header, which gives the length of the body in bytes.
 pub const CONTENT_LENGTH: &str = "content-length";
-/// `content-type`: the MIME type of the body.
+/// The `content-type` header, which gives the MIME type of the body.
 pub const CONTENT_TYPE: &str = "content-type";
-/// `destination`: where a message is sent to, or comes from.
+/// The `destination` header, which names a queue or topic.
 pub const DESTINATION: &str = "destination";
-/// `heart-beat`: the intervals in milliseconds that the sender of the header offers and wants.
+/// The `heart-beat` header, which gives the sender's outgoing and incoming intervals in
+/// milliseconds.
 pub const HEART_BEAT: &str = "heart-beat";
-/// `host`, in CONNECT: the virtual host.
+/// The `host` header of CONNECT, which selects the virtual host.
 pub const HOST: &str = "host";
-/// `id`: of a subscription; in a 1.2 ACK or NACK the `ack` value of the message.
+/// The `id` header: a subscription id, or the message's `ack` value in a STOMP 1.2 ACK or NACK.
 pub const ID: &str = "id";
-/// `login`, in CONNECT: the user.
+/// The `login` header of CONNECT, which carries the user name.
 pub const LOGIN: &str = "login";
-/// `message`, in ERROR: a short description.
+/// The `message` header of ERROR, which summarises the error.
 pub const MESSAGE: &str = "message";
-/// `message-id`: the id of a message.
+/// The `message-id` header, which identifies a message.
 pub const MESSAGE_ID: &str = "message-id";
-/// `passcode`, in CONNECT: the password.
+/// The `passcode` header of CONNECT, which carries the password.
 pub const PASSCODE: &str = "passcode";
-/// `receipt`: asks for a RECEIPT.
+/// The `receipt` header, which asks the server to confirm a frame with a RECEIPT.
 pub const RECEIPT: &str = "receipt";
-/// `receipt-id`: the `receipt` value of the frame that is confirmed.
+/// The `receipt-id` header of RECEIPT and ERROR, which echoes the request's `receipt` value.
 pub const RECEIPT_ID: &str = "receipt-id";
-/// `selector`, in SUBSCRIBE: filters messages, if the broker supports it.
+/// The `selector` header of SUBSCRIBE, which filters messages on brokers that support it.
 pub const SELECTOR: &str = "selector";
-/// `server`, in CONNECTED: name and version of the server software.
+/// The `server` header of CONNECTED, which gives the server's name and version.
 pub const SERVER: &str = "server";
-/// `session`, in CONNECTED: the id of the session.
+/// The `session` header of CONNECTED, which identifies the session.
 pub const SESSION: &str = "session";
-/// `subscription`: the id of the subscription that a MESSAGE belongs to.
+/// The `subscription` header, which identifies the subscription that a message belongs to.
 pub const SUBSCRIPTION: &str = "subscription";
-/// `transaction`: the id of the transaction that a frame belongs to.
+/// The `transaction` header, which identifies the transaction that a frame belongs to.
 pub const TRANSACTION: &str = "transaction";
-/// `version`: in CONNECTED the negotiated version, in ERROR the versions that the server supports.
+/// The `version` header: the negotiated version in CONNECTED, or the supported versions in ERROR.
 pub const VERSION: &str = "version";
 
-/// All header names that the protocol texts define.
+/// All header names in the specification.
 pub(crate) const DEFINED: [&str; 20] = [
     ACCEPT_VERSION,
     ACK,
@@ -67,8 +69,7 @@ pub(crate) const DEFINED: [&str; 20] = [
     VERSION,
 ];
 
-/// Whether a session decides about this header of a frame that it writes, so that the application cannot
-/// add it.
+/// Returns `true` if the session writes this header itself, so the application must not add it.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
 pub(crate) fn is_owned(command: Command, name: &[u8]) -> bool {
@@ -83,22 +84,24 @@ pub(crate) fn is_owned(command: Command, name: &[u8]) -> bool {
         Command::Begin | Command::Commit | Command::Abort => &[TRANSACTION, RECEIPT],
         Command::Disconnect => &[RECEIPT],
         Command::Connected => &[VERSION, SESSION, SERVER, HEART_BEAT],
-        // Also those of the SEND that it comes from: they belong to the session of the sender.
+        // `transaction` and `receipt` come from a relayed SEND, and only apply to the sender's
+        // session.
         Command::Message => &[SUBSCRIPTION, MESSAGE_ID, ACK, DESTINATION, TRANSACTION, RECEIPT],
         Command::Receipt => &[RECEIPT_ID],
         Command::Error => &[RECEIPT_ID, MESSAGE, CONTENT_TYPE],
     };
-    // Also on a frame without a body: a peer may read a body of that length (STOMP 1.2, "Body").
+    // `content-length` is reserved even on a frame without a body, because a peer might read a body
+    // of that length (STOMP 1.2, "Body").
     name == CONTENT_LENGTH.as_bytes() || owned.iter().any(|owned| owned.as_bytes() == name)
 }
 
-/// Whether a header of a SEND or MESSAGE belongs to its session, so that a relay leaves it out.
+/// Returns `true` if a SEND or MESSAGE header is specific to one session and must not be relayed.
 #[inline]
 pub(crate) fn is_of_session(name: &[u8]) -> bool {
     is_owned(Command::Message, name)
 }
 
-/// Whether a header is a credential, which `Debug` hides. Case, and blanks around the name, are ignored.
+/// Returns `true` if `Debug` must redact this header. Ignores case and surrounding whitespace.
 pub(crate) fn is_secret(name: &str) -> bool {
     const SECRETS: [&str; 3] = [LOGIN, PASSCODE, "authorization"];
     SECRETS.iter().any(|secret| name.trim().eq_ignore_ascii_case(secret))

@@ -1,4 +1,4 @@
-//! A string that is stored inline if it is short, for the ids that a session keeps.
+//! A small-string type for the ids that a session stores.
 
 use alloc::boxed::Box;
 use core::borrow::Borrow;
@@ -7,10 +7,9 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
 
-/// An owned, immutable string. Up to [`SharedStr::INLINE`] bytes, which is enough for most ids, it needs no
-/// allocation.
+/// An owned, immutable string that stores up to [`SharedStr::INLINE`] bytes without allocating.
 ///
-/// It never shares a read buffer, so keeping it keeps nothing else in memory.
+/// It always holds its own copy of the text, so it never keeps a read buffer alive.
 #[derive(Clone)]
 pub struct SharedStr(Repr);
 
@@ -22,10 +21,10 @@ enum Repr {
 }
 
 impl SharedStr {
-    /// The maximum length in bytes of a string that needs no allocation.
+    /// The maximum length in bytes of a string that is stored inline. Most ids fit.
     pub const INLINE: usize = 22;
 
-    /// Copies `text`.
+    /// Creates a string by copying `text`.
     #[must_use]
     pub fn new(text: &str) -> Self {
         let mut bytes = [0; Self::INLINE];
@@ -39,7 +38,7 @@ impl SharedStr {
         }
     }
 
-    /// Copies bytes that the decoder or the encoder has found to be UTF-8.
+    /// Copies bytes that the codec has already validated as UTF-8.
     #[inline]
     pub(crate) fn from_checked(text: &[u8]) -> Self {
         let mut bytes = [0; Self::INLINE];
@@ -50,17 +49,17 @@ impl SharedStr {
         Self(Repr::Inline { len, bytes })
     }
 
-    /// The text.
+    /// Returns the contents as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         match &self.0 {
-            // Always valid: it was copied from a `str`. Safe code has to check it again.
+            // The bytes are always valid UTF-8, but skipping the check would need `unsafe`.
             Repr::Inline { .. } => core::str::from_utf8(self.as_bytes()).unwrap_or_default(),
             Repr::Heap(text) => text,
         }
     }
 
-    /// The bytes of the text.
+    /// Returns the contents as UTF-8 bytes.
     #[inline]
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {

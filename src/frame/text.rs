@@ -1,6 +1,6 @@
-//! The text of headers: escapes (STOMP 1.1 and 1.2, "Value Encoding"), decimal numbers and blanks.
+//! Escapes (STOMP 1.1 and 1.2, "Value Encoding"), decimal numbers and whitespace in headers.
 //!
-//! Text is read in one pass from left to right. No byte of a multi-byte UTF-8 character equals a backslash.
+//! These functions can work on bytes, because a multi-byte UTF-8 character contains no ASCII byte.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -10,10 +10,10 @@ use memchr::memchr;
 use super::command::Command;
 use crate::version::Version;
 
-/// The escapes that are defined in the head of one frame.
+/// The set of escape sequences that a frame's headers may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EscapeRules {
-    /// None: a backslash is data.
+    /// No escapes: a backslash is an ordinary character.
     None,
     /// `\n`, `\c` and `\\`.
     V1_1,
@@ -22,7 +22,7 @@ pub(crate) enum EscapeRules {
 }
 
 impl EscapeRules {
-    /// The escapes of a frame with this command; none before the version is known.
+    /// Returns the rules for a version and command. Nothing is escaped until the version is known.
     pub(crate) fn of(version: Option<Version>, command: Command) -> Self {
         let of_version = match version {
             None | Some(Version::V1_0) => Self::None,
@@ -32,7 +32,7 @@ impl EscapeRules {
         if command.escapes_headers() { of_version } else { Self::None }
     }
 
-    /// The byte that the escape of a backslash and `code` stands for.
+    /// Returns the byte that a backslash followed by `code` represents.
     #[inline]
     pub(crate) const fn decode(self, code: u8) -> Option<u8> {
         match (self, code) {
@@ -45,7 +45,7 @@ impl EscapeRules {
         }
     }
 
-    /// The codes of all defined escapes.
+    /// Returns the set of bytes that may follow a backslash.
     #[inline]
     pub(crate) const fn codes(self) -> Codes {
         const V1_1: Codes = Codes::of(EscapeRules::V1_1);
@@ -57,7 +57,7 @@ impl EscapeRules {
         }
     }
 
-    /// The code after the backslash in the escape for `byte`.
+    /// Returns the byte to write after a backslash, if `byte` must be escaped.
     pub(crate) fn encode(self, byte: u8) -> Option<u8> {
         match byte {
             _ if self == Self::None => None,
@@ -69,7 +69,7 @@ impl EscapeRules {
         }
     }
 
-    /// The position of the first backslash that starts no defined escape.
+    /// Returns the position of the first backslash that does not start a defined escape.
     pub(crate) fn first_undefined(self, text: &[u8]) -> Option<usize> {
         if self == Self::None {
             return None;
@@ -86,7 +86,7 @@ impl EscapeRules {
         None
     }
 
-    /// Unescapes `text`; borrowed if it has no backslash. An undefined escape is not changed.
+    /// Unescapes `text`, allocating only if it contains a backslash. Undefined escapes are kept.
     #[inline]
     pub(crate) fn unescape(self, text: &[u8]) -> Cow<'_, [u8]> {
         if self == Self::None || !text.contains(&b'\\') {
@@ -116,12 +116,13 @@ impl EscapeRules {
     }
 }
 
-/// The codes of the defined escapes as a set of bits: faster than [`EscapeRules::decode`].
+/// A bit set of the bytes that may follow a backslash. Testing it is faster than
+/// [`EscapeRules::decode`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Codes(u32);
 
 impl Codes {
-    /// The lowest code. It has the lowest bit.
+    /// The smallest escape code, which maps to bit 0.
     const LOWEST: u8 = b'\\';
 
     const fn of(rules: EscapeRules) -> Self {
@@ -143,10 +144,10 @@ impl Codes {
     }
 }
 
-/// Parses a decimal header value: one digit or more and nothing else.
+/// Parses a header value that consists of one or more decimal digits.
 ///
-/// `str::parse` is not used because it accepts a sign. A number above `u64::MAX` becomes `u64::MAX`, which
-/// exceeds every limit.
+/// `str::parse` is not used because it accepts a sign. A number above `u64::MAX` becomes
+/// `u64::MAX`, which exceeds every limit.
 pub(crate) fn decimal(value: &[u8]) -> Option<u64> {
     if value.is_empty() {
         return None;
@@ -157,12 +158,13 @@ pub(crate) fn decimal(value: &[u8]) -> Option<u64> {
     })
 }
 
-/// Writes a number in decimal at the end of `out`, and returns how many bytes stay unused before it.
+/// Writes a number in decimal at the end of `out`, and returns how many bytes stay unused before
+/// it.
 ///
-/// `out` must have room for an even number of digits: the byte before an odd number of them becomes `0`.
+/// `out` must have space for an even number of digits, because an odd number is preceded by a `0`.
 #[inline]
 pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
-    // Two digits for each division.
+    // The table halves the number of divisions.
     const PAIRS: &[u8; 200] = b"\
         00010203040506070809101112131415161718192021222324\
         25262728293031323334353637383940414243444546474849\
@@ -180,20 +182,20 @@ pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
     0
 }
 
-/// Removes the blanks at the start of `value`.
+/// Removes leading spaces and tabs.
 pub(crate) fn trim_leading_blanks(value: &[u8]) -> &[u8] {
-    let blanks = value.iter().take_while(|byte| is_blank(**byte)).count();
-    value.get(blanks..).unwrap_or_default()
+    let count = value.iter().take_while(|byte| is_whitespace(**byte)).count();
+    value.get(count..).unwrap_or_default()
 }
 
-/// Removes the blanks at the start and end of `value`.
-pub(crate) fn trim_blanks(value: &[u8]) -> &[u8] {
+/// Removes leading and trailing spaces and tabs.
+pub(crate) fn trim_whitespace(value: &[u8]) -> &[u8] {
     let value = trim_leading_blanks(value);
-    let blanks = value.iter().rev().take_while(|byte| is_blank(**byte)).count();
-    value.get(..value.len().saturating_sub(blanks)).unwrap_or_default()
+    let count = value.iter().rev().take_while(|byte| is_whitespace(**byte)).count();
+    value.get(..value.len().saturating_sub(count)).unwrap_or_default()
 }
 
-pub(crate) fn is_blank(byte: u8) -> bool {
+pub(crate) fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t')
 }
 
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codes_are_those_that_can_be_decoded() {
+    fn code_set_matches_decode() {
         for escapes in [EscapeRules::None, EscapeRules::V1_1, EscapeRules::V1_2] {
             for code in 0..=255 {
                 assert_eq!(
@@ -295,10 +297,10 @@ mod tests {
         }
 
         #[test]
-        fn what_has_no_undefined_escape_unescapes_to_its_only_reading(
+        fn unescape_matches_a_reference_implementation(
             wire in "[\\\\ncrt:]{0,24}",
         ) {
-            // A second, slower reading: byte by byte with a pending backslash.
+            // An independent reference implementation, one byte at a time.
             let mut plain = Vec::new();
             let mut pending = false;
             let mut undefined = false;
@@ -338,11 +340,11 @@ mod tests {
     }
 
     #[test]
-    fn blanks_are_spaces_and_tabs() {
+    fn only_spaces_and_tabs_are_trimmed() {
         assert_eq!(trim_leading_blanks(b" \t a "), b"a ");
         assert_eq!(trim_leading_blanks(b"  "), b"");
-        assert_eq!(trim_blanks(b" \ta b\t "), b"a b");
-        assert_eq!(trim_blanks(b" \t "), b"");
-        assert_eq!(trim_blanks(b"\x0ba"), b"\x0ba");
+        assert_eq!(trim_whitespace(b" \ta b\t "), b"a b");
+        assert_eq!(trim_whitespace(b" \t "), b"");
+        assert_eq!(trim_whitespace(b"\x0ba"), b"\x0ba");
     }
 }

@@ -1,0 +1,137 @@
+//! Finds the end of a frame's body, by its `content-length` or by its NUL.
+
+use super::{Body, Layout, Phase, ScanResult, Scanner};
+use crate::codec::error::DecodeErrorKind::{BodyTooLong, MissingNul, UnexpectedBody};
+use crate::codec::error::FrameError;
+use crate::codec::special_bytes::has_nul;
+use crate::frame::Command;
+use crate::version::Version;
+
+/// The longest read for which an inline search for NUL is used instead of `memchr`.
+const SHORT: usize = 64;
+
+impl Scanner {
+    /// Returns `true` if `buffer` still ends inside the current body, so that [`Scanner::scan`] can
+    /// be skipped. This is the fast path for a large body that arrives in many reads.
+    #[inline]
+    pub(in crate::codec) fn skip_body(&mut self, buffer: &[u8]) -> bool {
+        match &mut self.phase {
+            Phase::CountedBody { head_len, len, .. } => {
+                buffer.len().checked_sub(*head_len).is_some_and(|received| received <= *len)
+            }
+            Phase::BodyToNul { searched, max_nul, .. } => match buffer.get(*searched..) {
+                Some(new) if new.len() <= SHORT && buffer.len() <= *max_nul && !has_nul(new) => {
+                    *searched = buffer.len();
+                    true
+                }
+                _ => false,
+            },
+            Phase::BetweenFrames | Phase::Head | Phase::DecodingFailed(_) => false,
+        }
+    }
+
+    /// Finds the end of a frame whose head is complete.
+    #[inline]
+    pub(super) fn read_body(
+        &mut self,
+        buffer: &[u8],
+        command: Command,
+        head_len: usize,
+    ) -> Result<ScanResult, FrameError> {
+        // Ignore `content-length` on a command without a body: some clients copy the headers of a
+        // MESSAGE into their ACK.
+        let Some(length) = self.head.content_length.filter(|_| command.may_have_body()) else {
+            return self.find_nul(buffer, command, head_len, head_len);
+        };
+        let limit = self.rules.max_body_len(command);
+        match usize::try_from(length.bytes) {
+            Ok(len) if len <= limit => self.find_end(buffer, command, head_len, len),
+            _ => Err(FrameError::new(BodyTooLong { limit }, length.at)),
+        }
+    }
+
+    /// Checks the NUL after a body whose length is known.
+    #[inline]
+    pub(super) fn find_end(
+        &mut self,
+        buffer: &[u8],
+        command: Command,
+        head_len: usize,
+        len: usize,
+    ) -> Result<ScanResult, FrameError> {
+        let nul = head_len.saturating_add(len);
+        match buffer.get(nul) {
+            None => {
+                self.phase = Phase::CountedBody { command, head_len, len };
+                Ok(ScanResult::NeedMore)
+            }
+            Some(0) => Ok(self.end_frame(command, head_len, len, Body::Deliver)),
+            Some(_) => Err(FrameError::new(MissingNul, nul)),
+        }
+    }
+
+    /// Searches for the NUL that ends a body without `content-length`.
+    #[inline]
+    pub(super) fn find_nul(
+        &mut self,
+        buffer: &[u8],
+        command: Command,
+        head_len: usize,
+        searched: usize,
+    ) -> Result<ScanResult, FrameError> {
+        let body = match (command.may_have_body(), self.rules.version) {
+            // The version may still turn out to be 1.0, which tolerates a body, so the session
+            // decides.
+            (true, _) | (false, None) => Body::Deliver,
+            // STOMP 1.0 ignores an unexpected body instead of rejecting it.
+            (false, Some(Version::V1_0)) => Body::Drop,
+            (false, Some(_)) => {
+                return match buffer.get(head_len) {
+                    None => {
+                        self.phase = Phase::BodyToNul {
+                            command,
+                            head_len,
+                            searched: head_len,
+                            max_nul: head_len,
+                        };
+                        Ok(ScanResult::NeedMore)
+                    }
+                    Some(0) => Ok(self.end_frame(command, head_len, 0, Body::Deliver)),
+                    Some(_) => Err(FrameError::new(UnexpectedBody, head_len)),
+                };
+            }
+        };
+        let limit = self.rules.max_body_len(command);
+        let max_nul = head_len.saturating_add(limit);
+        // One byte more than the limit, for the NUL.
+        let window = buffer.get(..=max_nul).unwrap_or(buffer);
+        let unsearched = window.get(searched..).unwrap_or_default();
+        match memchr::memchr(0, unsearched) {
+            Some(found) => {
+                let len = searched - head_len + found;
+                Ok(self.end_frame(command, head_len, len, body))
+            }
+            None if buffer.len() > max_nul => Err(FrameError::new(BodyTooLong { limit }, max_nul)),
+            None => {
+                self.phase =
+                    Phase::BodyToNul { command, head_len, searched: window.len(), max_nul };
+                Ok(ScanResult::NeedMore)
+            }
+        }
+    }
+
+    /// Resets the state for the next frame, and returns the layout of the completed one.
+    #[inline]
+    fn end_frame(
+        &mut self,
+        command: Command,
+        head_len: usize,
+        len: usize,
+        body: Body,
+    ) -> ScanResult {
+        self.phase = Phase::BetweenFrames;
+        self.eols = 0;
+        let encoding = self.head.encoding(&self.rules);
+        ScanResult::Frame(Layout { command, encoding, head_len, len, body })
+    }
+}
