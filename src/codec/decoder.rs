@@ -1,4 +1,4 @@
-//! A [`Scanner`] combined with its own input buffer.
+//! Decoding to owned frames, from the buffer of a [`Decoder`] or of the caller.
 
 use core::fmt;
 
@@ -15,6 +15,8 @@ use crate::version::Version;
 ///
 /// Frames share the decoder's input buffer instead of copying from it. Call
 /// [`set_version`](Self::set_version) once the handshake has chosen a version.
+///
+/// To decode from a [`BytesMut`] that you own, use [`Scanner::decode`].
 ///
 /// ```
 /// use stomp_proto::codec::{Decoder, DecoderConfig, Item};
@@ -47,11 +49,29 @@ pub enum Item {
     Frame(Frame),
 }
 
+impl From<Frame> for Item {
+    fn from(frame: Frame) -> Self {
+        Self::Frame(frame)
+    }
+}
+
 impl Decoder {
     /// Creates a decoder for a new connection whose version has not been negotiated yet.
     #[must_use]
     pub fn new(config: DecoderConfig) -> Self {
         Self { scanner: Scanner::new(config), inbox: BytesMut::new() }
+    }
+
+    /// Creates a decoder for a stream whose STOMP version is already known.
+    #[must_use]
+    pub fn with_version(config: DecoderConfig, version: Version) -> Self {
+        Self { scanner: Scanner::with_version(config, version), inbox: BytesMut::new() }
+    }
+
+    /// Returns the STOMP version, or `None` if it has not been set yet.
+    #[must_use]
+    pub fn version(&self) -> Option<Version> {
+        self.scanner.version()
     }
 
     /// Sets the STOMP version for all items that have not been returned yet, including buffered
@@ -110,7 +130,7 @@ impl Decoder {
 
     /// Returns the number of line endings that the session has skipped between frames.
     pub(crate) fn line_ends(&self) -> u64 {
-        self.scanner.skipped_eols().into()
+        self.scanner.skipped_eols()
     }
 
     /// Frees the memory of an empty inbox.
@@ -137,27 +157,7 @@ impl Decoder {
     /// returned by then, and every later call returns the same error.
     #[inline]
     pub fn next_item(&mut self) -> Result<Option<Item>, DecodeError> {
-        if self.scanner.skip_body(&self.inbox) { Ok(None) } else { self.take_item() }
-    }
-
-    /// Not inlined, so that the rest of [`Decoder::next_item`] is small enough to be.
-    #[inline(never)]
-    fn take_item(&mut self) -> Result<Option<Item>, DecodeError> {
-        loop {
-            match self.scanner.scan(&self.inbox) {
-                Ok(ScanResult::NeedMore) => return Ok(None),
-                Ok(ScanResult::Nul { consumed }) => self.inbox.advance(consumed),
-                Ok(ScanResult::Eol { consumed }) => {
-                    self.inbox.advance(consumed);
-                    return Ok(Some(Item::Eol));
-                }
-                Ok(ScanResult::Frame(layout)) => {
-                    let bytes = self.inbox.split_to(layout.consumed()).freeze();
-                    return Ok(Some(Item::Frame(self.found_frame(layout, bytes))));
-                }
-                Err(_) => return Err(self.error()),
-            }
-        }
+        self.scanner.decode(&mut self.inbox)
     }
 
     /// Skips line endings and finds the next frame. The caller must then remove the frame's bytes
@@ -188,8 +188,8 @@ impl Decoder {
     /// Returns the error that ended decoding.
     #[cold]
     #[inline(never)]
-    pub(crate) fn error(&mut self) -> DecodeError {
-        self.scanner.failure(&self.inbox)
+    pub(crate) fn error(&self) -> DecodeError {
+        self.scanner.failure()
     }
 
     /// Returns the headers of the frame that `find_frame` has just found.
@@ -213,6 +213,61 @@ impl Decoder {
     /// Builds the frame that `find_frame` has just found from its bytes.
     #[inline]
     pub(crate) fn found_frame(&self, layout: Layout, bytes: Bytes) -> Frame {
+        self.scanner.owned_frame(layout, bytes)
+    }
+}
+
+impl Scanner {
+    /// Removes the next frame or heart-beat from the start of `buffer`, without copying it.
+    ///
+    /// Returns `None` if more bytes are needed: append them to the same buffer and call again. At
+    /// end of input, call [`finish`](Self::finish). This is the contract of `tokio_util`'s
+    /// `Decoder` trait, which the `codec` feature of stomp-tokio implements.
+    ///
+    /// ```
+    /// use stomp_proto::Version;
+    /// use stomp_proto::bytes::BytesMut;
+    /// use stomp_proto::codec::{DecoderConfig, Item, Scanner};
+    ///
+    /// let mut scanner = Scanner::with_version(DecoderConfig::default(), Version::V1_2);
+    /// let mut buffer = BytesMut::from("SEND\ndestination:/queue/a\n\nhi\0BEG");
+    /// let Some(Item::Frame(frame)) = scanner.decode(&mut buffer)? else { unreachable!() };
+    /// assert_eq!(frame.body(), "hi");
+    /// assert_eq!(scanner.decode(&mut buffer)?, None);
+    /// assert_eq!(buffer, "BEG");
+    /// # Ok::<(), stomp_proto::codec::DecodeError>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the input is malformed or exceeds a limit. Every later call returns the same error.
+    #[inline]
+    pub fn decode(&mut self, buffer: &mut BytesMut) -> Result<Option<Item>, DecodeError> {
+        if self.skip_body(buffer) { Ok(None) } else { self.take_item(buffer) }
+    }
+
+    /// Kept out of line, so that the fast path of [`Scanner::decode`] is small enough to inline.
+    #[inline(never)]
+    fn take_item(&mut self, buffer: &mut BytesMut) -> Result<Option<Item>, DecodeError> {
+        loop {
+            match self.scan(buffer) {
+                Ok(ScanResult::NeedMore) => return Ok(None),
+                Ok(ScanResult::Nul { consumed }) => buffer.advance(consumed),
+                Ok(ScanResult::Eol { consumed }) => {
+                    buffer.advance(consumed);
+                    return Ok(Some(Item::Eol));
+                }
+                Ok(ScanResult::Frame(layout)) => {
+                    let bytes = buffer.split_to(layout.consumed()).freeze();
+                    return Ok(Some(Item::Frame(self.owned_frame(layout, bytes))));
+                }
+                Err(_) => return Err(self.failure()),
+            }
+        }
+    }
+
+    #[inline]
+    fn owned_frame(&self, layout: Layout, bytes: Bytes) -> Frame {
         let Layout { command, encoding, head_len, len, body } = layout;
         let mut head = bytes;
         let body = match body {
@@ -220,7 +275,7 @@ impl Decoder {
             Body::Deliver | Body::Drop => Bytes::new(),
         };
         head.truncate(head_len);
-        Frame::new(command, encoding, self.scanner.spans(), head, body)
+        Frame::new(command, encoding, self.spans(), head, body)
     }
 }
 

@@ -108,14 +108,14 @@ impl fmt::Display for DecodeError {
                 write!(f, "{position} is not a plain decimal number")
             }
             (DecodeErrorKind::ConflictingContentLength, _) => {
-                write!(f, "{position} is not the same number as one before it")
+                write!(f, "{position} conflicts with an earlier content-length")
             }
             (DecodeErrorKind::BodyTooLong { limit }, Position::HeaderLine { .. }) => {
-                write!(f, "body exceeds {limit} bytes by {position}")
+                write!(f, "body exceeds {limit} bytes according to {position}")
             }
             (DecodeErrorKind::MissingNul, _) => {
                 let len = byte.saturating_sub(1);
-                write!(f, "no NUL behind the {len} bytes of body that content-length counts")
+                write!(f, "no NUL after the {len} bytes of body that content-length counts")
             }
             (DecodeErrorKind::Truncated, _) => {
                 write!(f, "stream ended inside a frame, before byte {byte} of its {position}")
@@ -128,11 +128,36 @@ impl fmt::Display for DecodeError {
                 _,
             ) => kind.fmt(f),
         }?;
-        write!(f, " (stream offset {offset})")
+        write!(f, " (stream offset {offset})")?;
+        // The error does not record whether a version was set, so both limits are named.
+        let before = "max_connect_head_len before the handshake (set_version)";
+        match kind {
+            DecodeErrorKind::HeadTooLong { .. } => {
+                write!(f, "; the limit is max_head_len, or {before}")
+            }
+            DecodeErrorKind::BodyTooLong { .. } => {
+                write!(f, "; the limit is max_body_len, or {before}")
+            }
+            DecodeErrorKind::TooManyHeaders { .. } => f.write_str("; the limit is max_headers"),
+            DecodeErrorKind::TooManyEols { .. } => f.write_str("; the limit is max_idle_eols"),
+            _ => Ok(()),
+        }
     }
 }
 
 impl core::error::Error for DecodeError {}
+
+/// Wraps the error with the kind `UnexpectedEof` for a truncated frame, and `InvalidData` otherwise.
+#[cfg(feature = "std")]
+impl From<DecodeError> for std::io::Error {
+    fn from(error: DecodeError) -> Self {
+        let kind = match error.kind {
+            DecodeErrorKind::Truncated => std::io::ErrorKind::UnexpectedEof,
+            _ => std::io::ErrorKind::InvalidData,
+        };
+        Self::new(kind, error)
+    }
+}
 
 impl fmt::Display for DecodeErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -149,10 +174,10 @@ impl fmt::Display for DecodeErrorKind {
             Self::InvalidContentLength => f.write_str("invalid content-length"),
             Self::ConflictingContentLength => f.write_str("conflicting content-length"),
             Self::BodyTooLong { limit } => write!(f, "body exceeds {limit} bytes"),
-            Self::MissingNul => f.write_str("no NUL behind the body"),
+            Self::MissingNul => f.write_str("no NUL after the body"),
             Self::UnexpectedBody => f.write_str("body on a frame that must not have one"),
             Self::TooManyEols { limit } => {
-                write!(f, "more than {limit} line ends before the handshake")
+                write!(f, "more than {limit} line endings before the handshake")
             }
             Self::Truncated => f.write_str("stream ended inside a frame"),
         }
@@ -222,23 +247,31 @@ impl fmt::Display for EncodeError {
             Self::Unrepresentable { name, command, version } => {
                 write!(f, "header {name:?} of {command} cannot be written on STOMP {version}")
             }
-            Self::EmptyName => f.write_str("header without a name"),
+            Self::EmptyName => f.write_str("header name is empty"),
             Self::ContentLengthMismatch { body_len } => {
-                write!(f, "content-length is not the {body_len} bytes of the body")
+                write!(f, "content-length does not match the {body_len} bytes of the body")
             }
             Self::NulWithoutContentLength => {
-                f.write_str("body holds a NUL and needs a content-length")
+                f.write_str("body contains a NUL and needs a content-length")
             }
             Self::BufferTooSmall { needed, available } => {
                 write!(f, "frame of {needed} bytes does not fit into {available} free bytes")
             }
-            Self::UnexpectedBody { command } => write!(f, "body on {command}"),
+            Self::UnexpectedBody { command } => write!(f, "{command} frame must not have a body"),
             Self::HeadTooLong { limit } => write!(f, "head exceeds {limit} bytes"),
         }
     }
 }
 
 impl core::error::Error for EncodeError {}
+
+/// Wraps the error with the kind `InvalidInput`.
+#[cfg(feature = "std")]
+impl From<EncodeError> for std::io::Error {
+    fn from(error: EncodeError) -> Self {
+        Self::new(std::io::ErrorKind::InvalidInput, error)
+    }
+}
 
 /// The position of a byte in its frame. Lines and bytes are counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

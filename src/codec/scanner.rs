@@ -2,7 +2,6 @@
 
 mod body;
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::config::{DecoderConfig, Rules};
@@ -14,6 +13,9 @@ use crate::frame::{Command, FrameRef, HeaderEncoding, Headers, Span};
 use crate::version::Version;
 
 /// Decodes frames from a buffer that you own, without copying them.
+///
+/// [`advance`](Self::advance) borrows frames from a slice, and [`decode`](Self::decode) splits
+/// owned frames off a [`BytesMut`](bytes::BytesMut).
 ///
 /// Pass all unconsumed bytes to each call. After [`Step::NeedMore`], pass the same bytes with more
 /// appended: scanning resumes where it stopped.
@@ -41,22 +43,18 @@ use crate::version::Version;
 /// # Ok(())
 /// # }
 /// ```
-// Invariant: `head` describes the frame at the start of the buffer unless `phase` is
-// `Phase::BetweenFrames`. `failure` is `None` until `phase` is `Phase::DecodingFailed`.
+// Invariant: inside a frame, `head` describes the frame at the start of the buffer.
 #[derive(Debug)]
 pub struct Scanner {
     rules: Rules,
     /// The offset of the buffer in the stream, which is the number of bytes consumed so far.
     offset: u64,
     /// The number of consecutive line endings. Counted only until the version is known.
-    eols: u32,
-    /// Line ends between frames that a session has skipped, modulo 2^32: a plain addition, because
-    /// heart-beats are on the fastest path.
-    skipped_eols: u32,
+    eols: usize,
+    /// The number of line endings that a session has skipped between frames.
+    skipped_eols: u64,
     phase: Phase,
     head: Head,
-    /// The error, once the caller has read it. In a box to keep the scanner small.
-    failure: Option<Box<DecodeError>>,
 }
 
 /// The result of [`Scanner::advance`], which describes the start of the buffer.
@@ -85,6 +83,8 @@ pub enum Step<'a> {
 
 /// Which part of the stream comes next. Positions are relative to the start of the frame.
 #[derive(Clone, Copy, Debug)]
+// An explicit tag is cheaper to test than one stored in a niche of `DecodeError`.
+#[repr(u8)]
 enum Phase {
     BetweenFrames,
     Head,
@@ -102,7 +102,7 @@ enum Phase {
         searched: usize,
         max_nul: usize,
     },
-    DecodingFailed(FrameError),
+    Failed(DecodeError),
 }
 
 impl Scanner {
@@ -116,8 +116,21 @@ impl Scanner {
             skipped_eols: 0,
             phase: Phase::BetweenFrames,
             head: Head::new(),
-            failure: None,
         }
+    }
+
+    /// Creates a scanner for a stream whose STOMP version is already known.
+    #[must_use]
+    pub fn with_version(config: DecoderConfig, version: Version) -> Self {
+        let mut scanner = Self::new(config);
+        scanner.set_version(version);
+        scanner
+    }
+
+    /// Returns the STOMP version, or `None` if it has not been set yet.
+    #[must_use]
+    pub fn version(&self) -> Option<Version> {
+        self.rules.version
     }
 
     /// Sets the STOMP version for all following frames, including a partly received one.
@@ -143,7 +156,7 @@ impl Scanner {
         if self.skip_body(buffer) {
             return Ok(Step::NeedMore);
         }
-        Ok(match self.scan(buffer).map_err(|_| self.failure(buffer))? {
+        Ok(match self.scan(buffer).map_err(|_| self.failure())? {
             ScanResult::NeedMore => Step::NeedMore,
             ScanResult::Eol { consumed } => Step::Eol { consumed },
             ScanResult::Nul { consumed } => Step::Nul { consumed },
@@ -161,7 +174,7 @@ impl Scanner {
     /// had already failed.
     pub fn finish(&self, rest: &[u8]) -> Result<(), DecodeError> {
         match self.phase {
-            Phase::DecodingFailed(_) => Err(self.known_failure(rest)),
+            Phase::Failed(error) => Err(error),
             Phase::BetweenFrames if matches!(rest, [] | [b'\r']) => Ok(()),
             _ => Err(self.error(FrameError::new(Truncated, rest.len()), rest)),
         }
@@ -173,7 +186,7 @@ impl Scanner {
         match self.phase {
             Phase::Head => self.head.command,
             Phase::CountedBody { command, .. } | Phase::BodyToNul { command, .. } => Some(command),
-            Phase::BetweenFrames | Phase::DecodingFailed(_) => None,
+            Phase::BetweenFrames | Phase::Failed(_) => None,
         }
     }
 
@@ -186,7 +199,7 @@ impl Scanner {
     /// Returns `true` if decoding has failed.
     #[inline]
     pub(super) fn has_failed(&self) -> bool {
-        matches!(self.phase, Phase::DecodingFailed(_))
+        matches!(self.phase, Phase::Failed(_))
     }
 
     /// Counts a one-byte heart-beat as consumed. Does nothing and returns `false` until the version
@@ -207,7 +220,7 @@ impl Scanner {
         self.skipped_eols = self.skipped_eols.wrapping_add(1);
     }
 
-    pub(super) fn skipped_eols(&self) -> u32 {
+    pub(super) fn skipped_eols(&self) -> u64 {
         self.skipped_eols
     }
 
@@ -257,7 +270,7 @@ impl Scanner {
                 self.offset = self.at(*consumed);
             }
             Ok(ScanResult::Frame(layout)) => self.offset = self.at(layout.consumed()),
-            Err(error) => self.phase = Phase::DecodingFailed(*error),
+            Err(error) => self.fail(*error, buffer),
         }
         found
     }
@@ -284,7 +297,7 @@ impl Scanner {
             Phase::BodyToNul { command, head_len, searched, .. } if searched <= buffer.len() => {
                 return self.find_nul(buffer, command, head_len, searched);
             }
-            Phase::DecodingFailed(error) => return Err(error),
+            Phase::Failed(error) => return Err(FrameError::new(error.kind, 0)),
             // The caller has removed bytes that were already scanned, so start over.
             Phase::Head | Phase::CountedBody { .. } | Phase::BodyToNul { .. } => {
                 self.phase = Phase::BetweenFrames;
@@ -317,7 +330,7 @@ impl Scanner {
         };
         if self.rules.version.is_none() {
             let limit = self.rules.limits.max_idle_eols;
-            if self.eols as usize >= limit {
+            if self.eols >= limit {
                 return Err(FrameError::new(TooManyEols { limit }, 0));
             }
             self.eols += 1;
@@ -325,22 +338,21 @@ impl Scanner {
         Ok(Some(ScanResult::Eol { consumed }))
     }
 
-    /// Returns the error that ended decoding, and stores it. On the first call, `buffer` must still
-    /// hold the offending frame.
+    /// Ends decoding. Only the first error is kept.
     #[cold]
-    #[inline(never)]
-    pub(super) fn failure(&mut self, buffer: &[u8]) -> DecodeError {
-        let error = self.known_failure(buffer);
-        self.failure = Some(Box::new(error));
-        error
+    fn fail(&mut self, error: FrameError, buffer: &[u8]) {
+        if !self.has_failed() {
+            self.phase = Phase::Failed(self.error(error, buffer));
+        }
     }
 
-    fn known_failure(&self, buffer: &[u8]) -> DecodeError {
-        match (&self.failure, self.phase) {
-            (Some(error), _) => **error,
-            (None, Phase::DecodingFailed(error)) => self.error(error, buffer),
+    /// Returns the error that ended decoding.
+    #[cold]
+    pub(super) fn failure(&self) -> DecodeError {
+        match self.phase {
+            Phase::Failed(error) => error,
             // Unreachable, because this is only called after a failure.
-            (None, _) => self.error(FrameError::new(Truncated, buffer.len()), buffer),
+            _ => self.error(FrameError::new(Truncated, 0), &[]),
         }
     }
 

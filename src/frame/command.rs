@@ -1,6 +1,7 @@
 //! STOMP commands, connection roles and acknowledgement modes.
 
 use core::fmt;
+use core::str::FromStr;
 
 use crate::version::Version;
 
@@ -134,6 +135,30 @@ impl fmt::Display for Command {
         f.pad(self.as_str())
     }
 }
+
+/// Parses a command's name on the wire, such as `"SEND"`. Commands are case-sensitive.
+impl FromStr for Command {
+    type Err = ParseCommandError;
+
+    fn from_str(text: &str) -> Result<Self, ParseCommandError> {
+        Self::ALL.into_iter().find(|command| command.as_str() == text).ok_or(ParseCommandError)
+    }
+}
+
+/// The error returned when a string is not the name of a STOMP [`Command`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParseCommandError;
+
+impl fmt::Display for ParseCommandError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "not a STOMP command: expected an upper-case name such as SEND, without whitespace",
+        )
+    }
+}
+
+impl core::error::Error for ParseCommandError {}
 
 /// The acknowledgement mode of a subscription, sent in the `ack` header of SUBSCRIBE.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

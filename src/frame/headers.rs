@@ -7,7 +7,7 @@ use core::fmt;
 use smallvec::SmallVec;
 
 use super::name;
-use super::text::{EscapeRules, trim_leading_blanks};
+use super::text::{EscapeRules, trim_leading_whitespace};
 
 /// A borrowed view of a frame's headers, in wire order.
 ///
@@ -202,7 +202,7 @@ impl<'a> Header<'a> {
     #[must_use]
     pub fn raw_value(self) -> &'a [u8] {
         match self.encoding {
-            HeaderEncoding::Padded => trim_leading_blanks(self.value),
+            HeaderEncoding::Padded => trim_leading_whitespace(self.value),
             HeaderEncoding::Literal | HeaderEncoding::Escaped(_) => self.value,
         }
     }

@@ -12,7 +12,7 @@ pub mod name;
 mod shared_str;
 pub(crate) mod text;
 
-pub use command::{AckMode, Command, Role};
+pub use command::{AckMode, Command, ParseCommandError, Role};
 pub(crate) use frame::frame_access;
 pub use frame::{Frame, FrameBuilder, FrameRef};
 pub use headers::{Header, Headers};

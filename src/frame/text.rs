@@ -183,14 +183,14 @@ pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
 }
 
 /// Removes leading spaces and tabs.
-pub(crate) fn trim_leading_blanks(value: &[u8]) -> &[u8] {
+pub(crate) fn trim_leading_whitespace(value: &[u8]) -> &[u8] {
     let count = value.iter().take_while(|byte| is_whitespace(**byte)).count();
     value.get(count..).unwrap_or_default()
 }
 
 /// Removes leading and trailing spaces and tabs.
 pub(crate) fn trim_whitespace(value: &[u8]) -> &[u8] {
-    let value = trim_leading_blanks(value);
+    let value = trim_leading_whitespace(value);
     let count = value.iter().rev().take_while(|byte| is_whitespace(**byte)).count();
     value.get(..value.len().saturating_sub(count)).unwrap_or_default()
 }
@@ -341,8 +341,8 @@ mod tests {
 
     #[test]
     fn only_spaces_and_tabs_are_trimmed() {
-        assert_eq!(trim_leading_blanks(b" \t a "), b"a ");
-        assert_eq!(trim_leading_blanks(b"  "), b"");
+        assert_eq!(trim_leading_whitespace(b" \t a "), b"a ");
+        assert_eq!(trim_leading_whitespace(b"  "), b"");
         assert_eq!(trim_whitespace(b" \ta b\t "), b"a b");
         assert_eq!(trim_whitespace(b" \t "), b"");
         assert_eq!(trim_whitespace(b"\x0ba"), b"\x0ba");

@@ -167,7 +167,7 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
         line.strip_prefix(name::RECEIPT.as_bytes()).and_then(|line| line.strip_prefix(b":"))
     })?;
     let value = match version {
-        Some(Version::V1_0) => text::trim_leading_blanks(value),
+        Some(Version::V1_0) => text::trim_leading_whitespace(value),
         _ => value,
     };
     // ERROR repeats these bytes.

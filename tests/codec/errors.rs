@@ -68,7 +68,7 @@ fn body_too_long() {
             let line = format!("{command}\ncontent-length:");
             let at = line.len() as u64;
             let announced = setup.outcome(&behind(line + "41\n\n"));
-            let says = "body exceeds 40 bytes by header line 1 (content-length)";
+            let says = "body exceeds 40 bytes according to header line 1 (content-length)";
             assert_failed(&announced, too_long, at, says);
             let head = format!("{command}\n\n");
             let at = head.len() as u64 + 40;
@@ -77,6 +77,15 @@ fn body_too_long() {
             let fits = setup.outcome((head + &"x".repeat(40) + "\0").as_bytes());
             assert_eq!(fits, whole([frame(command, &[], &[b'x'; 40])]));
         }
+    }
+}
+
+#[test]
+fn count_limits_name_their_setting() {
+    let headers = format!("SEND\n{}", "a:b\n".repeat(129));
+    for (bytes, setting) in [(headers, "max_headers"), ("\n".repeat(65), "max_idle_eols")] {
+        let error = Setup::default().decode([bytes.as_bytes()]).finish.unwrap_err();
+        assert!(error.to_string().ends_with(&format!("; the limit is {setting}")), "{error}");
     }
 }
 
@@ -181,19 +190,19 @@ fn each_kind_has_its_own_text() {
         (InvalidContentLength, "invalid content-length"),
         (ConflictingContentLength, "conflicting content-length"),
         (BodyTooLong { limit: 40 }, "body exceeds 40 bytes"),
-        (MissingNul, "no NUL behind the body"),
+        (MissingNul, "no NUL after the body"),
         (UnexpectedBody, "body on a frame that must not have one"),
-        (TooManyEols { limit: 3 }, "more than 3 line ends before the handshake"),
+        (TooManyEols { limit: 3 }, "more than 3 line endings before the handshake"),
         (Truncated, "stream ended inside a frame"),
     ] {
         assert_eq!(kind.to_string(), says);
     }
     let mismatch = EncodeError::ContentLengthMismatch { body_len: 2 };
     for (error, says) in [
-        (EncodeError::EmptyName, "header without a name"),
-        (mismatch, "content-length is not the 2 bytes of the body"),
-        (EncodeError::NulWithoutContentLength, "body holds a NUL and needs a content-length"),
-        (EncodeError::UnexpectedBody { command: Command::Ack }, "body on ACK"),
+        (EncodeError::EmptyName, "header name is empty"),
+        (mismatch, "content-length does not match the 2 bytes of the body"),
+        (EncodeError::NulWithoutContentLength, "body contains a NUL and needs a content-length"),
+        (EncodeError::UnexpectedBody { command: Command::Ack }, "ACK frame must not have a body"),
         (EncodeError::HeadTooLong { limit: 9 }, "head exceeds 9 bytes"),
     ] {
         assert_eq!(error.to_string(), says);
@@ -212,7 +221,13 @@ fn behind(bytes: impl AsRef<[u8]>) -> Vec<u8> {
 fn assert_failed(outcome: &Outcome, kind: DecodeErrorKind, at: u64, says: &str) {
     let offset = BEFORE.len() as u64 + at;
     assert_eq!(*outcome, failed(before(), kind, offset));
-    assert_says(outcome, &format!("{says} (stream offset {offset})"));
+    let before = "max_connect_head_len before the handshake (set_version)";
+    let setting = match kind {
+        HeadTooLong { .. } => format!("; the limit is max_head_len, or {before}"),
+        BodyTooLong { .. } => format!("; the limit is max_body_len, or {before}"),
+        _ => String::new(),
+    };
+    assert_says(outcome, &format!("{says} (stream offset {offset}){setting}"));
 }
 
 fn assert_says(outcome: &Outcome, says: &str) {

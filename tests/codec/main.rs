@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod content_length;
+mod embedding;
 mod encoder;
 mod errors;
 mod escapes;

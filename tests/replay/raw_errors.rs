@@ -73,10 +73,10 @@ fn answer(probe: &str, version: &str) -> String {
             line("2 (content-length) is not a plain decimal number")
         }
         ("two_content-lengths", _) => {
-            line("3 (content-length) is not the same number as one before it")
+            line("3 (content-length) conflicts with an earlier content-length")
         }
         ("content-length_too_short", _) => {
-            malformed("no NUL behind the 2 bytes of body that content-length counts")
+            malformed("no NUL after the 2 bytes of body that content-length counts")
         }
         ("body_on_SUBSCRIBE", "11" | "12") => malformed("body on a frame that must not have one"),
         ("DISCONNECT_without_receipt", _) => String::new(),
@@ -117,7 +117,9 @@ fn client_refuses_to_send_detectably_invalid_frames() {
             ("SUBSCRIBE_no_destination", _) => "request without a destination",
             ("SUBSCRIBE_same_id_twice", _) => "subscription id is in use",
             // The blank behind the number is no padding.
-            ("content-length_with_spaces", "0") => "content-length is not the 3 bytes of the body",
+            ("content-length_with_spaces", "0") => {
+                "content-length does not match the 3 bytes of the body"
+            }
             ("server_command_MESSAGE", _) => "MESSAGE is not sent by this end",
             _ => "",
         };

@@ -24,7 +24,7 @@ fn decode() {
         let text = format!("unknown command at byte {} of its line", at + 1);
         assert_says(bytes.as_bytes(), at, "unknown command", &text);
     }
-    let conflict = "2 (content-length) is not the same number as one before it";
+    let conflict = "2 (content-length) conflicts with an earlier content-length";
     for (bytes, at, line) in [
         (&b"SEND\nfoo\n"[..], 8, "1 has no colon"),
         (b"SEND\na:b\n:x\n", 9, "2 has no name before its colon"),
@@ -39,7 +39,7 @@ fn decode() {
     ] {
         assert_says(bytes, at, "malformed frame", &format!("header line {line}"));
     }
-    let text = "no NUL behind the 1 bytes of body that content-length counts";
+    let text = "no NUL after the 1 bytes of body that content-length counts";
     assert_says(b"SEND\ncontent-length:1\n\nxy\0", 24, "malformed frame", text);
     let text = "body on a frame that must not have one";
     assert_says(b"BEGIN\ntransaction:t\n\nx\0", 21, "malformed frame", text);
@@ -57,22 +57,24 @@ fn decode_names_the_bound_that_was_exceeded() {
             "content-length:4\n\n",
             body,
             56,
-            "body exceeds 3 bytes by header line 1 (content-length)",
+            "body exceeds 3 bytes according to header line 1 (content-length)",
         ),
         ("\nabcd", body, 45, "body exceeds 3 bytes"),
     ] {
         let broker = ServerEnd::connected_with(config.clone(), V1_2);
         let said = explanation(broker, format!("SEND\n{lines}"), message);
-        assert_eq!(said, format!("{text} (stream offset {at})"));
+        let (problem, _) = said.split_once("; the limit is max_").unwrap();
+        assert_eq!(problem, format!("{text} (stream offset {at})"));
     }
     let flood = |start| format!("CONNECT\n{start}{}", "x".repeat(70_000));
     for (bytes, message, at, text) in [
-        ("\n".repeat(65), "malformed frame", 64, "more than 64 line ends before the handshake"),
+        ("\n".repeat(65), "malformed frame", 64, "more than 64 line endings before the handshake"),
         (flood("passcode:"), head, 16384, "head exceeds 16384 bytes in header line 1 (passcode)"),
         (flood("\n"), body, 16393, "body exceeds 16384 bytes"),
     ] {
         let said = explanation(ServerEnd::default(), bytes, message);
-        assert_eq!(said, format!("{text} (stream offset {at})"));
+        let (problem, _) = said.split_once("; the limit is max_").unwrap();
+        assert_eq!(problem, format!("{text} (stream offset {at})"));
     }
 }
 

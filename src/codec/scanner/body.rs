@@ -26,7 +26,7 @@ impl Scanner {
                 }
                 _ => false,
             },
-            Phase::BetweenFrames | Phase::Head | Phase::DecodingFailed(_) => false,
+            Phase::BetweenFrames | Phase::Head | Phase::Failed(_) => false,
         }
     }
 

@@ -56,7 +56,9 @@ fn main() -> Result<(), stomp_proto::RequestError> {
     wire.incoming.extend(b"destination:/a\nmessage-id:1\nsubscription:1\n\n");
     assert_eq!(sensor.turn(Millis(25_060), &mut wire), Some(Millis(30_060)));
     let end = sensor.end.as_ref().map(|reason| reason.to_string());
-    let why = "body exceeds 1024 bytes by header line 1 (content-length) (stream offset 93)";
+    let why = "body exceeds 1024 bytes according to header line 1 (content-length) \
+        (stream offset 93); the limit is max_body_len, \
+        or max_connect_head_len before the handshake (set_version)";
     assert_eq!(end, Some(format!("protocol error: {why}")));
     assert!(wire.is_closed);
     assert_eq!(sensor.turn(Millis(30_060), &mut wire), None);
