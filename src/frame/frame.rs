@@ -59,12 +59,14 @@ impl Frame {
     }
 
     /// Returns the frame's headers.
+    #[inline]
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
         Headers::new(&self.head, &self.spans, self.encoding)
     }
 
     /// Returns the unescaped value of the first header named `name`. Names are case-sensitive.
+    #[inline]
     #[must_use]
     pub fn header(&self, name: &str) -> Option<Cow<'_, str>> {
         self.headers().get(name)
@@ -191,6 +193,7 @@ impl<'a> FrameRef<'a> {
     }
 
     /// Returns the unescaped value of the first header named `name`. Names are case-sensitive.
+    #[inline]
     #[must_use]
     pub fn header(self, name: &str) -> Option<Cow<'a, str>> {
         self.headers.get(name)

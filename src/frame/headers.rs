@@ -7,6 +7,7 @@ use core::fmt;
 use smallvec::SmallVec;
 
 use super::name;
+use super::search::needs_no_escape;
 use super::text::{EscapeRules, trim_leading_whitespace};
 
 /// A borrowed view of a frame's headers, in wire order.
@@ -44,9 +45,22 @@ impl<'a> Headers<'a> {
     }
 
     /// Returns the unescaped value of the first header named `name`.
+    #[inline]
     #[must_use]
     pub fn get(self, name: &str) -> Option<Cow<'a, str>> {
-        self.iter().find(|header| header.is_named(name)).map(Header::value)
+        // Inlining the common case lets the compiler compare a constant name without a call.
+        if matches!(self.encoding, HeaderEncoding::Literal) {
+            return self.find(name).map(|header| Cow::Borrowed(as_str(header.value)));
+        }
+        self.get_encoded(name)
+    }
+
+    fn get_encoded(self, name: &str) -> Option<Cow<'a, str>> {
+        // Almost every name has only one spelling, and can be compared without unescaping.
+        if needs_no_escape(name.as_bytes()) {
+            return self.find(name).map(Header::value);
+        }
+        self.get_all(name).next()
     }
 
     /// Returns the first header named `name`, which must not need escaping.
@@ -58,7 +72,9 @@ impl<'a> Headers<'a> {
 
     /// Returns the unescaped values of all headers named `name`, in wire order.
     pub fn get_all(self, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
-        self.iter().filter(move |header| header.is_named(name)).map(Header::value)
+        self.iter()
+            .filter(move |header| *header.name_bytes() == *name.as_bytes())
+            .map(Header::value)
     }
 
     /// Returns an iterator over the headers, including repeated ones.
@@ -158,15 +174,17 @@ pub struct Header<'a> {
 
 impl<'a> Header<'a> {
     /// Returns the header's unescaped name.
+    #[inline]
     #[must_use]
     pub fn name(self) -> Cow<'a, str> {
-        text(self.name_bytes())
+        self.encoding.text(self.name)
     }
 
     /// Returns the header's unescaped value. In STOMP 1.0, leading spaces and tabs are removed.
+    #[inline]
     #[must_use]
     pub fn value(self) -> Cow<'a, str> {
-        text(self.value_bytes())
+        self.encoding.text(self.raw_value())
     }
 
     /// Returns the line without its line ending, if it is neither escaped nor padded.
@@ -213,16 +231,6 @@ impl<'a> Header<'a> {
         self.name
     }
 
-    #[inline]
-    fn is_named(self, name: &str) -> bool {
-        match self.encoding {
-            HeaderEncoding::Escaped(rules) if self.name.contains(&b'\\') => {
-                *rules.unescape(self.name) == *name.as_bytes()
-            }
-            _ => self.name == name.as_bytes(),
-        }
-    }
-
     /// Returns the value for `Debug` output, with `…` in place of a credential.
     fn redacted_value(self) -> Cow<'a, str> {
         if name::is_secret(&self.name()) { Cow::Borrowed("…") } else { self.value() }
@@ -257,6 +265,15 @@ pub(crate) enum HeaderEncoding {
 }
 
 impl HeaderEncoding {
+    /// Unescapes a name or a value.
+    #[inline]
+    fn text(self, raw: &[u8]) -> Cow<'_, str> {
+        match self {
+            Self::Literal | Self::Padded => Cow::Borrowed(as_str(raw)),
+            Self::Escaped(rules) => unescaped_text(rules, raw),
+        }
+    }
+
     fn escape_rules(self) -> EscapeRules {
         match self {
             Self::Literal | Self::Padded => EscapeRules::None,
@@ -265,13 +282,17 @@ impl HeaderEncoding {
     }
 }
 
-/// The text of bytes that are known to be UTF-8: the decoder has checked them, or they come from a
-/// `str`.
-fn text(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {
-    match bytes {
-        Cow::Borrowed(bytes) => Cow::Borrowed(core::str::from_utf8(bytes).unwrap_or_default()),
+fn unescaped_text(rules: EscapeRules, raw: &[u8]) -> Cow<'_, str> {
+    match rules.unescape(raw) {
+        Cow::Borrowed(bytes) => Cow::Borrowed(as_str(bytes)),
         Cow::Owned(bytes) => Cow::Owned(String::from_utf8(bytes).unwrap_or_default()),
     }
+}
+
+/// Names and values are always valid UTF-8, but skipping the check would need `unsafe`.
+#[inline]
+fn as_str(bytes: &[u8]) -> &str {
+    core::str::from_utf8(bytes).unwrap_or_default()
 }
 
 /// The maximum length of a head, regardless of the configured limits. It keeps every position in a

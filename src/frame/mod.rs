@@ -9,6 +9,7 @@ mod command;
 mod frame;
 mod headers;
 pub mod name;
+pub(crate) mod search;
 mod shared_str;
 pub(crate) mod text;
 

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use memchr::memchr;
 
 use super::command::Command;
+use super::search::{contains, len_before};
 use crate::version::Version;
 
 /// The set of escape sequences that a frame's headers may use.
@@ -89,29 +90,35 @@ impl EscapeRules {
     /// Unescapes `text`, allocating only if it contains a backslash. Undefined escapes are kept.
     #[inline]
     pub(crate) fn unescape(self, text: &[u8]) -> Cow<'_, [u8]> {
-        if self == Self::None || !text.contains(&b'\\') {
+        if self == Self::None || !contains(text, b'\\') {
             return Cow::Borrowed(text);
         }
         Cow::Owned(self.unescape_to_vec(text))
     }
 
     fn unescape_to_vec(self, text: &[u8]) -> Vec<u8> {
-        let mut plain = Vec::with_capacity(text.len());
-        let mut rest = text;
-        while let Some((before, [_, after @ ..])) =
-            memchr(b'\\', rest).and_then(|at| rest.split_at_checked(at))
-        {
-            plain.extend_from_slice(before);
-            let code = after.first().copied();
-            if let Some(byte) = code.and_then(|code| self.decode(code)) {
-                plain.push(byte);
-                rest = after.get(1..).unwrap_or_default();
-            } else {
-                plain.push(b'\\');
-                rest = after;
+        let mut plain = text.to_vec();
+        let (mut input, mut output) = (text, plain.as_mut_slice());
+        loop {
+            // The runs between escapes are too short for `memchr` and `memcpy` to pay off. Copy a
+            // whole word, and keep the part before its first backslash.
+            if let (Some(word), Some(target)) = (input.first_chunk(), output.first_chunk_mut()) {
+                *target = *word;
+                let run = len_before(*word, b'\\');
+                input = input.get(run..).unwrap_or_default();
+                output = output.get_mut(run..).unwrap_or_default();
             }
+            let ([byte, after @ ..], [target, ..]) = (input, &mut *output) else { break };
+            (*target, input) = (*byte, after);
+            if let (b'\\', [code, after @ ..]) = (byte, input) {
+                if let Some(decoded) = self.decode(*code) {
+                    (*target, input) = (decoded, after);
+                }
+            }
+            output = output.get_mut(1..).unwrap_or_default();
         }
-        plain.extend_from_slice(rest);
+        let len = text.len() - output.len();
+        plain.truncate(len);
         plain
     }
 }

@@ -102,3 +102,13 @@ fn an_error_before_login_is_read_literally_and_never_becomes_a_second_error() {
         assert_eq!(either(None, &bytes), whole([error]));
     }
 }
+
+#[test]
+fn lookup_compares_unescaped_names() {
+    let frame = Setup::of(V1_2).frame("SEND\na\\cb:1\na\\\\cb:2\na\tb:3\nab:\\c\nab:5\n\n\0");
+    for (name, value) in [("a:b", "1"), ("a\\cb", "2"), ("a\tb", "3"), ("ab", ":")] {
+        assert_eq!(frame.header(name).as_deref(), Some(value), "{name}");
+    }
+    assert_eq!(frame.header("a\\\\cb"), None);
+    assert_eq!(frame.headers().get_all("ab").collect::<Vec<_>>(), [":", "5"]);
+}

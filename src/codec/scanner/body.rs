@@ -3,8 +3,8 @@
 use super::{Body, Layout, Phase, ScanResult, Scanner};
 use crate::codec::error::DecodeErrorKind::{BodyTooLong, MissingNul, UnexpectedBody};
 use crate::codec::error::FrameError;
-use crate::codec::special_bytes::has_nul;
 use crate::frame::Command;
+use crate::frame::search::contains;
 use crate::version::Version;
 
 /// The longest read for which an inline search for NUL is used instead of `memchr`.
@@ -20,7 +20,9 @@ impl Scanner {
                 buffer.len().checked_sub(*head_len).is_some_and(|received| received <= *len)
             }
             Phase::BodyToNul { searched, max_nul, .. } => match buffer.get(*searched..) {
-                Some(new) if new.len() <= SHORT && buffer.len() <= *max_nul && !has_nul(new) => {
+                Some(new)
+                    if new.len() <= SHORT && buffer.len() <= *max_nul && !contains(new, 0) =>
+                {
                     *searched = buffer.len();
                     true
                 }
