@@ -31,6 +31,8 @@ mod send;
 mod subscription;
 mod transaction;
 
+#[cfg(feature = "codec")]
+pub mod codec;
 #[cfg(feature = "testing")]
 pub mod testing;
 
