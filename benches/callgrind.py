@@ -3,12 +3,12 @@
 
 Usage: benches/callgrind.py [--check | --update] [--simd] [JOB ...]
 
-Each job of benches/instructions.rs runs twice, with N and 2N frames; the difference over N is what
+Each job of benches/jobs runs twice, with N and 2N frames; the difference over N is what
 one frame costs, start-up left out. The counts do not depend on how busy the machine is, but on the
 compiler: benches/baseline.json names the one that its counts were made with.
 
 --check compares with the baseline. Heart-beats have no budget.
-It fails if another job costs 3 % more, and reports a job that costs 3 %
+It fails if another job costs 3 % more (under another compiler it only warns), and reports a job that costs 3 %
 less, so that the baseline can be lowered. It also fails if the table of docs/performance.md is not the
 baseline. --update writes the counts into the baseline and into that table. --simd counts the jobs that decode,
 built with the feature `simd`; they have their own baseline.
@@ -37,19 +37,19 @@ LARGE_FRAMES = 8
 def main():
     options = arguments()
     go_home()
-    known = jobs(options.simd)
+    binary = build("instructions", ["--features", "simd"] if options.simd else [])
+    known = jobs(binary, options.simd)
     unknown = set(options.jobs) - set(known)
     if unknown:
         sys.exit(f"no such job: {', '.join(sorted(unknown))}")
     baseline = json.loads(BASELINE.read_text()) if BASELINE.exists() else {}
-    binary = build("instructions", ["--features", "simd"] if options.simd else [])
     counts = {}
     for job in known:
         if not options.jobs or job in options.jobs:
             counts[job] = count(binary, job)
             print(f"{job:42} {counts[job]:12,.1f}", flush=True)
     if options.update:
-        update(baseline, counts, options.simd)
+        update(baseline, counts, known, options.simd)
     if options.check:
         check(baseline, counts, options.simd, whole=not options.jobs)
 
@@ -83,10 +83,9 @@ def build(bench, options=()):
     return paths[-1]
 
 
-def jobs(simd):
+def jobs(binary, simd):
     """All jobs, or those that decode."""
-    with open("benches/instructions.rs", encoding="utf-8") as source:
-        found = re.findall(r'^    \("([a-z0-9/-]+)", ', source.read(), re.MULTILINE)
+    found = subprocess.run([binary], check=True, stdout=subprocess.PIPE, text=True).stdout.split()
     return [job for job in found if not simd or job.startswith(("decode/", "client/small/"))]
 
 
@@ -120,15 +119,15 @@ def compiler():
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
-def update(baseline, counts, simd):
+def update(baseline, counts, known, simd):
     if baseline.get("rustc") != compiler():
         baseline = {"rustc": compiler()}
     kept = baseline.get(section(simd), {})
     kept.update((job, round(counted, 1)) for job, counted in counts.items())
-    missing = [job for job in jobs(simd) if job not in kept]
+    missing = [job for job in known if job not in kept]
     if missing:
         sys.exit(f"another compiler: count all jobs at once, {', '.join(missing)} too")
-    baseline[section(simd)] = {job: kept[job] for job in jobs(simd)}
+    baseline[section(simd)] = {job: kept[job] for job in known}
     BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
     PAGE.write_text(page(baseline))
     print(f"{BASELINE} and the table of {PAGE} are written")
@@ -148,14 +147,15 @@ def page(baseline):
 
 def check(baseline, counts, simd, whole):
     known = baseline.get(section(simd), {})
-    if baseline.get("rustc") != compiler():
+    same_compiler = baseline.get("rustc") == compiler()
+    if not same_compiler:
         print(f"note: the baseline was made with {baseline.get('rustc')}, this is {compiler()}")
     faults = [f"{job} is not in the baseline" for job in counts if job not in known]
     if whole:
         faults += [f"{job} is in the baseline and no job" for job in known if job not in counts]
     if PAGE.read_text() != page(baseline):
         faults.append(f"the table of {PAGE} is not {BASELINE}: --update writes it")
-    better = []
+    better, worse = [], []
     for job, counted in counts.items():
         if job not in known or job in NO_BUDGET:
             continue
@@ -163,13 +163,17 @@ def check(baseline, counts, simd, whole):
         report = f"{job}: {counted:,.1f}, was {known[job]:,.1f} ({change / known[job]:+.1%})"
         if abs(change) <= TOLERANCE * known[job]:
             continue
-        (faults if change > 0 else better).append(report)
+        (worse if change > 0 else better).append(report)
+    if same_compiler:
+        faults += worse
+    elif worse:
+        print("warning: worse than the baseline of another compiler:", *worse, sep="\n  ")
     if better:
         print("better; benches/callgrind.py --update lowers the baseline:", *better, sep="\n  ")
     if faults:
         print("worse than the baseline, or not comparable to it:", *faults, sep="\n  ")
         sys.exit(1)
-    print(f"{len(counts)} jobs cost what the baseline says")
+    print(f"{len(counts) - len(worse)} of {len(counts)} jobs are within their budget")
 
 
 if __name__ == "__main__":

@@ -28,13 +28,13 @@ use std::time::Instant;
 
 use bytes::Buf;
 use counting::{counted, held};
-use sessions::{Broker, deliver, relay, subscribed, subscribed_in};
+use sessions::{Broker, deliver, relay, settle_batch, subscribed, subscribed_in};
 use stomp_proto::codec::{Decoder, DecoderConfig, Item};
 use stomp_proto::frame::AckMode;
-use stomp_proto::server::{Delivery, Event};
+use stomp_proto::server::Event;
 use stomp_proto::{Io, Version};
 
-/// Does as many as that, and says how many units of cost that had.
+/// Runs the given number of operations, and returns the units of work that they covered.
 type Round = Box<dyn FnMut(usize) -> usize>;
 
 /// Sets a job up for a size.
@@ -57,8 +57,11 @@ const JOBS: [(&str, SetUp); 10] = [
 const STREAM: usize = 3328;
 
 fn main() {
-    let arguments = std::env::args().skip(1).filter(|argument| !argument.starts_with("--"));
-    let arguments: Vec<_> = arguments.collect();
+    let arguments: Vec<_> = std::env::args().skip(1).collect();
+    // `cargo bench` passes `--bench`, and other arguments that are meant for criterion.
+    if arguments.iter().any(|argument| argument.starts_with('-')) {
+        return;
+    }
     let name = arguments.first();
     let number = |at: usize, default: usize| match arguments.get(at) {
         Some(number) => number.parse().expect("a number"),
@@ -96,7 +99,7 @@ fn reading(stream: &[u8], read: usize) -> Round {
             let mut frames = 0;
             for bytes in stream.chunks(read) {
                 decoder.push(bytes);
-                while let Some(item) = decoder.next_item().expect("sound bytes") {
+                while let Some(item) = decoder.next_item().expect("valid input") {
                     frames += usize::from(matches!(black_box(&item), Item::Frame(_)));
                 }
             }
@@ -106,9 +109,9 @@ fn reading(stream: &[u8], read: usize) -> Round {
     })
 }
 
-/// An ACK of one of many open deliveries, all over the place, and another delivery for it. Units: ACKs.
+/// Acknowledges messages in scattered order, and delivers a new one for each. Units: ACKs.
 fn acknowledging(version: Version, open: usize) -> Round {
-    /// No divisor of a number of deliveries that is asked for.
+    /// A prime, so that stepping by it visits every slot.
     const STRIDE: usize = 611_953;
     let (mut server, subscription) = subscribed_in(version, AckMode::ClientIndividual);
     deliver(&mut server, subscription, open as u64);
@@ -143,18 +146,7 @@ fn settling(open: usize) -> Round {
     let (mut server, subscription) = subscribed(AckMode::Client);
     Box::new(move |count| {
         for _ in 0..count {
-            deliver(&mut server, subscription, open as u64 - 1);
-            let last = Delivery::builder("/q").body("hello").build();
-            server.deliver(subscription, &last, 0).expect("room for a delivery");
-            let len = server.outbox().remaining();
-            let bytes = server.outbox().copy_to_bytes(len);
-            let message = core::str::from_utf8(&bytes).expect("a text");
-            let ack = message.lines().find_map(|line| line.strip_prefix("ack:")).expect("an id");
-            server.receive(format!("ACK\nid:{ack}\n\n\0").as_bytes());
-            match server.poll_event(Duration::ZERO) {
-                Some(Event::Ack { deliveries, .. }) => assert_eq!(deliveries.len(), open),
-                other => panic!("no ACK of {ack}: {other:?}"),
-            }
+            settle_batch(&mut server, subscription, open);
         }
         assert_eq!(server.unacknowledged(), 0);
         count * open
@@ -166,7 +158,7 @@ fn settling(open: usize) -> Round {
 fn idling(connections: usize) -> Round {
     let mut sessions: Vec<Broker> =
         (0..connections).map(|_| subscribed(AckMode::Client).0).collect();
-    // All beat at the same interval: who is put off comes after all others, and no heap is needed.
+    // All sessions have the same interval, so a FIFO queue stays sorted by deadline.
     let mut queue: VecDeque<_> = (0..connections).map(|id| (id, Duration::ZERO)).collect();
     let mut turns = move |count| {
         let mut beats = 0;
@@ -191,7 +183,7 @@ fn idling(connections: usize) -> Round {
         assert_eq!(beats, count, "a beat each");
         count
     };
-    // What it took to connect is given back by now.
+    // Lets the sessions free the buffers of the handshake.
     turns(3 * connections);
     Box::new(turns)
 }
@@ -212,7 +204,7 @@ fn relaying(body: usize) -> Round {
     })
 }
 
-/// The yardstick of it: the same bytes copied in and out. Units: frames.
+/// The reference for `relaying`: the same bytes copied in and out. Units: frames.
 fn copying(body: usize) -> Round {
     let send = send(body);
     let (mut inbox, mut out) = (Vec::new(), Vec::new());

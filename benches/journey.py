@@ -4,7 +4,7 @@
 Usage: benches/journey.py [--functions] [JOB ...]
        benches/journey.py --cost [JOB ...]
 
-A JOB is one of benches/instructions.rs. Without one: a MESSAGE that becomes an event of a client, a SEND
+A JOB is one of benches/jobs. Without one: a MESSAGE that becomes an event of a client, a SEND
 that a server relays, and an ACK with the delivery that takes its place.
 
 Callgrind runs a job with N and with 2N frames. What runs at least once more for each further frame is on
@@ -44,9 +44,9 @@ def main():
     parser.add_argument("jobs", nargs="*", metavar="JOB", default=JOURNEYS)
     options = parser.parse_args()
     callgrind.go_home()
-    if unknown := set(options.jobs) - set(callgrind.jobs(simd=False)):
-        parser.error(f"no such job: {', '.join(sorted(unknown))}")
     binary = callgrind.build("instructions", [] if options.cost else UNOPTIMISED)
+    if unknown := set(options.jobs) - set(callgrind.jobs(binary, simd=False)):
+        parser.error(f"no such job: {', '.join(sorted(unknown))}")
     for job in options.jobs:
         frames = callgrind.frames(job)
         more = profile(binary, job, 2 * frames)

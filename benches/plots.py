@@ -4,12 +4,29 @@ from matplotlib.figure import Figure
 
 # The jobs of a panel, what one unit of their cost is, and what their size is.
 GROWTH = [
-    (("read/",), "decode one byte", "bytes in a read"),
-    (("relay", "copy"), "SEND in, MESSAGE out", "bytes of the body"),
-    (("ack/",), "an ACK in any order,\nand a delivery", "unacknowledged deliveries"),
-    (("settle",), "a delivery, and its part\nof a cumulative ACK", "deliveries in the ACK"),
-    (("idle",), "a heart-beat out, and one in", "idle sessions"),
+    (("read/",), "Decoding, per byte", "bytes per read"),
+    (("relay", "copy"), "Relaying one message", "body size in bytes"),
+    (("ack/",), "One ACK and one new delivery", "unacknowledged messages"),
+    (("settle",), "Delivery and cumulative ACK,\nper message", "messages per ACK"),
+    (("idle",), "Sending and receiving\none heart-beat", "idle sessions"),
 ]
+LEGENDS = {
+    "read/small": "322-byte frames",
+    "read/large-counted": "1 MiB, content-length",
+    "read/large-to-nul": "1 MiB, no content-length",
+    "relay": "SEND in, MESSAGE out",
+    "copy": "copying only",
+    "ack/1.2": "STOMP 1.2",
+    "ack/1.1": "STOMP 1.1",
+    "ack/1.0": "STOMP 1.0",
+}
+TITLES = {
+    "headers/small/whole": "Decode a MESSAGE and read every header",
+    "headers/escaped/whole": "Decode a MESSAGE with escapes and read every header",
+    "decode/small/whole": "Decode a MESSAGE without reading headers",
+    "decode/large-to-nul/16": "Decode 1 MiB from 16-byte reads",
+    "encode/send": "Encode a SEND",
+}
 UNITS = ["instructions", "nanoseconds"]
 
 
@@ -23,12 +40,13 @@ def growth(results, file):
             for job, rows in results.items():
                 if job.startswith(prefixes):
                     sizes, costs = zip(*((row["size"], row[unit]) for row in rows))
-                    axes.plot(sizes, costs, "o-", markersize=3, label=job)
+                    axes.plot(sizes, costs, "o-", markersize=3, label=LEGENDS.get(job))
             axes.set(xscale="log", ylabel=unit, ylim=(0, 1.1 * axes.get_ylim()[1]))
             axes.grid(alpha=0.3)
         column[0].set_title(title)
-        column[0].legend()
-        column[1].set_xlabel(size)
+        if column[0].get_legend_handles_labels()[0]:
+            column[0].legend()
+        column[1].set_xlabel(f"{size} (log scale)")
     figure.savefig(file, dpi=80)
 
 
@@ -40,7 +58,7 @@ def peers(results, file):
         if "reason" not in result:
             jobs.setdefault(job, {})[contestant] = result
     heights = [len(contestants) for contestants in jobs.values()]
-    figure = Figure(figsize=(12, sum(heights) / 5 + len(jobs) / 2), layout="constrained")
+    figure = Figure(figsize=(12, sum(heights) / 5 + len(jobs)), layout="constrained")
     rows = figure.subplots(len(jobs), 3, sharey="row", height_ratios=heights, squeeze=False)
     for row, (job, contestants) in zip(rows, jobs.items()):
         names = sorted(contestants, key=lambda name: -contestants[name]["nanoseconds"])
@@ -50,6 +68,7 @@ def peers(results, file):
             bars = axes.barh(names, [value or 0 for value in values], color=colours)
             labels = ["not counted" if value is None else f"{value:,.0f}" for value in values]
             axes.bar_label(bars, labels, padding=3)
-            axes.set(xticks=[], xlim=(0, 1.3 * max(1, axes.get_xlim()[1])))
-            axes.set_title(f"{job}: {unit}", fontsize="medium")
+            axes.set(xlabel=f"{unit} per frame", xlim=(0, 1.3 * max(1, axes.get_xlim()[1])))
+            axes.locator_params(axis="x", nbins=5)
+        row[1].set_title(f"{TITLES.get(job, job)} (lower is better)")
     figure.savefig(file, dpi=80)

@@ -2,8 +2,13 @@
 
 use core::hint::black_box;
 
-use stomp_proto::codec::{Buffer, ContentLength, EncodeError, FrameWriter};
+use stomp_proto::codec::{
+    Buffer, ContentLength, Decoder, DecoderConfig, EncodeError, FrameWriter, Item,
+};
 use stomp_proto::{Command, Frame, Version};
+
+/// The number of consecutive small frames in a stream.
+pub(crate) const BATCH: usize = 64;
 
 /// A MESSAGE as RabbitMQ writes it: 322 bytes, 8 headers, a body of 64 bytes.
 pub(crate) const SMALL: &[u8] = b"MESSAGE\n\
@@ -17,6 +22,14 @@ pub(crate) const SMALL: &[u8] = b"MESSAGE\n\
     content-length:64\n\
     \n\
     {\"order\":4711,\"customer\":\"c-0815\",\"total\":29.9,\"currency\":\"EUR\"}\0";
+
+/// The headers of [`SMALL`] that a server session does not write itself.
+pub(crate) const SMALL_HEADERS: [(&str, &str); 4] = [
+    ("destination", "/queue/orders.eu-west-1.created"),
+    ("redelivered", "false"),
+    ("content-type", "application/json;charset=utf-8"),
+    ("persistent", "true"),
+];
 
 /// A MESSAGE in which every value is escaped.
 pub(crate) const ESCAPED: &[u8] = b"MESSAGE\n\
@@ -37,6 +50,17 @@ pub(crate) const SEND: &[u8] = b"SEND\n\
     receipt:r-4711\n\
     \n\
     {\"order\":4711,\"customer\":\"c-0815\",\"total\":29.9,\"currency\":\"EUR\"}\0";
+
+/// Decodes one of the frames above.
+pub(crate) fn decoded(bytes: &[u8]) -> Frame {
+    let mut decoder = Decoder::with_version(DecoderConfig::default(), Version::V1_2);
+    decoder.push(bytes);
+    let frame = match decoder.next_item() {
+        Ok(Some(Item::Frame(frame))) => Some(frame),
+        _ => None,
+    };
+    frame.expect("a complete frame")
+}
 
 const LARGE_LEN: usize = 1 << 20;
 

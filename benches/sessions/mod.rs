@@ -1,5 +1,6 @@
-//! Sessions at work, for the benches that measure them.
+//! Session set-up and steps that the benches share.
 
+use core::hint::black_box;
 use core::time::Duration;
 
 use bytes::Buf;
@@ -8,6 +9,8 @@ use stomp_proto::codec::Limits;
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::{ConnectResponse, Delivery, Event, Server, ServerConfig, SubscriptionId};
 use stomp_proto::{Client, ClientConfig, HeartBeat, Session, Version, client};
+
+use crate::corpus;
 
 pub(crate) type Broker = Server<Duration, u64>;
 
@@ -18,7 +21,7 @@ pub(crate) fn subscribed(mode: AckMode) -> (Broker, SubscriptionId) {
     subscribed_in(Version::V1_2, mode)
 }
 
-/// The same in some version.
+/// Like [`subscribed`], for the given version.
 pub(crate) fn subscribed_in(version: Version, mode: AckMode) -> (Broker, SubscriptionId) {
     let mut limits = Limits::SERVER;
     limits.max_unacknowledged = 1 << 20;
@@ -45,15 +48,15 @@ pub(crate) fn subscribed_in(version: Version, mode: AckMode) -> (Broker, Subscri
 pub(crate) fn subscriber() -> Client<Duration> {
     let mut client = connected(BEATS);
     let request = SubscribeRequest::new("/queue/orders").id("sub-0").ack_mode(AckMode::Client);
-    client.subscribe(&request).expect("a sound request");
+    client.subscribe(&request).expect("a valid request");
     drain(&mut client);
     client
 }
 
-/// A connected client session that can beat and wants beats like that, whose output was written.
+/// A connected client session with these heart-beat intervals, whose output was written.
 pub(crate) fn connected(beats: HeartBeat) -> Client<Duration> {
     let config = ClientConfig::new("broker").heart_beat(beats);
-    let mut client = Client::new(config, Duration::ZERO).expect("a sound configuration");
+    let mut client = Client::new(config, Duration::ZERO).expect("a valid configuration");
     client.receive(b"CONNECTED\nversion:1.2\nheart-beat:10000,10000\n\n\0");
     let connected = client.poll_event(Duration::ZERO);
     assert!(matches!(connected, Some(client::Event::Connected(_))), "{connected:?}");
@@ -61,16 +64,44 @@ pub(crate) fn connected(beats: HeartBeat) -> Client<Duration> {
     client
 }
 
-/// Makes as many deliveries as that.
+/// Builds the message of [`corpus::SMALL`] from parts that the compiler cannot see.
+fn message() -> Delivery {
+    let [(_, destination), others @ ..] = black_box(&corpus::SMALL_HEADERS);
+    let mut builder = Delivery::builder(destination).body(black_box(corpus::BODY));
+    for (name, value) in others {
+        builder = builder.header(name, value);
+    }
+    builder.build()
+}
+
+/// Builds one message, and delivers it `count` times.
 pub(crate) fn deliver(server: &mut Broker, subscription: SubscriptionId, count: u64) {
-    let delivery = Delivery::builder("/q").body("hello").build();
+    let delivery = message();
     for value in 0..count {
-        server.deliver(subscription, &delivery, value).expect("room for a delivery");
+        server.deliver(subscription, &delivery, value).expect("within the limits");
         drain(server);
     }
 }
 
-/// Takes in a SEND and hands it on as a MESSAGE, written into `out`.
+/// Delivers `count` messages, and acknowledges them with one cumulative ACK.
+pub(crate) fn settle_batch(server: &mut Broker, subscription: SubscriptionId, count: usize) {
+    let delivery = message();
+    for _ in 0..count {
+        drain(server);
+        server.deliver(subscription, &delivery, 0).expect("within the limits");
+    }
+    let len = server.outbox().remaining();
+    let last = server.outbox().copy_to_bytes(len);
+    let last = core::str::from_utf8(&last).expect("a text message");
+    let id = last.lines().find_map(|line| line.strip_prefix("ack:")).expect("an ack header");
+    server.receive(format!("ACK\nid:{id}\n\n\0").as_bytes());
+    match server.poll_event(Duration::ZERO) {
+        Some(Event::Ack { deliveries, .. }) => assert_eq!(deliveries.len(), count),
+        other => panic!("expected the ACK of {id}: {other:?}"),
+    }
+}
+
+/// Receives a SEND, delivers it as a MESSAGE, and copies that into `out`.
 pub(crate) fn relay(
     from: &mut Broker,
     to: &mut Broker,
@@ -82,7 +113,7 @@ pub(crate) fn relay(
     while let Some(event) = from.poll_event(Duration::ZERO) {
         let Event::Send { frame, responder } = event else { panic!("no SEND") };
         let delivery = Delivery::relay(&frame).build();
-        to.deliver(subscription, &delivery, 0).expect("room for a delivery");
+        to.deliver(subscription, &delivery, 0).expect("within the limits");
         from.confirm(responder);
     }
     out.clear();
