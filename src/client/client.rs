@@ -1,4 +1,4 @@
-//! The client: its parts, how a session is opened and reopened, and what the driver calls.
+//! The `Client` type: construction, reconnection, getters and the `Session` implementation.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -24,24 +24,27 @@ use crate::session::{
 };
 use crate::version::Version;
 
-/// The client's end of one session at a time.
+/// A sans-IO STOMP client. See the [module documentation](super) for an example.
 ///
-/// Before CONNECTED and after [`Client::disconnect`], every request is refused with
-/// [`RequestError::NotConnected`]; after the session has ended, with [`RequestError::Ended`]. A request
-/// that is refused has changed nothing and queued nothing.
+/// Requests fail with [`RequestError::NotConnected`] before CONNECTED and after
+/// [`Client::disconnect`], and with [`RequestError::Ended`] once the session has ended. A failed
+/// request changes nothing and queues nothing.
 ///
-/// Tokens, transactions, receipts and subscriptions belong to the client that made them, and the first
-/// three also to one session of it: another client, or the same one after it has
-/// [reconnected](Client::reconnect), refuses them with [`UsageError::Stale`]. Drop them with the
-/// client: a client that is created later may not recognise them as foreign.
+/// `I` is the driver's [clock type](Instant). With the `std` feature it defaults to
+/// `std::time::Instant`.
 ///
-/// `I` is the clock of the driver. With the feature `std` it is `std::time::Instant` unless you name another.
+/// # Stale tokens
+///
+/// Ack tokens, transactions and receipt ids are valid only in the session that issued them.
+/// Subscription handles also survive [`reconnect`](Client::reconnect). Anywhere else they fail with
+/// [`UsageError::Stale`], even after their client was dropped. That variant describes the limits of
+/// the check on small targets.
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(crate) connection: Connection<I>,
     pub(super) state: State,
     pub(super) offer: Offer,
     pub(super) tolerances: Tolerances,
-    /// Reserves the address that tells this client from all others.
+    /// Keeps `session` unique on targets where the identity is a heap address.
     _identity: Identity,
     pub(super) session: SessionId,
     pub(super) receipts: Receipts,
@@ -50,23 +53,23 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) renewals: Renewals,
     pub(super) harmless_errors: HarmlessErrors<I>,
     pub(super) notices: Notices,
-    /// The number of the last transaction that was begun. It goes on from session to session.
+    /// The most recent transaction number. Not reset on reconnect.
     pub(super) last_transaction: u64,
 }
 
 impl<I: Instant> Client<I> {
-    /// A client at the start of a connection, with CONNECT in its outbox.
+    /// Creates a client and queues its CONNECT frame.
     ///
-    /// The answer is [`Event::Connected`], or [`Event::Closed`] when
-    /// [`connect_timeout`](crate::codec::Limits::connect_timeout) has passed, or before.
+    /// The first event is [`Event::Connected`], or [`Event::Closed`] if the handshake fails or
+    /// exceeds [`connect_timeout`](crate::codec::Limits::connect_timeout).
     ///
     /// # Errors
     ///
-    /// * [`UsageError::NoVersion`]: no version is offered, or not the one of the subprotocol.
+    /// * [`UsageError::NoVersion`]: the configured versions are empty or exclude the subprotocol's.
     /// * [`UsageError::MissingHost`]: 1.1 or 1.2 is offered without a host.
-    /// * [`UsageError::OwnedHeader`]: the configuration has a header that CONNECT
+    /// * [`UsageError::OwnedHeader`]: the configuration adds a header that CONNECT
     ///   [owns](super::SendRequest#headers-that-a-request-owns).
-    /// * [`UsageError::Encode`]: CONNECT cannot carry a value.
+    /// * [`UsageError::Encode`]: a header cannot be represented in CONNECT.
     #[expect(clippy::needless_pass_by_value, reason = "credentials are dropped after their use")]
     pub fn new(config: ClientConfig, now: I) -> Result<Self, UsageError> {
         let (connection, offer) = Self::open(&config, now)?;
@@ -89,24 +92,24 @@ impl<I: Instant> Client<I> {
         })
     }
 
-    /// Ends this session at once and opens the next one on another connection: the outbox is emptied,
-    /// and CONNECT is queued. Allowed in every state; usually called after [`Event::Closed`].
+    /// Starts a new session for a new connection, and returns the old session's
+    /// [unconfirmed](Client::unconfirmed) requests, which you may need to send again.
     ///
-    /// The result is what [`Client::unconfirmed`] says of the session that has ended: the requests that
-    /// the application may have to send again.
+    /// This clears the outbox and queues CONNECT. It works in any state, but usually follows
+    /// [`Event::Closed`].
     ///
-    /// Live subscriptions continue with the same handles and ids. When CONNECTED comes, their SUBSCRIBE
-    /// frames are queued again before [`Event::Connected`] is returned. They ask for receipts that only the
-    /// session sees. If the broker refuses one, [`Notice::RenewalRefused`] names it. To drop a subscription,
-    /// call [`Client::unsubscribe`] before CONNECTED comes.
+    /// Active subscriptions keep their handles and ids. The client resubscribes when CONNECTED
+    /// arrives, before it returns [`Event::Connected`], and handles the receipts itself. A refusal
+    /// is reported as [`Notice::RenewalRefused`]. To avoid resubscribing, call
+    /// [`Client::unsubscribe`] before CONNECTED arrives.
     ///
-    /// Receipt numbers go on, so none is used twice. Tokens, transactions and receipts of the session
-    /// that has ended are [`UsageError::Stale`].
+    /// The old session's ack tokens, transactions and receipt ids become
+    /// [stale](UsageError::Stale). Receipt numbers are never reused.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::new`], and [`RequestError::Full`] if there are more subscriptions than
-    /// the configuration allows. After an error the session that was there goes on.
+    /// Fails like [`Client::new`], or with [`RequestError::Full`] if the client has more
+    /// subscriptions than `config` allows. The current session is then unaffected.
     #[expect(clippy::needless_pass_by_value, reason = "as in `new`")]
     pub fn reconnect(
         &mut self,
@@ -128,7 +131,7 @@ impl<I: Instant> Client<I> {
         Ok(unconfirmed)
     }
 
-    /// A connection with CONNECT in its outbox, and what CONNECT offers.
+    /// Validates `config` and creates a connection with CONNECT queued.
     fn open(config: &ClientConfig, now: I) -> Result<(Connection<I>, Offer), UsageError> {
         let offer = Offer::of(config)?;
         let decoder = DecoderConfig {
@@ -140,34 +143,34 @@ impl<I: Instant> Client<I> {
         Ok((connection, offer))
     }
 
-    /// The next piece of news that is no [`Event`], oldest first. Ask after [`Client::poll_event`], which makes
-    /// them. Allowed in every state.
+    /// Returns the oldest pending [`Notice`], if any. Notices are produced by
+    /// [`Client::poll_event`].
     ///
-    /// A program need not call this. At most 64 notices wait, also across [`Client::reconnect`]. Then the
-    /// oldest is dropped, first of those that need no action.
+    /// Calling this is optional. The client keeps up to 64 notices, also across
+    /// [`Client::reconnect`]. Beyond that it drops the oldest, starting with those that need no
+    /// action.
     pub fn poll_notice(&mut self) -> Option<Notice> {
         self.notices.pop()
     }
 
-    /// Makes a receipt, for one request to ask for. Allowed in every state.
+    /// Generates a receipt id to attach to one request. Works in any state.
     ///
-    /// When the broker has sent the RECEIPT, [`Event::Receipt`] has the same id. Receipts come in any
-    /// order, and some come late: `RabbitMQ` confirms a persistent message when it is stored (STOMP
-    /// 1.2, "RECEIPT").
+    /// The broker's reply arrives as [`Event::Receipt`] with the same id. Receipts can arrive late
+    /// and out of order: RabbitMQ confirms a persistent message only once it is stored.
     pub fn next_receipt(&mut self) -> ReceiptId {
         self.receipts.issue()
     }
 
-    /// The requests whose receipts have not come, in the order of their receipts. Allowed in every
-    /// state; final after [`Event::Closed`].
+    /// Returns the requests that are still waiting for a receipt, ordered by receipt id.
     ///
-    /// A request that an ERROR has named is not among them.
+    /// The list is final after [`Event::Closed`]. It excludes a request that an ERROR identified by
+    /// `receipt-id`.
     pub fn unconfirmed(&self) -> impl Iterator<Item = Unconfirmed> {
         self.receipts.unconfirmed(self.connection.outbox.written())
     }
 
-    /// Whether the outbox has room for a request. If a request was refused because it has none, try
-    /// again after some of the outbox was written.
+    /// Returns `true` if the outbox is within [`max_outbox_len`](crate::Limits::max_outbox_len) and
+    /// so accepts requests. Writing to the transport frees capacity.
     #[must_use]
     pub fn has_room(&self) -> bool {
         !self.connection.is_full()
@@ -183,24 +186,24 @@ impl<I: Instant> Client<I> {
         self.state.disconnect().is_some_and(|it| it.reply == Some(Reply::Receipt))
     }
 
-    /// The version of the session; `None` before CONNECTED.
+    /// Returns the negotiated STOMP version, or `None` before CONNECTED.
     #[must_use]
     pub fn version(&self) -> Option<Version> {
         self.state.version()
     }
 
-    /// The heart-beats of the session; none before CONNECTED.
+    /// Returns the negotiated heart-beat intervals. Both are disabled before CONNECTED.
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeatIntervals {
         self.connection.heart_beat_intervals()
     }
 
-    /// The first bytes, at most 128, of what could not be read as STOMP, for a person to look at.
+    /// Returns up to 128 bytes of the input that was not recognised as STOMP, for diagnostics.
     ///
-    /// It is empty unless the session has ended with
-    /// [`ProtocolError::Foreign`](crate::ProtocolError::Foreign) or with an
-    /// [unknown command](crate::codec::DecodeErrorKind::UnknownCommand). The bytes can contain a
-    /// credential, so no error and no `Debug` shows them, except the status line of an HTTP response.
+    /// The slice is empty unless the session ended with
+    /// [`ProtocolError::Foreign`](crate::ProtocolError::Foreign) or an [unknown
+    /// command](crate::codec::DecodeErrorKind::UnknownCommand). It may contain credentials, so
+    /// errors and `Debug` output omit it, apart from an HTTP status line.
     #[must_use]
     pub fn rejected_bytes(&self) -> &[u8] {
         self.connection.rejected_bytes()

@@ -1,4 +1,4 @@
-//! The configuration of a client, and what it accepts from a broker although the texts forbid it.
+//! The client's configuration.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use crate::session::keep_alive::LONGEST_TIMEOUT;
 use crate::session::{HeartBeat, HeartBeatTiming, Tolerance};
 use crate::version::{Version, VersionSet};
 
-/// The configuration of a [`Client`](super::Client): a builder.
+/// A builder for the settings of a [`Client`](super::Client). Its `Debug` output hides credentials.
 ///
 /// ```
 /// use core::time::Duration;
@@ -44,36 +44,35 @@ pub struct ClientConfig {
 /// The command that opens a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConnectCommand {
-    /// CONNECT, which every broker knows.
+    /// CONNECT, which every broker supports.
     #[default]
     Connect,
-    /// STOMP, which a broker cannot take for HTTP. Brokers of 1.0 do not know it, and some brokers of
-    /// 1.1 do not either (STOMP 1.2, "CONNECT or STOMP Frame").
+    /// STOMP, which cannot be confused with HTTP's CONNECT. STOMP 1.0 brokers do not support it,
+    /// nor do some 1.1 brokers.
     Stomp,
 }
 
-/// What happens if the broker chooses a version that CONNECT did not offer.
+/// Controls what a client does if the broker selects a version that was not offered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VersionMismatch {
-    /// The session ends.
+    /// End the session with a protocol error.
     #[default]
     Fatal,
-    /// The session goes on in the version of CONNECTED, if this crate supports that version. Some
-    /// brokers answer 1.1 to every client, and some ignore the WebSocket subprotocol.
+    /// Continue with the broker's version, if this crate supports it. Some brokers reply 1.1 to
+    /// every client, and some ignore the WebSocket subprotocol.
     Allowed,
 }
 
 impl ClientConfig {
-    /// A configuration with a virtual host: the name of the broker's machine, or what the manual of the
-    /// broker says (`/` for RabbitMQ).
+    /// Creates a configuration that offers all versions, with no login and no heart-beats.
     ///
-    /// It offers all versions, without login and without heart-beats.
+    /// `host` is the virtual host. It is usually the broker's host name; RabbitMQ's default is `/`.
     pub fn new(host: impl Into<String>) -> Self {
         Self { host: Some(host.into()), ..Self::without_host() }
     }
 
-    /// A configuration without a virtual host. It can offer only 1.0: set [`versions`](Self::versions)
-    /// to that.
+    /// Creates a configuration without a virtual host. Only STOMP 1.0 allows that, so restrict
+    /// [`versions`](Self::versions) to 1.0.
     pub fn without_host() -> Self {
         Self {
             host: None,
@@ -97,83 +96,87 @@ impl ClientConfig {
         }
     }
 
-    /// The user.
+    /// Sets the user name. Default: none.
     pub fn login(mut self, login: impl Into<String>) -> Self {
         self.login = Some(login.into());
         self
     }
 
-    /// The password of the user.
+    /// Sets the password. Default: none.
     pub fn passcode(mut self, passcode: impl Into<String>) -> Self {
         self.passcode = Some(passcode.into());
         self
     }
 
-    /// Adds a header to CONNECT after the others, such as `client-id`; not one that CONNECT
+    /// Appends a header, such as `client-id`, to CONNECT. It must not be one that CONNECT
     /// [owns](super::SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.headers.push((name.into(), value.into()));
         self
     }
 
-    /// The versions to offer. Default: all.
+    /// Sets the STOMP versions to offer. Default: all.
     pub fn versions(mut self, versions: impl Into<VersionSet>) -> Self {
         self.versions = versions.into();
         self
     }
 
-    /// The version of the WebSocket subprotocol, if the handshake has chosen one: only this version is
-    /// offered, and another one in CONNECTED is a [`VersionMismatch`].
+    /// Sets the version that the WebSocket handshake selected as its subprotocol. Default: `None`.
+    ///
+    /// The client then offers only this version, and treats any other as a [`VersionMismatch`].
     pub fn subprotocol(mut self, version: impl Into<Option<Version>>) -> Self {
         self.subprotocol = version.into();
         self
     }
 
-    /// What happens if the broker chooses a version that was not offered. Default:
+    /// Sets how to react if the broker selects a version that was not offered. Default:
     /// [`VersionMismatch::Fatal`].
     pub fn version_mismatch(mut self, version_mismatch: VersionMismatch) -> Self {
         self.version_mismatch = version_mismatch;
         self
     }
 
-    /// The command that opens the session. Default: [`ConnectCommand::Connect`].
+    /// Sets the command that opens the session. Default: [`ConnectCommand::Connect`].
     pub fn connect_command(mut self, command: ConnectCommand) -> Self {
         self.connect_command = command;
         self
     }
 
-    /// Escapes the values in CONNECT, as in other frames of 1.2. Default: they are not escaped (STOMP
-    /// 1.2, "Value Encoding").
+    /// Applies STOMP 1.2 escapes to the header values of CONNECT. By default they are sent
+    /// literally, as the specification requires.
     ///
-    /// RabbitMQ and ActiveMQ unescape CONNECT although the text exempts it. A passcode with a backslash
-    /// works there only with this method.
+    /// RabbitMQ and ActiveMQ unescape CONNECT anyway, so they need this for a passcode that
+    /// contains a backslash.
     pub fn escape_connect(mut self) -> Self {
         self.escape_connect = true;
         self
     }
 
-    /// The heart-beats to offer, such as [`HeartBeat::every`]. Default: [`HeartBeat::NONE`].
+    /// Sets the heart-beat intervals to offer, such as [`HeartBeat::every`]. Default:
+    /// [`HeartBeat::NONE`].
     ///
-    /// 1.0 has no heart-beats, but they are used there too if the broker's CONNECTED has them.
+    /// STOMP 1.0 does not define heart-beats, but the client uses them if the broker agrees.
     pub fn heart_beat(mut self, heart_beat: HeartBeat) -> Self {
         self.heart_beat = heart_beat;
         self
     }
 
-    /// How early heart-beats are sent, and how late those of the broker may come.
+    /// Sets how early heart-beats are sent and how late the broker's may arrive. Default:
+    /// [`HeartBeatTiming::default`].
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
         self.heart_beat_timing = timing;
         self
     }
 
-    /// What happens to malformed header lines. Default: [`MalformedHeader::Keep`], because brokers
-    /// relay the headers of other clients.
+    /// Sets how malformed header lines are handled. Default: [`MalformedHeader::Keep`], because
+    /// brokers relay headers from other clients unchecked.
     pub fn malformed_header(mut self, malformed_header: MalformedHeader) -> Self {
         self.malformed_header = malformed_header;
         self
     }
 
-    /// What is accepted although the texts forbid it to the broker. Default: [`Leniency::LENIENT`].
+    /// Sets which violations of the specification to accept from the broker. Default:
+    /// [`Leniency::LENIENT`].
     pub fn leniency(mut self, leniency: Leniency) -> Self {
         self.tolerances.leniency = leniency;
         self
@@ -190,15 +193,21 @@ impl ClientConfig {
         self
     }
 
-    /// The time for each receipt, from the first poll after its request was queued; at most 49 days. When
-    /// it has passed, the application gets [`Event::ReceiptOverdue`](super::Event::ReceiptOverdue), and the
-    /// session goes on. Default: no limit.
+    /// Sets how long to wait for each receipt before reporting
+    /// [`Event::ReceiptOverdue`](super::Event::ReceiptOverdue). Default: no timeout.
+    ///
+    /// The time starts at the first poll after the request is queued, and is capped at 49 days. A
+    /// timeout does not end the session.
+    ///
+    /// The receipt may already be in the socket when the time is up. A busy driver therefore gets
+    /// 100 ms and at least one more read, and the frames read by then are returned first. Later
+    /// input does not delay the event.
     pub fn receipt_timeout(mut self, timeout: Duration) -> Self {
         self.receipt_timeout = Some(timeout.min(LONGEST_TIMEOUT));
         self
     }
 
-    /// The limits of memory and the timeouts. Default: [`Limits::CLIENT`].
+    /// Sets the memory limits and timeouts. Default: [`Limits::CLIENT`].
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
@@ -231,21 +240,20 @@ impl fmt::Debug for ClientConfig {
     }
 }
 
-/// What a client accepts although the texts forbid it to the broker. The counterpart at the server is
-/// [`Dialect`](crate::server::Dialect).
+/// Selects which violations of the specification a client accepts from the broker. The server's
+/// counterpart is [`Dialect`](crate::server::Dialect).
 ///
-/// [`Message::deviations`](super::Message::deviations) and
-/// [`Connected::deviations`](super::Connected::deviations) list what was accepted, for the application
-/// to log or count. What is refused ends the session with a
+/// Accepted violations are listed by [`Message::deviations`](super::Message::deviations) and
+/// [`Connected::deviations`](super::Connected::deviations). Any other ends the session with a
 /// [`ProtocolError`](crate::ProtocolError) that names the header.
 ///
-/// A MESSAGE without a required header is accepted only if its subscription is known and if its ACK
-/// does not need the header. The subscription is known if the message names one of this session, or if
-/// it names none and exactly one live subscription has its destination.
+/// A MESSAGE that lacks a required header is accepted only if its ACK does not need that header and
+/// its subscription can be identified: by the `subscription` header or, without one, as the only
+/// active subscription to its destination.
 ///
-/// [`VersionMismatch`](super::VersionMismatch) and
-/// [`MalformedHeader`](crate::codec::MalformedHeader) are set separately, in the
-/// [`ClientConfig`](super::ClientConfig).
+/// Related settings are [`version_mismatch`](super::ClientConfig::version_mismatch),
+/// [`malformed_header`](super::ClientConfig::malformed_header) and
+/// [`accept_missing_ack`](super::ClientConfig::accept_missing_ack).
 ///
 /// ```
 /// use stomp_proto::client::{Leniency, Tolerance};
@@ -254,20 +262,22 @@ impl fmt::Debug for ClientConfig {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leniency {
-    /// A MESSAGE without `destination`, with `subscription`.
+    /// Whether to accept a MESSAGE that has `subscription` but no `destination`.
     pub missing_destination: Tolerance,
-    /// A MESSAGE without `message-id`. Not in the modes `client` and `client-individual` on 1.0 and
-    /// 1.1, where the ACK needs it.
+    /// Whether to accept a MESSAGE without `message-id`. On 1.0 and 1.1 this applies only to `auto`
+    /// mode, because ACK needs the header.
     pub missing_message_id: Tolerance,
-    /// A MESSAGE without `subscription` on 1.1 and 1.2, if exactly one live subscription has its
-    /// destination. Not in the modes `client` and `client-individual` on 1.1, where the ACK needs it.
+    /// Whether to accept a 1.1 or 1.2 MESSAGE without `subscription` if exactly one active
+    /// subscription has its destination. On 1.1 this applies only to `auto` mode, because ACK needs
+    /// the header.
     pub missing_subscription: Tolerance,
-    /// An invalid `heart-beat` in CONNECTED: then there are no heart-beats.
+    /// Whether to accept an invalid `heart-beat` header in CONNECTED, and disable heart-beats.
     pub invalid_heart_beat: Tolerance,
 }
 
 impl Leniency {
-    /// Everything is accepted. The default, because the user of a client cannot repair the broker.
+    /// Accepts all of these violations. This is the default, because a client's user can rarely fix
+    /// the broker.
     pub const LENIENT: Self = Self {
         missing_destination: Tolerance::Accept,
         missing_message_id: Tolerance::Accept,
@@ -275,7 +285,7 @@ impl Leniency {
         invalid_heart_beat: Tolerance::Accept,
     };
 
-    /// Nothing is accepted that the texts forbid.
+    /// Rejects all of these violations.
     pub const STRICT: Self = Self {
         missing_destination: Tolerance::Refuse,
         missing_message_id: Tolerance::Refuse,
@@ -310,17 +320,17 @@ impl Default for Leniency {
     }
 }
 
-/// Something that a broker must not do and that a [`Leniency`] has accepted.
+/// A violation of the specification that the client accepted from the broker. See [`Leniency`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Deviation {
-    /// A MESSAGE without `destination`.
+    /// A MESSAGE has no `destination` header.
     MissingDestination,
-    /// A MESSAGE without `message-id`.
+    /// A MESSAGE has no `message-id` header.
     MissingMessageId,
-    /// A MESSAGE without `subscription` on 1.1 or 1.2.
+    /// A STOMP 1.1 or 1.2 MESSAGE has no `subscription` header.
     MissingSubscription,
-    /// An invalid `heart-beat` in CONNECTED.
+    /// CONNECTED has an invalid `heart-beat` header.
     InvalidHeartBeat,
     /// A STOMP 1.2 MESSAGE that needs an acknowledgement has no `ack` header. See
     /// [`ClientConfig::accept_missing_ack`].
@@ -339,7 +349,7 @@ impl fmt::Display for Deviation {
     }
 }
 
-/// The deviations of one frame, in the order of [`Deviation`].
+/// A bit set of the deviations in one frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Deviations(u8);
 

@@ -1,4 +1,4 @@
-//! What a client tells the application, and what it checks in a MESSAGE before that.
+//! The client's events, and the validation of MESSAGE frames.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -14,34 +14,37 @@ use crate::frame::{Command, Frame, Header, Headers, SharedStr, frame_access, nam
 use crate::session::{CloseReason, HeartBeatIntervals, ProtocolError, ReceiptId};
 use crate::version::Version;
 
-/// What a client tells the application.
+/// An event returned by [`Client::poll_event`](super::Client::poll_event).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The broker has accepted the session. From now on requests are accepted.
+    /// The broker accepted the session, and you can start making requests.
     Connected(Connected),
-    /// A message of a subscription.
+    /// The broker delivered a message.
     Message(Message),
     /// The broker has processed the request that asked for this receipt.
     Receipt(ReceiptId),
-    /// The receipt has not come within
-    /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout), as `poll_io` has found. The
-    /// session goes on: the receipt stays [unconfirmed](super::Client::unconfirmed), and it can still come.
+    /// A receipt did not arrive within
+    /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout).
+    ///
+    /// The session continues. The request stays [unconfirmed](super::Client::unconfirmed), and its
+    /// receipt may still arrive.
     ReceiptOverdue(ReceiptId),
-    /// A RECEIPT with this `receipt-id`, for which no request waits: none asked for it, or it came
-    /// before, or the request is not completely written, so that the broker cannot have received it.
+    /// The broker sent a RECEIPT whose `receipt-id` matches no pending request.
     ///
-    /// This is also the answer to a frame of [`Client::send_frame`](super::Client::send_frame) whose
-    /// `receipt` is not the text of a [`ReceiptId`].
+    /// This is the normal reply to [`untracked_receipt`](super::SendRequest::untracked_receipt),
+    /// and to [`send_frame`](super::Client::send_frame) with a `receipt` that is not a
+    /// [`ReceiptId`]. Otherwise the receipt was not requested, is a duplicate, or arrived before
+    /// its request was completely written.
     UnknownReceipt(SharedStr),
-    /// The session has ended. No event follows, and every request is refused.
+    /// The session has ended. This is the last event, and further requests fail.
     ///
-    /// Frames of which no byte was taken from the outbox are discarded, so that
-    /// [`Client::unconfirmed`](super::Client::unconfirmed) is final. A frame that is partly written
-    /// stays in the outbox.
+    /// Frames that are entirely unwritten are discarded, which makes
+    /// [`Client::unconfirmed`](super::Client::unconfirmed) final. A partly written frame stays in
+    /// the outbox.
     Closed(CloseReason),
 }
 
-/// CONNECTED: the broker has accepted the session.
+/// The broker's CONNECTED frame, with the result of the negotiation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Connected {
     pub(super) frame: Frame,
@@ -54,39 +57,39 @@ pub struct Connected {
 frame_access!(Connected);
 
 impl Connected {
-    /// The version of the session.
+    /// Returns the negotiated STOMP version.
     #[must_use]
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// The heart-beats of the session.
+    /// Returns the negotiated heart-beat intervals.
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeatIntervals {
         self.heart_beat
     }
 
-    /// The broker's name of the session.
+    /// Returns the `session` header: the broker's id for this session.
     #[must_use]
     pub fn session(&self) -> Option<Cow<'_, str>> {
         self.frame.header(name::SESSION)
     }
 
-    /// The broker's software: its name, then perhaps `/` and a version, then perhaps blanks and
-    /// comments.
+    /// Returns the `server` header, which has the form `name[/version] [comments]`.
     #[must_use]
     pub fn server(&self) -> Option<Cow<'_, str>> {
         self.frame.header(name::SERVER)
     }
 
-    /// The subscriptions that ended with the previous session, because the version of this session
-    /// cannot carry a header of their SUBSCRIBE.
+    /// Returns the subscriptions that were dropped on reconnect because the newly negotiated
+    /// version cannot represent one of their headers.
     #[must_use]
     pub fn not_renewed(&self) -> &[SubscriptionHandle] {
         &self.not_renewed
     }
 
-    /// What the broker must not do, but the [`Leniency`](super::Leniency) of the client accepts.
+    /// Returns the violations of the specification that were accepted in this frame. See
+    /// [`Leniency`](super::Leniency).
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.deviations.iter()
     }
@@ -98,10 +101,10 @@ impl fmt::Debug for Connected {
     }
 }
 
-/// MESSAGE: a message of a subscription.
+/// A MESSAGE frame received from the broker.
 ///
-/// It shares the read buffer with other frames, and keeps that buffer in memory. To keep a message for
-/// long, keep a [`Frame::to_compact`] of it.
+/// It shares the read buffer and keeps all of it allocated. To store a message for long, copy it
+/// with [`Frame::to_compact`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct Message {
     frame: Frame,
@@ -117,32 +120,34 @@ impl Message {
         Self { frame, meta, session }
     }
 
-    /// The `destination`, as the broker writes it; empty if it is missing
-    /// ([`Deviation::MissingDestination`]).
+    /// Returns the `destination` header, or an empty string if it is
+    /// [missing](Deviation::MissingDestination).
     #[must_use]
     pub fn destination(&self) -> Cow<'_, str> {
         self.value(self.meta.positions.destination)
     }
 
-    /// The `message-id`; empty if it is missing ([`Deviation::MissingMessageId`]).
+    /// Returns the `message-id` header, or an empty string if it is
+    /// [missing](Deviation::MissingMessageId).
     #[must_use]
     pub fn message_id(&self) -> Cow<'_, str> {
         self.value(self.meta.positions.message_id)
     }
 
-    /// The subscription; `None` if it has ended, or if the session never made one with that id. Brokers
-    /// send replies to temporary queues without a SUBSCRIBE.
+    /// Returns the active subscription that this message belongs to.
     ///
-    /// For a message that does not name a live subscription, the session searches all of them. That takes time
-    /// in proportion to their number, which [`max_subscriptions`](crate::Limits::max_subscriptions) bounds.
+    /// Returns `None` if the subscription has ended or never existed. Brokers deliver replies on
+    /// temporary queues without a SUBSCRIBE, for example. Receiving such a message costs a linear
+    /// search, bounded by [`max_subscriptions`](crate::Limits::max_subscriptions).
     #[must_use]
     pub fn subscription(&self) -> Option<SubscriptionHandle> {
         self.meta.subscription
     }
 
-    /// What acknowledges it; `None` if the client does not acknowledge it.
+    /// Returns the token for [`ack`](super::Client::ack) and [`nack`](super::Client::nack), or
+    /// `None` if the message takes no acknowledgement, as in `auto` mode.
     ///
-    /// A message of a subscription that has ended has a token too.
+    /// A message that arrives after UNSUBSCRIBE still has its token.
     #[must_use]
     pub fn token(&self) -> Option<AckToken> {
         let raw = |position: u32| self.frame.shared_raw_value(position as usize);
@@ -158,12 +163,13 @@ impl Message {
         Some(AckToken::new(self.session, headers))
     }
 
-    /// What the broker must not do, but the [`Leniency`](super::Leniency) of the client accepts.
+    /// Returns the violations of the specification that were accepted in this frame. See
+    /// [`Leniency`](super::Leniency).
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.meta.deviations.iter()
     }
 
-    /// The body; empty if there is none.
+    /// Returns the message body, which may be empty.
     #[must_use]
     pub fn body(&self) -> &Bytes {
         self.frame.body()
@@ -180,20 +186,20 @@ impl fmt::Debug for Message {
     }
 }
 
-/// What the session knows of a MESSAGE.
+/// The result of validating a MESSAGE.
 ///
-/// Invariant: the headers that an ACK of `ack_version` needs are there.
+/// Invariant: the frame has every header that an ACK in `ack_version` needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessageMeta {
     positions: Positions,
     pub(super) subscription: Option<SubscriptionHandle>,
-    /// The version whose form the ACK has; `None` if the client does not acknowledge the message.
+    /// Selects the headers of the ACK. `None` if the message takes no acknowledgement.
     ack_version: Option<Version>,
     deviations: Deviations,
 }
 
 impl MessageMeta {
-    /// Checks that a MESSAGE has the headers that it must have, and finds its subscription.
+    /// Checks a MESSAGE for its required headers and finds its subscription.
     #[inline]
     pub(super) fn of(
         headers: Headers<'_>,
@@ -235,7 +241,7 @@ impl MessageMeta {
         Ok(Self { positions, subscription: receiver.subscription, ack_version, deviations })
     }
 
-    /// The same for a MESSAGE without a header that its version requires.
+    /// The slow path of [`Self::of`], for a MESSAGE that lacks a required header.
     #[cold]
     fn of_incomplete(
         positions: Positions,
@@ -295,8 +301,8 @@ impl MessageMeta {
     }
 }
 
-/// Whether a subscription is to a pattern that can match a destination. Each broker has wildcards of its own, so
-/// only what stands before the first one is compared.
+/// Returns whether a wildcard subscription could match `destination`. Wildcards differ between
+/// brokers, so only the text before the first one is compared.
 fn may_match(pattern: &str, destination: &[u8]) -> bool {
     let start = pattern.split_once(['*', '#', '>']).map(|(start, _)| start.trim_end_matches('.'));
     start.is_some_and(|start| destination.starts_with(start.as_bytes()))
@@ -306,7 +312,7 @@ fn missing(name: &'static str) -> ProtocolError {
     ProtocolError::MissingHeader { command: Command::Message, name }
 }
 
-/// The positions of headers in a MESSAGE, each the first of its name, or [`MISSING`].
+/// The index of each header's first occurrence in a MESSAGE, or [`MISSING`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Positions {
     destination: u32,
@@ -323,7 +329,7 @@ impl Positions {
         Self { destination, message_id, subscription, ack }
     }
 
-    /// A header that the ACK needs and that is missing.
+    /// Returns the name of a missing header that the ACK would need.
     fn missing_for_ack(self, version: Version) -> Option<&'static str> {
         let needed = match version {
             Version::V1_0 => &[(self.message_id, name::MESSAGE_ID)][..],

@@ -1,4 +1,4 @@
-//! CONNECT: what it offers, how it is written, and which version of a CONNECTED answers it.
+//! Writes CONNECT and checks the version in CONNECTED.
 
 use alloc::borrow::Cow;
 use alloc::string::ToString;
@@ -13,7 +13,7 @@ use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
 use crate::session::{HeartBeat, ProtocolError, UsageError};
 use crate::version::{Version, VersionSet};
 
-/// What CONNECT offers.
+/// The parts of CONNECT that are needed to check the broker's reply.
 ///
 /// Invariant: `highest` is the highest version in `versions`.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Offer {
 }
 
 impl Offer {
-    /// The offer of a configuration, unless it makes no valid CONNECT.
+    /// Fails if `config` would produce an invalid CONNECT.
     pub(super) fn of(config: &ClientConfig) -> Result<Self, UsageError> {
         let versions = match config.subprotocol {
             Some(version) => config.versions.intersection(version.into()),
@@ -83,10 +83,10 @@ impl Offer {
         Ok(())
     }
 
-    /// How an ERROR in the place of CONNECTED is read: as in the highest version that was offered.
+    /// Returns the encoding of an ERROR that answers CONNECT: that of the highest offered version.
     ///
-    /// No text says which escapes are defined there. Undefined ones are kept as they are, because the
-    /// application needs this ERROR and not a decoding error about it.
+    /// The specification leaves this open. Undefined escapes are kept, because the ERROR is more
+    /// useful to the application than a decoding error.
     pub(super) fn refusal_encoding(&self) -> HeaderEncoding {
         match self.highest {
             Version::V1_0 => HeaderEncoding::Padded,
@@ -96,9 +96,9 @@ impl Offer {
         }
     }
 
-    /// The version of a CONNECTED, if it is accepted.
+    /// Returns the version that CONNECTED selects, if the configuration allows it.
     pub(super) fn version_of(&self, connected: &Frame) -> Result<Version, ProtocolError> {
-        // STOMP 1.2, "Protocol Negotiation": brokers of 1.0 do not send the header.
+        // STOMP 1.2, "Protocol Negotiation": 1.0 brokers omit the header.
         let text = connected.header(name::VERSION).unwrap_or(Version::V1_0.as_str().into());
         let not_offered = || ProtocolError::VersionNotOffered(SharedStr::new(&text));
         let version = parse_version(&text).ok_or_else(not_offered)?;
@@ -115,7 +115,7 @@ impl Offer {
     }
 }
 
-/// The version with that name. On 1.0 alone blanks are allowed before it.
+/// Parses a `version` header. Only 1.0 allows leading whitespace.
 fn parse_version(text: &str) -> Option<Version> {
     let is_padded = || text.trim_start_matches([' ', '\t']) == Version::V1_0.as_str();
     Version::parse(text).or_else(|| is_padded().then_some(Version::V1_0))

@@ -1,4 +1,4 @@
-//! What each frame from the broker does to the session, and which event it makes.
+//! Turns the broker's frames into state changes and events.
 
 use alloc::boxed::Box;
 
@@ -13,7 +13,6 @@ use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError, ReceiptId};
 use crate::version::Version;
 
 impl<I: Instant> Client<I> {
-    /// The next event, if there is one.
     pub(super) fn next_event(&mut self, now: I) -> Option<Event> {
         self.connection.begin_poll(now);
         if self.connection.is_closed() {
@@ -50,12 +49,13 @@ impl<I: Instant> Client<I> {
         };
         self.connection.close(end);
         self.receipt_deadlines = None;
-        // `unconfirmed` says that these frames were not written, so they must not be written later.
+        // `unconfirmed` reports these frames as not written, so they must never be sent.
         self.connection.outbox.discard_unwritten();
         self.connection.take_close_reason().map(Event::Closed)
     }
 
-    /// Ends a poll that has found no frame. The result is the next receipt that has not come in time.
+    /// Finishes a poll that found no frame: frees idle memory and returns an overdue receipt, if
+    /// any.
     #[inline]
     fn next_overdue(&mut self) -> Option<ReceiptId> {
         let is_idle = self.connection.release_idle_memory();
@@ -70,7 +70,7 @@ impl<I: Instant> Client<I> {
         deadlines.pop_overdue()
     }
 
-    /// The event of a frame other than MESSAGE, if it makes one. The error says how the frame ends the session.
+    /// Handles any frame other than MESSAGE. An error ends the session.
     #[inline(never)]
     fn handle_frame(&mut self, layout: Layout, now: I) -> Result<Option<Event>, CloseReason> {
         let frame = self.connection.take_frame(layout);
@@ -85,7 +85,7 @@ impl<I: Instant> Client<I> {
             }
             (Command::Connected, None) => {
                 let event = self.handle_connected(frame).map_err(CloseReason::Protocol)?;
-                // The heart-beats start now, and not with the next call.
+                // Start the heart-beat timers now instead of at the next poll.
                 self.connection.advance(now);
                 Ok(Some(event))
             }
@@ -114,7 +114,7 @@ impl<I: Instant> Client<I> {
             }
             Some(None) => return Err(ProtocolError::invalid_header(&frame, name::HEART_BEAT)),
         };
-        // The bytes behind CONNECTED in the inbox are decoded in this version.
+        // Frames that are already buffered after CONNECTED must be decoded in this version.
         self.connection.connected(version, self.offer.heart_beat, theirs);
         let heart_beat = self.connection.heart_beat_intervals();
         self.state = State::Connected(version);
@@ -140,7 +140,7 @@ impl<I: Instant> Client<I> {
             self.receipts.answered(renewal.start);
             return Ok(None);
         }
-        // The broker cannot answer a frame before it was written to its end.
+        // The broker cannot confirm a frame that is not completely written.
         let written = self.connection.outbox.written();
         if let State::Disconnecting(_, disconnect) = &mut self.state {
             if disconnect.frame.end <= written
@@ -151,12 +151,12 @@ impl<I: Instant> Client<I> {
                 return Err(CloseReason::Disconnected);
             }
         }
-        // It can answer a frame of `send_frame`, which was queued behind all renewals.
+        // This may confirm an untracked request, and those follow all resubscriptions.
         self.receipts.answered(self.renewals.end());
         Ok(Some(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))))
     }
 
-    /// Ends the wait of the request that the `receipt-id` of a RECEIPT or an ERROR names.
+    /// Removes the pending request that a RECEIPT or ERROR identifies.
     fn take_pending(&mut self, receipt_id: &[u8]) -> Option<(ReceiptId, Command)> {
         let (receipt, request) =
             self.receipts.confirm(receipt_id, self.connection.outbox.written())?;
@@ -169,13 +169,13 @@ impl<I: Instant> Client<I> {
         Some((receipt, request.command))
     }
 
-    /// The reason for which the session ends when no frame can follow.
+    /// Refines the close reason once no more frames can arrive.
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
         let last_words = self.harmless_errors.take_last_words(&self.connection);
         match (reason, last_words) {
             (CloseReason::Eof | CloseReason::Lost, Some(error)) => {
-                // It is about an UNSUBSCRIBE, which was queued behind all renewals.
+                // The ERROR concerns an UNSUBSCRIBE, which follows all resubscriptions.
                 self.receipts.answered(self.renewals.end());
                 self.end_by_error(error)
             }
@@ -190,7 +190,7 @@ impl<I: Instant> Client<I> {
         }
     }
 
-    /// Finds the request or the renewal that an ERROR is about.
+    /// Attributes a fatal ERROR to a request or a resubscription.
     #[cold]
     fn end_by_error(&mut self, mut frame: Frame) -> CloseReason {
         if self.state.is_connecting() {

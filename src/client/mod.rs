@@ -1,7 +1,8 @@
-//! The client's end of a session.
+//! The client side of a STOMP session.
 //!
-//! The application hands requests to a [`Client`], which writes them to its outbox or refuses them.
-//! What the broker sends becomes [`Event`]s. [`Session`](crate::Session) has the methods that drive it.
+//! A [`Client`] encodes your requests into its outbox, and decodes the broker's frames into
+//! [`Event`]s. It does no I/O: a driver moves the bytes with the methods of
+//! [`Session`](crate::Session).
 //!
 //! ```
 //! use core::time::Duration;
@@ -45,21 +46,6 @@
 //! }
 //! # }
 //! ```
-
-// | question                                                     | file             |
-// |--------------------------------------------------------------|------------------|
-// | What does a client hold, and what does the driver call?      | client.rs        |
-// | Which states are there?                                      | state.rs         |
-// | What can be configured, and which deviations are accepted?   | config.rs        |
-// | What does CONNECT offer, and which answer is accepted?       | handshake.rs     |
-// | What does a frame of the broker do?                          | incoming.rs      |
-// | What is the application told, and what must a MESSAGE have?  | event.rs         |
-// | What can the application ask for, and how is it written?     | request.rs       |
-// | When is a request refused, and what is remembered of it?     | outgoing.rs      |
-// | Which receipts are pending, and when is one overdue?         | receipts.rs      |
-// | To which subscription does a MESSAGE belong?                 | subscriptions.rs |
-// | What does the next session repeat, and what was refused?     | renewals.rs      |
-// | Which news is no event, and which ERROR ends nothing?        | notice.rs        |
 
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;

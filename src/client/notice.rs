@@ -1,4 +1,4 @@
-//! News that is no event, and the one kind of ERROR that does not end a session.
+//! Diagnostics, and the one kind of ERROR that does not end a session.
 
 use alloc::collections::VecDeque;
 
@@ -7,10 +7,11 @@ use crate::frame::{Frame, SharedStr, name};
 use crate::session::connection::Connection;
 use crate::session::{Instant, explanation};
 
-/// How many notices wait at most.
+/// Bounds memory for applications that never call `poll_notice`.
 const MAX_NOTICES: usize = 64;
 
-/// News beside the events: the result of [`Client::poll_notice`](super::Client::poll_notice).
+/// A diagnostic that supplements the events. See
+/// [`Client::poll_notice`](super::Client::poll_notice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
@@ -35,20 +36,22 @@ pub enum Notice {
         /// made only if the broker is known to confirm SUBSCRIBE and has confirmed no later frame.
         is_named: bool,
     },
-    /// After an UNSUBSCRIBE the broker has sent an ERROR whose `message` is `Subscription not found` or
-    /// `No subscription found`. The session goes on. RabbitMQ 4 sends one for each message that was under way.
+    /// The broker reported an unknown subscription after an UNSUBSCRIBE, and the session continues.
     ///
-    /// If the stream ends next, within [`close_timeout`](crate::Limits::close_timeout), this ERROR is the reason
-    /// in [`Event::Closed`](super::Event::Closed). An ERROR with a `receipt-id` always ends the session. For an
-    /// UNSUBSCRIBE of an id that it never knew, RabbitMQ sends no RECEIPT.
+    /// This covers an ERROR without `receipt-id` whose `message` is `Subscription not found` or
+    /// `No subscription found`. RabbitMQ 4 sends one for each message that was in flight. It sends
+    /// no RECEIPT for an UNSUBSCRIBE whose id it never knew.
+    ///
+    /// If the connection closes within [`close_timeout`](crate::Limits::close_timeout) and without
+    /// another frame, [`Event::Closed`](super::Event::Closed) reports this ERROR as the reason.
     #[non_exhaustive]
     SubscriptionNotFound {
-        /// The first line of the body of the ERROR, cut after 200 bytes.
+        /// The first line of the ERROR's body, truncated to 200 bytes.
         explanation: SharedStr,
     },
 }
 
-/// The notices that wait, oldest first. They outlive a session.
+/// Pending notices, oldest first. They survive a reconnect.
 #[derive(Default)]
 pub(super) struct Notices(VecDeque<Notice>);
 
@@ -71,21 +74,21 @@ impl Notices {
     }
 }
 
-/// The ERROR frames of one session that only echo an UNSUBSCRIBE.
+/// Recognises ERROR frames that are only a side effect of UNSUBSCRIBE.
 ///
-/// Every other ERROR ends the session. A broker may keep the connection open after it, but never confirms the
-/// request that it is about (STOMP 1.2, "ERROR").
+/// Every other ERROR ends the session. Even if the broker keeps the connection open, it will never
+/// confirm the failed request (STOMP 1.2, "ERROR").
 pub(super) struct HarmlessErrors<I> {
-    /// How many bytes are written when the first UNSUBSCRIBE is.
+    /// The outbox offset at which the session's first UNSUBSCRIBE ends.
     unsubscribed_at: Option<u64>,
     last: Option<LastError<I>>,
 }
 
 struct LastError<I> {
     frame: Frame,
-    /// How many frames the session had received with it.
+    /// The number of frames received, including this one.
     frames_received: u64,
-    /// An end of the stream after this time has another cause.
+    /// A connection that closes after this time is assumed to have another cause.
     until: Option<I>,
 }
 
@@ -96,12 +99,12 @@ impl<I: Instant> HarmlessErrors<I> {
         self.unsubscribed_at.get_or_insert(end);
     }
 
-    /// The notice for an ERROR, if it is harmless.
+    /// Returns a notice if the ERROR is harmless.
     pub(super) fn accept(&mut self, error: &Frame, connection: &Connection<I>) -> Option<Notice> {
         self.unsubscribed_at.filter(|end| *end <= connection.outbox.written())?;
         let message = error.header(name::MESSAGE)?;
         let is_echo = matches!(&*message, "Subscription not found" | "No subscription found");
-        // With a `receipt-id` it refuses a request, for whose answer the application waits.
+        // An ERROR with a `receipt-id` fails a request that the application is waiting for.
         if !is_echo || error.header(name::RECEIPT_ID).is_some() {
             return None;
         }
@@ -113,7 +116,7 @@ impl<I: Instant> HarmlessErrors<I> {
         Some(Notice::SubscriptionNotFound { explanation: SharedStr::new(&explanation(error)) })
     }
 
-    /// The last one, if it is recent and no frame has followed it.
+    /// Takes the last harmless ERROR if it is recent and no frame followed it.
     pub(super) fn take_last_words(&mut self, connection: &Connection<I>) -> Option<Frame> {
         let LastError { frame, frames_received, until } = self.last.take()?;
         let is_recent = until.is_none_or(|until| !connection.clock.has_passed(until));

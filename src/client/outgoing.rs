@@ -1,4 +1,4 @@
-//! Requests of the application: each is checked, then queued, then remembered.
+//! Validates, queues and tracks the application's requests.
 
 use bytes::{Bytes, BytesMut};
 
@@ -22,20 +22,21 @@ use super::{event::Event, request::AckToken};
 use crate::session::CloseReason;
 
 impl<I: Instant> Client<I> {
-    /// Queues SEND.
+    /// Queues a SEND frame. To learn whether the broker accepted it, request a
+    /// [`receipt`](SendRequest::receipt).
     ///
     /// # Errors
     ///
-    /// * [`RequestError::NotConnected`]: before CONNECTED, or after DISCONNECT.
+    /// * [`RequestError::NotConnected`]: CONNECTED has not arrived, or DISCONNECT was queued.
     /// * [`RequestError::Ended`]: the session has ended.
+    /// * [`RequestError::Full`]: the outbox is full, or too many receipts are pending.
     /// * [`UsageError::MissingDestination`]: the destination is empty.
-    /// * [`UsageError::OwnedHeader`]: the caller added a header that the request
+    /// * [`UsageError::OwnedHeader`]: you added a header that the request
     ///   [owns](SendRequest#headers-that-a-request-owns).
-    /// * [`UsageError::Encode`]: the version of the session cannot carry the frame.
-    /// * [`UsageError::Stale`]: the transaction or the receipt is of another session.
-    /// * [`UsageError::DuplicateReceipt`]: another request has asked for the receipt, and it has not
-    ///   come.
-    /// * [`RequestError::Full`]: there are too many pending receipts, or the outbox is full.
+    /// * [`UsageError::Encode`]: the negotiated version cannot represent the frame.
+    /// * [`UsageError::Stale`]: the transaction or receipt id belongs to another session.
+    /// * [`UsageError::DuplicateReceipt`]: a pending request already uses the receipt id.
+    /// * [`UsageError::ReservedNumber`]: see [`SendRequest::untracked_receipt`].
     pub fn send(&mut self, request: &SendRequest<'_>) -> Result<(), RequestError> {
         let version = self.ready()?;
         if !request.has_destination() {
@@ -53,17 +54,17 @@ impl<I: Instant> Client<I> {
         self.queue(version, Command::Send, request.receipt, &[body], |head| request.write(head))
     }
 
-    /// Queues SUBSCRIBE. Its messages are [`Event::Message`]; the first can come before the receipt.
+    /// Queues a SUBSCRIBE frame and returns a handle for the subscription.
     ///
-    /// The `id` header is sent on 1.0 too, where it is optional, so that the broker can name it in the
-    /// messages. The call searches the last `max_subscriptions` ended subscriptions for the same `id`.
+    /// Messages arrive as [`Event::Message`], possibly before the receipt. The `id` header is sent
+    /// even on 1.0, where it is optional, so that messages can refer to it. The call is linear in
+    /// the number of ended subscriptions, of which the client remembers `max_subscriptions`.
     ///
     /// # Errors
     ///
-    /// * [`UsageError::DuplicateSubscription`]: a live subscription has that `id`.
-    /// * [`RequestError::Full`]: there are too many subscriptions or pending receipts, or the
-    ///   outbox is full.
-    /// * Otherwise those of [`Client::send`].
+    /// * [`UsageError::DuplicateSubscription`]: an active subscription already uses the `id`.
+    /// * [`RequestError::Full`]: there are too many subscriptions.
+    /// * Any error of [`Client::send`].
     pub fn subscribe(
         &mut self,
         request: &SubscribeRequest<'_>,
@@ -86,28 +87,35 @@ impl<I: Instant> Client<I> {
         Ok(self.subscriptions.add(subscription))
     }
 
-    /// Queues UNSUBSCRIBE. Pass a [`SubscriptionHandle`], or an [`UnsubscribeRequest`] to add headers
-    /// or a receipt.
+    /// Queues an UNSUBSCRIBE frame. Pass a [`SubscriptionHandle`], or an [`UnsubscribeRequest`] to
+    /// add headers or a receipt.
     ///
-    /// Messages that the broker has sent before still come, without a subscription, and can be
-    /// acknowledged (STOMP 1.2, "UNSUBSCRIBE").
+    /// Messages in flight still arrive, with a token but without a subscription.
     ///
-    /// After [`Client::reconnect`] and before CONNECTED, nothing is queued: the subscription is dropped,
-    /// and the new session does not renew it. Do this with a subscription that the broker has refused
-    /// with ERROR; otherwise every session renews it and is refused again.
+    /// # After a reconnect
     ///
-    /// An UNSUBSCRIBE that an earlier session left [unconfirmed](Client::unconfirmed) can be repeated with the
-    /// same handle, for example to delete a durable subscription. SUBSCRIBE is queued before it, because a
-    /// broker ends only a subscription of the same session.
+    /// Between [`Client::reconnect`] and CONNECTED, this queues nothing and only prevents the
+    /// resubscription. Use it to drop a subscription that the broker refuses in every session.
+    ///
+    /// You can repeat an UNSUBSCRIBE that an earlier session left
+    /// [unconfirmed](Client::unconfirmed), using the same handle. Only the last
+    /// [`max_subscriptions`](crate::Limits::max_subscriptions) of them are remembered. Brokers can
+    /// only end a subscription of the current session, so the client first subscribes again, with
+    /// `client` mode in place of `auto` so that no message is consumed.
+    ///
+    /// RabbitMQ holds messages that it delivers between the two frames until the connection closes.
+    /// So repeat only an UNSUBSCRIBE that has a lasting effect, such as deleting a durable
+    /// subscription. An ordinary subscription ended with its connection.
     ///
     /// # Errors
     ///
-    /// * [`UsageError::UnknownSubscription`]: the subscription has ended.
-    /// * [`UsageError::Stale`]: it is of another client.
-    /// * [`RequestError::NotConnected`]: also before CONNECTED if there is nothing to drop, or if the
-    ///   request has a receipt or headers, which the broker would not see.
-    /// * [`UsageError::DuplicateSubscription`]: it is repeated, and a live subscription has its `id` now.
-    /// * Otherwise those of [`Client::send`].
+    /// * [`UsageError::UnknownSubscription`]: the subscription has already ended.
+    /// * [`UsageError::Stale`]: the handle belongs to another client.
+    /// * [`RequestError::NotConnected`]: CONNECTED has not arrived, and either there is nothing to
+    ///   drop or the request has a receipt or headers, which the broker would never see.
+    /// * [`UsageError::DuplicateSubscription`]: the request is a repeat, and an active subscription
+    ///   now uses its `id`.
+    /// * Any error of [`Client::send`].
     pub fn unsubscribe<'a>(
         &mut self,
         request: impl Into<UnsubscribeRequest<'a>>,
@@ -134,7 +142,7 @@ impl<I: Instant> Client<I> {
             request.headers.write_with_receipt(head, request.receipt)
         };
         if is_repeated {
-            // Whatever can refuse the second frame is checked before the first one is queued.
+            // A failed call must queue nothing, so validate UNSUBSCRIBE before queueing SUBSCRIBE.
             if self.subscriptions.is_live(subscription.id.as_bytes()) {
                 return Err(UsageError::DuplicateSubscription.into());
             }
@@ -152,39 +160,43 @@ impl<I: Instant> Client<I> {
         Ok(())
     }
 
-    /// Queues ACK. Pass the [`AckToken`] of a message, or an [`AckRequest`] to add a transaction, headers
-    /// or a receipt.
+    /// Queues an ACK frame. Pass a message's [`AckToken`], or an [`AckRequest`] to add a
+    /// transaction, headers or a receipt.
     ///
-    /// In mode [`AckMode::Client`] it acknowledges all earlier messages of the subscription too. It has
-    /// the form of the version, with the values as the broker wrote them, byte for byte.
+    /// With [`AckMode::Client`] this also acknowledges the subscription's earlier messages. The
+    /// frame has the headers that the negotiated version requires, and echoes the broker's values
+    /// byte for byte.
     ///
     /// # Errors
     ///
-    /// [`UsageError::Stale`] if the token, the transaction or the receipt is of another session;
-    /// otherwise those of [`Client::send`].
+    /// Fails like [`Client::send`], or with [`UsageError::Stale`] if the token belongs to another
+    /// session.
     pub fn ack<'a>(&mut self, request: impl Into<AckRequest<'a>>) -> Result<(), RequestError> {
         self.acknowledge(Command::Ack, &request.into())
     }
 
-    /// Queues NACK: the message was not consumed. The broker decides what to do with it.
+    /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
+    /// whether to redeliver it.
     ///
-    /// 1.0 has no NACK. It is sent there with the headers of an ACK, which some brokers understand and
-    /// others answer with ERROR.
+    /// STOMP 1.0 does not define NACK. The client sends it anyway, with the headers of an ACK. Some
+    /// brokers accept that, and others reply with ERROR.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::ack`].
+    /// Fails like [`Client::ack`].
     pub fn nack<'a>(&mut self, request: impl Into<AckRequest<'a>>) -> Result<(), RequestError> {
         self.acknowledge(Command::Nack, &request.into())
     }
 
-    /// Queues BEGIN. Add the transaction to [`SendRequest`]s and [`AckRequest`]s, then
-    /// [commit](Client::commit) or [abort](Client::abort) it.
+    /// Queues a BEGIN frame and returns the new transaction.
+    ///
+    /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
+    /// [abort](Client::abort) it.
     ///
     /// # Errors
     ///
-    /// [`RequestError::NotConnected`], [`RequestError::Ended`], and [`RequestError::Full`] if the
-    /// outbox is full.
+    /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected,
+    /// and [`RequestError::Full`] if the outbox is full.
     pub fn begin(&mut self) -> Result<Transaction, RequestError> {
         let version = self.ready()?;
         self.connection.check_room()?;
@@ -198,13 +210,13 @@ impl<I: Instant> Client<I> {
         Ok(transaction)
     }
 
-    /// Queues COMMIT. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a receipt. Only
-    /// the receipt confirms that the transaction took effect.
+    /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
+    /// [receipt](EndTransaction::receipt).
     ///
     /// # Errors
     ///
-    /// Those of [`Client::send`], and the transaction comes back with them. COMMIT is not refused when
-    /// the outbox is full.
+    /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
+    /// transaction, so that you can retry.
     pub fn commit<'a>(
         &mut self,
         request: impl Into<EndTransaction<'a>>,
@@ -212,11 +224,12 @@ impl<I: Instant> Client<I> {
         self.end_transaction(Command::Commit, request.into())
     }
 
-    /// Queues ABORT. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a receipt.
+    /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
+    /// receipt.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::commit`].
+    /// Fails like [`Client::commit`].
     pub fn abort<'a>(
         &mut self,
         request: impl Into<EndTransaction<'a>>,
@@ -224,25 +237,25 @@ impl<I: Instant> Client<I> {
         self.end_transaction(Command::Abort, request.into())
     }
 
-    /// Queues DISCONNECT with a receipt: a graceful shutdown (STOMP 1.2, "DISCONNECT").
+    /// Starts a graceful shutdown by queueing DISCONNECT with a receipt.
     ///
-    /// Until the receipt comes, messages and receipts still come, but every request is refused. The
-    /// answer is [`Event::Closed`] with
+    /// Further requests fail, but messages and receipts keep arriving until [`Event::Closed`]. Its
+    /// reason is one of these:
     ///
-    /// * [`CloseReason::Disconnected`] when the receipt has come, or when the broker has ended its stream
-    ///   instead. Both count only after DISCONNECT was written.
-    /// * [`CloseReason::TimedOut`] when
-    ///   [`disconnect_timeout`](crate::codec::Limits::disconnect_timeout) has passed without progress, or
-    ///   [`max_disconnect_timeout`](crate::codec::Limits::max_disconnect_timeout) in all. The broker can
-    ///   have many messages to send before it comes to the DISCONNECT.
-    /// * Any other reason that ends a session meanwhile, such as an ERROR, or [`CloseReason::PeerSilent`] if
-    ///   the heart-beats of the broker stop.
+    /// * [`CloseReason::Disconnected`] if, after DISCONNECT was written, the broker sent the
+    ///   receipt or closed the connection. [`Client::is_disconnect_confirmed`] distinguishes the
+    ///   two.
+    /// * [`CloseReason::TimedOut`] after
+    ///   [`disconnect_timeout`](crate::codec::Limits::disconnect_timeout) without progress, or
+    ///   [`max_disconnect_timeout`](crate::codec::Limits::max_disconnect_timeout) in total. The
+    ///   broker may have a backlog to send before the receipt.
+    /// * Anything else that ends the session first, such as an ERROR or a heart-beat timeout.
     ///
     /// To end the session without waiting, drop the connection.
     ///
     /// # Errors
     ///
-    /// [`RequestError::NotConnected`] and [`RequestError::Ended`].
+    /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected.
     pub fn disconnect(&mut self, now: I) -> Result<(), RequestError> {
         let version = self.ready()?;
         let receipt = self.receipts.issue();
@@ -275,7 +288,7 @@ impl<I: Instant> Client<I> {
         Ok(())
     }
 
-    /// Drops a subscription of the previous session before this session renews it.
+    /// Drops a subscription of the previous session before it is resubscribed.
     #[cold]
     fn drop_subscription(&mut self, request: &UnsubscribeRequest<'_>) -> Result<(), RequestError> {
         if request.receipt.is_some() || self.subscriptions.get(request.subscription).is_err() {
@@ -315,7 +328,7 @@ impl<I: Instant> Client<I> {
         queued.map_err(|error| Refused::new(error, request.transaction))
     }
 
-    /// The version in which a request is written; an error if no request is accepted now.
+    /// Returns the negotiated version if the session accepts requests.
     #[inline]
     fn ready(&self) -> Result<Version, RequestError> {
         if self.connection.is_closed() || !self.connection.can_write() {
@@ -350,7 +363,7 @@ impl<I: Instant> Client<I> {
         self.queue_with_receipt(command, receipt, body, write)
     }
 
-    /// Queues a frame. `write` writes its head, with the `receipt` if there is one.
+    /// Queues a frame and tracks its receipt. `write` writes the whole head, including `receipt`.
     #[inline]
     fn queue_with_receipt(
         &mut self,
@@ -371,24 +384,24 @@ impl<I: Instant> Client<I> {
         Ok(())
     }
 
-    /// Queues a frame that the application has built, in the version of the session. Every client
-    /// command is allowed except CONNECT, STOMP and DISCONNECT.
+    /// Queues a frame that you built yourself, encoded for the negotiated version. Any client
+    /// command except CONNECT, STOMP and DISCONNECT is allowed.
     ///
-    /// The session does not track what the frame does: a SUBSCRIBE makes no subscription of it, a BEGIN
-    /// no transaction. The RECEIPT becomes [`Event::Receipt`](super::Event::Receipt) if the `receipt` of
-    /// the frame is the text of a [`ReceiptId`](super::ReceiptId) of this session, otherwise
-    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt).
+    /// The session does not track subscriptions or transactions that are started this way. A
+    /// RECEIPT arrives as [`Event::Receipt`] if the frame's `receipt` is a formatted [`ReceiptId`]
+    /// of this session, and as [`Event::UnknownReceipt`] otherwise.
     ///
-    /// The session names receipts, subscriptions and transactions by decimal numbers from 1 on, and the
-    /// receipts of renewals `renewal-` and such a number. Name those of the frame differently.
+    /// The session uses positive decimal numbers for its own receipts, subscriptions and
+    /// transactions, and `renewal-N` for the receipts of resubscriptions. Choose other ids.
     ///
     /// # Errors
     ///
     /// * [`UsageError::WrongCommand`]: the command is not allowed.
-    /// * [`UsageError::ReservedNumber`]: `transaction`, or `id` of SUBSCRIBE and UNSUBSCRIBE, is a
-    ///   decimal number from 1 on, or `receipt` is such a number and no receipt of this session.
-    /// * [`UsageError::DuplicateSubscription`]: a live subscription has the `id` of a SUBSCRIBE.
-    /// * Otherwise those of [`Client::send`]; COMMIT and ABORT are not refused when the outbox is full.
+    /// * [`UsageError::ReservedNumber`]: a transaction or subscription id is a positive decimal
+    ///   number, or `receipt` is one that this session did not issue.
+    /// * [`UsageError::DuplicateSubscription`]: an active subscription already uses a SUBSCRIBE's
+    ///   `id`.
+    /// * Any error of [`Client::send`], except that COMMIT and ABORT ignore a full outbox.
     pub fn send_frame(&mut self, frame: &Frame) -> Result<(), RequestError> {
         let version = self.ready()?;
         let command = frame.command();
@@ -420,10 +433,9 @@ impl<I: Instant> Client<I> {
         Ok(())
     }
 
-    /// Refuses a frame with a number by which the session names something else, or may do so later:
-    /// the broker could not tell the two apart.
+    /// Rejects ids that could collide with those the session generates, now or later.
     ///
-    /// Every header of a name is checked, because it is not known which one the broker reads.
+    /// Repeated headers are all checked, because brokers differ in which one they read.
     fn check_numbers(&self, frame: &Frame) -> Result<(), UsageError> {
         let all = |name| frame.headers().iter().filter(move |it| it.name() == name);
         for receipt in all(name::RECEIPT) {

@@ -1,4 +1,4 @@
-//! The receipts that requests ask for and the broker has not sent yet.
+//! Tracks requests that are waiting for a receipt.
 
 use alloc::collections::BTreeMap;
 
@@ -6,36 +6,37 @@ use crate::codec::HeadWriter;
 use crate::frame::{Command, name, text};
 use crate::session::{LimitExceeded, LimitKind, Owner, ReceiptId, RequestError, UsageError};
 
-/// A request whose receipt has not come.
+/// A request whose receipt has not arrived. See
+/// [`Client::unconfirmed`](super::Client::unconfirmed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unconfirmed {
-    /// The receipt that the request asked for.
+    /// The receipt id that was attached to the request.
     pub receipt: ReceiptId,
-    /// The command of the request, which says what kind of request it was.
+    /// The request's command, such as SEND.
     pub command: Command,
-    /// Whether the broker can have received the request.
+    /// How far the request is known to have travelled.
     pub sent: Sent,
 }
 
-/// Whether the broker can have received a request whose receipt has not come.
+/// Describes whether an unconfirmed request may have reached the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sent {
-    /// No byte of it was taken from the outbox, so the broker does not know of it. After the session
-    /// has ended, this is final, and the request can be sent again.
+    /// No byte of the request has left the outbox. Once the session has ended, you can resend it
+    /// without risking a duplicate.
     NotWritten,
-    /// At least one byte of it was taken from the outbox. The broker may have received it, or not.
+    /// At least one byte of the request has left the outbox, so the broker may have received it.
     Written,
-    /// The broker has received it, because it has answered a request that was queued later. It is not
-    /// known whether the broker has processed this one (STOMP 1.2, "RECEIPT").
+    /// The broker received the request, because it answered a later one. Whether it was processed
+    /// is unknown (STOMP 1.2, "RECEIPT").
     Received,
 }
 
-/// The bytes of one frame, counted in all bytes that the session has queued.
+/// A frame's position in the session's output stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OutboxRange {
-    /// How many bytes are written before the frame.
+    /// The offset of the first byte.
     pub(super) start: u64,
-    /// How many bytes are written when the frame is.
+    /// The offset just past the last byte.
     pub(super) end: u64,
 }
 
@@ -55,9 +56,9 @@ pub(super) struct Receipts {
     owner: Owner,
     /// The last number that the client issued before this session.
     last_of_earlier_sessions: u64,
-    /// The last number that the client issued. It goes on from session to session.
+    /// The most recently issued number. Not reset on reconnect.
     last_issued: u64,
-    /// The receipts that have not come, each with the request that asked for it.
+    /// Pending requests by receipt number.
     pending: BTreeMap<u64, Pending>,
     /// How many bytes the broker is known to have received.
     pub(super) received: u64,
@@ -80,7 +81,7 @@ impl Receipts {
         }
     }
 
-    /// Begins the next session: no receipt is pending, and no number is issued again.
+    /// Forgets the pending receipts but keeps counting, so that no number is reused.
     pub(super) fn reconnect(&mut self) {
         *self = Self {
             last_of_earlier_sessions: self.last_issued,
@@ -94,7 +95,7 @@ impl Receipts {
         self.id(self.last_issued)
     }
 
-    /// Refuses a receipt that no request may ask for now.
+    /// Fails if the receipt id is stale, already pending, or would exceed the limit.
     pub(super) fn check(&self, receipt: ReceiptId, max: usize) -> Result<(), RequestError> {
         if receipt.owner != self.owner || !self.is_issued(receipt.number) {
             return Err(UsageError::Stale.into());
@@ -105,20 +106,20 @@ impl Receipts {
         Ok(LimitExceeded::check(LimitKind::PendingReceipts, self.pending.len() + 1, max)?)
     }
 
-    /// Adds a receipt for which a frame that was queued asks.
+    /// Starts tracking a frame that was just queued.
     pub(super) fn add_pending(&mut self, receipt: ReceiptId, command: Command, frame: OutboxRange) {
         debug_assert!(self.is_issued(receipt.number), "`check` has refused other receipts");
         self.pending.insert(receipt.number, Pending { command, frame });
     }
 
-    /// The receipt of this session that has this text.
+    /// Parses a header value as a receipt id that this session issued.
     pub(super) fn issued(&self, text: &[u8]) -> Option<ReceiptId> {
         let number = own_number(text).filter(|number| self.is_issued(*number))?;
         Some(self.id(number))
     }
 
-    /// Removes the pending receipt that a `receipt-id` names, if its frame is among the `written`
-    /// bytes: the broker cannot have processed a frame before it was written to its end.
+    /// Removes the request that `receipt_id` identifies, provided it lies within the `written`
+    /// bytes. The broker cannot have processed an incomplete frame.
     pub(super) fn confirm(
         &mut self,
         receipt_id: &[u8],
@@ -141,14 +142,14 @@ impl Receipts {
         self.pending.len()
     }
 
-    /// Frees the memory that the map keeps when it is empty: room for eleven receipts.
+    /// Frees the node that an empty map retains.
     pub(super) fn shrink(&mut self) {
         if self.pending.is_empty() {
             self.pending = BTreeMap::new();
         }
     }
 
-    /// The pending receipts, oldest first, when that many bytes are `written`.
+    /// Lists the pending requests, given the number of bytes `written` so far.
     pub(super) fn unconfirmed(&self, written: u64) -> impl Iterator<Item = Unconfirmed> {
         let sent = move |frame: &OutboxRange| match frame {
             _ if written <= frame.start => Sent::NotWritten,
@@ -172,8 +173,8 @@ impl Receipts {
     }
 }
 
-/// The number that a text is, if a session writes it so: from 1 on, without sign, blanks or leading
-/// zeros. A number that does not fit is read as the largest that does.
+/// Parses an id in the form that the session generates: a positive number without sign, whitespace
+/// or leading zeros. Saturates on overflow.
 pub(super) fn own_number(text: &[u8]) -> Option<u64> {
     match text {
         [b'0', ..] => None,

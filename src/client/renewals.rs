@@ -1,5 +1,5 @@
-//! What the next session repeats: SUBSCRIBE of each live subscription, and on request an UNSUBSCRIBE that was
-//! not confirmed.
+//! Resubscribes after a reconnect, and remembers unconfirmed UNSUBSCRIBEs so that they can be
+//! repeated.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,17 +15,16 @@ use crate::session::connection::Connection;
 use crate::session::{Instant, ReceiptId};
 use crate::version::Version;
 
-/// The `receipt` of a renewal is this and the number of its handle. So it takes no number from the
-/// application's receipts.
+/// A resubscription's `receipt` is this prefix plus its handle's number, so it uses none of the
+/// application's receipt numbers.
 pub(super) const RECEIPT_PREFIX: &str = "renewal-";
 
 #[derive(Default)]
 pub(super) struct Renewals {
-    /// The renewals of this session without a RECEIPT, by the numbers of their handles. They were queued in
-    /// that order.
+    /// Unconfirmed resubscriptions by handle number, which is also the order they were queued in.
     pending: BTreeMap<u64, Renewal>,
-    /// Subscriptions whose UNSUBSCRIBE has asked for a receipt that has not come, oldest first. Without the
-    /// receipt: of an earlier session.
+    /// Subscriptions with an unconfirmed UNSUBSCRIBE, oldest first. The receipt id is `None` if
+    /// that was in an earlier session.
     leaving: Vec<(Option<ReceiptId>, Subscription)>,
     /// Whether the broker has ever confirmed a SUBSCRIBE. If not, a missing RECEIPT proves nothing.
     confirms_subscribe: bool,
@@ -45,8 +44,8 @@ impl Renewals {
         }
     }
 
-    /// Queues SUBSCRIBE for the live subscriptions. Those whose SUBSCRIBE the version cannot carry end, and are
-    /// the result.
+    /// Queues SUBSCRIBE for every active subscription. Removes and returns those that `version`
+    /// cannot represent.
     pub(super) fn renew(
         &mut self,
         subscriptions: &mut Subscriptions,
@@ -81,7 +80,7 @@ impl Renewals {
         not_renewed
     }
 
-    /// Removes the renewal that a `receipt-id` names.
+    /// Removes the resubscription that `receipt_id` identifies.
     pub(super) fn answer(
         &mut self,
         receipt_id: &[u8],
@@ -105,20 +104,21 @@ impl Renewals {
         }
     }
 
-    /// The renewal that an ERROR without `receipt-id` is about, if the broker is known to have `received` so
-    /// many bytes of those that were `written`.
+    /// Guesses which resubscription caused an ERROR without `receipt-id`. `received` counts the
+    /// `written` bytes that are known to have reached the broker.
     pub(super) fn suspect(&self, received: u64, written: u64) -> Option<SubscriptionHandle> {
         let first = self.pending.values().find(|it| !it.has_message)?;
         let is_next = received < first.frame.end && first.frame.end <= written;
         (self.confirms_subscribe && is_next).then_some(first.handle)
     }
 
-    /// Where the last pending renewal ends. Every request of the application lies behind it.
+    /// Returns the outbox offset after the last pending resubscription. All of the application's
+    /// requests follow it.
     pub(super) fn end(&self) -> u64 {
         self.pending.last_key_value().map_or(0, |(_, last)| last.frame.end)
     }
 
-    /// Keeps a subscription until the `receipt` of its UNSUBSCRIBE has come; at most `max` of them.
+    /// Remembers a subscription until its UNSUBSCRIBE is confirmed. Keeps only the newest `max`.
     pub(super) fn unsubscribe_queued(
         &mut self,
         subscription: &Subscription,
@@ -139,7 +139,7 @@ impl Renewals {
         }
     }
 
-    /// The subscription, if an earlier session has left its UNSUBSCRIBE unconfirmed.
+    /// Returns the subscription if an earlier session left its UNSUBSCRIBE unconfirmed.
     pub(super) fn left_unconfirmed(&self, handle: SubscriptionHandle) -> Option<&Subscription> {
         self.leaving
             .iter()

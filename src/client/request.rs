@@ -1,6 +1,6 @@
-//! What the application can ask for, and how each request is written.
+//! Builders for the client's requests.
 //!
-//! A request borrows what it contains, so that the caller still has it when it is refused.
+//! Requests borrow their contents, so the caller can retry after an error.
 
 use alloc::borrow::Cow;
 use core::fmt;
@@ -14,7 +14,7 @@ use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
 use crate::session::{ReceiptId, UsageError};
 
-/// A SEND, for [`Client::send`](super::Client::send).
+/// A builder for a SEND frame. Pass it to [`Client::send`](super::Client::send).
 ///
 /// ```
 /// use stomp_proto::client::SendRequest;
@@ -23,10 +23,9 @@ use crate::session::{ReceiptId, UsageError};
 ///
 /// # Headers that a request owns
 ///
-/// The session writes these headers itself, from the methods of the request or of the
-/// [`ClientConfig`](super::ClientConfig). If the caller adds one of them by `header`, the request is
-/// refused with [`UsageError::OwnedHeader`]. The caller can add every other header. The version makes
-/// no difference.
+/// The session writes the following headers itself, based on the request or the
+/// [`ClientConfig`](super::ClientConfig). Adding one with `header` makes the request fail with
+/// [`UsageError::OwnedHeader`], in every STOMP version. All other headers are allowed.
 ///
 /// | request | headers that it owns |
 /// |---|---|
@@ -38,7 +37,7 @@ use crate::session::{ReceiptId, UsageError};
 /// | ACK, NACK | `id`, `subscription`, `message-id`, `transaction` |
 /// | COMMIT, ABORT | `transaction` |
 ///
-/// The caller cannot add headers to BEGIN and DISCONNECT.
+/// BEGIN and DISCONNECT take no extra headers.
 #[derive(Clone)]
 #[must_use]
 pub struct SendRequest<'a> {
@@ -55,7 +54,7 @@ pub struct SendRequest<'a> {
 }
 
 impl<'a> SendRequest<'a> {
-    /// A message without further headers and without a body.
+    /// Creates a request to send an empty message to `destination`.
     #[inline]
     pub fn new(destination: &'a str) -> Self {
         Self {
@@ -70,10 +69,14 @@ impl<'a> SendRequest<'a> {
         }
     }
 
-    /// Destination, headers and body of a SEND or MESSAGE, for a proxy: a
-    /// [`SendFrame::as_frame`](crate::server::SendFrame::as_frame), for example. Headers that belong to
-    /// the session of the frame (`receipt`, `transaction`, `message-id`, `subscription`, `ack` and
-    /// `content-length`) are left out. A frame without `destination` is refused when it is sent.
+    /// Creates a request that forwards the destination, headers and body of a SEND or MESSAGE.
+    ///
+    /// Headers that belong to the frame's own session are omitted: `receipt`, `transaction`,
+    /// `message-id`, `subscription` and `ack`. `content-length` is written only if the frame had it
+    /// or the body contains a NUL, so a text message stays one on ActiveMQ.
+    ///
+    /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
+    /// and [`remove_header`](Self::remove_header). Sending fails if it has no destination.
     pub fn relay(frame: &'a Frame) -> Self {
         let content_length =
             frame.headers().find(name::CONTENT_LENGTH).map(|_| ContentLength::Automatic);
@@ -86,7 +89,7 @@ impl<'a> SendRequest<'a> {
         }
     }
 
-    /// Adds a header after the others; not one that the request
+    /// Appends a header. It must not be one that the request
     /// [owns](SendRequest#headers-that-a-request-owns).
     #[inline]
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
@@ -94,8 +97,11 @@ impl<'a> SendRequest<'a> {
         self
     }
 
-    /// Sets a header, in the place of all of that name that were [relayed](Self::relay) or added before. Of
-    /// repeated headers the first counts, so [`header`](Self::header) cannot change a relayed one.
+    /// Sets a header, replacing any with the same name that were [relayed](Self::relay) or added so
+    /// far.
+    ///
+    /// [`header`](Self::header) cannot override a value, because STOMP uses a header's first
+    /// occurrence.
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.replace(name, Some(value));
         self
@@ -116,20 +122,21 @@ impl<'a> SendRequest<'a> {
         self
     }
 
-    /// Sets the body. A large one is shared, not copied.
+    /// Sets the body. A large body is shared with the outbox instead of copied.
     #[inline]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
     }
 
-    /// Makes it part of a transaction.
+    /// Sends the message as part of a transaction.
     pub fn transaction(mut self, transaction: &'a Transaction) -> Self {
         self.transaction = Some(transaction);
         self
     }
 
-    /// Asks for a receipt.
+    /// Requests a receipt for the SEND. Get the id from
+    /// [`Client::next_receipt`](super::Client::next_receipt).
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
         (self.receipt, self.untracked_receipt) = (Some(receipt), None);
         self
@@ -148,7 +155,10 @@ impl<'a> SendRequest<'a> {
         self
     }
 
-    /// Whether `content-length` is written. `ActiveMQ` takes a message that has it for binary.
+    /// Sets whether `content-length` is written. Default: [`ContentLength::Automatic`], except for
+    /// a [relayed](Self::relay) frame.
+    ///
+    /// ActiveMQ treats a message with this header as binary, and one without it as text.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.content_length = Some(content_length);
         self
@@ -214,7 +224,7 @@ impl fmt::Debug for SendRequest<'_> {
     }
 }
 
-/// A SUBSCRIBE, for [`Client::subscribe`](super::Client::subscribe).
+/// A builder for a SUBSCRIBE frame. Pass it to [`Client::subscribe`](super::Client::subscribe).
 ///
 /// ```
 /// use stomp_proto::client::{AckMode, SubscribeRequest};
@@ -233,7 +243,7 @@ pub struct SubscribeRequest<'a> {
 }
 
 impl<'a> SubscribeRequest<'a> {
-    /// A subscription in mode [`AckMode::Auto`].
+    /// Creates a request to subscribe to `destination` with [`AckMode::Auto`].
     pub fn new(destination: &'a str) -> Self {
         let headers = ExtraHeaders::default();
         let ack_mode = AckMode::default();
@@ -247,9 +257,11 @@ impl<'a> SubscribeRequest<'a> {
         }
     }
 
-    /// Destination, ack mode and headers of a SUBSCRIBE, for a proxy: a
-    /// [`SubscribeFrame::as_frame`](crate::server::SubscribeFrame::as_frame), for example. Its `id` and
-    /// `receipt` belong to its session and are left out. An unknown ack mode is read as `auto`.
+    /// Creates a request that forwards the destination, ack mode and headers of a SUBSCRIBE, such
+    /// as [`SubscribeFrame::as_frame`](crate::server::SubscribeFrame::as_frame).
+    ///
+    /// `id` and `receipt` belong to the frame's own session and are omitted. An unknown ack mode is
+    /// treated as `auto`.
     pub fn relay(frame: &'a Frame) -> Self {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
         Self {
@@ -259,17 +271,18 @@ impl<'a> SubscribeRequest<'a> {
         }
     }
 
-    /// The `id` header, which a durable subscription has to keep. Default: a decimal number.
+    /// Sets the subscription's `id`. Default: a generated number. A durable subscription needs a
+    /// fixed id.
     ///
-    /// On 1.0 and 1.1, do not use the `id` of a subscription that has ended in this session again with
-    /// another ack mode: a message of the earlier subscription that arrives late is taken for a message
-    /// of the new one, and the broker may refuse its ACK.
+    /// On 1.0 and 1.1, do not reuse an id with a different ack mode in the same session. A late
+    /// message for the old subscription would be attributed to the new one, and the broker may
+    /// reject its ACK.
     pub fn id(mut self, id: &'a str) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// How its messages are acknowledged. Default: [`AckMode::Auto`].
+    /// Sets how messages are acknowledged. Default: [`AckMode::Auto`].
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
         self.ack_mode = ack_mode;
         self
@@ -287,20 +300,20 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
-    /// Sets a header, as [`SendRequest::set_header`] does.
+    /// Sets a header, replacing any with the same name. See [`SendRequest::set_header`].
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.replace(name, Some(value));
         self
     }
 
-    /// Adds a header after the others, such as `selector`; not one that the request
+    /// Appends a header, such as `selector`. It must not be one that the request
     /// [owns](SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// Asks for a receipt.
+    /// Requests a receipt for the SUBSCRIBE.
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
         self.receipt = Some(receipt);
         self
@@ -313,7 +326,7 @@ impl SubscribeRequest<'_> {
         self.destination.map(Cow::Borrowed).or_else(relayed).unwrap_or_default()
     }
 
-    /// The headers that the request does not own: those of a relayed frame, then those of the caller.
+    /// Returns the relayed headers that the request does not own, followed by the added ones.
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
         let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.kept_of(frame));
         let relayed = relayed.map(|header| (header.name(), header.value()));
@@ -324,7 +337,8 @@ impl SubscribeRequest<'_> {
     }
 }
 
-/// An UNSUBSCRIBE, for [`Client::unsubscribe`](super::Client::unsubscribe).
+/// A builder for an UNSUBSCRIBE frame. Pass it to
+/// [`Client::unsubscribe`](super::Client::unsubscribe).
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct UnsubscribeRequest<'a> {
@@ -334,19 +348,19 @@ pub struct UnsubscribeRequest<'a> {
 }
 
 impl<'a> UnsubscribeRequest<'a> {
-    /// The end of a subscription.
+    /// Creates a request to end `subscription`.
     pub fn new(subscription: SubscriptionHandle) -> Self {
         Self { subscription, headers: ExtraHeaders::default(), receipt: None }
     }
 
-    /// Adds a header after the others, such as `durable` to delete a durable subscription; not one
+    /// Appends a header, such as `durable` to delete a durable subscription. It must not be one
     /// that the request [owns](SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// Asks for a receipt.
+    /// Requests a receipt for the UNSUBSCRIBE.
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
         self.receipt = Some(receipt);
         self
@@ -359,7 +373,7 @@ impl From<SubscriptionHandle> for UnsubscribeRequest<'_> {
     }
 }
 
-/// Refuses a header that the request owns: the table of [`SendRequest`].
+/// Rejects headers that the session writes itself. They are listed at [`SendRequest`].
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
 pub(super) fn check_headers<'a>(
@@ -372,18 +386,17 @@ pub(super) fn check_headers<'a>(
     }
 }
 
-/// What acknowledges one message: the result of [`Message::token`](super::Message::token).
+/// Identifies a message in an ACK or NACK. Returned by [`Message::token`](super::Message::token).
 ///
-/// It is valid in the session in which the message came, and in no other. It shares its bytes with
-/// the read buffer: call [`AckToken::to_compact`] to keep one for long.
+/// A token is valid only in the session that received the message. It keeps the read buffer
+/// allocated, so use [`AckToken::to_compact`] to store it for long.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AckToken {
     pub(super) session: SessionId,
     headers: AckHeaders,
 }
 
-/// The headers by which ACK and NACK name the message, with the values as the broker wrote them,
-/// byte for byte.
+/// The headers that identify a message in ACK and NACK, with the broker's raw values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum AckHeaders {
     /// STOMP 1.0, "ACK".
@@ -399,7 +412,7 @@ impl AckToken {
         Self { session, headers }
     }
 
-    /// The same token in bytes of its own, which does not keep the read buffer.
+    /// Returns a copy of the token that does not keep the read buffer allocated.
     #[must_use]
     pub fn to_compact(&self) -> Self {
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
@@ -425,7 +438,8 @@ impl AckToken {
     }
 }
 
-/// An ACK or NACK, for [`Client::ack`](super::Client::ack) and [`Client::nack`](super::Client::nack).
+/// A builder for an ACK or NACK frame. Pass it to [`Client::ack`](super::Client::ack) or
+/// [`Client::nack`](super::Client::nack).
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct AckRequest<'a> {
@@ -436,28 +450,28 @@ pub struct AckRequest<'a> {
 }
 
 impl<'a> AckRequest<'a> {
-    /// The acknowledgement of a message.
+    /// Creates a request to acknowledge or reject the message that `token` identifies.
     pub fn new(token: &'a AckToken) -> Self {
         Self { token, transaction: None, headers: ExtraHeaders::default(), receipt: None }
     }
 
-    /// Makes it part of a transaction.
+    /// Makes the acknowledgement part of a transaction.
     ///
-    /// Not every broker follows this: Artemis acknowledges at once, even if the transaction is aborted
-    /// later.
+    /// Artemis ignores this: it applies the ACK immediately, even if the transaction is later
+    /// aborted.
     pub fn transaction(mut self, transaction: &'a Transaction) -> Self {
         self.transaction = Some(transaction);
         self
     }
 
-    /// Adds a header after the others, such as `requeue` in a NACK for `RabbitMQ`; not one that the
+    /// Appends a header, such as RabbitMQ's `requeue` for a NACK. It must not be one that the
     /// request [owns](super::SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// Asks for a receipt.
+    /// Requests a receipt for the ACK or NACK.
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
         self.receipt = Some(receipt);
         self
@@ -478,10 +492,10 @@ impl<'a> From<&'a AckToken> for AckRequest<'a> {
     }
 }
 
-/// An open transaction: the result of [`Client::begin`](super::Client::begin).
+/// An open transaction, returned by [`Client::begin`](super::Client::begin).
 ///
-/// It cannot be cloned, and COMMIT or ABORT takes it by value. If it is dropped, the transaction stays
-/// open until the session ends; then the broker aborts it (STOMP 1.2, "BEGIN").
+/// Committing or aborting consumes it. Dropping it sends nothing: the broker keeps the transaction
+/// open and aborts it when the session ends.
 #[derive(PartialEq, Eq, Hash)]
 #[must_use = "a transaction that is never committed has no effect"]
 pub struct Transaction {
@@ -506,7 +520,7 @@ impl fmt::Debug for Transaction {
     }
 }
 
-/// A COMMIT or ABORT, for [`Client::commit`](super::Client::commit) and
+/// A builder for a COMMIT or ABORT frame. Pass it to [`Client::commit`](super::Client::commit) or
 /// [`Client::abort`](super::Client::abort).
 #[derive(Debug)]
 #[must_use]
@@ -517,19 +531,22 @@ pub struct EndTransaction<'a> {
 }
 
 impl<'a> EndTransaction<'a> {
-    /// The end of a transaction.
+    /// Creates a request to commit or abort `transaction`.
     pub fn new(transaction: Transaction) -> Self {
         Self { transaction, headers: ExtraHeaders::default(), receipt: None }
     }
 
-    /// Adds a header after the others; not one that the request
+    /// Appends a header. It must not be one that the request
     /// [owns](super::SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// Asks for a receipt. The receipt of a COMMIT confirms that the transaction took effect.
+    /// Requests a receipt for the COMMIT or ABORT. Without one, the outcome is unknown.
+    ///
+    /// On RabbitMQ this receipt does not prove that the transaction's messages were stored. Only
+    /// their own receipts do, and those arrive after it.
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
         self.receipt = Some(receipt);
         self
@@ -547,12 +564,12 @@ impl From<Transaction> for EndTransaction<'_> {
     }
 }
 
-/// Headers of the application, in its order.
+/// The headers that the application added, replaced or removed.
 #[derive(Clone, Default)]
 pub(super) struct ExtraHeaders<'a> {
     /// An entry without a value only removes relayed headers.
     all: SmallVec<[(&'a str, Option<&'a str>); 4]>,
-    /// So many of the first ones replace relayed headers.
+    /// The number of leading entries that override relayed headers.
     replacing: usize,
 }
 
@@ -573,7 +590,7 @@ impl<'a> ExtraHeaders<'a> {
         self.all.iter().take(self.replacing).map(|(name, _)| *name)
     }
 
-    /// The headers of a relayed frame that were not replaced.
+    /// Returns the headers of `relayed` that were neither replaced nor removed.
     fn kept_of<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
         relayed.headers().iter().filter(|it| !self.replaced_names().any(|name| it.name() == name))
     }
@@ -586,7 +603,7 @@ impl<'a> ExtraHeaders<'a> {
         self.iter().map(|(name, _)| name)
     }
 
-    /// Writes the headers and, behind them, `receipt`.
+    /// Writes the headers, followed by `receipt`.
     #[inline]
     pub(super) fn write_with_receipt(
         &self,

@@ -1,10 +1,10 @@
-//! The states of a client session, and what tells one session from the next.
+//! The state and identity of a client session.
 
 use super::receipts::OutboxRange;
 use crate::session::{Owner, ReceiptId, UsageError};
 use crate::version::Version;
 
-/// How far a session has come.
+/// The phase of a client session.
 ///
 /// | state           | what happens           | next state      |
 /// |-----------------|------------------------|-----------------|
@@ -13,8 +13,7 @@ use crate::version::Version;
 /// | `Connected`     | DISCONNECT is queued   | `Disconnecting` |
 /// | any             | the client reconnects  | `Connecting`    |
 ///
-/// The end of the session is not a state here: `Connection::is_closed` tells it, and the state stays
-/// as it was.
+/// Closing does not change the state. Use `Connection::is_closed` to test for it.
 #[derive(Debug)]
 pub(super) enum State {
     Connecting,
@@ -25,7 +24,7 @@ pub(super) enum State {
 /// The DISCONNECT that was queued.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Disconnect {
-    /// The receipt that it asks for, which ends the session.
+    /// The session ends when this receipt arrives.
     pub(super) receipt: ReceiptId,
     pub(super) frame: OutboxRange,
     pub(super) reply: Option<Reply>,
@@ -43,7 +42,6 @@ impl State {
         matches!(self, Self::Connecting)
     }
 
-    /// The DISCONNECT, once it was queued.
     pub(super) fn disconnect(&self) -> Option<&Disconnect> {
         match self {
             Self::Connecting | Self::Connected(_) => None,
@@ -51,7 +49,6 @@ impl State {
         }
     }
 
-    /// The version of the session, once CONNECTED was accepted.
     pub(super) fn version(&self) -> Option<Version> {
         match self {
             Self::Connecting => None,
@@ -60,11 +57,10 @@ impl State {
     }
 }
 
-/// One session of one client.
+/// Distinguishes a session from those of other clients, and from the same client's earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SessionId {
     client: Owner,
-    /// How often the client has reconnected.
     reconnects: u64,
 }
 
@@ -77,7 +73,7 @@ impl SessionId {
         Self { reconnects: self.reconnects.wrapping_add(1), ..self }
     }
 
-    /// Refuses a token of another session.
+    /// Fails if a token belongs to another session.
     pub(super) fn check(self, token: Self) -> Result<(), UsageError> {
         if self == token { Ok(()) } else { Err(UsageError::Stale) }
     }

@@ -1,4 +1,4 @@
-//! The subscriptions of a client, live and ended, and to which of them a MESSAGE belongs.
+//! Tracks a client's subscriptions and matches messages to them.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -12,10 +12,10 @@ use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, name};
 use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
 
-/// A subscription of a client: the result of [`Client::subscribe`](super::Client::subscribe).
+/// Identifies a subscription. Returned by [`Client::subscribe`](super::Client::subscribe).
 ///
-/// It is not the `id` header. It stays valid until the subscription ends, also in the sessions that
-/// follow when the client [reconnects](super::Client::reconnect).
+/// A handle is distinct from the `id` header. It stays valid until you unsubscribe, even across
+/// [`reconnect`](super::Client::reconnect).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionHandle {
     pub(super) number: NonZeroU64,
@@ -28,7 +28,7 @@ impl fmt::Debug for SubscriptionHandle {
     }
 }
 
-/// A live subscription, with what its SUBSCRIBE said.
+/// An active subscription, with everything needed to resubscribe.
 #[derive(Clone, Debug)]
 pub(super) struct Subscription {
     pub(super) handle: SubscriptionHandle,
@@ -69,30 +69,30 @@ struct EndedSubscription {
 /// The subscription to which a message belongs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Receiver {
-    /// The live subscription; `None` if it has ended or is not known.
+    /// `None` if the subscription has ended or is unknown.
     pub(super) subscription: Option<SubscriptionHandle>,
     /// Whether the client acknowledges the message.
     pub(super) is_by_client: bool,
-    /// Whether the message may belong to an earlier subscription with the same id and the mode `auto`.
+    /// Whether the message may belong to an earlier `auto` subscription with the same id.
     pub(super) may_be_auto: bool,
-    /// Whether several live subscriptions fit.
+    /// Whether several active subscriptions match.
     pub(super) is_ambiguous: bool,
 }
 
-/// The subscriptions of a client. Only a live one is found by its id at once. All other questions search, through
-/// twice `max_subscriptions` entries at most.
+/// A client's subscriptions. Active ones are indexed by id and handle. Other lookups scan at most
+/// twice `max_subscriptions` entries.
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,
-    /// In the order of their handles.
+    /// Sorted by handle.
     live: Vec<Subscription>,
-    /// The same ones.
+    /// An index of `live`.
     by_id: BTreeMap<Box<[u8]>, Receiver>,
     /// Oldest first. Their messages may still arrive and be acknowledged.
     ended: VecDeque<EndedSubscription>,
-    /// Whether one in the mode `auto` has ended and was removed from `ended`.
+    /// Whether an `auto` subscription has been evicted from `ended`.
     has_forgotten_auto: bool,
-    /// The last number that was given to a subscription. It goes on from session to session.
+    /// The most recent handle number. Not reset on reconnect.
     last_number: u64,
 }
 
@@ -108,7 +108,7 @@ impl Subscriptions {
         }
     }
 
-    /// Begins the next session: the live ones stay, and no message of an ended one can arrive.
+    /// Forgets the ended subscriptions, whose messages cannot arrive on a new connection.
     pub(super) fn reconnect(&mut self) {
         self.ended = VecDeque::new();
         self.has_forgotten_auto = false;
@@ -117,7 +117,7 @@ impl Subscriptions {
         }
     }
 
-    /// The subscription that a request makes, unless it is refused. It is not added yet.
+    /// Validates a request and builds its subscription, without adding it.
     pub(super) fn prepare(
         &self,
         request: &SubscribeRequest<'_>,
@@ -144,7 +144,7 @@ impl Subscriptions {
         })
     }
 
-    /// The next number whose decimal text is not the id of another subscription.
+    /// Generates the next numeric id that no known subscription uses.
     fn next_id(&self) -> (u64, Box<str>) {
         let mut number = self.last_number;
         loop {
@@ -163,7 +163,7 @@ impl Subscriptions {
         let receiver = Receiver {
             subscription: Some(handle),
             is_by_client: subscription.ack_mode.is_by_client(),
-            // One that was forgotten may have had this id.
+            // An evicted subscription may have had this id.
             may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
             is_ambiguous: false,
         };
@@ -173,7 +173,7 @@ impl Subscriptions {
         handle
     }
 
-    /// The live subscription of a handle.
+    /// Looks up an active subscription.
     pub(super) fn get(&self, handle: SubscriptionHandle) -> Result<&Subscription, UsageError> {
         if handle.owner != self.owner {
             return Err(UsageError::Stale);
@@ -182,17 +182,17 @@ impl Subscriptions {
         at.and_then(|at| self.live.get(at)).ok_or(UsageError::UnknownSubscription)
     }
 
-    /// The live ones, oldest first.
+    /// Returns the active subscriptions, oldest first.
     pub(super) fn live(&self) -> impl Iterator<Item = &Subscription> {
         self.live.iter()
     }
 
-    /// How many are live.
+    /// Returns the number of active subscriptions.
     pub(super) fn len(&self) -> usize {
         self.live.len()
     }
 
-    /// Removes a subscription, and remembers nothing of it.
+    /// Removes a subscription without recording it as ended.
     pub(super) fn remove(&mut self, handle: SubscriptionHandle) {
         let Ok(at) = self.live.binary_search_by_key(&handle, |it| it.handle) else { return };
         self.by_id.remove(self.live.remove(at).id.as_bytes());
@@ -201,7 +201,7 @@ impl Subscriptions {
         }
     }
 
-    /// Ends a subscription whose UNSUBSCRIBE was queued. At most `max` ended ones are remembered.
+    /// Moves a subscription to `ended`, which keeps the newest `max`.
     pub(super) fn end(&mut self, subscription: Subscription, max: usize) {
         let Subscription { handle, id, destination, ack_mode, .. } = subscription;
         self.remove(handle);
@@ -215,18 +215,18 @@ impl Subscriptions {
         }
     }
 
-    /// Whether a live one has that id.
     pub(super) fn is_live(&self, id: &[u8]) -> bool {
         self.by_id.contains_key(id)
     }
 
-    /// The subscription of a message with that `subscription` header, if this session has or had one.
+    /// Finds the active or ended subscription for a message's `subscription` header.
     #[inline]
     pub(super) fn by_id(&self, id: &[u8]) -> Option<Receiver> {
         self.by_id.get(id).copied().or_else(|| self.last_ended(|it| it.id.as_bytes() == id))
     }
 
-    /// The subscription of a message without a `subscription` header, by the destinations that `fit` it.
+    /// Finds the subscription for a message without a `subscription` header, by testing
+    /// destinations with `fit`.
     #[cold]
     pub(super) fn by_destination(&self, fit: impl Fn(&str) -> bool) -> Option<Receiver> {
         let mut live = self.live.iter().filter(|it| fit(&it.destination)).peekable();
@@ -234,7 +234,7 @@ impl Subscriptions {
             return self.last_ended(|it| fit(&it.destination));
         };
         let subscription = live.peek().is_none().then_some(first.handle);
-        // The client acknowledges the message only if it acknowledges those of all of them.
+        // An ACK is safe only if every candidate expects one.
         let is_by_client = live.chain([first]).all(|it| it.ack_mode.is_by_client());
         Some(Receiver {
             subscription,
@@ -250,7 +250,7 @@ impl Subscriptions {
         Some(Receiver { subscription: None, is_by_client, may_be_auto: true, is_ambiguous: false })
     }
 
-    /// Frees memory that is not needed now.
+    /// Frees spare capacity.
     pub(super) fn shrink(&mut self) {
         self.live.shrink_to_fit();
         self.ended.shrink_to_fit();

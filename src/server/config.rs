@@ -1,4 +1,4 @@
-//! The configuration of a server, and its dialect.
+//! The server's configuration.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,7 +9,7 @@ use crate::session::keep_alive::LONGEST_TIMEOUT;
 use crate::session::{HeartBeatTiming, Tolerance};
 use crate::version::{EmptyAcceptVersion, Version, VersionSet};
 
-/// The configuration of a [`Server`](super::Server): a builder.
+/// A builder for the settings of a [`Server`](super::Server).
 ///
 /// ```
 /// use stomp_proto::server::{Dialect, ServerConfig};
@@ -29,7 +29,7 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
-    /// A server that speaks all versions and accepts what widely used brokers accept.
+    /// Creates a configuration that supports all versions and uses [`Dialect::LENIENT`].
     pub fn new() -> Self {
         Self {
             versions: VersionSet::ALL,
@@ -43,27 +43,27 @@ impl ServerConfig {
         }
     }
 
-    /// The versions to speak. Default: all.
+    /// Sets the STOMP versions to support. Default: all.
     pub fn versions(mut self, versions: impl Into<VersionSet>) -> Self {
         self.versions = versions.into();
         self
     }
 
-    /// The version of the WebSocket subprotocol, if the handshake has chosen one: a CONNECT that does not
-    /// offer it is refused.
+    /// Sets the version that the WebSocket handshake selected as its subprotocol. Default: `None`.
+    ///
+    /// A CONNECT that does not offer this version is then rejected.
     pub fn subprotocol(mut self, version: impl Into<Option<Version>>) -> Self {
         self.subprotocol = version.into();
         self
     }
 
-    /// How a server reads what the texts leave open, and which deviations it accepts. Default:
-    /// [`Dialect::LENIENT`].
+    /// Sets how strictly the server follows the specification. Default: [`Dialect::LENIENT`].
     pub fn dialect(mut self, dialect: Dialect) -> Self {
         self.dialect = dialect;
         self
     }
 
-    /// How frames end. Default: [`FrameEnd::Nul`].
+    /// Sets the bytes that terminate each outgoing frame. Default: [`FrameEnd::Nul`].
     pub fn frame_end(mut self, frame_end: FrameEnd) -> Self {
         self.frame_end = frame_end;
         self
@@ -97,31 +97,34 @@ impl ServerConfig {
         self
     }
 
-    /// The limits of memory and the timeouts. Default: [`Limits::SERVER`].
+    /// Sets the memory limits and timeouts. Default: [`Limits::SERVER`].
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// How long a client may take no byte while the server does not read it because the outbox is full.
-    /// Default: 60 s. It counts in whole milliseconds, and is at most 49 days.
+    /// Sets how long a client may block all writes while both buffers are full. Default: 60 s;
+    /// capped at 49 days.
     ///
-    /// With more than [`Limits::max_outbox_len`] to write, a server handles no frames. When more than
-    /// [`Limits::max_inbox_len`] has come meanwhile, it stops reading and cannot see heart-beats. Then this time
-    /// runs, anew with each byte that the socket takes. When it is over, the output is discarded, the frames that
-    /// have come are delivered, and the session ends with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
+    /// Above [`Limits::max_outbox_len`] the server stops processing frames. Once the input also
+    /// exceeds [`Limits::max_inbox_len`], it stops reading and can no longer see heart-beats. This
+    /// timeout then applies, and restarts with every byte written.
+    ///
+    /// When it expires, the server discards its output, reports the frames it has already received,
+    /// and closes with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
     pub fn write_timeout(mut self, timeout: Duration) -> Self {
         self.write_timeout = timeout.min(LONGEST_TIMEOUT);
         self
     }
 
-    /// How early heart-beats are sent, and how late those of the client may come.
+    /// Sets how early heart-beats are sent and how late the client's may arrive. Default:
+    /// [`HeartBeatTiming::default`].
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
         self.heart_beat_timing = timing;
         self
     }
 
-    /// The versions that this connection can speak.
+    /// Returns the configured versions, restricted to the subprotocol if there is one.
     pub(super) fn open_versions(&self) -> VersionSet {
         match self.subprotocol {
             Some(version) => self.versions.intersection(version.into()),
@@ -136,22 +139,23 @@ impl Default for ServerConfig {
     }
 }
 
-/// How the frames of a server end.
+/// The bytes that terminate each frame a server sends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FrameEnd {
-    /// With NUL and nothing behind it.
+    /// End frames with NUL only.
     #[default]
     Nul,
-    /// With NUL and LF, as those of many brokers do on TCP.
+    /// End frames with NUL and LF, as many brokers do over TCP.
     ///
-    /// Clients skip the LF. The STOMP extension of PHP needs it: it drops the byte behind NUL, whatever it
-    /// is.
+    /// Clients skip the LF. PHP's STOMP extension needs it, because it always discards the byte
+    /// after NUL.
     NulAndEol,
 }
 
-/// How a server reads what the texts leave open, and which deviations from the texts it accepts.
+/// Selects how a server resolves ambiguities in the specification, and which violations it accepts.
 ///
-/// A field of the type [`Tolerance`] names a deviation, and says whether it is accepted or an error.
+/// Start from a preset and override single fields. The default is [`Dialect::LENIENT`]. A client's
+/// violation that is set to [`Tolerance::Refuse`] ends the session with an ERROR.
 ///
 /// ```
 /// use stomp_proto::server::{Dialect, Tolerance};
@@ -160,118 +164,125 @@ pub enum FrameEnd {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dialect {
-    /// What an `accept-version` header that lists nothing means.
+    /// How to interpret an empty `accept-version` header.
     pub empty_accept_version: EmptyAcceptVersion,
-    /// A CONNECT for 1.1 or later without `host`.
+    /// Whether to accept a 1.1 or 1.2 CONNECT without `host`.
     pub missing_host: Tolerance,
-    /// How the values of CONNECT are read.
+    /// Whether to unescape the header values of CONNECT.
     pub connect_escapes: ConnectEscapes,
-    /// A SUBSCRIBE of 1.1 or later with an empty `id`.
+    /// Whether to accept a 1.1 or 1.2 SUBSCRIBE with an empty `id`.
     pub empty_subscription_id: Tolerance,
-    /// The mode `client-individual` on 1.0, which does not know it.
+    /// Whether to accept `client-individual` mode on 1.0, which does not define it.
     pub client_individual_on_1_0: Tolerance,
-    /// NACK on 1.0, which does not know it.
+    /// Whether to accept NACK on 1.0, which does not define it.
     pub nack_on_1_0: Tolerance,
-    /// Heart-beats on 1.0, which does not know them: negotiated or ignored.
+    /// Whether to negotiate heart-beats on 1.0, which does not define them.
     pub heart_beat_on_1_0: HeartBeatOn1_0,
-    /// Blanks and tabs around the numbers of `heart-beat`, as in `10000, 10000`.
+    /// Whether to accept spaces and tabs around the numbers in `heart-beat`, as in `10000, 10000`.
     pub heart_beat_blanks: Tolerance,
-    /// `subscription` in the MESSAGE of 1.0.
+    /// Whether a 1.0 MESSAGE has a `subscription` header.
     pub subscription_on_1_0: SubscriptionOn1_0,
-    /// How a subscription of 1.0 without `id` is named.
+    /// How to identify a 1.0 subscription that has no `id`.
     pub missing_id_on_1_0: MissingIdOn1_0,
-    /// Whether MESSAGE on 1.2 has `ack` in the mode `auto` as well. An ACK or NACK of it gets its RECEIPT
-    /// and settles nothing: the message was consumed when it was delivered.
+    /// Whether a 1.2 MESSAGE has an `ack` header in `auto` mode. An ACK or NACK with that id is
+    /// confirmed but has no effect, because the message is already consumed.
     pub ack_in_auto: AckInAuto,
-    /// What an ACK settles in the mode `client` on 1.0, whose text does not say it.
+    /// Whether ACK is cumulative in `client` mode on 1.0, where the specification leaves it open.
     pub ack_on_1_0: AckScope,
-    /// ACK or NACK of 1.1 without `subscription`, as `Net::Stomp` sends it. It is read as on 1.0.
+    /// Whether to accept a 1.1 ACK or NACK without `subscription`, as `Net::Stomp` sends it. It is
+    /// interpreted as on 1.0.
     pub ack_without_subscription: Tolerance,
-    /// ACK or NACK of 1.1 with a wrong or unknown `subscription`. If one open delivery has its
-    /// `message-id`, it acknowledges that one, as with large brokers, which read only the `message-id`.
-    /// If the message was settled in the subscription that it names, it is a second ACK and settles nothing.
+    /// Whether to accept a 1.1 ACK or NACK with a wrong or unknown `subscription`, if exactly one
+    /// unacknowledged message has its `message-id`. Major brokers read only that header.
+    ///
+    /// A repeated ACK falls under [`ack_of_settled`](Self::ack_of_settled) instead, so it does not
+    /// affect another subscription's copy. A frame counts as repeated if its subscription already
+    /// settled that id, or if it combines a known subscription with a settled id that the session
+    /// generated.
     pub ack_with_wrong_subscription: Tolerance,
-    /// ACK or NACK of 1.2 whose `id` is a `message-id`. If one open delivery has it, it acknowledges that
-    /// one, as with brokers that write one value into `message-id` and `ack`.
+    /// Whether to accept a 1.2 ACK or NACK whose `id` is the `message-id` of exactly one
+    /// unacknowledged message. Some clients rely on brokers that use one value for both headers.
     pub ack_by_message_id: Tolerance,
-    /// ACK or NACK of a delivery of this session that is already settled, or that the same transaction has
-    /// acknowledged already. It is ignored. Ids that the application chose are known for the last 4,096
-    /// settled deliveries, each by a hash of 64 bits.
+    /// Whether to ignore an ACK or NACK for a message that was already acknowledged or released, or
+    /// that the same transaction already covers.
+    ///
+    /// For ids that the application chose, the session remembers 64-bit hashes of the last 4,096.
     pub ack_of_settled: Tolerance,
-    /// UNSUBSCRIBE of a subscription of this session that has already ended. It gets its RECEIPT and makes
-    /// no event. The last 64 names of ended subscriptions are known, each by a hash of 64 bits.
+    /// Whether to accept an UNSUBSCRIBE for a subscription that has already ended. It is confirmed
+    /// without an event. The session remembers 64-bit hashes of the last 64 names.
     pub unsubscribe_of_ended: Tolerance,
-    /// A header of a delivery that the version of the session cannot carry. It is left out.
+    /// Whether to omit a delivery's header that the negotiated version cannot represent. Otherwise
+    /// [`Server::deliver`](super::Server::deliver) fails.
     pub unrepresentable_header: Tolerance,
 }
 
-/// How a server reads the header values of CONNECT and STOMP. The texts say that they are not escaped, but
-/// some clients escape them.
+/// Controls whether a server unescapes the header values of CONNECT and STOMP. The specification
+/// exempts them from escaping, but some clients escape them anyway.
 ///
-/// [`ConnectFrame::login`], [`ConnectFrame::passcode`] and [`ConnectFrame::host`] follow it. Both readings
-/// are available in any case, and no escape in these values is an error.
+/// This affects [`ConnectFrame::login`], [`ConnectFrame::passcode`] and [`ConnectFrame::host`].
+/// Both interpretations remain available on the frame, and an invalid escape is never an error.
 ///
 /// [`ConnectFrame::login`]: super::ConnectFrame::login
 /// [`ConnectFrame::passcode`]: super::ConnectFrame::passcode
 /// [`ConnectFrame::host`]: super::ConnectFrame::host
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectEscapes {
-    /// As they are: a backslash is a backslash (STOMP 1.2, "Value Encoding").
+    /// Treat backslashes as ordinary characters (STOMP 1.2, "Value Encoding").
     Literal,
-    /// With the escapes of the negotiated version decoded; 1.0 has none. A value with an undefined escape
-    /// was not escaped, and is read as it is.
+    /// Decode the negotiated version's escapes; 1.0 has none. A value with an undefined escape is
+    /// taken literally.
     Unescape,
 }
 
-/// Heart-beats on 1.0.
+/// Controls whether a server negotiates heart-beats with STOMP 1.0 clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartBeatOn1_0 {
-    /// As on the later versions.
+    /// Negotiate heart-beats as in later versions.
     Negotiate,
-    /// The header is neither read nor answered.
+    /// Ignore the `heart-beat` header and omit it from CONNECTED.
     Ignore,
 }
 
-/// The `subscription` header of a 1.0 MESSAGE.
+/// Controls whether a STOMP 1.0 MESSAGE has a `subscription` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubscriptionOn1_0 {
-    /// If the client gave an id.
+    /// Write the header if SUBSCRIBE had an `id`.
     IfNamed,
-    /// Never.
+    /// Always omit the header.
     Never,
 }
 
-/// How a subscription without `id` is named, which 1.0 allows.
+/// Controls how a server identifies a STOMP 1.0 subscription that has no `id`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingIdOn1_0 {
-    /// By its destination alone.
+    /// Identify the subscription by its destination only.
     Unnamed,
-    /// By its destination, and by the id `auto-1`, `auto-2` and so on; ids that are in use are skipped.
-    /// UNSUBSCRIBE can have either. MESSAGE has no `subscription`.
+    /// Also assign the next unused id of the form `auto-1`, `auto-2` and so on. UNSUBSCRIBE may use
+    /// the id or the destination. MESSAGE still has no `subscription` header.
     Numbered,
 }
 
-/// The `ack` header of a 1.2 MESSAGE in the mode `auto`.
+/// Controls whether a STOMP 1.2 MESSAGE has an `ack` header in `auto` mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckInAuto {
-    /// Not written, because there is nothing to acknowledge.
+    /// Omit the header, because there is nothing to acknowledge.
     Omitted,
-    /// Written, as in the other modes: the one of the [`Delivery`](super::Delivery), or one that the
-    /// session makes. Of those that the application chose, the last 4,096 are known.
+    /// Write the [`Delivery`](super::Delivery)'s ack id or a generated one, as in the other modes.
+    /// The session remembers the last 4,096 ids that the application chose.
     Written,
 }
 
-/// What an ACK settles.
+/// Describes which messages an ACK or NACK applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckScope {
-    /// All that was delivered for the subscription up to the message.
+    /// The identified message and all earlier ones of the same subscription.
     Cumulative,
-    /// The message.
+    /// Only the identified message.
     Individual,
 }
 
 impl Dialect {
-    /// Only what the texts allow.
+    /// Accepts only what the specification allows.
     pub const SPEC: Self = Self {
         empty_accept_version: EmptyAcceptVersion::NoVersion,
         missing_host: Tolerance::Refuse,
@@ -293,7 +304,7 @@ impl Dialect {
         unrepresentable_header: Tolerance::Refuse,
     };
 
-    /// What widely used brokers accept. The default.
+    /// Accepts what widely used brokers accept. This is the default.
     pub const LENIENT: Self = Self {
         empty_accept_version: EmptyAcceptVersion::Means1_0,
         missing_host: Tolerance::Accept,
@@ -315,8 +326,8 @@ impl Dialect {
         unrepresentable_header: Tolerance::Accept,
     };
 
-    /// The rules of KubeMQ's STOMP connector, as one page of its documentation ("Protocol versions")
-    /// describes them. This preset was never tried against a KubeMQ.
+    /// Follows the "Protocol versions" page of the documentation for KubeMQ's STOMP connector. This
+    /// preset has not been tested against KubeMQ.
     pub const KUBEMQ: Self = Self {
         empty_subscription_id: Tolerance::Refuse,
         heart_beat_on_1_0: HeartBeatOn1_0::Ignore,

@@ -1,4 +1,4 @@
-//! A message for subscribers: built once, delivered to any number of sessions.
+//! A message that is encoded once and delivered to any number of sessions.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -14,43 +14,52 @@ use crate::frame::{Command, Frame, Header, SharedStr, name};
 use crate::session::SHARE_FROM;
 use crate::version::Version;
 
-/// A message for subscribers.
+/// A pre-encoded message for [`Server::deliver`](super::Server::deliver).
 ///
-/// [`DeliveryBuilder::build`] writes its head, once for all versions if they do not differ. Clones share head
-/// and body.
-///
-/// # Headers that the server owns
-///
-/// `destination`, `message-id`, `subscription`, `ack`, `content-length`, `receipt` and `transaction`. The builder
-/// leaves them out, because a broker passes on what a SEND has; a client's request with a header that it
-/// owns is refused instead.
+/// Build it once and deliver it to any number of sessions, whatever their STOMP versions. Clones
+/// share the headers and the body.
 ///
 /// ```
 /// use stomp_proto::server::Delivery;
 /// let delivery = Delivery::builder("/queue/a").header("redelivered", "false").body("hello").build();
 /// let for_another_session = delivery.clone();
 /// ```
+///
+/// # Message ids
+///
+/// **The default `message-id` is unique only within one session.** A consumer that deduplicates by
+/// id would discard new messages after it reconnects. Set
+/// [`ServerConfig::message_id_prefix`](super::ServerConfig::message_id_prefix), or give each
+/// message its own id with [`DeliveryBuilder::message_id`].
+///
+/// # Headers that the server owns
+///
+/// The builder's header methods ignore `destination`, `message-id`, `subscription`, `ack`,
+/// `content-length`, `receipt` and `transaction`, so a broker can pass on a SEND's headers
+/// unfiltered. Use [`DeliveryBuilder::destination`] to change the destination.
 #[derive(Clone)]
 pub struct Delivery {
     pub(super) message_id: Option<SharedStr>,
     pub(super) ack_id: Option<SharedStr>,
-    /// A body that was copied, then the tails. It is not split, because that would cost an allocation.
+    /// The copied body, if any, followed by the tails. Splitting it would cost an allocation.
     pub(super) buffer: Bytes,
-    /// For 1.0, 1.1 and 1.2. They are the same bytes unless a header needs an escape.
+    /// The tails for 1.0, 1.1 and 1.2. They share their bytes unless a header needs escaping.
     tails: [Tail; 3],
-    /// The length of the body in a buffer below [`SHARE_FROM`]. Any other body is `body`.
+    /// The length of the copied body if `buffer` is smaller than [`SHARE_FROM`]. Otherwise 0, and
+    /// `body` holds the body.
     copied_len: usize,
     pub(super) body: Bytes,
-    /// Whether the body is UTF-8, as every head is: checked once for all WebSocket subscribers.
+    /// Whether the body is UTF-8. Checked here so that it is not checked for each WebSocket
+    /// subscriber.
     pub(super) is_text: bool,
 }
 
 /// The head of a MESSAGE from `destination` on, which is the same for every subscription.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tail {
-    /// Where it is in the buffer. Empty: the version cannot carry the destination.
+    /// The position in the buffer. Empty if the version cannot represent the destination.
     pub(super) range: Range<usize>,
-    /// How many headers were left out because the version cannot carry them.
+    /// The number of headers omitted because the version cannot represent them.
     pub(super) dropped: usize,
 }
 
@@ -58,9 +67,9 @@ pub(super) struct Tail {
 #[derive(Clone)]
 #[must_use]
 pub struct DeliveryBuilder {
-    /// A body that was copied, then the header lines with the escapes of 1.2, `destination` first.
+    /// The copied body, if any, followed by the header lines with 1.2 escapes, `destination` first.
     buffer: Vec<u8>,
-    /// Whether every version writes the lines as they are.
+    /// Whether the lines are identical in all versions.
     is_plain: bool,
     message_id: Option<SharedStr>,
     ack_id: Option<SharedStr>,
@@ -71,7 +80,7 @@ pub struct DeliveryBuilder {
 #[derive(Clone)]
 enum Body {
     Shared(Bytes),
-    /// That many bytes at the start of the buffer, so that head and body need one allocation.
+    /// The length of a body at the start of the buffer, where it shares the head's allocation.
     Copied(usize),
 }
 
@@ -84,18 +93,19 @@ const HEADERS_LEN: usize = 128;
 /// The most unused bytes that a finished message keeps. Messages can wait in queues for long.
 const MAX_PADDING: usize = 512;
 
-/// Up to this length in bytes, a relayed body is copied, so that it does not keep the read buffer.
+/// Relayed bodies up to this many bytes are copied, so that they do not pin the read buffer.
 const COPIED: usize = 64 << 10;
 
 impl Delivery {
-    /// Starts a message with that destination.
+    /// Starts building a message for `destination`.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
         Self::builder_with_body(destination, &[])
     }
 
-    /// Starts a message with that destination and a copy of that body. Head and body share one allocation.
+    /// Starts building a message with a copy of `body`, which shares one allocation with the
+    /// headers.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
     pub fn builder_with_body(destination: impl AsRef<str>, body: &[u8]) -> DeliveryBuilder {
@@ -105,23 +115,25 @@ impl Delivery {
         builder
     }
 
-    /// Starts with destination, body and headers of a SEND, without the headers that the server
-    /// [owns](Delivery#headers-that-the-server-owns).
+    /// Starts building a message from a SEND's destination, headers and body. Headers that the
+    /// server [owns](Delivery#headers-that-the-server-owns) are omitted.
     ///
-    /// A body of up to 64 KiB is copied. Otherwise a message that waits in a queue would keep the whole
-    /// read buffer.
+    /// All other headers reach the subscribers. Use [`DeliveryBuilder::remove_header`] for
+    /// credentials, and [`DeliveryBuilder::set_header`] for values that the sender must not
+    /// control.
     ///
-    /// For a header that the sender must not decide, use [`DeliveryBuilder::set_header`].
+    /// Bodies up to 64 KiB are copied, so that a queued message does not keep the read buffer
+    /// allocated.
     #[inline]
     pub fn relay(send: &SendFrame) -> DeliveryBuilder {
         Self::relay_frame(send.as_frame())
     }
 
-    /// The same with any SEND or MESSAGE, for a proxy: a
-    /// [`Message::as_frame`](crate::client::Message::as_frame), for example. Without a `destination` in
-    /// the frame the one of the message is empty.
+    /// Starts building a message from any SEND or MESSAGE frame, like [`relay`](Self::relay). A
+    /// proxy can pass [`Message::as_frame`](crate::client::Message::as_frame).
     ///
-    /// A MESSAGE gets the `message-id` and `ack` of the new session, unless the caller sets others.
+    /// The frame's `message-id` and `ack` are not kept. If it has no `destination`, the message's
+    /// is empty.
     pub fn relay_frame(frame: &Frame) -> DeliveryBuilder {
         let (headers, body) = (frame.headers(), frame.body());
         let mut builder = if body.len() <= COPIED {
@@ -139,15 +151,17 @@ impl Delivery {
         builder
     }
 
-    /// The same message with another `ack` id for 1.2. Sessions share a message, but each delivery has an
-    /// `ack` id of its own, for example a UUID.
+    /// Returns the message with a different STOMP 1.2 `ack` id. Use it to give each delivery of a
+    /// shared message its own id.
     #[must_use]
     pub fn with_ack_id(self, ack_id: &str) -> Self {
         Self { ack_id: Some(SharedStr::new(ack_id)), ..self }
     }
 
-    /// The same message with a header set as by [`DeliveryBuilder::set_header`], for example
-    /// `redelivered:true`. The body is shared. Headers that no version can carry are left out.
+    /// Returns the message with a header added or replaced, such as `redelivered:true`.
+    ///
+    /// This follows [`DeliveryBuilder::set_header`]. The body stays shared. Headers that no version
+    /// can represent are dropped.
     #[must_use]
     pub fn with_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         // No version can deliver such a message.
@@ -193,7 +207,7 @@ impl Delivery {
 }
 
 impl DeliveryBuilder {
-    /// Copies the body, and reserves memory for that many bytes of headers.
+    /// Copies `body` and reserves `headers_len` bytes for headers.
     #[inline]
     fn new(body: &[u8], headers_len: usize) -> Self {
         let mut buffer = Vec::with_capacity(body.len() + headers_len + END_LEN);
@@ -208,20 +222,21 @@ impl DeliveryBuilder {
         }
     }
 
-    /// The `message-id`. Without it each session numbers its deliveries.
+    /// Sets the `message-id`. By default the session generates one, which is [not unique across
+    /// sessions](Delivery#message-ids).
     pub fn message_id(mut self, message_id: &str) -> Self {
         self.message_id = Some(SharedStr::new(message_id));
         self
     }
 
-    /// The `ack` id for 1.2, for example a UUID. Without it the session makes one.
+    /// Sets the STOMP 1.2 `ack` id, for example to a UUID. By default the session generates one.
     pub fn ack_id(mut self, ack_id: &str) -> Self {
         self.ack_id = Some(SharedStr::new(ack_id));
         self
     }
 
-    /// Adds a header after the others, unless the server
-    /// [owns](Delivery#headers-that-the-server-owns) it. If a header is repeated, the first entry counts.
+    /// Appends a header, unless the server [owns](Delivery#headers-that-the-server-owns) it.
+    /// Clients use the first occurrence of a repeated header.
     #[inline]
     pub fn header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
@@ -231,7 +246,8 @@ impl DeliveryBuilder {
         self
     }
 
-    /// Like [`header`](Self::header), but removes all earlier headers of that name first.
+    /// Sets a header, replacing any with the same name. Headers that the server
+    /// [owns](Delivery#headers-that-the-server-owns) are not affected.
     ///
     /// ```
     /// use stomp_proto::server::{Delivery, SendFrame};
@@ -285,7 +301,7 @@ impl DeliveryBuilder {
         self
     }
 
-    /// Sets the body.
+    /// Sets the message body, without copying it.
     #[inline]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         if let Body::Copied(len @ 1..) = self.body {
@@ -295,13 +311,14 @@ impl DeliveryBuilder {
         self
     }
 
-    /// Whether `content-length` is written. It is always written if the body contains a NUL.
+    /// Sets whether `content-length` is written. Default: [`ContentLength::Automatic`]. A body that
+    /// contains a NUL always gets the header.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.content_length = content_length;
         self
     }
 
-    /// The message.
+    /// Encodes the headers for all STOMP versions and returns the finished message.
     #[must_use]
     #[inline(always)]
     #[expect(
@@ -350,7 +367,7 @@ impl DeliveryBuilder {
     fn push(&mut self, name: &[u8], value: &[u8]) {
         let needed = name.len() + value.len() + END_LEN;
         if self.buffer.capacity() - self.buffer.len() < needed {
-            // The room for lines is doubled, but not that of a body: messages wait in queues.
+            // Double only the space for headers. The body can be far larger, and does not grow.
             self.buffer.reserve_exact(needed + self.buffer.len() - self.lines_start());
         }
         if !HeadWriter::is_same_in_every_version(name, value) {
@@ -381,7 +398,8 @@ impl DeliveryBuilder {
         self.push(&header.name_bytes(), &header.value_bytes());
     }
 
-    /// Keeps even what no version can carry: `build` counts it, or names it in an error.
+    /// Appends a line with 1.2 escapes. Even unrepresentable headers are kept, so that `build` can
+    /// count them.
     #[cold]
     fn push_escaped(&mut self, name: &[u8], value: &[u8]) {
         self.is_plain = false;
@@ -399,7 +417,7 @@ impl DeliveryBuilder {
 
 impl fmt::Debug for DeliveryBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the headers, because a relayed one can be a credential.
+        // Headers are omitted, because a relayed one may be a credential.
         f.debug_struct("DeliveryBuilder")
             .field("message_id", &self.message_id)
             .field("ack_id", &self.ack_id)
@@ -416,7 +434,7 @@ impl fmt::Debug for Delivery {
     }
 }
 
-/// The lines of a builder, each with its LF.
+/// Splits a builder's headers into lines, each including its LF.
 fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || {
         let line;
@@ -425,7 +443,7 @@ fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The name and the value in a line of a builder.
+/// Splits a builder's line into its unescaped name and value.
 fn unescape_line(line: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
     let mut parts = line.strip_suffix(b"\n").unwrap_or(line).splitn(2, |byte| *byte == b':');
     let mut next = || EscapeRules::V1_2.unescape(parts.next().unwrap_or_default());
@@ -436,7 +454,7 @@ fn unescape_line(line: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
 #[cold]
 fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Option<Tail>; 3] {
     let escaped = buffer.split_off(start);
-    // Only CR is written otherwise in 1.1 than in 1.2, or not at all.
+    // 1.1 differs from 1.2 only in having no escape for CR.
     let has_cr = EscapeRules::V1_1.first_undefined(&escaped).is_some();
     buffer.reserve_exact((2 + usize::from(has_cr)) * (escaped.len() + END_LEN));
     let mut write = |version| {
@@ -444,7 +462,7 @@ fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Op
         let mut head = HeadWriter::resume(buffer, Command::Message, version);
         let mut written =
             lines(&escaped).map(unescape_line).map(|(name, value)| head.header(&name, &value));
-        // The destination.
+        // The first line is the destination, which cannot be omitted.
         written.next()?.ok()?;
         let dropped = written.filter(Result::is_err).count();
         end_head(buffer, length);
@@ -454,7 +472,7 @@ fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Op
     [write(Version::V1_0), if has_cr { write(Version::V1_1) } else { v1_2.clone() }, v1_2]
 }
 
-/// Writes what is behind the headers, in every version alike.
+/// Writes `content-length` and the blank line, which are the same in all versions.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "the vector stays in registers")]
 fn end_head(bytes: &mut Vec<u8>, length: Option<usize>) {
@@ -471,7 +489,7 @@ mod tests {
 
     use super::*;
 
-    /// The tail of a version in words, and how many headers it lacks.
+    /// Returns a version's tail as text, and the number of omitted headers.
     fn tail(delivery: &Delivery, version: Version) -> (String, usize) {
         let tail = delivery.tail(version).unwrap();
         (String::from_utf8(delivery.buffer[tail.range.clone()].to_vec()).unwrap(), tail.dropped)
@@ -555,7 +573,7 @@ mod tests {
             ("h\0", ContentLength::Omit, "content-length:2\n"),
             ("", ContentLength::Omit, ""),
         ] {
-            // In plain lines and in lines with an escape alike.
+            // Cover both the plain and the escaped path.
             for destination in ["/q", "/q\\"] {
                 let builder = Delivery::builder(destination).body(body).content_length(request);
                 let expected = alloc::format!("destination:{destination}\n{line}\n");

@@ -1,4 +1,4 @@
-//! What an ERROR says: made from what the client did wrong.
+//! Builds the ERROR frame for a client's protocol violation or timeout.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -12,16 +12,16 @@ use crate::frame::{Command, SharedStr, name, text};
 use crate::session::ProtocolError;
 use crate::version::{BLANKS, Version, VersionSet};
 
-/// What an ERROR says.
+/// The contents of an ERROR frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ErrorFrame {
-    /// A short description, which is the same for similar errors.
+    /// A short description of the kind of error. Clients match on it, so it must stay stable.
     pub(super) message: String,
     /// A plain text body: what exactly was wrong, and where.
     pub(super) explanation: String,
-    /// The versions that this connection can speak, if there is none in common.
+    /// The supported versions, sent when negotiation fails.
     pub(super) versions: Option<VersionSet>,
-    /// More headers.
+    /// Headers that the application added.
     pub(super) headers: Vec<(String, String)>,
 }
 
@@ -33,10 +33,10 @@ impl From<ErrorResponse> for ErrorFrame {
 }
 
 impl ErrorFrame {
-    /// `None`: the client speaks another protocol, in which an ERROR could do harm.
+    /// Returns `None` if the client speaks another protocol that could misread an ERROR.
     ///
-    /// The body is the text of the error, so that a log of the server has the same words. Two errors have
-    /// the words of the KubeMQ documentation instead, because clients know them.
+    /// The body is the error's `Display` text, so it matches the server's log. Two errors use the
+    /// wording of KubeMQ's documentation instead, because clients expect it.
     pub(super) fn of(error: &ProtocolError) -> Option<Self> {
         let message = match error {
             ProtocolError::Foreign(foreign) if !foreign.is_answered() => return None,
@@ -67,9 +67,11 @@ impl ErrorFrame {
         Some(Self { message, explanation: error.to_string(), ..Self::default() })
     }
 
-    /// Like [`ErrorFrame::of`], for a frame that was read. Where the text of the error names no frame, the
-    /// body begins with its command and number: a client may have many under way. CONNECT is frame 1. The
-    /// id is not repeated, because any value of the client may be a misplaced credential.
+    /// Like [`ErrorFrame::of`], but prefixes the command and frame number where the error does not
+    /// identify the frame, since many can be in flight. CONNECT is frame 1.
+    ///
+    /// The offending id is not echoed, because any value from the client may be a misplaced
+    /// credential.
     #[cold]
     pub(super) fn about(command: Command, number: u64, error: &ProtocolError) -> Option<Self> {
         let mut frame = Self::of(error)?;
@@ -98,8 +100,8 @@ impl ErrorFrame {
         Self { message, explanation, ..Self::default() }
     }
 
-    /// The message on one line, without characters that the version cannot carry. Before CONNECTED also
-    /// without characters that versions read in different ways.
+    /// Returns `message` with control characters replaced. Before CONNECTED, also replaces the
+    /// characters whose meaning depends on the version.
     pub(super) fn one_line(&self, version: Option<Version>) -> String {
         let is_replaced = |character: char| {
             character.is_control() || (version.is_none() && matches!(character, ':' | '\\'))
@@ -108,7 +110,7 @@ impl ErrorFrame {
         line.trim_start_matches(BLANKS).into()
     }
 
-    /// Names what this connection can speak. A WebSocket subprotocol leaves one version.
+    /// Lists the versions available on this connection. A WebSocket subprotocol allows only one.
     fn unsupported_version(
         error: &ProtocolError,
         available: VersionSet,
@@ -153,9 +155,8 @@ fn decode_message(kind: DecodeErrorKind) -> &'static str {
     }
 }
 
-/// The receipt that a frame asks for which could not be read, or not yet: the value of the first
-/// `receipt` line in the head at the start of `unread`, as the client wrote it. `None` if that line is
-/// incomplete or malformed.
+/// Extracts the raw value of the first `receipt` header from an invalid or incomplete frame at the
+/// start of `unread`. Returns `None` if that line is itself incomplete or malformed.
 pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<SharedStr> {
     let nul = memchr::memchr(0, unread).unwrap_or(unread.len());
     let lines = unread.get(..nul)?.split_inclusive(|byte| *byte == b'\n');
@@ -170,7 +171,7 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
         Some(Version::V1_0) => text::trim_leading_whitespace(value),
         _ => value,
     };
-    // ERROR repeats these bytes.
+    // The ERROR echoes these bytes, so they must be a valid header value.
     let is_line = matches!(version, Some(Version::V1_0 | Version::V1_1)) || !value.contains(&b'\r');
     let has_valid_escapes =
         EscapeRules::of(version, Command::Send).first_undefined(value).is_none();
@@ -182,7 +183,7 @@ mod tests {
     use super::*;
     use crate::session::ForeignProtocol;
 
-    /// What else an ERROR says is in `tests/server/errors.rs`, byte by byte.
+    /// `tests/server/errors.rs` checks the complete frames.
     #[test]
     fn each_kind_of_broken_frame_has_a_short_message() {
         use DecodeErrorKind as Kind;

@@ -1,4 +1,4 @@
-//! The events of a server session, the frames in them, and how the application answers.
+//! The server's events and the validated frames that they carry.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -15,105 +15,115 @@ use crate::frame::{AckMode, Command, Frame, SharedStr, frame_access, name};
 use crate::session::{CloseReason, HeartBeat, Owner};
 use crate::version::Version;
 
-/// An event of a server session. Every request comes with a responder that answers it.
+#[cfg(doc)]
+use super::Server;
+
+/// An event returned by [`Server::poll_event`](super::Server::poll_event).
 ///
-/// Not `#[non_exhaustive]`: a broker that ignored a new request would leave it unanswered.
+/// Each request has a responder, which you must use to answer it. The enum is exhaustive so that no
+/// request can be overlooked.
 #[derive(Debug)]
 pub enum Event<T> {
-    /// A client wants to connect. Nothing more is read before the answer.
+    /// The client asks to connect. No further frames are read until you answer.
     Connect {
-        /// CONNECT or STOMP.
+        /// The CONNECT or STOMP frame.
         frame: ConnectFrame,
-        /// For `accept` or `fail`.
+        /// Pass this to [`Server::accept`] or [`Server::fail`].
         responder: ConnectResponder,
     },
-    /// A message.
+    /// The client sent a message outside a transaction.
     Send {
-        /// The SEND.
+        /// The SEND frame, with the destination and body.
         frame: SendFrame,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// A new subscription. It accepts deliveries after this is confirmed.
+    /// The client asks to subscribe. You can deliver to the subscription once you confirm it.
     Subscribe {
-        /// The SUBSCRIBE.
+        /// The SUBSCRIBE frame, with the new subscription's id.
         frame: SubscribeFrame,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// A subscription has ended: it accepts no more deliveries. Its unacknowledged deliveries stay until
-    /// the client settles them, `release` takes them back, or the session ends.
+    /// The client ended a subscription, which accepts no more deliveries.
+    ///
+    /// Its unacknowledged messages remain until the client acknowledges them, you call
+    /// [`Server::release`], or the session ends.
     Unsubscribe {
-        /// The UNSUBSCRIBE.
+        /// The UNSUBSCRIBE frame, with the subscription's id.
         frame: UnsubscribeFrame,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// Deliveries were consumed. They are settled.
+    /// The client acknowledged messages, and the session no longer tracks them.
     Ack {
-        /// The ACK.
+        /// The ACK frame.
         frame: AckFrame,
-        /// All that it settles, oldest first.
+        /// The acknowledged deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// Deliveries were not consumed. They are settled too: the broker decides what to do with the messages.
+    /// The client did not consume these messages, and the session no longer tracks them. You decide
+    /// whether to requeue or discard them.
+    ///
+    /// An ABORT can also produce this event: see [`AckFrame::is_from_abort`].
     Nack {
-        /// The NACK.
+        /// The NACK frame.
         frame: AckFrame,
-        /// All that it settles, oldest first.
+        /// The returned deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// A transaction, to be carried out as a unit. BEGIN and ABORT make no event.
+    /// The client committed a transaction, whose operations you should apply atomically. The
+    /// session handles BEGIN and ABORT itself.
     Commit {
-        /// Its name.
+        /// The client's id for the transaction.
         transaction: SharedStr,
-        /// Its frames, in order.
+        /// The transaction's operations, in the order they were received.
         operations: Vec<TransactionOperation<T>>,
-        /// For `confirm` or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// The client leaves. Open transactions are aborted, and nothing more is read.
+    /// The client asks to disconnect. Open transactions are aborted, and further input is ignored.
     Disconnect {
-        /// The DISCONNECT.
+        /// The DISCONNECT frame.
         frame: DisconnectFrame,
-        /// For `confirm`, which ends the session, or `fail`.
+        /// Pass this to [`Server::confirm`] or [`Server::fail`]. Either ends the session.
         responder: Responder,
     },
     /// The session has ended. This is the last event.
     Closed {
-        /// How it ended.
+        /// The reason the session ended.
         reason: CloseReason,
-        /// The unacknowledged deliveries, oldest first.
+        /// The deliveries that were never acknowledged, oldest first, for you to requeue.
         open: Vec<UnackedDelivery<T>>,
     },
 }
 
-/// One operation of a transaction.
+/// One operation of a committed transaction. See [`Event::Commit`].
 #[derive(Debug)]
 pub enum TransactionOperation<T> {
-    /// A message.
+    /// The client sent a message.
     Send(SendFrame),
-    /// Deliveries were consumed.
+    /// The client acknowledged messages.
     Ack {
-        /// The ACK.
+        /// The ACK frame.
         frame: AckFrame,
-        /// All that it settles, oldest first.
+        /// The acknowledged deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
     },
-    /// Deliveries were not consumed.
+    /// The client rejected messages.
     Nack {
-        /// The NACK.
+        /// The NACK frame.
         frame: AckFrame,
-        /// All that it settles, oldest first.
+        /// The rejected deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
     },
 }
 
-/// A CONNECT or STOMP, with the negotiated version.
+/// A validated CONNECT or STOMP frame, with the negotiated version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectFrame {
     pub(super) frame: Frame,
@@ -126,51 +136,52 @@ pub struct ConnectFrame {
 frame_access!(ConnectFrame);
 
 impl ConnectFrame {
-    /// The version that the session will speak.
+    /// Returns the STOMP version that the session will use if you accept it.
     #[must_use]
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// The heart-beats that the client can send and wants to receive.
+    /// Returns the heart-beat intervals that the client offered.
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeat {
         self.heart_beat
     }
 
-    /// The virtual host, read as [`Dialect::connect_escapes`](super::Dialect) says.
+    /// Returns the virtual host, decoded according to [`ConnectEscapes`].
     #[must_use]
     pub fn host(&self) -> Option<Cow<'_, str>> {
         self.value(name::HOST)
     }
 
-    /// The user, read as [`Dialect::connect_escapes`](super::Dialect) says.
+    /// Returns the user name, decoded according to [`ConnectEscapes`].
     #[must_use]
     pub fn login(&self) -> Option<Cow<'_, str>> {
         self.value(name::LOGIN)
     }
 
-    /// The password, read as [`Dialect::connect_escapes`](super::Dialect) says.
+    /// Returns the password, decoded according to [`ConnectEscapes`].
     ///
-    /// An application that must let in both kinds of clients tries [`ConnectFrame::literal`] and
-    /// [`ConnectFrame::unescaped`], whatever the dialect.
+    /// To support both clients that escape CONNECT and those that do not, try
+    /// [`ConnectFrame::literal`] and [`ConnectFrame::unescaped`].
     #[must_use]
     pub fn passcode(&self) -> Option<Cow<'_, str>> {
         self.value(name::PASSCODE)
     }
 
-    /// The value of the first header of that name, as it is. [`ConnectFrame::headers`] has the same.
+    /// Returns a header's first value without decoding escapes, as [`ConnectFrame::headers`] does.
     #[must_use]
     pub fn literal(&self, name: &str) -> Option<Cow<'_, str>> {
         self.frame.header(name)
     }
 
-    /// The value of the first header of that name with its escapes decoded, for clients that escape
-    /// CONNECT. A value with an undefined escape is returned as it is, and so is every value on 1.0.
+    /// Returns a header's first value with escapes decoded, for clients that escape CONNECT.
+    ///
+    /// The value is returned unchanged on 1.0, or if it contains an undefined escape.
     #[must_use]
     pub fn unescaped(&self, name: &str) -> Option<Cow<'_, str>> {
         let value = self.frame.header(name)?;
-        // The escapes of a frame that may have some.
+        // CONNECT itself has no escapes, so use the rules for SEND.
         let escapes = EscapeRules::of(Some(self.version), Command::Send);
         if escapes.first_undefined(value.as_bytes()).is_some() {
             return Some(value);
@@ -188,7 +199,7 @@ impl ConnectFrame {
     }
 }
 
-/// A SEND, which has a destination.
+/// A validated SEND frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SendFrame {
     pub(super) frame: Frame,
@@ -197,20 +208,21 @@ pub struct SendFrame {
 frame_access!(SendFrame);
 
 impl SendFrame {
-    /// The destination of the message.
+    /// Returns the message's destination, which is never empty.
     #[must_use]
     pub fn destination(&self) -> Cow<'_, str> {
         self.frame.header(name::DESTINATION).unwrap_or_default()
     }
 
-    /// The body.
+    /// Returns the message body.
     #[must_use]
     pub fn body(&self) -> &Bytes {
         self.frame.body()
     }
 }
 
-/// A SUBSCRIBE. It has a destination, and on 1.1 and 1.2 an id that no other live subscription has.
+/// A validated SUBSCRIBE frame. On 1.1 and 1.2 it has an `id` that no other active subscription
+/// uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeFrame {
     pub(super) frame: Frame,
@@ -221,26 +233,26 @@ pub struct SubscribeFrame {
 frame_access!(SubscribeFrame);
 
 impl SubscribeFrame {
-    /// The name of the subscription in this session.
+    /// Returns the new subscription's id, for [`Server::deliver`].
     #[must_use]
     pub fn subscription(&self) -> SubscriptionId {
         self.subscription
     }
 
-    /// The destination of the subscription.
+    /// Returns the destination to subscribe to, which is never empty.
     #[must_use]
     pub fn destination(&self) -> Cow<'_, str> {
         self.frame.header(name::DESTINATION).unwrap_or_default()
     }
 
-    /// How its messages are acknowledged.
+    /// Returns how the client will acknowledge messages.
     #[must_use]
     pub fn ack_mode(&self) -> AckMode {
         self.ack_mode
     }
 }
 
-/// An UNSUBSCRIBE of a known subscription.
+/// A validated UNSUBSCRIBE frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsubscribeFrame {
     pub(super) frame: Frame,
@@ -250,14 +262,14 @@ pub struct UnsubscribeFrame {
 frame_access!(UnsubscribeFrame);
 
 impl UnsubscribeFrame {
-    /// The name of the subscription in this session.
+    /// Returns the id of the subscription that ended.
     #[must_use]
     pub fn subscription(&self) -> SubscriptionId {
         self.subscription
     }
 }
 
-/// An ACK or NACK of an open delivery.
+/// An ACK or NACK frame that was matched to unacknowledged messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AckFrame {
     pub(super) frame: Frame,
@@ -282,21 +294,21 @@ impl AckFrame {
         self.is_from_abort
     }
 
-    /// The subscription of the deliveries.
+    /// Returns the subscription that the messages were delivered to.
     #[must_use]
     pub fn subscription(&self) -> SubscriptionId {
         self.subscription
     }
 
-    /// Whether it settles one delivery or, in the mode `client`, all up to it. A proxy passes a
-    /// cumulative one on as one, for the last delivery.
+    /// Returns whether the frame is individual or cumulative. A proxy can forward a cumulative
+    /// frame as a single one for the last delivery.
     #[must_use]
     pub fn scope(&self) -> AckScope {
         self.scope
     }
 }
 
-/// A DISCONNECT.
+/// A DISCONNECT frame received from the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DisconnectFrame {
     pub(super) frame: Frame,
@@ -304,16 +316,22 @@ pub struct DisconnectFrame {
 
 frame_access!(DisconnectFrame);
 
-/// Answers one request: with RECEIPT by [`confirm`](super::Server::confirm), or with ERROR by
-/// [`fail`](super::Server::fail). Each consumes it.
+/// A token for answering one request, with [`confirm`](super::Server::confirm) or
+/// [`fail`](super::Server::fail).
 ///
-/// It belongs to one session. Another session that exists at the same time ignores it.
+/// Answer even if the client requested no receipt. A subscription accepts deliveries only once
+/// confirmed, and an unconfirmed DISCONNECT leaves the session open until the connection closes.
 ///
-/// Answer also if the client asked for no receipt: a subscription accepts deliveries only after its SUBSCRIBE
-/// was confirmed, and after a DISCONNECT that is not confirmed the session ends only with the connection.
+/// Other sessions ignore a responder, even after its own session was dropped. See
+/// [`Stale`](crate::UsageError::Stale) for the limits of that check on small targets.
 ///
-/// A client that has ended its stream may still read. So [`Event::Closed`] waits for the answers to CONNECT and
-/// to requests with a `receipt`, at most for [`Limits::close_timeout`](crate::Limits::close_timeout).
+/// # Late answers
+///
+/// A client that has half-closed the connection may still be reading.
+/// [`Closed`](super::Event::Closed) therefore waits up to
+/// [`close_timeout`](crate::Limits::close_timeout) for your answers to CONNECT and to requests with
+/// a `receipt`. If the transport is lost during that wait, the close reason remains `Eof` or
+/// `Disconnected`.
 #[derive(Debug, PartialEq, Eq)]
 #[must_use = "a request that is neither confirmed nor failed is never answered"]
 pub struct Responder {
@@ -323,7 +341,7 @@ pub struct Responder {
     pub(super) owner: Owner,
 }
 
-/// What confirming a request does apart from the RECEIPT.
+/// The effect of confirming a request, in addition to its RECEIPT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answers {
     Subscribe(SubscriptionId),
@@ -331,8 +349,8 @@ pub(super) enum Answers {
     Other,
 }
 
-/// Answers CONNECT: with CONNECTED by [`accept`](super::Server::accept), or with ERROR by
-/// [`fail`](super::Server::fail). It belongs to one session, like [`Responder`].
+/// A token for answering CONNECT, with [`accept`](super::Server::accept) or
+/// [`fail`](super::Server::fail). Like a [`Responder`], it works only in its own session.
 #[derive(Debug, PartialEq, Eq)]
 #[must_use = "a CONNECT that is neither accepted nor failed is never answered"]
 pub struct ConnectResponder {
@@ -340,7 +358,8 @@ pub struct ConnectResponder {
 }
 
 impl Responder {
-    /// Whether the client has asked for a receipt. A proxy asks its own broker for one only then.
+    /// Returns `true` if the client requested a receipt. A proxy needs one from upstream only in
+    /// that case.
     #[must_use]
     pub fn wants_receipt(&self) -> bool {
         self.receipt.is_some()
@@ -354,7 +373,7 @@ impl From<ConnectResponder> for Option<Responder> {
     }
 }
 
-/// The content of CONNECTED.
+/// A builder for the CONNECTED frame. Pass it to [`Server::accept`](super::Server::accept).
 ///
 /// ```
 /// use stomp_proto::HeartBeat;
@@ -373,7 +392,8 @@ pub struct ConnectResponse {
 }
 
 impl ConnectResponse {
-    /// CONNECTED with this `session` id, which should be unique among the sessions of the broker.
+    /// Creates a response with the given `session` header, which should be unique within the
+    /// broker.
     pub fn new(session: impl Into<String>) -> Self {
         Self {
             session: session.into(),
@@ -383,19 +403,20 @@ impl ConnectResponse {
         }
     }
 
-    /// Adds `server`: a name, optionally `/` and a version, optionally comments after a blank.
+    /// Sets the `server` header, in the form `name[/version] [comments]`. Default: omitted.
     pub fn server(mut self, server: impl Into<String>) -> Self {
         self.server = Some(server.into());
         self
     }
 
-    /// The heart-beats that the server can send and wants to receive. Default: [`HeartBeat::NONE`].
+    /// Sets the heart-beat intervals that the server offers. Default: [`HeartBeat::NONE`].
     pub fn heart_beat(mut self, heart_beat: HeartBeat) -> Self {
         self.heart_beat = heart_beat;
         self
     }
 
-    /// Adds a header.
+    /// Appends a header to CONNECTED. [`accept`](super::Server::accept) rejects `version`,
+    /// `session`, `server`, `heart-beat` and `content-length`.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.headers.push((name.into(), value.into()));
         self
@@ -404,7 +425,7 @@ impl ConnectResponse {
 
 impl fmt::Debug for ConnectResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the values of headers, because a broker can answer a login with a token.
+        // Header values are omitted, because a broker may answer a login with a token.
         let names: Vec<_> = self.headers.iter().map(|(name, _)| name).collect();
         f.debug_struct("ConnectResponse")
             .field("session", &self.session)
@@ -415,7 +436,7 @@ impl fmt::Debug for ConnectResponse {
     }
 }
 
-/// The content of ERROR.
+/// A builder for an ERROR frame. Pass it to [`Server::fail`](super::Server::fail).
 ///
 /// ```
 /// use stomp_proto::server::ErrorResponse;
@@ -430,24 +451,27 @@ pub struct ErrorResponse {
 }
 
 impl ErrorResponse {
-    /// ERROR with a short description, the `message`. Control characters in it become blanks.
+    /// Creates an ERROR with a short description as its `message` header.
     ///
-    /// Never put a credential into it.
+    /// Control characters are replaced by spaces. The text ends up in logs, so never include
+    /// credentials.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), explanation: String::new(), headers: Vec::new() }
     }
 
-    /// Adds a plain text body.
+    /// Sets a detailed description, which is sent as the plain text body. Default: no body.
     pub fn explanation(mut self, explanation: impl Into<String>) -> Self {
         self.explanation = explanation.into();
         self
     }
 
-    /// Adds a header. Those that the server writes (`receipt-id`, `message`, `content-type`,
-    /// `content-length`) are left out, and so is what the version of the session cannot carry.
+    /// Appends a header to the ERROR.
     ///
-    /// Before CONNECTED nothing is escaped. Then a header is left out if 1.0 cannot carry it, or if it has a
-    /// backslash and the client may speak a later version.
+    /// It is omitted if the negotiated version cannot represent it, or if the server writes it
+    /// itself: `receipt-id`, `message`, `content-type` and `content-length`.
+    ///
+    /// Nothing is escaped before CONNECTED. A header is then omitted if 1.0 cannot represent it, or
+    /// if it contains a backslash and the client may use a later version.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let name = name.into();
         if !name::is_owned(Command::Error, name.as_bytes()) {

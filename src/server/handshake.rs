@@ -1,4 +1,4 @@
-//! CONNECT and CONNECTED: what they settle, and what else a client can begin with.
+//! Validates CONNECT, negotiates the version and heart-beats, and writes CONNECTED.
 
 use bytes::BytesMut;
 
@@ -13,7 +13,7 @@ use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Toleranc
 use crate::version::{Version, VersionSet};
 
 impl<I: Instant, T> Server<I, T> {
-    /// Why the first frame is rejected before all of it has come: nothing but CONNECT is waited for.
+    /// Rejects a first frame other than CONNECT as soon as its command is known.
     pub(super) fn early_error(&mut self) -> Option<ProtocolError> {
         if self.state != State::AwaitConnect {
             return None;
@@ -38,7 +38,7 @@ impl<I: Instant, T> Server<I, T> {
             subprotocol: self.subprotocol,
         })?;
         match version {
-            // Only now can it be known to pad its values.
+            // 1.0 allows padded values, but the frame was decoded before the version was known.
             Version::V1_0 => {
                 frame.reread(HeaderEncoding::Padded);
                 frame.drop_body();
@@ -61,15 +61,14 @@ impl<I: Instant, T> Server<I, T> {
         Ok(Event::Connect { frame, responder: ConnectResponder { owner: self.identity.owner() } })
     }
 
-    /// Lets the client in: queues CONNECTED. Heart-beats start, and the frames behind CONNECT are
-    /// read.
+    /// Accepts the client by queueing CONNECTED. This starts the heart-beats and resumes reading.
     ///
-    /// Does nothing if the session has ended, or if the responder is of another session.
+    /// Does nothing if the session has ended or the responder belongs to another session.
     ///
     /// # Errors
     ///
-    /// CONNECTED cannot carry what the application put into it: [`UsageError::Encode`],
-    /// [`UsageError::OwnedHeader`]. The responder comes back, for another answer.
+    /// [`UsageError::Encode`] or [`UsageError::OwnedHeader`] if `response` has an invalid or
+    /// reserved header. The error contains the responder, so that you can answer again.
     pub fn accept(
         &mut self,
         responder: ConnectResponder,
@@ -123,7 +122,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(())
     }
 
-    /// What the client says about heart-beats; `None`: they are not spoken of.
+    /// Parses the client's `heart-beat` header. `None` means that CONNECTED omits it too.
     fn offered_heart_beat(
         &self,
         version: Version,

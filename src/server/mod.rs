@@ -1,19 +1,14 @@
-//! The server's end of a session: it negotiates, validates and correlates; the application decides.
-
-// | question                                          | file                      |
-// |---------------------------------------------------|---------------------------|
-// | what a session is, how it is driven, how it ends  | `server`, `state`         |
-// | what can be set                                   | `config`                  |
-// | CONNECT and CONNECTED                             | `handshake`               |
-// | what each later frame does                        | `requests`                |
-// | what the application gets, and answers with       | `event`                   |
-// | how MESSAGE, RECEIPT and ERROR are queued         | `outgoing`                |
-// | what a MESSAGE and an ERROR say                   | `delivery`, `error_frame` |
-// | which subscriptions there are                     | `subscriptions`           |
-// | what waits for COMMIT                             | `transactions`            |
-// | which delivery an ACK names                       | `deliveries/ids`          |
-// | what an ACK settles                               | `deliveries`              |
-// | how the tables keep little memory                 | `tables`                  |
+//! The server side of a STOMP session.
+//!
+//! A [`Server`] handles one connection. It negotiates the version, validates frames, buffers
+//! transactions and matches acknowledgements to deliveries. Your application answers its
+//! [`Event`]s, and provides authentication, routing and storage.
+//!
+//! A delivery is *settled* once the session stops tracking it: after ACK, NACK or
+//! [`Server::release`], or immediately in `auto` mode.
+//!
+//! Generated message ids repeat in every session unless you set
+//! [`ServerConfig::message_id_prefix`].
 
 mod config;
 mod deliveries;

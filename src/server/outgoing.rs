@@ -1,4 +1,4 @@
-//! What a server queues: MESSAGE, RECEIPT and ERROR.
+//! Queues the server's MESSAGE, RECEIPT and ERROR frames.
 
 use alloc::string::ToString;
 use core::convert::Infallible;
@@ -21,25 +21,25 @@ use crate::session::{
 };
 use crate::version::Version;
 
-/// A delivery that was queued.
+/// The result of a successful [`Server::deliver`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivered<T> {
-    /// Its number.
+    /// The delivery's sequence number within the session.
     pub tag: DeliveryTag,
-    /// How many headers were left out because the version of the session cannot carry them.
+    /// The number of headers omitted because the negotiated version cannot represent them.
     pub dropped_headers: usize,
-    /// In the mode `auto` the value comes back at once, because the message counts as consumed (STOMP 1.2,
-    /// "SUBSCRIBE ack Header"). `None`: the session keeps it until the client settles the delivery.
+    /// The value you passed, if the subscription uses `auto` mode and the message therefore counts
+    /// as consumed. `None` if the session keeps the value until the delivery is settled.
     pub settled: Option<T>,
 }
 
 impl<I: Instant, T> Server<I, T> {
-    /// Confirms that a request was carried out: queues RECEIPT if one was asked for.
+    /// Confirms that a request succeeded, and queues a RECEIPT if the client asked for one.
     ///
-    /// After the answer to SUBSCRIBE, the subscription accepts deliveries. The answer to DISCONNECT ends
-    /// the session with [`CloseReason::Disconnected`].
+    /// Confirming SUBSCRIBE enables deliveries. Confirming DISCONNECT ends the session with
+    /// [`CloseReason::Disconnected`].
     ///
-    /// Does nothing if the session has ended, or if the responder is of another session.
+    /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn confirm(&mut self, responder: Responder) {
         let Responder { receipt, answers, owner } = responder;
         if !self.is_answerable(owner) {
@@ -65,13 +65,15 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    /// Queues ERROR and ends the session, as the answer to a request or, with `None`, without one.
+    /// Queues an ERROR frame and ends the session. Pass the failed request's responder, or `None`
+    /// if no request is at fault.
     ///
-    /// ERROR names the receipt that the request asked for. After it the connection is closed, in every
-    /// version (STOMP 1.2, "ERROR"). The event is [`Event::Closed`](super::Event::Closed) with
-    /// [`CloseReason::Failed`], which has the `message`. Logs show it, so never put a credential into it.
+    /// The ERROR has a `receipt-id` if the request asked for a receipt. The connection then closes
+    /// in every STOMP version, and [`Event::Closed`](super::Event::Closed) reports
+    /// [`CloseReason::Failed`] with the `message`. That text ends up in logs, so never include
+    /// credentials.
     ///
-    /// Does nothing if the session has ended, or if the responder is of another session.
+    /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn fail(&mut self, responder: impl Into<Option<Responder>>, response: &ErrorResponse) {
         let responder = responder.into();
         let owner = responder.as_ref().map_or(self.identity.owner(), |responder| responder.owner);
@@ -85,19 +87,18 @@ impl<I: Instant, T> Server<I, T> {
         self.connection.close(CloseReason::Failed { message });
     }
 
-    /// Whether a responder of that session can be answered.
+    /// Returns whether a responder issued by `owner` can still be used here.
     pub(super) fn is_answerable(&self, owner: Owner) -> bool {
         owner == self.identity.owner() && !self.connection.is_closed()
     }
 
-    /// Queues an ERROR.
     pub(super) fn queue_error(&mut self, receipt: Option<&SharedStr>, answer: &ErrorFrame) {
         self.connection.note_error();
         let version = self.state.announced_version();
         let message = answer.one_line(version);
         let body = answer.explanation.clone().into_bytes().into();
-        // Before CONNECTED nothing is escaped. A client of a later version may take a backslash for an escape
-        // all the same.
+        // Nothing is escaped before CONNECTED, but a 1.1 or 1.2 client may still unescape
+        // backslashes.
         let may_misread = version.is_none() && self.version() != Some(Version::V1_0);
         let version = version.unwrap_or(Version::V1_0);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
@@ -127,25 +128,29 @@ impl<I: Instant, T> Server<I, T> {
         let _: Result<(), EncodeError> = self.connection.queue(head, &[&body]);
     }
 
-    /// Queues a MESSAGE for a confirmed subscription.
+    /// Queues a MESSAGE frame for a confirmed subscription.
     ///
-    /// In a client mode the session keeps `value` until the client settles the delivery.
+    /// `value` is your own data for this delivery, such as a queue position. In `auto` mode it is
+    /// returned immediately. Otherwise the session keeps it until the delivery is settled or the
+    /// session ends.
+    ///
+    /// The default `message-id` is [not unique across sessions](Delivery#message-ids).
     ///
     /// # Errors
     ///
-    /// `value` comes back.
+    /// Every error contains `value`.
     ///
-    /// * [`RequestError::NotConnected`]: before CONNECTED.
-    /// * [`RequestError::Ended`]: after DISCONNECT or the end of the stream was read, after the end of the
-    ///   session, or if the transport is lost.
-    /// * [`RequestError::Full`]: the client does not read, or does not settle.
-    /// * [`UsageError::UnknownSubscription`]: the subscription has ended, or is not confirmed yet.
-    /// * [`UsageError::Stale`]: it is of another session.
-    /// * [`UsageError::DuplicateMessageId`], [`UsageError::DuplicateAckId`]: an unacknowledged delivery has
-    ///   the id that the application chose.
-    /// * [`UsageError::HeadersNotCarried`]: the version cannot carry a header, and the
-    ///   [`Dialect`](super::Dialect) does not leave it out.
-    /// * [`UsageError::Encode`]: the version cannot carry the destination or an id.
+    /// * [`RequestError::NotConnected`]: the client has not been accepted yet.
+    /// * [`RequestError::Ended`]: the client has disconnected or closed its stream, the transport
+    ///   is lost, or the session has ended.
+    /// * [`RequestError::Full`]: the outbox is full, or too many messages are unacknowledged.
+    /// * [`UsageError::UnknownSubscription`]: the subscription has ended or is not confirmed yet.
+    /// * [`UsageError::Stale`]: the subscription belongs to another session.
+    /// * [`UsageError::DuplicateMessageId`], [`UsageError::DuplicateAckId`]: an unacknowledged
+    ///   message already uses the id that you chose.
+    /// * [`UsageError::HeadersNotCarried`]: the version cannot represent a header, and the
+    ///   [`Dialect`](super::Dialect) forbids omitting it.
+    /// * [`UsageError::Encode`]: the version cannot represent the destination or an id.
     pub fn deliver(
         &mut self,
         subscription: SubscriptionId,
@@ -245,7 +250,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(Queued { dropped_headers: tail.dropped, ack_id, receiver })
     }
 
-    /// The version in which a MESSAGE is written, if one can be.
+    /// Returns the negotiated version if the session accepts deliveries.
     pub(super) fn deliverable(&self) -> Result<Version, RequestError> {
         match self.state {
             // After the transport is lost, a message must not count as consumed, not even with `auto`.
@@ -268,6 +273,6 @@ struct Queued<'a> {
     dropped_headers: usize,
     /// The `ack` id that the application chose, if it was written.
     ack_id: Option<&'a SharedStr>,
-    /// `None` in the mode `auto`.
+    /// `None` in `auto` mode.
     receiver: Option<Receiver>,
 }

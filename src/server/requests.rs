@@ -1,4 +1,4 @@
-//! What a server does with each frame of a connected client.
+//! Validates and applies the frames of a connected client.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ use crate::session::{
 };
 use crate::version::Version;
 
-/// What a request has done, and what its event needs apart from the frame.
+/// The data that a valid request's event needs in addition to the frame.
 pub(super) enum Accepted<T> {
     Send,
     Subscribe(SubscriptionId, AckMode),
@@ -70,12 +70,12 @@ impl<T> Accepted<T> {
     }
 }
 
-/// `None`: the session answers the request, and there is no event.
+/// `Ok(None)` means that the session confirms the request itself.
 type Outcome<T> = Result<Option<Accepted<T>>, ProtocolError>;
 
 impl<I: Instant, T> Server<I, T> {
-    /// Handles any frame but the first CONNECT. `None`: the application need not know of it, or it ended the
-    /// session.
+    /// Handles any frame except the initial CONNECT. Returns `None` if the frame needs no event or
+    /// ended the session.
     #[inline]
     pub(super) fn handle(&mut self, frame: &Frame) -> Option<(Accepted<T>, Responder)> {
         let outcome = match self.state {
@@ -256,7 +256,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(None)
     }
 
-    /// The delivery that an ACK or NACK names, by the headers of its version.
+    /// Finds the delivery that an ACK or NACK refers to. Each version uses different headers.
     fn named_delivery(
         &mut self,
         frame: &Frame,
@@ -363,22 +363,23 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    /// Whether one more subscription finds room.
+    /// Fails if another subscription would exceed the limit.
     fn check_subscriptions(&self) -> Result<(), LimitExceeded> {
         let max = self.connection.limits().max_subscriptions;
         LimitExceeded::check(LimitKind::Subscriptions, self.subscriptions.len() + 1, max)
     }
 
-    /// Opens a subscription that the client did not ask for, in the mode `auto`: replies to a
-    /// temporary queue come by one, with that queue as their `subscription` (RabbitMQ, "Temp Queue
-    /// Destinations"). The client may end it like any other.
+    /// Creates an `auto` subscription that the client did not request.
+    ///
+    /// Use this for RabbitMQ-style temporary queues, whose replies have the queue's name as their
+    /// `subscription`. The client can unsubscribe as usual.
     ///
     /// # Errors
     ///
-    /// * [`RequestError::NotConnected`], [`RequestError::Ended`].
+    /// * [`RequestError::NotConnected`], [`RequestError::Ended`]: the session is not connected.
     /// * [`RequestError::Full`]: there are too many subscriptions.
-    /// * [`UsageError::DuplicateSubscription`]: the client uses the id.
-    /// * [`UsageError::Encode`]: MESSAGE cannot carry the id.
+    /// * [`UsageError::DuplicateSubscription`]: an active subscription already uses `id`.
+    /// * [`UsageError::Encode`]: the negotiated version cannot represent `id`.
     pub fn open_subscription(&mut self, id: &str) -> Result<SubscriptionId, RequestError> {
         let version = self.deliverable()?;
         self.check_subscriptions()?;
@@ -394,7 +395,7 @@ impl<I: Instant, T> Server<I, T> {
     }
 }
 
-/// The first header of that name, which is one of [`name`].
+/// Returns a header's first value. `name` must not need escaping.
 #[inline]
 fn header<'a>(frame: &'a Frame, name: &str) -> Option<Cow<'a, str>> {
     frame.headers().find(name).map(Header::value)

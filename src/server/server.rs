@@ -1,4 +1,4 @@
-//! A server session: what it holds, how it is driven, and how it ends.
+//! The `Server` type: construction, getters, closing and the `Session` implementation.
 
 use alloc::collections::VecDeque;
 use core::fmt;
@@ -24,12 +24,13 @@ use crate::session::{
 };
 use crate::version::{Version, VersionSet};
 
-/// The server's end of a session.
+/// A sans-IO STOMP server session for one client connection.
 ///
-/// `I` is the clock of the driver. With the feature `std` it is `std::time::Instant` unless you name another.
+/// `I` is the driver's [clock type](Instant). With the `std` feature it defaults to
+/// `std::time::Instant`.
 ///
-/// `T` is a value of the broker for each delivery. It comes back when the delivery is settled, or with
-/// [`Event::Closed`].
+/// `T` is a value that you attach to each [delivery](Server::deliver). You get it back exactly
+/// once: when the delivery is settled, or in [`Event::Closed`].
 ///
 /// ```
 /// use core::time::Duration;
@@ -57,15 +58,15 @@ pub struct Server<
     #[cfg(not(feature = "std"))] I,
     T = (),
 > {
-    /// The versions that this connection can speak.
+    /// The configured versions, restricted to the subprotocol if there is one.
     pub(super) open_versions: VersionSet,
     /// The version of the WebSocket subprotocol.
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
     write_timeout: Duration,
-    /// How many requests that ask for a receipt are not answered yet.
+    /// The number of unanswered requests that asked for a receipt.
     pub(super) pending_receipts: u64,
-    /// Every responder and subscription of this session carries its address.
+    /// Marks this session's responders and subscription ids.
     pub(super) identity: Identity,
     pub(crate) connection: Connection<I>,
     pub(super) state: State,
@@ -78,7 +79,7 @@ pub struct Server<
 }
 
 impl<I: Instant, T> Server<I, T> {
-    /// A session that waits for CONNECT, at most for [`Limits::connect_timeout`].
+    /// Creates a session that waits up to [`Limits::connect_timeout`] for CONNECT.
     ///
     /// [`Limits::connect_timeout`]: crate::codec::Limits::connect_timeout
     #[must_use]
@@ -119,49 +120,51 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    /// The version that was negotiated, once CONNECT was read.
+    /// Returns the negotiated STOMP version, or `None` before CONNECT.
     #[must_use]
     pub fn version(&self) -> Option<Version> {
         self.state.version()
     }
 
-    /// The heart-beat intervals that were negotiated.
+    /// Returns the negotiated heart-beat intervals. Both are disabled until the client is accepted.
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeatIntervals {
         self.connection.heart_beat_intervals()
     }
 
-    /// A name for a subscription, for logs and administration: the id that the client gave, or `auto-N`,
-    /// which is never in a MESSAGE. `None`: it has ended and its deliveries are settled.
+    /// Returns a subscription's name for logs: the client's `id`, or `auto-N` if it gave none.
+    ///
+    /// `auto-N` never appears in a MESSAGE. Returns `None` once the subscription has ended and all
+    /// its deliveries are settled.
     #[must_use]
     pub fn subscription_name(&self, subscription: SubscriptionId) -> Option<SharedStr> {
         self.subscriptions.name(subscription)
     }
 
-    /// Whether the outbox has room for a delivery. A delivery that was refused because it was full can be
-    /// tried again after output was written.
+    /// Returns `true` if the outbox is within [`max_outbox_len`](crate::Limits::max_outbox_len) and
+    /// so accepts deliveries. Writing to the transport frees capacity.
     #[must_use]
     pub fn has_room(&self) -> bool {
         !self.connection.is_full()
     }
 
-    /// How many deliveries are unacknowledged.
+    /// Returns the number of unacknowledged deliveries across all subscriptions.
     #[must_use]
     pub fn unacknowledged(&self) -> usize {
         self.deliveries.len()
     }
 
-    /// The first bytes, at most 128, of what is not STOMP, for a person to look at.
+    /// Returns up to 128 bytes of the input that was not recognised as STOMP, for diagnostics.
     ///
-    /// Empty unless the session has ended with [`ProtocolError::Foreign`] or with an
-    /// [unknown command](crate::codec::DecodeErrorKind::UnknownCommand). The bytes can contain a
-    /// credential. No error and no `Debug` shows them, apart from the status line of an HTTP response.
+    /// The slice is empty unless the session ended with [`ProtocolError::Foreign`] or an [unknown
+    /// command](crate::codec::DecodeErrorKind::UnknownCommand). It may contain credentials, so
+    /// errors and `Debug` output omit it, apart from an HTTP status line.
     #[must_use]
     pub fn rejected_bytes(&self) -> &[u8] {
         self.connection.rejected_bytes()
     }
 
-    /// Ends the session because of what the client did. ERROR names the `receipt` of the frame.
+    /// Ends the session for a protocol violation. The ERROR echoes the offending frame's `receipt`.
     fn reject(&mut self, error: ProtocolError, receipt: Option<&SharedStr>) {
         if let Some(mut answer) = ErrorFrame::of(&error) {
             if is_wrong_case(&error, self.connection.inbox.decoder.buffer()) {
@@ -172,9 +175,9 @@ impl<I: Instant, T> Server<I, T> {
         self.connection.close(CloseReason::Protocol(error));
     }
 
-    /// Ends the session because the stream of the client ended or cannot be read, or after a timeout.
+    /// Ends the session after EOF, a transport or decoding error, or a timeout.
     fn end(&mut self, reason: CloseReason) {
-        // If the transport is lost during the wait for late answers, the end of the stream came first.
+        // Waiting for late answers implies an earlier EOF, which remains the reason.
         let was_waiting =
             self.state != State::AwaitConnect && self.connection.clock.is_set(Timer::Answer);
         let reason =
@@ -182,8 +185,8 @@ impl<I: Instant, T> Server<I, T> {
         match (reason, self.state) {
             (CloseReason::Protocol(error), _) => {
                 let receipt = match &error {
-                    // The frame is not wrong, it was cut off. If ERROR named its receipt, the client
-                    // would take the request for refused, and not send it again.
+                    // A truncated frame is not invalid. If the ERROR named its receipt, the client
+                    // would consider the request rejected and not resend it.
                     ProtocolError::Decode(DecodeError { kind: Truncated, .. }) => None,
                     _ => self.unread_receipt(),
                 };
@@ -201,8 +204,8 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    /// A client that has ended its stream may still read. Gives the application `close_timeout` for the
-    /// answers that the client waits for. `false`: there are none, or the time is over.
+    /// Gives the application `close_timeout` to answer a client that has half-closed the
+    /// connection. Returns `false` if no answer is pending or the time is up.
     fn wait_for_answers(&mut self) -> bool {
         if self.pending_receipts == 0 && !matches!(self.state, State::Answering(_)) {
             return false;
@@ -212,13 +215,13 @@ impl<I: Instant, T> Server<I, T> {
         !self.connection.clock.is_overdue(Timer::Answer)
     }
 
-    /// The receipt that a frame asks for which could not be read, or not yet.
+    /// Returns the `receipt` of the invalid or incomplete frame in the inbox.
     fn unread_receipt(&mut self) -> Option<SharedStr> {
         let version = self.state.announced_version();
         unread_receipt(self.connection.inbox.decoder.buffer(), version)
     }
 
-    /// The ERROR for a client that a timeout ends.
+    /// Returns the ERROR that explains a timeout to the client.
     fn timeout_error(&self, reason: &CloseReason) -> Option<ErrorFrame> {
         match reason {
             CloseReason::TimedOut if self.state == State::AwaitConnect => {
@@ -267,7 +270,7 @@ impl<I: Instant, T> Session for Server<I, T> {
                 return self.next_aborted();
             }
             if matches!(self.state, State::Answering(_) | State::Disconnecting(_)) {
-                // Bytes behind CONNECT wait for the answer. Bytes behind DISCONNECT are ignored.
+                // Input after CONNECT waits for the answer. Input after DISCONNECT is ignored.
                 let reason = self.connection.input_end()?;
                 if reason == CloseReason::Eof && self.wait_for_answers() {
                     return None;
@@ -276,8 +279,8 @@ impl<I: Instant, T> Session for Server<I, T> {
                 continue;
             }
             if self.connection.is_full() {
-                // Each frame can ask for a RECEIPT, so frames wait until output is written. A client reads
-                // on with a full outbox: otherwise both ends could wait for each other.
+                // Any frame could add a RECEIPT, so pause until output is written. Only the server
+                // pauses: if clients did too, the two could deadlock.
                 let reason = self.connection.timeout()?;
                 self.end(reason);
                 continue;
@@ -323,7 +326,7 @@ impl<I: Instant, T> Session for Server<I, T> {
         let is_answering =
             matches!(self.state, State::Answering(_)) && !self.connection.is_closed();
         match self.connection.next_io() {
-            // What is behind CONNECT is not read before the application has answered it.
+            // Do not read from a client that the application has not accepted yet.
             Io::Wait { write, deadline, .. } if is_answering => {
                 Io::Wait { read: false, write, deadline }
             }
@@ -351,7 +354,7 @@ impl<I: Instant, T> Session for Server<I, T> {
 
 impl<I, T> fmt::Debug for Server<I, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the bytes that it holds, because they can contain credentials.
+        // The buffers are omitted, because they may contain credentials.
         f.debug_struct("Server")
             .field("state", &self.state)
             .field("subscriptions", &self.subscriptions.len())

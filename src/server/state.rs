@@ -3,7 +3,7 @@
 use crate::session::HeartBeat;
 use crate::version::Version;
 
-/// How far a session has come.
+/// The phase of a server session.
 ///
 /// | state           | what happens                     | next state      |
 /// |-----------------|----------------------------------|-----------------|
@@ -12,29 +12,27 @@ use crate::version::Version;
 /// | `Answering`     | the application accepts          | `Connected`     |
 /// | `Connected`     | DISCONNECT is read               | `Disconnecting` |
 ///
-/// The end of the session is not a state: `Connection::is_closed` tells it, and the state stays as it
-/// was.
+/// Closing does not change the state. Use `Connection::is_closed` to test for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// The first frame has to be CONNECT or STOMP.
     AwaitConnect,
-    /// CONNECT waits for the answer of the application. Nothing behind it is read.
+    /// Reading is paused until the application answers CONNECT.
     Answering(Handshake),
     Connected(Version),
-    /// DISCONNECT waits for the answer of the application. Nothing behind it is read.
+    /// The application has yet to answer DISCONNECT. Further input is ignored.
     Disconnecting(Version),
 }
 
-/// What CONNECT settled.
+/// The values negotiated from CONNECT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Handshake {
     pub(super) version: Version,
-    /// The `heart-beat` of the client; `None`: CONNECTED has none either.
+    /// The client's offer. `None` means that CONNECTED omits the header.
     pub(super) heart_beat: Option<HeartBeat>,
 }
 
 impl State {
-    /// The version of the session, once CONNECT was read.
     pub(super) fn version(self) -> Option<Version> {
         match self {
             Self::AwaitConnect => None,
@@ -43,7 +41,8 @@ impl State {
         }
     }
 
-    /// The version that the client knows of: before CONNECTED it does not know how escapes are read.
+    /// Returns the version once CONNECTED has announced it. Until then the client cannot know which
+    /// escapes apply.
     pub(super) fn announced_version(self) -> Option<Version> {
         match self {
             Self::AwaitConnect | Self::Answering(_) => None,

@@ -1,4 +1,4 @@
-//! The subscriptions of a session, live and ended: by handle, by the client's id, and on 1.0 by destination.
+//! A session's subscriptions, indexed by handle, by the client's id and, on 1.0, by destination.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,16 +11,16 @@ use crate::frame::{AckMode, SharedStr};
 use crate::session::{Owner, UsageError};
 use crate::version::Version;
 
-/// Names a subscription of one session, live or ended. An id that the client uses again names another
-/// subscription.
+/// Identifies a subscription within a server session.
 ///
-/// Ids of different sessions are never equal while both sessions exist, and an id is unknown to every
-/// session but its own.
+/// It is distinct from the client's `id` header: reusing that header creates a new
+/// `SubscriptionId`. Ids from different sessions are unequal, and other sessions reject them as
+/// [stale](UsageError::Stale).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionId {
-    /// Counts the subscriptions of the session. It is never used again.
+    /// A sequence number that is never reused.
     pub(super) number: u64,
-    /// The place of the subscription. It is used again.
+    /// The subscription's slot, which may be reused.
     pub(super) index: Index,
     pub(super) owner: Owner,
 }
@@ -47,11 +47,11 @@ pub(super) struct Subscriptions {
     by_id: BTreeMap<SharedStr, Index>,
     /// On 1.0 only, where UNSUBSCRIBE may name the destination: sorted by destination, then by age.
     by_destination: Vec<Index>,
-    /// How many were made.
+    /// The number of subscriptions created so far.
     made: u64,
-    /// The number of the next one without an id, which is in its name.
+    /// The `N` in the next `auto-N` name.
     next_number: u64,
-    /// The last names of those that have ended, where the dialect accepts a second UNSUBSCRIBE.
+    /// Names of recently ended subscriptions, for recognising a repeated UNSUBSCRIBE or ACK.
     ended: Recent<64>,
 }
 
@@ -59,27 +59,27 @@ pub(super) struct Subscriptions {
 pub(super) struct Subscription {
     handle: SubscriptionId,
     pub(super) name: Name,
-    /// Of its name.
+    /// The hash of `name`.
     pub(super) fingerprint: Fingerprint,
     pub(super) destination: SharedStr,
     pub(super) ack_mode: AckMode,
     pub(super) stage: Stage,
 }
 
-/// What a subscription is called.
+/// A subscription's name.
 #[derive(Clone, Debug)]
 pub(super) enum Name {
     /// The id that the client gave.
     Given(WireId),
-    /// The number of one without an id.
+    /// `auto-N`, for a 1.0 subscription without an id.
     Numbered(u64),
 }
 
-/// The id that the client gave.
+/// A client's subscription id, in decoded and raw form.
 #[derive(Clone, Debug)]
 pub(super) struct WireId {
     pub(super) text: SharedStr,
-    /// As the client wrote it: MESSAGE repeats these bytes.
+    /// MESSAGE echoes these bytes unchanged.
     pub(super) raw: SharedStr,
 }
 
@@ -88,7 +88,7 @@ pub(super) enum Stage {
     /// The application has not confirmed it yet.
     Requested,
     Live,
-    /// It gets no more deliveries. It stays until those that it has are settled.
+    /// Unsubscribed, but kept until its deliveries are settled.
     Ended,
     /// Ended, and the application has taken back every delivery that no transaction holds.
     Released,
@@ -107,12 +107,12 @@ impl Subscriptions {
         }
     }
 
-    /// Live ones, and ended ones with unacknowledged deliveries.
+    /// Counts active subscriptions, plus ended ones with unacknowledged deliveries.
     pub(super) fn len(&self) -> usize {
         self.slots.len()
     }
 
-    /// Adds a subscription with an id; `None`: the id is in use.
+    /// Adds a subscription. Returns `None` if its id is in use.
     pub(super) fn insert(
         &mut self,
         id: WireId,
@@ -180,25 +180,25 @@ impl Subscriptions {
         self.slots.get_mut(handle.index).filter(|it| it.handle == handle)
     }
 
-    /// Why there is no subscription to deliver to.
+    /// Returns the error for delivering to a handle that is not active.
     #[cold]
     pub(super) fn refusal(&self, handle: SubscriptionId) -> UsageError {
         if handle.owner == self.owner { UsageError::UnknownSubscription } else { UsageError::Stale }
     }
 
-    /// The subscription of that id that has not ended.
+    /// Finds the active subscription with this id.
     pub(super) fn by_id(&self, id: &str) -> Option<SubscriptionId> {
         Some(self.slots.get(*self.by_id.get(id)?)?.handle)
     }
 
-    /// On 1.0, the oldest subscription to that destination that has not ended.
+    /// Finds the oldest active subscription to `destination` (1.0 only).
     pub(super) fn by_destination(&self, destination: &str) -> Option<SubscriptionId> {
         let index = *self.by_destination.get(self.place(destination, 0))?;
         let subscription = self.slots.get(index)?;
         (*subscription.destination == *destination).then_some(subscription.handle)
     }
 
-    /// Where a subscription of that destination and number is in `by_destination`, or would be.
+    /// Returns a subscription's position or insertion point in `by_destination`.
     fn place(&self, destination: &str, number: u64) -> usize {
         self.by_destination.partition_point(|index| {
             let of = self.slots.get(*index);
@@ -220,7 +220,7 @@ impl Subscriptions {
         subscription.stage = Stage::Ended;
         let name = subscription.name.text();
         let destination = subscription.destination.clone();
-        // A number that is no id can be the id of another subscription.
+        // An `auto-N` that is only a display name may equal another subscription's real id.
         if self.by_id.get(&*name) == Some(&handle.index) {
             self.by_id.remove(&*name);
         }
@@ -252,7 +252,7 @@ impl Subscriptions {
         }
     }
 
-    /// Remembers the names that a client may use to end that subscription again.
+    /// Records the names by which a late frame could refer to this subscription.
     pub(super) fn remember_ended(&mut self, handle: SubscriptionId, version: Version) {
         let Some(subscription) = self.slots.get(handle.index) else { return };
         if self.by_id.get(&subscription.name.text()) == Some(&handle.index) {
@@ -263,17 +263,17 @@ impl Subscriptions {
         }
     }
 
-    /// Whether a subscription with that id has ended not long ago.
+    /// Returns whether a subscription with this id ended recently.
     pub(super) fn remembers_id(&self, id: &str) -> bool {
         self.ended.contains(Fingerprint::of(id))
     }
 
-    /// On 1.0, whether a subscription to that destination has ended not long ago.
+    /// Returns whether a subscription to `destination` ended recently (1.0 only).
     pub(super) fn remembers_destination(&self, destination: &str) -> bool {
         self.ended.contains(destination_fingerprint(destination))
     }
 
-    /// Gives back the little that is kept for the next subscription.
+    /// Frees spare capacity.
     pub(super) fn shrink(&mut self) {
         self.slots.shrink();
         if self.by_id.is_empty() {
@@ -282,20 +282,19 @@ impl Subscriptions {
         self.by_destination.shrink_to_fit();
     }
 
-    /// Whether the client gave that id to the subscription at `index`, which may have ended.
+    /// Returns whether the subscription at `index`, active or ended, has this client id.
     pub(super) fn has_id(&self, index: Index, id: &str) -> bool {
         let given = self.slots.get(index).and_then(|it| it.name.id());
         given.is_some_and(|given| given.text == *id)
     }
 
-    /// What a broker may call it: the client's id, or `auto-N`, which MESSAGE never has.
+    /// Returns the client's id, or `auto-N` if it gave none.
     pub(super) fn name(&self, handle: SubscriptionId) -> Option<SharedStr> {
         Some(self.get(handle)?.name.text())
     }
 }
 
 impl Name {
-    /// The id that the client gave.
     pub(super) fn id(&self) -> Option<&WireId> {
         match self {
             Self::Given(id) => Some(id),
@@ -311,7 +310,7 @@ impl Name {
     }
 }
 
-/// An id and a destination with the same text are two names.
+/// Hashes a destination so that it differs from an id with the same text.
 fn destination_fingerprint(destination: &str) -> Fingerprint {
     Fingerprint::of("").and(destination)
 }

@@ -1,21 +1,24 @@
-//! Tables that keep little memory: a slab that shrinks after a burst, and fingerprints of recent names.
+//! Compact collections: a slab that shrinks after a burst, and hashes of recent names.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::mem;
 
 use slab::Slab;
 
-/// The place of a value. It stays the same until the value is removed, and is then used again.
+/// A slot number. It is stable until its value is removed, and may then be reused.
 pub(super) type Index = u32;
 
-/// A slab with room for this many is kept, so that steady work does not allocate.
+/// Slabs up to this capacity are kept, so that steady traffic does not allocate.
 const SMALL: usize = 64;
 
-/// A larger slab is given up when it has this many places for each value.
+/// A larger slab is freed once it has this many slots per value.
 const SPARSE: usize = 16;
 
-/// A slab cannot shrink below its highest index, and indexes are in ids that others hold. So the few values
-/// that outlive a burst move to a map, and come back when a new slab grows to their index.
+/// A slab that returns its memory after a burst.
+///
+/// A plain slab cannot shrink below its highest index, and indexes cannot change because ids
+/// contain them. So the few values that outlive a burst move to a map, and move back when a new
+/// slab grows to their index.
 ///
 /// Invariant: every index in `survivors` is above those of `slab`, and is not its vacant key.
 #[derive(Debug)]
@@ -68,7 +71,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Gives back the memory of a burst that is over. The removals that made the slab sparse pay for it.
+    /// Frees a sparse slab. The cost is amortised over the removals that made it sparse.
     #[inline]
     pub(super) fn compact(&mut self) {
         let capacity = self.slab.capacity();
@@ -79,7 +82,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Gives back the room that is kept for steady work.
+    /// Frees the spare capacity that `compact` keeps.
     pub(super) fn shrink(&mut self) {
         let Self { slab, survivors } = self;
         if survivors.is_empty() {
@@ -103,14 +106,14 @@ impl<T> Slots<T> {
 }
 
 fn index(key: usize) -> Index {
-    // More values would not fit into any memory.
+    // Memory runs out long before the index overflows.
     Index::try_from(key).unwrap_or(Index::MAX)
 }
 
-/// A name in 8 bytes, however long it is: its hash by FNV-1a.
+/// A name's 64-bit FNV-1a hash.
 ///
-/// A client can make two names with one fingerprint. Then a frame of that client is taken for a late one
-/// and ignored. No fingerprint alone settles a delivery or ends a subscription.
+/// A client can construct a collision, but that only makes the session ignore one of that client's
+/// frames as a repeat. A fingerprint alone never settles a delivery or ends a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fingerprint(u64);
 
@@ -119,7 +122,7 @@ impl Fingerprint {
         Self(0xcbf2_9ce4_8422_2325).and(name)
     }
 
-    /// The fingerprint of two names together.
+    /// Extends the hash with a second name.
     pub(super) fn and(self, name: &str) -> Self {
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         // No name has a NUL, so it separates them.
@@ -127,7 +130,7 @@ impl Fingerprint {
     }
 }
 
-/// The last `MAX` names, oldest first, to tell a late ACK or UNSUBSCRIBE from an unknown one.
+/// The last `MAX` names, oldest first. Distinguishes a late ACK or UNSUBSCRIBE from an invalid one.
 #[derive(Debug, Default)]
 pub(super) struct Recent<const MAX: usize>(VecDeque<u64>);
 
@@ -140,7 +143,7 @@ impl<const MAX: usize> Recent<MAX> {
         self.0.push_back(name.0);
     }
 
-    /// Like `push`, but a name that is known takes no second place. It costs a search.
+    /// Like `push`, but first removes any earlier occurrence, in linear time.
     pub(super) fn renew(&mut self, name: Fingerprint) {
         self.0.retain(|known| *known != name.0);
         self.push(name);

@@ -1,4 +1,4 @@
-//! The open transactions of a session: their frames wait here for COMMIT, up to the limits.
+//! Buffers the frames of open transactions until COMMIT or ABORT.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -13,7 +13,7 @@ use crate::session::{LimitExceeded, LimitKind, ProtocolError};
 #[derive(Debug)]
 pub(super) struct Transactions {
     open: BTreeMap<SharedStr, Transaction>,
-    /// How many were begun.
+    /// The number of transactions begun so far.
     begun: u64,
     /// Bytes of the frames in all transactions.
     bytes: usize,
@@ -58,12 +58,12 @@ impl Transactions {
         Ok(())
     }
 
-    /// The number of an open transaction. Unlike its name it is never used again.
+    /// Returns an open transaction's sequence number, which unlike its name is never reused.
     pub(super) fn number(&self, name: &str) -> Option<u64> {
         Some(self.open.get(name)?.number)
     }
 
-    /// Whether a frame that long finds room.
+    /// Fails if the transaction is unknown, or if a frame of `bytes` would exceed a limit.
     pub(super) fn check_room(
         &self,
         name: &str,
@@ -82,7 +82,7 @@ impl Transactions {
             .map_err(ProtocolError::LimitExceeded)
     }
 
-    /// Holds a frame that [`Transactions::check_room`] found room for.
+    /// Buffers a frame that has passed [`Transactions::check_capacity`].
     pub(super) fn hold(&mut self, name: &str, held: HeldFrame) {
         if let Some(transaction) = self.open.get_mut(name) {
             self.bytes += held.bytes();
@@ -90,7 +90,7 @@ impl Transactions {
         }
     }
 
-    /// Ends a transaction and hands over what it held.
+    /// Ends a transaction and returns its frames.
     pub(super) fn end(&mut self, name: &str) -> Result<Vec<HeldFrame>, ProtocolError> {
         let held = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
         let bytes: usize = held.iter().map(HeldFrame::bytes).sum();
@@ -98,14 +98,14 @@ impl Transactions {
         Ok(held)
     }
 
-    /// Gives back what an empty map keeps: room for eleven.
+    /// Frees the node that an empty map retains.
     pub(super) fn shrink(&mut self) {
         if self.open.is_empty() {
             self.open = BTreeMap::new();
         }
     }
 
-    /// Ends all transactions and hands over what they held.
+    /// Ends all transactions and returns their frames.
     pub(super) fn end_all(&mut self) -> Vec<HeldFrame> {
         self.bytes = 0;
         core::mem::take(&mut self.open).into_values().flat_map(|it| it.frames).collect()

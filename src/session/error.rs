@@ -1,4 +1,4 @@
-//! Who erred: how a session ended, what the peer did wrong, and why a request was refused.
+//! The errors of a session, grouped by who caused them.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -11,32 +11,36 @@ use crate::codec::{DecodeError, EncodeError};
 use crate::frame::{Command, Frame, SharedStr, name};
 use crate::version::{Version, VersionSet};
 
-/// How a session ended.
+/// The reason a session ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// As agreed, by DISCONNECT.
+    /// The session ended gracefully, after DISCONNECT. See also
+    /// [`Client::is_disconnect_confirmed`](crate::Client::is_disconnect_confirmed).
     Disconnected,
-    /// The peer ended its stream between two frames.
+    /// The peer closed the connection between two frames, without DISCONNECT.
     Eof,
-    /// The transport died.
+    /// The transport failed.
     Lost,
-    /// The peer did not answer in time, or a client took nothing of a full outbox in time.
+    /// The handshake or the disconnect exceeded its timeout in [`Limits`](crate::Limits), or a
+    /// client read nothing for [`write_timeout`](crate::ServerConfig::write_timeout).
     TimedOut,
-    /// The peer let its heart-beats fail.
+    /// The heart-beat timeout expired: the peer sent nothing within the agreed interval and its
+    /// [tolerance](crate::HeartBeatTiming).
     PeerSilent,
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     Protocol(ProtocolError),
-    /// Client: the broker sent ERROR. `Display` shows its `message` and the first line of its body.
+    /// The broker sent an ERROR frame (client only). `Display` shows its `message` header and the
+    /// first line of its body.
     Error {
-        /// The ERROR.
+        /// The ERROR frame as received.
         frame: Box<Frame>,
-        /// The receipt that the broker says has failed with it.
+        /// The pending request that the ERROR's `receipt-id` identified, if any.
         receipt: Option<ReceiptId>,
     },
-    /// Server: the application failed the session with ERROR.
+    /// The application called [`Server::fail`](crate::Server::fail) (server only).
     Failed {
-        /// The `message` of the ERROR, as it was written.
+        /// The `message` header of the ERROR that was sent.
         message: SharedStr,
     },
 }
@@ -75,97 +79,97 @@ impl fmt::Display for CloseReason {
     }
 }
 
-/// The first line of the body of an ERROR, cut after 200 bytes. Further lines can be a stack trace, or a copy
-/// of the refused frame with its credentials.
+/// Returns the first line of an ERROR's body, truncated to 200 bytes. Later lines may hold a stack
+/// trace, or a copy of the rejected frame with its credentials.
 pub(crate) fn explanation(error: &Frame) -> Cow<'_, str> {
     let body = error.body().trim_ascii_start();
     let line = body.get(..200).unwrap_or(body).split(|byte| *byte == b'\n').next();
     String::from_utf8_lossy(line.unwrap_or_default().trim_ascii_end())
 }
 
-/// The peer broke the protocol. Fatal: the session ends with it.
+/// A protocol violation by the peer. It always ends the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// What it sent is no STOMP frame.
+    /// The input is not a valid STOMP frame.
     Decode(DecodeError),
-    /// It speaks another protocol.
+    /// The peer speaks a protocol other than STOMP.
     Foreign(ForeignProtocol),
-    /// A frame that has no place there: in this state, from this end, or in this version.
+    /// The peer sent a command that is not valid for its role or the session's state.
     UnexpectedFrame(Command),
-    /// A frame of a client that has not sent CONNECT.
+    /// The client sent another command before CONNECT.
     NotConnected(Command),
-    /// A second CONNECT or STOMP.
+    /// The client sent a second CONNECT or STOMP.
     AlreadyConnected(Command),
-    /// A command of servers, from a client.
+    /// The client sent a command that only servers may send.
     ServerCommand(Command),
-    /// Something that the version of the session does not have, where the server's
-    /// [`Dialect`](crate::server::Dialect) does not tolerate it.
+    /// The client used a feature that the negotiated version lacks, and the
+    /// [`Dialect`](crate::server::Dialect) does not allow it.
     NotInVersion {
-        /// What it is.
+        /// The name of the feature, such as `NACK`.
         what: &'static str,
-        /// The first version that has it.
+        /// The version that introduced the feature.
         since: Version,
-        /// The version of the session.
+        /// The negotiated version.
         version: Version,
     },
-    /// A frame without a header that it must have.
+    /// A frame lacks a required header.
     MissingHeader {
         /// The command of the frame.
         command: Command,
-        /// The name of the header.
+        /// The name of the missing header.
         name: &'static str,
     },
-    /// A header with a value that means nothing.
+    /// A header has an invalid value.
     InvalidHeader {
         /// The command of the frame.
         command: Command,
-        /// The name of the header.
+        /// The name of the invalid header.
         name: &'static str,
-        /// Which header line: 1 is the one behind the command line.
+        /// The header's line number, where 1 is the line after the command.
         line: usize,
     },
-    /// A CONNECT with a body, which only 1.0 tolerates.
+    /// A CONNECT, STOMP or CONNECTED frame has a body, which is accepted only on 1.0.
     UnexpectedBody(Command),
-    /// No version in common.
+    /// The client offered no version that the server supports.
     NoCommonVersion {
-        /// Those that the client listed and that are known here.
+        /// The versions that the client offered, excluding unknown ones.
         offered: VersionSet,
-        /// Those that this connection can speak: what the server is configured for, or of that the
-        /// one that the WebSocket subprotocol settled.
+        /// The server's configured versions, restricted to the WebSocket subprotocol if there is
+        /// one.
         available: VersionSet,
         /// The version of the WebSocket subprotocol, if one was agreed.
         subprotocol: Option<Version>,
     },
     /// The broker chose a version that was not offered.
     VersionNotOffered(SharedStr),
-    /// The broker chose another version than the WebSocket handshake.
+    /// The version in CONNECTED differs from the WebSocket subprotocol.
     SubprotocolMismatch {
-        /// Of the WebSocket subprotocol.
+        /// The version that the WebSocket handshake selected.
         subprotocol: Version,
-        /// In CONNECTED.
+        /// The version that CONNECTED selected.
         version: Version,
     },
-    /// A second subscription of the same id.
+    /// SUBSCRIBE reused the id of an active subscription.
     DuplicateSubscription,
-    /// UNSUBSCRIBE of a subscription that does not exist.
+    /// UNSUBSCRIBE referred to a subscription that does not exist.
     UnknownSubscription,
-    /// A second transaction of the same name.
+    /// BEGIN reused the id of an open transaction.
     DuplicateTransaction,
-    /// A frame for a transaction that was not begun.
+    /// A frame referred to a transaction that is not open.
     UnknownTransaction,
-    /// ACK or NACK of a message that was never delivered for it, or is no longer open.
+    /// ACK or NACK referred to a message that was never delivered or is already acknowledged.
     UnknownDelivery,
-    /// On 1.2, ACK or NACK of the `message-id` of an open delivery, instead of its `ack`.
+    /// A 1.2 ACK or NACK used the message's `message-id` instead of its `ack` header.
     AckByMessageId(Command),
-    /// On 1.1, ACK or NACK of a `message-id` that is open, but not in the subscription that it names.
+    /// A 1.1 ACK or NACK referred to an unacknowledged message of a different subscription.
     WrongSubscription(Command),
-    /// More than allowed.
+    /// The peer exceeded one of the session's [`Limits`](crate::Limits).
     LimitExceeded(LimitExceeded),
 }
 
 impl ProtocolError {
-    /// The first header of that name, which is there, has a value that means nothing.
+    /// Builds the error for the first header called `name`, which must be present.
     #[cold]
     pub(crate) fn invalid_header(frame: &Frame, name: &'static str) -> Self {
         let mut names = frame.headers().raw_names();
@@ -243,7 +247,6 @@ impl fmt::Display for ProtocolError {
 
 const MODES: &str = "auto, client and client-individual";
 
-/// What was offered, what can be had on this connection, and why.
 fn no_common_version(
     offered: VersionSet,
     available: VersionSet,
@@ -280,38 +283,45 @@ impl core::error::Error for ProtocolError {
     }
 }
 
-/// What the caller did wrong. It could have known: the same call fails again.
+/// A mistake by the caller. Repeating the same call fails again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UsageError {
-    /// The frame cannot be written under the version of the session.
+    /// The negotiated STOMP version cannot represent the frame.
     Encode(EncodeError),
-    /// A header that the session writes itself.
+    /// The caller added a header that the session writes itself.
     OwnedHeader(SharedStr),
-    /// A number in that header of a frame of the application's own that the session may draw for
-    /// something of its own.
+    /// The named header has a numeric id, which could collide with one that the session generates.
     ReservedNumber(&'static str),
-    /// A request without a destination.
+    /// The request's destination is missing or empty.
     MissingDestination,
-    /// A client configuration that offers 1.1 or later without a host.
+    /// The client configuration offers 1.1 or later but has no host.
     MissingHost,
-    /// A client configuration that offers no version.
+    /// The client configuration leaves no STOMP version to offer.
     NoVersion,
-    /// A token or id of another session, or of one that ended.
+    /// A token, handle or id belongs to another session, which may have been dropped.
+    ///
+    /// Clients and servers are numbered by a process-wide atomic counter. On targets without 64-bit
+    /// atomics it wraps after 2<sup>32</sup> of them. Targets without 32-bit atomic
+    /// read-modify-write operations, such as `thumbv6m`, use a heap address instead. There a new
+    /// session may accept a dropped session's tokens and responders, so drop those together with
+    /// their session.
     Stale,
-    /// A subscription id that is in use.
+    /// An active subscription already uses this id.
     DuplicateSubscription,
-    /// A receipt that is owed already.
+    /// A pending request already uses this receipt id.
     DuplicateReceipt,
-    /// A message-id that is open in the same subscription.
+    /// An unacknowledged message of the same subscription already uses this `message-id`.
     DuplicateMessageId,
-    /// An acknowledgement id that is open.
+    /// An unacknowledged message already uses this `ack` id.
     DuplicateAckId,
-    /// There is no such subscription any more, or not yet.
+    /// The subscription has ended or, on a server, has not been confirmed yet.
     UnknownSubscription,
-    /// Headers that the version cannot carry, and a dialect that refuses to drop them.
+    /// The negotiated version cannot represent this many of a delivery's headers, and
+    /// [`unrepresentable_header`](crate::server::Dialect::unrepresentable_header) forbids omitting
+    /// them.
     HeadersNotCarried(usize),
-    /// A frame of a command that this end does not send.
+    /// [`Client::send_frame`](crate::Client::send_frame) does not allow this command.
     WrongCommand(Command),
 }
 
@@ -355,7 +365,7 @@ impl core::error::Error for UsageError {
     }
 }
 
-/// Why a request was refused. Nothing changed, and nothing was queued.
+/// The reason a request or delivery was refused. The call changed nothing and queued nothing.
 ///
 /// ```
 /// use stomp_proto::RequestError;
@@ -370,28 +380,28 @@ impl core::error::Error for UsageError {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {
-    /// The session accepts no requests now: CONNECTED has not come, or DISCONNECT was queued.
+    /// The handshake is not complete, or DISCONNECT has been queued.
     NotConnected,
     /// The session has ended, or the transport is lost.
     Ended,
     /// A limit is reached. The request can succeed later in the same session.
     Full(LimitExceeded),
-    /// The request is wrong.
+    /// The request is invalid, and retrying will not help.
     Usage(UsageError),
 }
 
-/// A request that was refused, with the value that was moved into it.
+/// An error that returns ownership of a value to the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused<T, E = RequestError> {
-    /// Why.
+    /// The reason the call was refused.
     pub error: E,
-    /// The value, back.
+    /// The value you passed, returned so that you can retry.
     pub value: T,
 }
 
 impl RequestError {
-    /// Whether the same request can succeed later in the same session: there is room when output was
-    /// written, or when the peer has answered.
+    /// Returns `true` if the same request may succeed later in this session, once output has been
+    /// written or the peer has replied.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Full(_))
@@ -455,32 +465,32 @@ impl<T: fmt::Debug, E: core::error::Error + 'static> core::error::Error for Refu
     }
 }
 
-/// A limit of [`Limits`](crate::codec::Limits) that a peer or a caller has reached.
+/// The error for exceeding one of a session's [`Limits`](crate::codec::Limits).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitExceeded {
-    /// What is limited.
+    /// The limit that was exceeded.
     pub kind: LimitKind,
-    /// The largest allowed number.
+    /// The configured value of the limit.
     pub max: usize,
 }
 
-/// What [`Limits`](crate::codec::Limits) limits.
+/// Identifies the field of [`Limits`](crate::codec::Limits) that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LimitKind {
-    /// Subscriptions, live or ended with open deliveries.
+    /// `max_subscriptions`: active subscriptions, plus ended ones with unacknowledged messages.
     Subscriptions,
-    /// Open deliveries.
+    /// `max_unacknowledged`: messages that the client has not acknowledged.
     Unacknowledged,
-    /// Open transactions.
+    /// `max_transactions`: transactions that are open at once.
     Transactions,
-    /// Frames in a transaction.
+    /// `max_transaction_frames`: frames in one transaction.
     TransactionFrames,
-    /// Bytes in the transactions of a session.
+    /// `max_transaction_len`: bytes in all open transactions of a session.
     TransactionBytes,
-    /// Receipts owed.
+    /// `max_pending_receipts`: requests that are waiting for a receipt.
     PendingReceipts,
-    /// Bytes to be written.
+    /// `max_outbox_len`: bytes that are queued but not yet written.
     OutboxBytes,
 }
 

@@ -1,82 +1,82 @@
-//! Other protocols that a session meets in the place of STOMP, and what is said about them.
+//! Recognises other protocols, so that a misdirected connection gets a useful error.
 
 use alloc::string::String;
 use core::fmt;
 
 use crate::frame::{Role, SharedStr};
 
-/// Another protocol, told by its first bytes.
+/// A protocol or encoding other than STOMP, recognised by the first bytes of a stream.
 ///
-/// A wrong port, a proxy or an encoding is behind it. The session reads until the bytes tell the protocol,
-/// so the answer is the same in reads of any size. If the stream or the time for the handshake ends before
-/// that, and several protocols begin alike, the most common one is named.
+/// The usual cause is a wrong port or a proxy. The session reads until the bytes are unambiguous,
+/// so the result does not depend on the size of reads. If the stream ends or the handshake times
+/// out first, it reports the most common protocol that matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ForeignProtocol {
     /// An HTTP request.
     Http,
-    /// An HTTP response: of a web server, a management console, or a proxy on the way.
+    /// An HTTP response, for example from a management console or a proxy.
     HttpResponse {
-        /// Its first line, as far as it has come and at most 128 bytes of it.
+        /// The part of the status line that was received, up to 128 bytes.
         status_line: SharedStr,
     },
-    /// HTTP/2: the preface of a client, or the SETTINGS of a server.
+    /// An HTTP/2 client preface, or a server's SETTINGS frame.
     Http2,
-    /// TLS: a handshake, or an alert.
+    /// A TLS handshake or alert.
     Tls,
-    /// SSH.
+    /// An SSH identification string.
     Ssh,
-    /// AMQP, of any version.
+    /// The protocol header of any AMQP version.
     Amqp,
-    /// OpenWire, the protocol of `ActiveMQ`.
+    /// OpenWire, ActiveMQ's native protocol.
     OpenWire,
     /// The core protocol of `ActiveMQ` Artemis or `HornetQ`.
     ArtemisCore,
-    /// MQTT.
+    /// An MQTT CONNECT or CONNACK packet.
     Mqtt,
-    /// Kafka.
+    /// A Kafka client's first request.
     Kafka,
-    /// The stream protocol of `RabbitMQ`.
+    /// RabbitMQ's stream protocol.
     RabbitMqStream,
-    /// NATS.
+    /// A NATS greeting.
     Nats,
-    /// Redis.
+    /// A Redis command or error reply.
     Redis,
-    /// SMTP or FTP, which greet alike.
+    /// An SMTP or FTP greeting. The two are indistinguishable.
     Smtp,
     /// The option negotiation of a Telnet client or server.
     Telnet,
     /// A SOCKS request.
     Socks,
-    /// The header that load balancers put before a stream: PROXY protocol, version 1 or 2.
+    /// A load balancer's PROXY protocol header, version 1 or 2.
     ProxyProtocol,
-    /// A WebSocket frame in a stream that is none: the transport has to take it apart.
+    /// A raw WebSocket frame. The transport must decode these and pass on their payload.
     WebSocket,
-    /// `SockJS`, which wraps STOMP in frames of its own. Beside its endpoint there mostly is a raw
-    /// one, with a path that ends in `/websocket`.
+    /// `SockJS`, which wraps STOMP in its own frames. Appending `/websocket` to the endpoint's path
+    /// usually gives a plain WebSocket.
     SockJs,
-    /// Socket.IO.
+    /// A Socket.IO handshake.
     SocketIo,
     /// Text in UTF-16, of either byte order.
     Utf16,
-    /// A byte order mark of UTF-8.
+    /// A UTF-8 byte order mark.
     ByteOrderMark,
-    /// XML or HTML.
+    /// An XML or HTML document.
     Xml,
-    /// JSON.
+    /// A JSON document.
     Json,
-    /// Data that gzip has compressed.
+    /// Data compressed with gzip.
     Gzip,
 }
 
 impl ForeignProtocol {
-    /// Whether the other end can show an ERROR to somebody, and cannot take it for its own protocol.
+    /// Returns whether it is useful and safe to reply with an ERROR frame.
     ///
-    /// It is STOMP in a wrapping that is not expected, or text for a person. Everything else gets no
-    /// answer: four letters are a length of 1.1 GB to some, and the banner of a server to others.
+    /// That holds for wrapped STOMP and for text that a person may read. Other protocols could
+    /// misread `ERRO` as a length of 1.1 GB or as a server banner.
     pub(crate) fn is_answered(&self) -> bool {
         match self {
-            // Behind the load balancer is a client of STOMP.
+            // The load balancer forwards the ERROR to a STOMP client.
             Self::ProxyProtocol
             | Self::SockJs
             | Self::Utf16
@@ -151,10 +151,10 @@ impl fmt::Display for ForeignProtocol {
     }
 }
 
-/// How a protocol begins.
+/// A fixed prefix that identifies a protocol.
 struct Opener {
     bytes: &'static [u8],
-    /// Which end begins like this; `None`: both.
+    /// The side that sends this prefix, or `None` for both.
     sender: Option<Role>,
     foreign: ForeignProtocol,
 }
@@ -171,7 +171,7 @@ const fn server(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
     Opener { bytes, sender: Some(Role::Server), foreign }
 }
 
-/// Of several that begin alike the first counts if no more comes.
+/// If the input ends while several prefixes still match, the first wins.
 static OPENERS: [Opener; 52] = [
     client(b"GET ", ForeignProtocol::Http),
     client(b"POST ", ForeignProtocol::Http),
@@ -222,16 +222,16 @@ static OPENERS: [Opener; 52] = [
     either(b"{", ForeignProtocol::Json),
     either(b"[{", ForeignProtocol::Json),
     either(b"\x1f\x8b", ForeignProtocol::Gzip),
-    // A response to a server, and a request to a client: whoever was connected with whom.
+    // Reversed roles: two servers or two clients were connected to each other.
     client(b"HTTP/", ForeignProtocol::Http),
     server(b"GET ", ForeignProtocol::Http),
     server(b"POST ", ForeignProtocol::Http),
 ];
 
-/// How many bytes of the first line are looked at.
+/// The maximum number of bytes examined in the first line.
 const LINE_LEN: usize = 128;
 
-/// What the first bytes of a stream say.
+/// The result of examining the start of a stream.
 pub(super) struct Recognised {
     /// The protocol, or the best guess.
     pub(super) protocol: Option<ForeignProtocol>,
@@ -239,11 +239,11 @@ pub(super) struct Recognised {
     pub(super) is_final: bool,
 }
 
-/// Whether a stream begins as a protocol does. Further bytes change neither `No` nor `Yes`.
+/// How well the input matches a protocol. `No` and `Yes` are final.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     No,
-    /// Too little has come even for a guess.
+    /// The input is too short even for a guess.
     Unknown,
     SoFar,
     Yes,
@@ -259,8 +259,7 @@ impl Fit {
     }
 }
 
-/// The protocol that a stream begins with. `start` lies behind `offset` bytes of it, which were line
-/// ends.
+/// Identifies the protocol of `start`, which follows `offset` bytes of skipped line endings.
 pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
     let openers = OPENERS.iter().filter(|opener| opener.sender.is_none_or(|it| it == sender));
     let openers = openers.map(|opener| (text(start, opener.bytes), opener.foreign.clone()));
@@ -276,7 +275,8 @@ pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
     }
 }
 
-/// How `start` fits the protocols that are told by more than a fixed text, and which end begins so.
+/// Matches `start` against the protocols that have no fixed prefix. Each entry names the side that
+/// sends it.
 fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 16] {
     use ForeignProtocol as P;
 
@@ -295,27 +295,27 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 
     let is_whole_line = line.len() < start.len();
     let response = text(start, b"HTTP/").and(if is_whole_line { Fit::Yes } else { Fit::SoFar });
     let status_line = SharedStr::new(&String::from_utf8_lossy(line));
-    // The request for a tunnel begins with STOMP's own command.
+    // An HTTP tunnel request starts with CONNECT, as STOMP does.
     let tunnel = match line.windows(6).any(|part| part == b" HTTP/") {
         true => Fit::Yes,
         false if is_whole_line => Fit::No,
         false => Fit::Unknown,
     };
-    // Its signature begins with two line ends, which were skipped.
+    // The PROXY v2 signature starts with two CRLFs, which the decoder has skipped.
     let proxy = if offset == 4 { text(start, b"\0\r\nQUIT\n") } else { Fit::No };
-    // A length in four bytes or, of HTTP/2, in three.
+    // The high bytes of a length prefix: four bytes long, or three in HTTP/2.
     let length = text(start, b"\0\0");
     let settings = byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |it| it < 2));
-    // ApiVersions or Metadata, with which clients begin.
+    // Kafka clients start with ApiVersions or Metadata.
     let kafka = text_at(4, b"\0\x12").or(text_at(4, b"\0\x03"));
-    // The same two bytes are IAC DONT of Telnet if an option follows.
+    // FF FE is also Telnet's IAC DONT, if an option code follows.
     let mark = text(start, b"\xff\xfe").and(byte(2, |it| it > 0x3f)).or(text(start, b"\xfe\xff"));
     // MQTT 3.1.1, 2.2.3: a length of up to four bytes, all but the last with the high bit set.
     let len = start.iter().skip(1).take(4).take_while(|byte| **byte >= 0x80).count();
     let name = text_at(len + 2, b"\0\x04MQTT").or(text_at(len + 2, b"\0\x06MQIsdp"));
     let mqtt_connect = text(start, b"\x10").and(if len < 4 { name } else { Fit::No });
     let connack = text(start, b"\x20").and(byte(1, |len| matches!(len, 2..32)));
-    // The final frame of a message, a close, a ping or a pong. Those of clients are masked.
+    // A final data frame, close, ping or pong. Frames from clients are masked.
     let web_socket = byte(0, |it| matches!(it, 0x81 | 0x82 | 0x88..=0x8a));
     [
         (server, response, P::HttpResponse { status_line }),

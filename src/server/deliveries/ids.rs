@@ -1,11 +1,12 @@
-//! Which delivery an ACK or NACK names: by an id that the session made, or one that the application chose.
+//! Finds the delivery that an ACK or NACK refers to.
 //!
-//! The first answer counts:
+//! The first rule that matches decides:
 //!
-//! 1. An unacknowledged delivery fits all that the frame says.
-//! 2. A settled delivery fitted all of it. A second ACK must not settle the copy of another subscription.
-//! 3. An open delivery fits by its `message-id` alone, which a dialect may accept.
-//! 4. The id was, or may have been, that of a settled delivery.
+//! * An unacknowledged delivery matches all of the frame's ids.
+//! * A settled delivery matched them all. A repeated ACK must not settle another subscription's
+//!   copy.
+//! * An available delivery matches by `message-id` alone, which the dialect may accept.
+//! * The id belonged, or may have belonged, to a settled delivery.
 
 use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
@@ -20,32 +21,33 @@ use crate::server::tables::{Fingerprint, Index, Recent};
 use crate::session::Tolerance;
 use crate::version::Version;
 
-/// What the id in an ACK or NACK names.
+/// The result of looking up the id in an ACK or NACK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::server) enum Lookup {
     Open(Open),
-    /// A delivery that another transaction holds. To ignore the frame would lose it if that one is aborted.
+    /// Another transaction holds the delivery. Ignoring the frame would lose the acknowledgement if
+    /// that transaction aborts.
     Held,
-    /// A delivery that is settled, or that the transaction of the frame holds already.
+    /// The delivery is settled, or the frame's own transaction already holds it.
     Settled,
-    /// A delivery in the mode `auto`, which was consumed when it was made.
+    /// The delivery was consumed when it was sent, in `auto` mode.
     Consumed,
-    /// Only the `message-id` fits, and the dialect refuses that or several deliveries have it.
+    /// Only the `message-id` matches, and the dialect forbids that or the match is ambiguous.
     Misnamed,
-    /// No delivery of this session.
+    /// The id matches no delivery of this session.
     Unknown,
 }
 
-/// The deliveries as one ACK or NACK sees them.
+/// The context for looking up one ACK or NACK.
 pub(in crate::server) struct Search<'a, T> {
     pub(in crate::server) deliveries: &'a Deliveries<T>,
     pub(in crate::server) dialect: &'a Dialect,
-    /// The number of the transaction of the frame.
+    /// The sequence number of the frame's transaction.
     pub(in crate::server) transaction: Option<u64>,
 }
 
 impl<T> Search<'_, T> {
-    /// 1.2: the delivery whose `ack` is `id`.
+    /// Finds a delivery by its `ack` header (1.2).
     pub(in crate::server) fn by_ack_id(&self, id: &[u8]) -> Lookup {
         if let Some(index) = self.deliveries.with_ack_id(id) {
             return self.state(index);
@@ -69,7 +71,7 @@ impl<T> Search<'_, T> {
         }
     }
 
-    /// 1.1: the delivery with that `message-id` in the newest subscription that has or had that `id`.
+    /// Finds a delivery by `message-id` in the newest subscription that has or had `id` (1.1).
     pub(in crate::server) fn by_subscription(
         &self,
         id: &str,
@@ -107,7 +109,7 @@ impl<T> Search<'_, T> {
         }
     }
 
-    /// 1.0: the oldest delivery with that `message-id`.
+    /// Finds the oldest delivery with this `message-id` (1.0).
     pub(in crate::server) fn by_message_id(&self, message_id: &str) -> Lookup {
         if let Some(open) = self.deliveries.open_with_message_id(message_id).next() {
             return Lookup::Open(open);
@@ -123,7 +125,8 @@ impl<T> Search<'_, T> {
         }
     }
 
-    /// For a frame whose other headers name nothing. `None`: no open delivery has that `message-id`.
+    /// The fallback when the frame's other headers match nothing. Returns `None` if no available
+    /// delivery has this `message-id`.
     fn by_message_id_alone(&self, message_id: &str, tolerance: Tolerance) -> Option<Lookup> {
         let mut open = self.deliveries.open_with_message_id(message_id);
         let first = open.next()?;
@@ -131,7 +134,8 @@ impl<T> Search<'_, T> {
         Some(if is_accepted { Lookup::Open(first) } else { Lookup::Misnamed })
     }
 
-    /// The first delivery that is open, or why none is. `None`: there are no deliveries.
+    /// Returns the first available candidate, or the reason that none is. Returns `None` if there
+    /// are no candidates.
     fn first_open(&self, deliveries: impl Iterator<Item = Index>) -> Option<Lookup> {
         let mut found = None;
         for index in deliveries {
@@ -153,7 +157,7 @@ impl<T> Search<'_, T> {
         }
     }
 
-    /// The earlier frame of the same transaction that holds a delivery.
+    /// Finds the earlier frame of the same transaction that holds this delivery.
     fn own_hold(&self, index: Index) -> Option<Hold> {
         let (transaction, entry) = (self.transaction?, self.deliveries.entries.get(index)?);
         let held = &self.deliveries.lists.get(&entry.list)?.transacted.as_ref()?.held;
@@ -163,7 +167,7 @@ impl<T> Search<'_, T> {
         holds.find(|(_, held)| held.contains(entry.tag)).map(|(hold, _)| *hold)
     }
 
-    /// What a `message-id` names if it names nothing that is unacknowledged.
+    /// Classifies a `message-id` that matches no unacknowledged delivery.
     fn past_message(&self, message_id: &str) -> Lookup {
         let is_settled =
             self.deliveries.parse_message_id(message_id).is_some_and(|id| self.is_gone(id))
@@ -175,7 +179,7 @@ impl<T> Search<'_, T> {
         self.deliveries.chosen.as_deref().is_some_and(question)
     }
 
-    /// Whether a delivery with that number was made and is not at that index.
+    /// Returns whether the tag was issued but does not occupy the slot now.
     fn is_gone(&self, (tag, index): (u64, Index)) -> bool {
         self.was_delivered(tag) && self.deliveries.entries.get(index).is_none_or(|it| it.tag != tag)
     }
@@ -186,7 +190,7 @@ impl<T> Search<'_, T> {
 }
 
 impl<T> Deliveries<T> {
-    /// The unacknowledged delivery with that `ack` id.
+    /// Finds the unacknowledged delivery with this `ack` id.
     #[inline]
     pub(in crate::server) fn with_ack_id(&self, id: &[u8]) -> Option<Index> {
         if let Some(index) = self.chosen.as_ref().and_then(|it| it.with_ack_id(id)) {
@@ -204,20 +208,21 @@ impl<T> Deliveries<T> {
             || self.chosen.as_ref().is_some_and(|it| it.has_message_id(receiver, id))
     }
 
-    /// The unacknowledged deliveries with that `message-id`, oldest first. One whose id was made is the
-    /// oldest, because the session makes no id that is in use.
+    /// Returns the unacknowledged deliveries with this `message-id`, oldest first. One with a
+    /// generated id is the oldest, because ids in use are never generated.
     fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
         let chosen = self.chosen.iter().flat_map(move |it| it.with_message_id(id));
         self.with_made_message_id(id).into_iter().chain(chosen)
     }
 
-    /// Those of them that are open.
+    /// Like `with_message_id`, but skips deliveries that a transaction holds.
     fn open_with_message_id(&self, id: &str) -> impl Iterator<Item = Open> {
         let chosen = self.chosen.iter().flat_map(move |it| it.maybe_open(id));
         self.with_made_message_id(id).into_iter().chain(chosen).filter_map(|index| self.open(index))
     }
 
-    /// Notes how far the deliveries of a message are held, so that the next ACKs do not pass over them again.
+    /// Records how many of a message's deliveries are held, so that later ACKs need not scan them
+    /// again.
     pub(in crate::server) fn skip_held(&mut self, message_id: &str) {
         let Some(chosen) = &self.chosen else { return };
         let first = chosen.maybe_open(message_id).find_map(|index| self.open(index));
@@ -246,16 +251,17 @@ impl<T> Deliveries<T> {
     }
 }
 
-/// Starts the `ack` id that a session makes in a client mode, so that it equals no `message-id`.
+/// Starts a generated `ack` id in the client modes, so that it differs from the `message-id`.
 const ACK_PREFIX: u8 = b'a';
 
-/// Starts the `ack` id that a session makes in the mode `auto`.
+/// Starts a generated `ack` id in `auto` mode.
 const CONSUMED_PREFIX: u8 = b'c';
 
-/// The ids that a session makes for one delivery.
+/// The generated ids of one delivery.
 ///
-/// The `message-id` is the number of the delivery and its index, `7-3`, so that an ACK finds its delivery
-/// without a search. In the mode `auto` there is no index. The `ack` id has a letter before that.
+/// The `message-id` consists of the tag and the slot, as in `7-3`, so an ACK finds its delivery
+/// without a search. In `auto` mode there is no slot. The `ack` id adds a leading letter. The
+/// configured `message_id_prefix` is not stored here.
 pub(in crate::server) struct MadeId {
     bytes: [u8; Self::MAX_LEN],
     start: usize,
@@ -294,12 +300,12 @@ impl MadeId {
     }
 }
 
-/// The number and the index in an `ack` id that a session made in a client mode.
+/// Parses a generated `ack` id of the client modes into its tag and slot.
 fn parse_ack(id: &[u8]) -> Option<(u64, Index)> {
     parse(id.strip_prefix(&[ACK_PREFIX])?)
 }
 
-/// The number in an `ack` id that a session made in the mode `auto`.
+/// Parses a generated `ack` id of `auto` mode into its tag.
 fn parse_consumed(id: &str) -> Option<u64> {
     match number(id.strip_prefix(char::from(CONSUMED_PREFIX))?.as_bytes())? {
         (tag, []) => Some(tag),
@@ -307,7 +313,7 @@ fn parse_consumed(id: &str) -> Option<u64> {
     }
 }
 
-/// The number and the index in a `message-id` that a session made.
+/// Parses a generated `message-id`, without its prefix, into its tag and slot.
 #[inline]
 fn parse(id: &[u8]) -> Option<(u64, Index)> {
     let (tag, [b'-', index @ ..]) = number(id)? else { return None };
@@ -317,8 +323,8 @@ fn parse(id: &[u8]) -> Option<(u64, Index)> {
     }
 }
 
-/// The number at the start of `text` in the form that [`MadeId`] writes, and what is behind it. A zero
-/// ends at once: an id with a leading zero was chosen by the application.
+/// Splits a leading number from `text`. Parsing stops after an initial zero, because [`MadeId`]
+/// never writes leading zeros.
 #[inline]
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     let [first @ b'0'..=b'9', rest @ ..] = text else { return None };
@@ -334,14 +340,14 @@ fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     (text.len() - rest.len() < 20).then_some((number, rest))
 }
 
-/// The ids that the application chose for one delivery. `None`: the session makes the id.
+/// The ids that the application chose for one delivery. Those that are `None` are generated.
 #[derive(Debug, Default)]
 pub(in crate::server) struct ChosenIds {
     pub(in crate::server) message_id: Option<SharedStr>,
     pub(in crate::server) ack_id: Option<SharedStr>,
 }
 
-/// Which ids of settled deliveries a session remembers: those that decide whether it accepts an ACK.
+/// Selects the kinds of settled ids to remember: only those that can change how an ACK is handled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::server) struct Remembered {
     ack_ids: bool,
@@ -362,36 +368,38 @@ impl Remembered {
     }
 }
 
-/// Of how many deliveries the ids are remembered.
+/// The number of settled ids remembered, per kind.
 const REMEMBERED: usize = 4096;
 
-/// Finds a delivery by a chosen id. An id that the session made contains the index, and is not here.
+/// Indexes deliveries by the ids that the application chose. Generated ids contain their slot and
+/// need no index.
 #[derive(Debug, Default)]
 pub(super) struct ChosenIdIndex {
     by_ack_id: BTreeMap<SharedStr, Index>,
-    /// Each `message-id` once, though many subscriptions can get the same message.
+    /// One entry per `message-id`, even if many subscriptions received the message.
     messages: BTreeMap<SharedStr, Message>,
-    /// By the key of the message, then by the number of the delivery.
+    /// Keyed by message key and delivery tag.
     by_age: BTreeMap<(u64, u64), Index>,
-    /// By the key of the message, then by the id and the number of the subscription.
+    /// Keyed by message key, hash of the subscription's id, and subscription number.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
-    /// How often held deliveries were opened again.
+    /// Counts aborted holds. Each invalidates every `Message::held_below`.
     pub(super) aborts: u64,
-    /// Of settled deliveries.
+    /// This and the next two fields hold the ids of recently settled deliveries.
     ack_ids: Recent<REMEMBERED>,
     message_ids: Recent<REMEMBERED>,
-    /// The id of the subscription together with the `message-id`.
+    /// Combined hashes of subscription id and `message-id`.
     pairs: Recent<REMEMBERED>,
-    /// The `ack` ids of deliveries in the mode `auto`.
+    /// The `ack` ids of recent deliveries in `auto` mode.
     pub(super) consumed: Recent<REMEMBERED>,
 }
 
 #[derive(Debug)]
 struct Message {
-    /// Stands for the `message-id`: the number of its first delivery.
+    /// A short substitute for the `message-id`: the tag of its first delivery.
     key: u64,
     deliveries: usize,
-    /// Its deliveries with a lower number were all held when the index had counted `aborts`.
+    /// All of its deliveries with a lower tag are held, as long as `aborts` equals the index's
+    /// count.
     held_below: u64,
     aborts: u64,
 }
@@ -443,13 +451,13 @@ impl ChosenIdIndex {
         self.by_ack_id.get(core::str::from_utf8(id).ok()?).copied()
     }
 
-    /// The deliveries of a message, oldest first.
+    /// Returns a message's deliveries, oldest first.
     fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
         let all = |it: &Message| self.by_age.range((it.key, 0)..=(it.key, u64::MAX));
         self.messages.get(id).into_iter().flat_map(all).map(|(_, index)| *index)
     }
 
-    /// The same without the oldest ones that are known to be held.
+    /// Like `with_message_id`, but skips the leading deliveries that are known to be held.
     pub(super) fn maybe_open(&self, id: &str) -> impl Iterator<Item = Index> {
         let rest = |it: &Message| {
             let first = if it.aborts == self.aborts { it.held_below } else { 0 };
@@ -464,7 +472,7 @@ impl ChosenIdIndex {
         }
     }
 
-    /// The deliveries of a message to the subscriptions that have or had one id, newest first.
+    /// Returns a message's deliveries to the subscriptions whose id has this hash, newest first.
     fn in_subscriptions(&self, id: &str, of: Fingerprint) -> impl Iterator<Item = Index> {
         let all = move |it: &Message| {
             self.by_subscription.range((it.key, of, 0)..=(it.key, of, u64::MAX))
@@ -484,7 +492,7 @@ impl ChosenIdIndex {
             || self.by_ack_id.contains_key(&SharedStr::from_checked(made.ack_id()))
     }
 
-    /// Gives back the node that each map keeps when nothing is unacknowledged.
+    /// Frees the nodes that the maps retain. All of them must be empty.
     pub(super) fn shrink(&mut self) {
         debug_assert!(self.by_ack_id.is_empty() && self.messages.is_empty());
         debug_assert!(self.by_age.is_empty() && self.by_subscription.is_empty());

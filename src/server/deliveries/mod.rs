@@ -1,8 +1,8 @@
-//! The unacknowledged deliveries of a session: what was delivered in a client mode and is not settled.
+//! Tracks a session's unacknowledged deliveries.
 //!
-//! A slab, so that an id leads to its delivery at once, and a linked list for each subscription, so that
-//! a cumulative ACK costs what it settles and no more. A delivery is *held* while a transaction has an ACK or
-//! NACK of it, and *open* otherwise.
+//! A slab makes lookup by id constant-time. A linked list per subscription makes a cumulative ACK
+//! linear in the number of deliveries it settles. A delivery is *held* while an open transaction
+//! has an ACK or NACK for it, and *available* otherwise.
 
 mod ids;
 mod tag_set;
@@ -21,7 +21,7 @@ use super::config::AckScope;
 use super::subscriptions::SubscriptionId;
 use super::tables::{Fingerprint, Index, Slots};
 
-/// The number of a delivery, in the order in which a session made them.
+/// A delivery's sequence number. Tags increase within a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeliveryTag(u64);
 
@@ -31,31 +31,31 @@ impl fmt::Display for DeliveryTag {
     }
 }
 
-/// A delivery that needs an acknowledgement: unacknowledged, or just settled.
+/// A delivery that was awaiting acknowledgement, returned when it is settled or the session ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnackedDelivery<T> {
-    /// Its number.
+    /// The delivery's sequence number, as in [`Delivered::tag`](super::Delivered::tag).
     pub tag: DeliveryTag,
-    /// The subscription that it was for.
+    /// The subscription that the message was delivered to.
     pub subscription: SubscriptionId,
-    /// What the broker gave to [`Server::deliver`](crate::Server::deliver).
+    /// The value you passed to [`Server::deliver`](crate::Server::deliver).
     pub value: T,
 }
 
-/// Invariant: a subscription has a list exactly while it has entries. For that long its index is not given
-/// to another subscription.
+/// Invariant: a subscription has a list if and only if it has entries, and its slot is not reused
+/// during that time.
 #[derive(Debug)]
 pub(super) struct Deliveries<T> {
     entries: Slots<Entry<T>>,
-    /// By the index of their subscription.
+    /// Keyed by the subscription's slot.
     lists: BTreeMap<Index, List>,
     pub(super) message_id_prefix: Box<str>,
     next_tag: u64,
     /// The tag of the newest delivery that was added with a generated `message-id`, or 0.
     last_generated: u64,
-    /// `None` until the application chooses an id: most choose none.
+    /// `None` until the application chooses an id, so that generated ids skip these lookups.
     chosen: Option<Box<ChosenIdIndex>>,
-    /// The most that were unacknowledged.
+    /// The peak number of entries.
     max_len: usize,
     pub(super) remembered: Remembered,
 }
@@ -76,11 +76,11 @@ struct Links {
     next: Option<Index>,
 }
 
-/// What deliveries need to know of their subscription.
+/// The properties of a subscription that its deliveries need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Receiver {
     pub(super) subscription: SubscriptionId,
-    /// Of the id that the client gave it.
+    /// The hash of the client's subscription id.
     pub(super) id: Fingerprint,
     pub(super) scope: AckScope,
 }
@@ -89,11 +89,11 @@ pub(super) struct Receiver {
 #[derive(Debug)]
 struct List {
     receiver: Receiver,
-    /// The ends of the chain of those that no transaction has held, oldest first.
+    /// The ends of the chain: a linked list of the deliveries that were never held, oldest first.
     first: Option<Index>,
     last: Option<Index>,
     transacted: Option<Box<Transacted>>,
-    /// How many are open or held.
+    /// The number of deliveries, available or held.
     len: usize,
 }
 
@@ -102,16 +102,17 @@ struct List {
 #[derive(Debug, Default)]
 struct Transacted {
     held: BTreeMap<Hold, Held>,
-    /// Open again after ABORT.
+    /// Deliveries that an ABORT made available again.
     reopened: TagSet,
 }
 
-/// What one ACK or NACK in a transaction holds.
+/// The deliveries held by one ACK or NACK in a transaction.
 #[derive(Debug, Default)]
 struct Held {
-    /// What an earlier transaction held too.
+    /// Deliveries that an aborted transaction held before.
     again: TagSet,
-    /// The newer rest, oldest first. Only an ABORT pays for the nodes of a set.
+    /// The remaining, newer deliveries, oldest first. A vector defers the cost of building a set to
+    /// ABORT.
     first_time: Vec<Place>,
 }
 
@@ -129,16 +130,16 @@ impl Held {
     }
 }
 
-/// Names what one ACK or NACK in a transaction holds until COMMIT or ABORT.
+/// The key of a [`Held`] set, valid until COMMIT or ABORT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Hold {
     transaction: u64,
-    /// Of the delivery that the frame names.
+    /// The tag of the delivery that the frame refers to.
     tag: u64,
     list: Index,
 }
 
-/// The open delivery that an ACK or NACK names.
+/// The location of an unacknowledged delivery that no transaction holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Open {
     tag: u64,
@@ -160,12 +161,10 @@ impl<T> Deliveries<T> {
         }
     }
 
-    /// How many are unacknowledged, in all subscriptions.
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The most that were unacknowledged.
     pub(super) fn max_len(&self) -> usize {
         self.max_len
     }
@@ -174,7 +173,7 @@ impl<T> Deliveries<T> {
         self.lists.contains_key(&subscription.index)
     }
 
-    /// The ids that the session makes for the next delivery.
+    /// Returns the ids to generate for the next delivery.
     #[inline]
     pub(super) fn next_id(&self, is_auto: bool) -> MadeId {
         MadeId::new(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
@@ -184,8 +183,8 @@ impl<T> Deliveries<T> {
         self.chosen.is_some()
     }
 
-    /// Skips numbers until the ids of the next delivery differ from those that the application chose for
-    /// open deliveries: it may have them from another session of this crate.
+    /// Skips tags until the next generated ids collide with no chosen id. Collisions are likely in
+    /// a proxy that forwards the ids of another session of this crate.
     pub(super) fn skip_chosen_ids(&mut self, is_auto: bool) {
         let Some(chosen) = &self.chosen else { return };
         while chosen.collides_with(&self.message_id_prefix, &self.next_id(is_auto)) {
@@ -193,8 +192,8 @@ impl<T> Deliveries<T> {
         }
     }
 
-    /// Numbers a delivery in the mode `auto`, which is settled at once. `ack_id` is what the
-    /// application chose.
+    /// Assigns a tag to an `auto` delivery, which needs no entry. `ack_id` is the application's
+    /// choice, if any.
     pub(super) fn consume(&mut self, ack_id: Option<&str>) -> DeliveryTag {
         if let Some(ack_id) = ack_id {
             self.chosen.get_or_insert_default().consumed.push(Fingerprint::of(ack_id));
@@ -203,7 +202,7 @@ impl<T> Deliveries<T> {
         DeliveryTag(self.next_tag - 1)
     }
 
-    /// Adds a delivery behind all others of its subscription.
+    /// Appends a delivery to its subscription's list.
     pub(super) fn insert(&mut self, receiver: Receiver, ids: ChosenIds, value: T) -> DeliveryTag {
         let (tag, index) = (self.next_tag, self.entries.next_index());
         self.next_tag += 1;
@@ -227,7 +226,7 @@ impl<T> Deliveries<T> {
         DeliveryTag(tag)
     }
 
-    /// Settles what an ACK or NACK covers, oldest first.
+    /// Removes and returns the deliveries that an ACK or NACK covers, oldest first.
     pub(super) fn settle(&mut self, named: Open) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
         self.remove(named.list, |list| Covered {
             unlinked: list.take_reopened(named).map_or_else(Vec::new, TagSet::into_vec),
@@ -235,7 +234,7 @@ impl<T> Deliveries<T> {
         })
     }
 
-    /// Holds what an ACK or NACK covers, until COMMIT or ABORT.
+    /// Holds the deliveries that an ACK or NACK covers, until COMMIT or ABORT.
     pub(super) fn hold(&mut self, named: Open, transaction: u64) -> Option<(Receiver, Hold)> {
         let list = self.lists.get_mut(&named.list)?;
         let (again, mut chain) =
@@ -247,7 +246,7 @@ impl<T> Deliveries<T> {
         Some((list.receiver, hold))
     }
 
-    /// Settles what a transaction held. That is nothing if it was released since.
+    /// Removes and returns the deliveries of a hold, oldest first.
     pub(super) fn settle_held(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         let settled = self.remove(hold.list, |list| {
             let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
@@ -257,7 +256,7 @@ impl<T> Deliveries<T> {
         settled.map_or_else(Vec::new, |(_, settled)| settled)
     }
 
-    /// Opens again what a transaction held.
+    /// Makes the deliveries of a hold available again.
     pub(super) fn abort(&mut self, hold: Hold) {
         if let Some(chosen) = &mut self.chosen {
             chosen.aborts += 1;
@@ -274,7 +273,7 @@ impl<T> Deliveries<T> {
         }
     }
 
-    /// Settles the open deliveries of a subscription without an ACK, oldest first.
+    /// Removes and returns a subscription's available deliveries, oldest first.
     pub(super) fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
         let released = self.remove(subscription.index, |list| {
             let reopened = list.transacted.as_mut().map(|it| mem::take(&mut it.reopened));
@@ -299,7 +298,7 @@ impl<T> Deliveries<T> {
         open
     }
 
-    /// Gives back the little that empty collections keep for the next delivery.
+    /// Frees spare capacity if nothing is unacknowledged.
     pub(super) fn shrink(&mut self) {
         if self.lists.is_empty() {
             (self.entries, self.lists) = (Slots::new(), BTreeMap::new());
@@ -339,13 +338,13 @@ impl<T> Deliveries<T> {
     }
 }
 
-/// Deliveries of one list: some that have left its chain, and a part of the chain.
+/// A selection from one list: deliveries outside its chain, plus a section of the chain.
 struct Covered {
     unlinked: Vec<Place>,
     chain: Chain,
 }
 
-/// The part of a chain from `next` on, as far as no tag is above `last_tag`.
+/// The section of a chain from `next` up to and including `last_tag`.
 struct Chain {
     next: Option<Index>,
     last_tag: u64,
@@ -362,7 +361,7 @@ impl List {
         Chain { next, last_tag: named.tag }
     }
 
-    /// Takes what it covers of the deliveries that an ABORT has opened again.
+    /// Takes the deliveries in `reopened` that an ACK or NACK covers.
     #[inline]
     fn take_reopened(&mut self, named: Open) -> Option<TagSet> {
         let reopened = &mut self.transacted.as_mut()?.reopened;

@@ -1,7 +1,7 @@
-//! A set of deliveries that is split and joined without a visit to each.
+//! A set of deliveries that can be split and merged without visiting every element.
 //!
-//! A cumulative ACK in a transaction takes all open deliveries up to one, and ABORT gives them back. A client
-//! can repeat the two for ever, so neither may cost more with more deliveries.
+//! A cumulative ACK in a transaction holds all deliveries up to a tag, and ABORT returns them. A
+//! client can repeat that indefinitely, so neither step may be linear in the number of deliveries.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,11 +9,11 @@ use core::mem;
 
 use crate::server::tables::Index;
 
-/// A binary trie over the numbers of deliveries, at most 64 levels deep.
+/// A binary trie keyed by delivery tag, at most 64 levels deep.
 ///
-/// A split follows one path. A join descends into both halves only where both sets have the same node, and
-/// frees one of the two. So it is paid for by the split or the insertion that made that node, however the
-/// sets interleave.
+/// A split follows one path. A join descends into both halves only where both sets have the same
+/// node, and frees one of the two. Its cost is therefore amortised over the splits and insertions
+/// that created the nodes.
 #[derive(Debug, Default)]
 pub(super) enum TagSet {
     #[default]
@@ -22,8 +22,8 @@ pub(super) enum TagSet {
         tag: u64,
         index: Index,
     },
-    /// The tags below `middle`, and the others; neither half is empty. All tags agree with `middle` in the
-    /// bits above its lowest one.
+    /// Two non-empty halves: the tags below `middle`, and the rest. All tags share the bits of
+    /// `middle` above its lowest set bit.
     Many {
         middle: u64,
         halves: Box<(Self, Self)>,
@@ -40,7 +40,7 @@ impl TagSet {
         }
     }
 
-    /// Takes out the deliveries up to `last`, and that one.
+    /// Removes and returns the deliveries up to and including `last`.
     pub(super) fn split_through(&mut self, last: u64) -> Self {
         let (low, high) = match mem::take(self) {
             Self::Many { middle, halves } if last < (middle | (middle - 1)) => {
@@ -88,7 +88,7 @@ impl TagSet {
         }
     }
 
-    /// The tag and the index of each delivery, oldest first.
+    /// Returns each delivery's tag and slot, oldest first.
     pub(super) fn into_vec(self) -> Vec<(u64, Index)> {
         let mut all = Vec::new();
         self.append_to(&mut all);
@@ -106,7 +106,7 @@ impl TagSet {
         }
     }
 
-    /// How many tags a half has room for, and the middle.
+    /// Returns the width of each half's tag range, and the middle tag.
     fn root(&self) -> Option<(u64, u64)> {
         match self {
             Self::Empty => None,

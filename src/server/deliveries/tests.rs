@@ -1,4 +1,4 @@
-//! The table of deliveries against a plain list.
+//! Tests the delivery table against a plain list as its model.
 
 use alloc::format;
 
