@@ -49,7 +49,7 @@ connection probe/12 ws
 ";
 
 #[test]
-fn people_get_what_happened_in_time_order() {
+fn plain_output_is_in_time_order() {
     let shown = r"
 connection 1 (tcp)
      0 ms → CONNECT
@@ -81,7 +81,7 @@ connection 1 (tcp)
 }
 
 #[test]
-fn people_get_a_heading_for_each_connection() {
+fn plain_output_has_a_heading_per_connection() {
     let shown = r"
 connection probe/10 (tcp)
      5 ms → CONNECT
@@ -103,7 +103,7 @@ connection probe/12 (ws)
 }
 
 #[test]
-fn people_get_no_times_that_are_unknown_and_the_start_of_a_long_body() {
+fn plain_output_omits_unknown_times_and_truncates_bodies() {
     let long = "é\t".repeat(40);
     let shown = format!("→ SEND\n    [120 bytes] {}…\n→ 1 EOL\n", r"é\t".repeat(32));
     assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), ended(Sound, &shown));
@@ -112,7 +112,7 @@ fn people_get_no_times_that_are_unknown_and_the_start_of_a_long_body() {
 }
 
 #[test]
-fn people_get_no_credential_however_it_is_written() {
+fn plain_output_hides_credentials() {
     let connect =
         b"CONNECT\npasscode:hush\nPasscode:hush\nAuthorization:hush\npasscode:hush\xff\n\n\0";
     let shown = "← CONNECT
@@ -125,7 +125,7 @@ fn people_get_no_credential_however_it_is_written() {
 }
 
 #[test]
-fn machines_get_a_line_for_a_frame_a_run_of_eols_and_an_error() {
+fn json_has_one_line_per_frame_eol_run_or_error() {
     let sent = r#""command":"SEND","headers":[["destination","/q"]],"body":"hi","body_len":2"#;
     let kept = r#""command":"SEND","headers":[],"body":"","body_len":0,"malformed":["no colon"]"#;
     let (malformed, rejected) = ("SEND\nno colon\n\n\0", r#""error":"MissingColon","offset":13"#);
@@ -153,7 +153,7 @@ fn timeline(reads: &[&str]) -> String {
 }
 
 #[test]
-fn machines_get_times_malformed_lines_and_credentials_too() {
+fn json_includes_times_malformed_lines_and_credentials() {
     assert_json(
         &["-"],
         SESSION,
@@ -229,7 +229,7 @@ fn the_version_is_the_given_one_or_else_that_of_the_stream() {
 
 /// A client reads more header lines than a server, and so does who looks at what it was sent.
 #[test]
-fn from_decides_over_limits() {
+fn from_option_selects_the_limits() {
     let lines = "a:1\n".repeat(129);
     let message = |command: &str| format!("{command}\n{lines}\n\0");
     let (verdict, shown) = inspect(&["--json", "-"], message("MESSAGE")).unwrap();
@@ -258,7 +258,7 @@ fn without_from_the_first_command_tells_the_sender() {
 }
 
 #[test]
-fn people_get_no_character_that_misleads() {
+fn plain_output_escapes_misleading_characters() {
     let misleading = "a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
     let shown = r"a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
     let bytes = format!("SEND\n{misleading}:{misleading}\n\n{misleading}\0");
@@ -278,7 +278,7 @@ fn people_get_no_character_that_misleads() {
 }
 
 #[test]
-fn machines_get_misleading_characters_in_escapes_of_json() {
+fn json_escapes_misleading_characters() {
     let bytes = "SEND\n\u{202e}:\u{2028}\u{e0041}\u{85}é\n\n\u{202e}\0";
     let line = r#"{"from":"client","command":"SEND","headers":[["\u202e","\u2028\udb40\udc41\u0085é"]],"body":"\\xe2\\x80\\xae","body_len":3}"#;
     assert_json(&["-"], bytes, Sound, &[line]);
@@ -464,7 +464,7 @@ fn help_is_printed_at_once() {
 }
 
 #[test]
-fn wrong_usage_is_said_in_one_line() {
+fn wrong_usage_is_reported_in_one_line() {
     let both = "--from and --version are not for transcripts, which tell both";
     for (args, said) in [
         (&[][..], "no FILE given, see --help"),
@@ -503,7 +503,7 @@ fn malformed_transcripts_are_refused_with_the_line() {
 }
 
 #[test]
-fn transcripts_may_have_other_line_ends_and_every_escape() {
+fn transcripts_may_have_other_line_endings_and_every_escape() {
     assert_json(
         &["-"],
         "# STOMP transcript\r\n\r\nconnection 1 tcp\r\n1 c2s SEND\\n\\n\\t\\r\\\"\\'\\\\\\x7F\\xe9é\\x00\r\n",
@@ -516,7 +516,7 @@ fn transcripts_may_have_other_line_ends_and_every_escape() {
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_no_trouble() {
+fn broken_pipe_is_not_an_error() {
     for (kind, trouble) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
         for args in [&["-"][..], &["--json", "-"], &["--help"]] {
             let ended =

@@ -11,7 +11,7 @@ use super::event::Event;
 use super::handshake::Offer;
 use super::notice::{HarmlessErrors, Notice, Notices};
 use super::receipts::{Receipts, Unconfirmed};
-use super::renewals::Renewals;
+use super::resubscriptions::Resubscriptions;
 use super::state::{Reply, SessionId, State};
 use super::subscriptions::Subscriptions;
 use crate::codec::DecoderConfig;
@@ -50,7 +50,7 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) receipts: Receipts,
     pub(super) receipt_deadlines: Option<ReceiptDeadlines<I>>,
     pub(super) subscriptions: Subscriptions,
-    pub(super) renewals: Renewals,
+    pub(super) resubscriptions: Resubscriptions,
     pub(super) harmless_errors: HarmlessErrors<I>,
     pub(super) notices: Notices,
     /// The most recent transaction number. Not reset on reconnect.
@@ -85,7 +85,7 @@ impl<I: Instant> Client<I> {
             receipts: Receipts::new(owner),
             receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::new),
             subscriptions: Subscriptions::new(owner),
-            renewals: Renewals::default(),
+            resubscriptions: Resubscriptions::default(),
             harmless_errors: HarmlessErrors::NONE,
             notices: Notices::default(),
             last_transaction: 0,
@@ -126,7 +126,7 @@ impl<I: Instant> Client<I> {
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::new);
         self.subscriptions.reconnect();
-        self.renewals.reconnect();
+        self.resubscriptions.reconnect();
         self.harmless_errors = HarmlessErrors::NONE;
         Ok(unconfirmed)
     }

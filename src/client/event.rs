@@ -217,20 +217,20 @@ impl MessageMeta {
             return Self::of_incomplete(positions, headers, version, subscriptions, tolerances);
         }
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
-        let receiver = if let Some(id) = bytes(positions.subscription) {
+        let route = if let Some(id) = bytes(positions.subscription) {
             subscriptions.by_id(&id)
         } else {
             let destination = bytes(positions.destination).unwrap_or_default();
             let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
             same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
         };
-        let receiver = receiver.unwrap_or_default();
+        let route = route.unwrap_or_default();
         let mut deviations = Deviations::NONE;
-        let mut ack_version = receiver.is_by_client.then_some(version);
+        let mut ack_version = route.is_by_client.then_some(version);
         if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
             // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
             // earlier subscription with the same id may not need it.
-            if !receiver.may_be_auto {
+            if !route.may_be_auto {
                 if !tolerances.accepts(Deviation::MissingAck) {
                     return Err(missing(name::ACK));
                 }
@@ -238,7 +238,7 @@ impl MessageMeta {
             }
             ack_version = None;
         }
-        Ok(Self { positions, subscription: receiver.subscription, ack_version, deviations })
+        Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
     }
 
     /// The slow path of [`Self::of`], for a MESSAGE that lacks a required header.
@@ -270,25 +270,25 @@ impl MessageMeta {
         }
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
         let id = bytes(positions.subscription);
-        let receiver = match (&id, bytes(positions.destination)) {
+        let route = match (&id, bytes(positions.destination)) {
             (Some(id), _) => subscriptions.by_id(id),
             (None, Some(destination)) => {
                 subscriptions.by_destination(|it| *it.as_bytes() == *destination)
             }
             (None, None) => None,
         };
-        let Some(receiver) = receiver.filter(|it| !it.is_ambiguous) else {
+        let Some(route) = route.filter(|it| !it.is_ambiguous) else {
             return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
         };
         let missing_for_ack =
-            receiver.is_by_client.then(|| positions.missing_for_ack(version)).flatten();
+            route.is_by_client.then(|| positions.missing_for_ack(version)).flatten();
         let needs_no_ack = || match version {
-            Version::V1_2 => receiver.may_be_auto,
+            Version::V1_2 => route.may_be_auto,
             // The subscription has ended.
-            Version::V1_0 | Version::V1_1 => receiver.subscription.is_none(),
+            Version::V1_0 | Version::V1_1 => route.subscription.is_none(),
         };
         let ack_version = match missing_for_ack {
-            None => receiver.is_by_client.then_some(version),
+            None => route.is_by_client.then_some(version),
             Some(_) if needs_no_ack() => None,
             Some(name::ACK) if tolerances.accepts(Deviation::MissingAck) => {
                 deviations.add(Deviation::MissingAck);
@@ -297,7 +297,7 @@ impl MessageMeta {
             // A token with a guessed value could acknowledge another message.
             Some(name) => return Err(missing(name)),
         };
-        Ok(Self { positions, subscription: receiver.subscription, ack_version, deviations })
+        Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
     }
 }
 
@@ -407,7 +407,7 @@ mod tests {
 
     /// requirements M-008, M-011
     #[test]
-    fn what_a_message_must_have_depends_on_the_version() {
+    fn required_message_headers_depend_on_the_version() {
         let all = [("destination", "/q"), ("message-id", "7"), ("subscription", "a"), ("ack", "t")];
         for version in Version::ALL {
             for (index, (name, _)) in all.iter().enumerate() {

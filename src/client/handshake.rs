@@ -167,7 +167,11 @@ mod tests {
         for version in Version::ALL {
             assert_eq!(chosen(&all, version.as_str()), Ok(version));
         }
-        assert_eq!(chosen(&all, " \t1.0"), Ok(Version::V1_0), "1.0 allows blanks before a value");
+        assert_eq!(
+            chosen(&all, " \t1.0"),
+            Ok(Version::V1_0),
+            "1.0 allows whitespace before a value"
+        );
         for unknown in ["2.0", "", " 1.1", "1.2 ", "1.10"] {
             assert_eq!(chosen(&all, unknown), not_offered(unknown));
         }

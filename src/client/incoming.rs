@@ -36,7 +36,7 @@ impl<I: Instant> Client<I> {
                         Ok(meta) => meta,
                         Err(error) => break CloseReason::Protocol(error),
                     };
-                self.renewals.message_came(meta.subscription);
+                self.resubscriptions.message_received(meta.subscription);
                 // The event is built here, because it is large and each return would copy it.
                 let frame = self.connection.take_frame(layout);
                 return Some(Event::Message(Message::new(frame, meta, self.session)));
@@ -118,8 +118,11 @@ impl<I: Instant> Client<I> {
         self.connection.connected(version, self.offer.heart_beat, theirs);
         let heart_beat = self.connection.heart_beat_intervals();
         self.state = State::Connected(version);
-        let not_renewed =
-            self.renewals.renew(&mut self.subscriptions, &mut self.connection, version);
+        let not_renewed = self.resubscriptions.resubscribe(
+            &mut self.subscriptions,
+            &mut self.connection,
+            version,
+        );
         Ok(Event::Connected(Connected { frame, version, heart_beat, not_renewed, deviations }))
     }
 
@@ -131,13 +134,13 @@ impl<I: Instant> Client<I> {
         let id = receipt_id.value_bytes();
         if let Some((receipt, command)) = self.take_pending(&id) {
             if command == Command::Subscribe {
-                self.renewals.subscribe_confirmed();
+                self.resubscriptions.subscribe_confirmed();
             }
             return Ok(Some(Event::Receipt(receipt)));
         }
-        if let Some((_, renewal)) = self.renewals.answer(&id) {
-            self.renewals.subscribe_confirmed();
-            self.receipts.answered(renewal.start);
+        if let Some((_, resubscription)) = self.resubscriptions.answer(&id) {
+            self.resubscriptions.subscribe_confirmed();
+            self.receipts.answered(resubscription.start);
             return Ok(None);
         }
         // The broker cannot confirm a frame that is not completely written.
@@ -152,7 +155,7 @@ impl<I: Instant> Client<I> {
             }
         }
         // This may confirm an untracked request, and those follow all resubscriptions.
-        self.receipts.answered(self.renewals.end());
+        self.receipts.answered(self.resubscriptions.end());
         Ok(Some(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))))
     }
 
@@ -164,7 +167,7 @@ impl<I: Instant> Client<I> {
             deadlines.remove(request.frame);
         }
         if request.command == Command::Unsubscribe {
-            self.renewals.unsubscribe_answered(receipt);
+            self.resubscriptions.unsubscribe_answered(receipt);
         }
         Some((receipt, request.command))
     }
@@ -172,11 +175,11 @@ impl<I: Instant> Client<I> {
     /// Refines the close reason once no more frames can arrive.
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
-        let last_words = self.harmless_errors.take_last_words(&self.connection);
-        match (reason, last_words) {
+        let recent_error = self.harmless_errors.take_recent(&self.connection);
+        match (reason, recent_error) {
             (CloseReason::Eof | CloseReason::Lost, Some(error)) => {
                 // The ERROR concerns an UNSUBSCRIBE, which follows all resubscriptions.
-                self.receipts.answered(self.renewals.end());
+                self.receipts.answered(self.resubscriptions.end());
                 self.end_by_error(error)
             }
             // STOMP 1.2, "Connection Lingering": the broker may close so fast that its last RECEIPT
@@ -198,16 +201,17 @@ impl<I: Instant> Client<I> {
         }
         let receipt_id = frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes);
         let is_named = receipt_id.is_some();
-        let (receipt, renewal) = match receipt_id {
+        let (receipt, resubscription) = match receipt_id {
             Some(id) => {
-                (self.take_pending(&id), self.renewals.answer(&id).map(|(handle, _)| handle))
+                (self.take_pending(&id), self.resubscriptions.answer(&id).map(|(handle, _)| handle))
             }
             None => (
                 None,
-                self.renewals.suspect(self.receipts.received, self.connection.outbox.written()),
+                self.resubscriptions
+                    .guess_refused(self.receipts.received, self.connection.outbox.written()),
             ),
         };
-        if let Some(subscription) = renewal {
+        if let Some(subscription) = resubscription {
             self.notices.push(Notice::RenewalRefused { subscription, is_named });
         }
         CloseReason::Error { frame: Box::new(frame), receipt: receipt.map(|(receipt, _)| receipt) }

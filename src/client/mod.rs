@@ -57,8 +57,8 @@ mod incoming;
 mod notice;
 mod outgoing;
 mod receipts;
-mod renewals;
 mod request;
+mod resubscriptions;
 mod state;
 mod subscriptions;
 

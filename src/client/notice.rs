@@ -117,7 +117,7 @@ impl<I: Instant> HarmlessErrors<I> {
     }
 
     /// Takes the last harmless ERROR if it is recent and no frame followed it.
-    pub(super) fn take_last_words(&mut self, connection: &Connection<I>) -> Option<Frame> {
+    pub(super) fn take_recent(&mut self, connection: &Connection<I>) -> Option<Frame> {
         let LastError { frame, frames_received, until } = self.last.take()?;
         let is_recent = until.is_none_or(|until| !connection.clock.has_passed(until));
         (is_recent && frames_received == connection.stats().frames_received).then_some(frame)

@@ -3,12 +3,12 @@
 use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
-use super::receipts::{OutboxRange, own_number};
-use super::renewals::RECEIPT_PREFIX;
+use super::receipts::{OutboxRange, parse_generated_id};
 use super::request::{
     AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
     check_headers,
 };
+use super::resubscriptions::RECEIPT_PREFIX;
 use super::state::{Disconnect, State};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
@@ -43,7 +43,9 @@ impl<I: Instant> Client<I> {
             return Err(UsageError::MissingDestination.into());
         }
         if let Some(id) = request.untracked_receipt {
-            if own_number(id.strip_prefix(RECEIPT_PREFIX).unwrap_or(id).as_bytes()).is_some() {
+            if parse_generated_id(id.strip_prefix(RECEIPT_PREFIX).unwrap_or(id).as_bytes())
+                .is_some()
+            {
                 return Err(UsageError::ReservedNumber(name::RECEIPT).into());
             }
         }
@@ -129,7 +131,7 @@ impl<I: Instant> Client<I> {
         };
         check_headers(Command::Unsubscribe, request.headers.names())?;
         self.connection.check_room()?;
-        let repeated = self.renewals.left_unconfirmed(request.subscription);
+        let repeated = self.resubscriptions.repeatable_unsubscribe(request.subscription);
         let is_repeated = repeated.is_some();
         let mut subscription =
             repeated.map_or_else(|| self.subscriptions.get(request.subscription), Ok)?.clone();
@@ -143,7 +145,7 @@ impl<I: Instant> Client<I> {
         };
         if is_repeated {
             // A failed call must queue nothing, so validate UNSUBSCRIBE before queueing SUBSCRIBE.
-            if self.subscriptions.is_live(subscription.id.as_bytes()) {
+            if self.subscriptions.is_active(subscription.id.as_bytes()) {
                 return Err(UsageError::DuplicateSubscription.into());
             }
             if let Some(receipt) = request.receipt {
@@ -155,7 +157,7 @@ impl<I: Instant> Client<I> {
         self.queue(version, Command::Unsubscribe, request.receipt, &[], write)?;
         let max = self.connection.limits().max_subscriptions;
         self.harmless_errors.unsubscribe_queued(self.connection.outbox.end());
-        self.renewals.unsubscribe_queued(&subscription, request.receipt, max);
+        self.resubscriptions.unsubscribe_queued(&subscription, request.receipt, max);
         self.subscriptions.end(subscription, max);
         Ok(())
     }
@@ -440,12 +442,12 @@ impl<I: Instant> Client<I> {
         let all = |name| frame.headers().iter().filter(move |it| it.name() == name);
         for receipt in all(name::RECEIPT) {
             let bytes = receipt.value_bytes();
-            if own_number(&bytes).is_some() && self.receipts.issued(&bytes).is_none() {
+            if parse_generated_id(&bytes).is_some() && self.receipts.issued(&bytes).is_none() {
                 return Err(UsageError::ReservedNumber(name::RECEIPT));
             }
         }
         for transaction in all(name::TRANSACTION) {
-            if own_number(&transaction.value_bytes()).is_some() {
+            if parse_generated_id(&transaction.value_bytes()).is_some() {
                 return Err(UsageError::ReservedNumber(name::TRANSACTION));
             }
         }
@@ -455,10 +457,10 @@ impl<I: Instant> Client<I> {
         }
         for id in all(name::ID) {
             let bytes = id.value_bytes();
-            if own_number(&bytes).is_some() {
+            if parse_generated_id(&bytes).is_some() {
                 return Err(UsageError::ReservedNumber(name::ID));
             }
-            if frame.command() == Command::Subscribe && self.subscriptions.is_live(&bytes) {
+            if frame.command() == Command::Subscribe && self.subscriptions.is_active(&bytes) {
                 return Err(UsageError::DuplicateSubscription);
             }
         }

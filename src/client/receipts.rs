@@ -114,7 +114,7 @@ impl Receipts {
 
     /// Parses a header value as a receipt id that this session issued.
     pub(super) fn issued(&self, text: &[u8]) -> Option<ReceiptId> {
-        let number = own_number(text).filter(|number| self.is_issued(*number))?;
+        let number = parse_generated_id(text).filter(|number| self.is_issued(*number))?;
         Some(self.id(number))
     }
 
@@ -125,7 +125,7 @@ impl Receipts {
         receipt_id: &[u8],
         written: u64,
     ) -> Option<(ReceiptId, Pending)> {
-        let number = own_number(receipt_id)?;
+        let number = parse_generated_id(receipt_id)?;
         let request = *self.pending.get(&number).filter(|it| it.frame.end <= written)?;
         self.pending.remove(&number);
         self.answered(request.frame.start);
@@ -175,7 +175,7 @@ impl Receipts {
 
 /// Parses an id in the form that the session generates: a positive number without sign, whitespace
 /// or leading zeros. Saturates on overflow.
-pub(super) fn own_number(text: &[u8]) -> Option<u64> {
+pub(super) fn parse_generated_id(text: &[u8]) -> Option<u64> {
     match text {
         [b'0', ..] => None,
         digits => text::decimal(digits),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn own_number_takes_only_the_written_form() {
+    fn only_canonical_numbers_parse_as_generated_ids() {
         for (text, number) in [
             ("1", Some(1)),
             ("907", Some(907)),
@@ -293,7 +293,7 @@ mod tests {
             ("one", None),
             ("", None),
         ] {
-            assert_eq!(own_number(text.as_bytes()), number, "{text}");
+            assert_eq!(parse_generated_id(text.as_bytes()), number, "{text}");
         }
     }
 }

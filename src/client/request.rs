@@ -202,7 +202,9 @@ impl<'a> SendRequest<'a> {
         {
             head.entry(original)?;
         }
-        for header in self.headers.kept_of(frame).filter(|it| !name::is_of_session(it.raw_name())) {
+        for header in
+            self.headers.retained_from(frame).filter(|it| !name::is_of_session(it.raw_name()))
+        {
             head.entry(header)?;
         }
         Ok(())
@@ -328,7 +330,7 @@ impl SubscribeRequest<'_> {
 
     /// Returns the relayed headers that the request does not own, followed by the added ones.
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-        let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.kept_of(frame));
+        let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.retained_from(frame));
         let relayed = relayed.map(|header| (header.name(), header.value()));
         let added = self.headers.iter().map(|(name, value)| (name.into(), value.into()));
         relayed
@@ -591,7 +593,7 @@ impl<'a> ExtraHeaders<'a> {
     }
 
     /// Returns the headers of `relayed` that were neither replaced nor removed.
-    fn kept_of<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
+    fn retained_from<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
         relayed.headers().iter().filter(|it| !self.replaced_names().any(|name| it.name() == name))
     }
 

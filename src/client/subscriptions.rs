@@ -68,7 +68,7 @@ struct EndedSubscription {
 
 /// The subscription to which a message belongs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Receiver {
+pub(super) struct Route {
     /// `None` if the subscription has ended or is unknown.
     pub(super) subscription: Option<SubscriptionHandle>,
     /// Whether the client acknowledges the message.
@@ -85,9 +85,9 @@ pub(super) struct Receiver {
 pub(super) struct Subscriptions {
     owner: Owner,
     /// Sorted by handle.
-    live: Vec<Subscription>,
-    /// An index of `live`.
-    by_id: BTreeMap<Box<[u8]>, Receiver>,
+    active: Vec<Subscription>,
+    /// An index of `active`.
+    by_id: BTreeMap<Box<[u8]>, Route>,
     /// Oldest first. Their messages may still arrive and be acknowledged.
     ended: VecDeque<EndedSubscription>,
     /// Whether an `auto` subscription has been evicted from `ended`.
@@ -100,7 +100,7 @@ impl Subscriptions {
     pub(super) fn new(owner: Owner) -> Self {
         Self {
             owner,
-            live: Vec::new(),
+            active: Vec::new(),
             by_id: BTreeMap::new(),
             ended: VecDeque::new(),
             has_forgotten_auto: false,
@@ -112,8 +112,8 @@ impl Subscriptions {
     pub(super) fn reconnect(&mut self) {
         self.ended = VecDeque::new();
         self.has_forgotten_auto = false;
-        for live in self.by_id.values_mut() {
-            live.may_be_auto = false;
+        for active in self.by_id.values_mut() {
+            active.may_be_auto = false;
         }
     }
 
@@ -125,7 +125,7 @@ impl Subscriptions {
     ) -> Result<Subscription, RequestError> {
         LimitExceeded::check(LimitKind::Subscriptions, self.len() + 1, max)?;
         let (number, id) = match request.id {
-            Some(id) if self.is_live(id.as_bytes()) => {
+            Some(id) if self.is_active(id.as_bytes()) => {
                 return Err(UsageError::DuplicateSubscription.into());
             }
             Some(id) => (self.last_number.saturating_add(1), id.into()),
@@ -160,16 +160,16 @@ impl Subscriptions {
     pub(super) fn add(&mut self, subscription: Subscription) -> SubscriptionHandle {
         let handle = subscription.handle;
         let was_auto = |it: &EndedSubscription| !it.is_by_client && it.id == subscription.id;
-        let receiver = Receiver {
+        let route = Route {
             subscription: Some(handle),
             is_by_client: subscription.ack_mode.is_by_client(),
             // An evicted subscription may have had this id.
             may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
             is_ambiguous: false,
         };
-        self.by_id.insert(subscription.id.as_bytes().into(), receiver);
+        self.by_id.insert(subscription.id.as_bytes().into(), route);
         self.last_number = handle.number.get();
-        self.live.push(subscription);
+        self.active.push(subscription);
         handle
     }
 
@@ -178,26 +178,26 @@ impl Subscriptions {
         if handle.owner != self.owner {
             return Err(UsageError::Stale);
         }
-        let at = self.live.binary_search_by_key(&handle, |it| it.handle).ok();
-        at.and_then(|at| self.live.get(at)).ok_or(UsageError::UnknownSubscription)
+        let at = self.active.binary_search_by_key(&handle, |it| it.handle).ok();
+        at.and_then(|at| self.active.get(at)).ok_or(UsageError::UnknownSubscription)
     }
 
     /// Returns the active subscriptions, oldest first.
-    pub(super) fn live(&self) -> impl Iterator<Item = &Subscription> {
-        self.live.iter()
+    pub(super) fn active(&self) -> impl Iterator<Item = &Subscription> {
+        self.active.iter()
     }
 
     /// Returns the number of active subscriptions.
     pub(super) fn len(&self) -> usize {
-        self.live.len()
+        self.active.len()
     }
 
     /// Removes a subscription without recording it as ended.
     pub(super) fn remove(&mut self, handle: SubscriptionHandle) {
-        let Ok(at) = self.live.binary_search_by_key(&handle, |it| it.handle) else { return };
-        self.by_id.remove(self.live.remove(at).id.as_bytes());
-        if self.live.len() <= self.live.capacity() / 4 {
-            self.live.shrink_to_fit();
+        let Ok(at) = self.active.binary_search_by_key(&handle, |it| it.handle) else { return };
+        self.by_id.remove(self.active.remove(at).id.as_bytes());
+        if self.active.len() <= self.active.capacity() / 4 {
+            self.active.shrink_to_fit();
         }
     }
 
@@ -215,28 +215,28 @@ impl Subscriptions {
         }
     }
 
-    pub(super) fn is_live(&self, id: &[u8]) -> bool {
+    pub(super) fn is_active(&self, id: &[u8]) -> bool {
         self.by_id.contains_key(id)
     }
 
     /// Finds the active or ended subscription for a message's `subscription` header.
     #[inline]
-    pub(super) fn by_id(&self, id: &[u8]) -> Option<Receiver> {
+    pub(super) fn by_id(&self, id: &[u8]) -> Option<Route> {
         self.by_id.get(id).copied().or_else(|| self.last_ended(|it| it.id.as_bytes() == id))
     }
 
     /// Finds the subscription for a message without a `subscription` header, by testing
     /// destinations with `fit`.
     #[cold]
-    pub(super) fn by_destination(&self, fit: impl Fn(&str) -> bool) -> Option<Receiver> {
-        let mut live = self.live.iter().filter(|it| fit(&it.destination)).peekable();
-        let Some(first) = live.next() else {
+    pub(super) fn by_destination(&self, fit: impl Fn(&str) -> bool) -> Option<Route> {
+        let mut active = self.active.iter().filter(|it| fit(&it.destination)).peekable();
+        let Some(first) = active.next() else {
             return self.last_ended(|it| fit(&it.destination));
         };
-        let subscription = live.peek().is_none().then_some(first.handle);
+        let subscription = active.peek().is_none().then_some(first.handle);
         // An ACK is safe only if every candidate expects one.
-        let is_by_client = live.chain([first]).all(|it| it.ack_mode.is_by_client());
-        Some(Receiver {
+        let is_by_client = active.chain([first]).all(|it| it.ack_mode.is_by_client());
+        Some(Route {
             subscription,
             is_by_client,
             may_be_auto: false,
@@ -245,14 +245,14 @@ impl Subscriptions {
     }
 
     #[cold]
-    fn last_ended(&self, fits: impl Fn(&EndedSubscription) -> bool) -> Option<Receiver> {
+    fn last_ended(&self, fits: impl Fn(&EndedSubscription) -> bool) -> Option<Route> {
         let is_by_client = self.ended.iter().rfind(|it| fits(it))?.is_by_client;
-        Some(Receiver { subscription: None, is_by_client, may_be_auto: true, is_ambiguous: false })
+        Some(Route { subscription: None, is_by_client, may_be_auto: true, is_ambiguous: false })
     }
 
     /// Frees spare capacity.
     pub(super) fn shrink(&mut self) {
-        self.live.shrink_to_fit();
+        self.active.shrink_to_fit();
         self.ended.shrink_to_fit();
         if self.by_id.is_empty() {
             self.by_id = BTreeMap::new();
@@ -280,7 +280,7 @@ mod tests {
     }
 
     fn ids(subscriptions: &Subscriptions) -> Vec<&str> {
-        subscriptions.live().map(|it| &*it.id).collect()
+        subscriptions.active().map(|it| &*it.id).collect()
     }
 
     #[test]
@@ -305,16 +305,16 @@ mod tests {
         end(&mut subscriptions, handles[1], 10);
         assert_eq!(ids(&subscriptions), ["1", "3", "4", "5"]);
         for (handle, id) in handles.iter().zip(["1", "2", "3", "4", "5"]) {
-            let live = Some(*handle).filter(|handle| *handle != handles[1]);
-            assert_eq!(subscriptions.get(*handle).map(|it| it.handle).ok(), live);
-            let receiver = subscriptions.by_id(id.as_bytes()).unwrap_or_default();
-            assert_eq!((receiver.subscription, receiver.is_by_client), (live, true));
+            let active = Some(*handle).filter(|handle| *handle != handles[1]);
+            assert_eq!(subscriptions.get(*handle).map(|it| it.handle).ok(), active);
+            let route = subscriptions.by_id(id.as_bytes()).unwrap_or_default();
+            assert_eq!((route.subscription, route.is_by_client), (active, true));
         }
         assert_eq!(subscriptions.by_id(b"6"), None);
     }
 
     #[test]
-    fn the_oldest_ended_ones_above_the_limit_are_forgotten() {
+    fn oldest_ended_subscriptions_are_evicted() {
         let mut subscriptions = subscriptions();
         for number in 0..5 {
             let id = format!("s{number}");
@@ -335,8 +335,8 @@ mod tests {
         let by_client = SubscribeRequest::new("/q").ack_mode(AckMode::Client);
         let first = add(&mut subscriptions, &by_client);
         let found = |subscriptions: &Subscriptions, destination: &str| {
-            let receiver = subscriptions.by_destination(|it| it == destination).unwrap_or_default();
-            (receiver.subscription, receiver.is_by_client)
+            let route = subscriptions.by_destination(|it| it == destination).unwrap_or_default();
+            (route.subscription, route.is_by_client)
         };
         assert_eq!(found(&subscriptions, "/q"), (Some(first), true));
         assert_eq!(found(&subscriptions, "/other"), (None, false));
@@ -352,7 +352,7 @@ mod tests {
 
     /// requirement M-008
     #[test]
-    fn a_message_may_be_of_an_earlier_one_in_auto_that_is_remembered_or_not() {
+    fn reused_id_may_still_receive_auto_mode_messages() {
         let request = |id, ack_mode| SubscribeRequest::new("/q").id(id).ack_mode(ack_mode);
         for (ack_mode, max, may_be_auto) in [
             (AckMode::Client, 1, false),
@@ -366,8 +366,8 @@ mod tests {
                 end(&mut subscriptions, handle, max);
             }
             add(&mut subscriptions, &request("d", AckMode::Client));
-            let receiver = subscriptions.by_id(b"d").unwrap_or_default();
-            assert_eq!((receiver.is_by_client, receiver.may_be_auto), (true, may_be_auto), "{max}");
+            let route = subscriptions.by_id(b"d").unwrap_or_default();
+            assert_eq!((route.is_by_client, route.may_be_auto), (true, may_be_auto), "{max}");
             subscriptions.reconnect();
             assert!(
                 !subscriptions.by_id(b"d").unwrap_or_default().may_be_auto,

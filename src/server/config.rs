@@ -125,7 +125,7 @@ impl ServerConfig {
     }
 
     /// Returns the configured versions, restricted to the subprotocol if there is one.
-    pub(super) fn open_versions(&self) -> VersionSet {
+    pub(super) fn available_versions(&self) -> VersionSet {
         match self.subprotocol {
             Some(version) => self.versions.intersection(version.into()),
             None => self.versions,

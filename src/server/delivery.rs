@@ -94,7 +94,7 @@ const HEADERS_LEN: usize = 128;
 const MAX_PADDING: usize = 512;
 
 /// Relayed bodies up to this many bytes are copied, so that they do not pin the read buffer.
-const COPIED: usize = 64 << 10;
+const MAX_COPIED_BODY_LEN: usize = 64 << 10;
 
 impl Delivery {
     /// Starts building a message for `destination`.
@@ -136,7 +136,7 @@ impl Delivery {
     /// is empty.
     pub fn relay_frame(frame: &Frame) -> DeliveryBuilder {
         let (headers, body) = (frame.headers(), frame.body());
-        let mut builder = if body.len() <= COPIED {
+        let mut builder = if body.len() <= MAX_COPIED_BODY_LEN {
             DeliveryBuilder::new(body, headers.bytes())
         } else {
             DeliveryBuilder::new(&[], headers.bytes()).body(body.clone())
@@ -496,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_no_escape_is_written_once_for_all_versions() {
+    fn plain_headers_are_encoded_once_for_all_versions() {
         let delivery =
             Delivery::builder("/q").header("k", "v w").header("k", "").body("hi").build();
         let first = &delivery.buffer.slice(delivery.tail(Version::V1_0).unwrap().range.clone());
@@ -540,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_an_escape_is_written_once_for_both_versions_that_have_it() {
+    fn escaped_headers_are_shared_by_1_1_and_1_2() {
         let delivery = Delivery::builder("/q").header("k", "a:b\n").body("hi").build();
         let bytes = |version| delivery.tail(version).unwrap().range.clone();
         assert_eq!(bytes(Version::V1_1), bytes(Version::V1_2));
@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_is_there_unless_it_may_be_left_out() {
+    fn content_length_is_omitted_only_when_allowed() {
         for (body, request, line) in [
             ("", ContentLength::Automatic, ""),
             ("hi", ContentLength::Automatic, "content-length:2\n"),
@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_server_are_not_taken_and_only_those() {
+    fn only_owned_headers_are_ignored() {
         let names = [
             "subscription",
             "message-id",

@@ -245,7 +245,7 @@ mod tests {
 
     /// requirements ER-003, H-023
     #[test]
-    fn a_message_is_one_line_that_its_reader_can_read() {
+    fn error_message_is_sanitised_for_the_version() {
         for (message, unsettled, settled) in [
             ("plain", "plain", "plain"),
             ("a:b\\c", "a b c", "a:b\\c"),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_line_is_read_before_and_behind_the_malformed_one() {
+    fn a_receipt_line_is_read_before_and_after_the_malformed_one() {
         for head in [
             "SEND\nreceipt:r\nbroken\n\n",
             "SEND\nbroken\nreceipt:r\n",
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_line_that_is_cut_off_or_of_something_else_is_none() {
+    fn incomplete_or_unrelated_receipt_line_is_ignored() {
         for unread in [
             "",
             "receipt:r\n",

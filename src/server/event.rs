@@ -86,7 +86,7 @@ pub enum Event<T> {
         /// Pass this to [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// The client asks to disconnect. Open transactions are aborted, and further input is ignored.
+    /// The client asks to disconnect. Available transactions are aborted, and further input is ignored.
     Disconnect {
         /// The DISCONNECT frame.
         frame: DisconnectFrame,
@@ -337,16 +337,16 @@ frame_access!(DisconnectFrame);
 pub struct Responder {
     /// The `receipt` header as the client wrote it.
     pub(super) receipt: Option<SharedStr>,
-    pub(super) answers: Answers,
+    pub(super) on_confirm: OnConfirm,
     pub(super) owner: Owner,
 }
 
 /// The effect of confirming a request, in addition to its RECEIPT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Answers {
+pub(super) enum OnConfirm {
     Subscribe(SubscriptionId),
     Disconnect,
-    Other,
+    Nothing,
 }
 
 /// A token for answering CONNECT, with [`accept`](super::Server::accept) or
@@ -369,7 +369,7 @@ impl Responder {
 impl From<ConnectResponder> for Option<Responder> {
     /// CONNECT has no receipt (STOMP 1.2, "receipt").
     fn from(responder: ConnectResponder) -> Self {
-        Some(Responder { receipt: None, answers: Answers::Other, owner: responder.owner })
+        Some(Responder { receipt: None, on_confirm: OnConfirm::Nothing, owner: responder.owner })
     }
 }
 

@@ -31,10 +31,10 @@ impl<I: Instant, T> Server<I, T> {
             frame.header(name::ACCEPT_VERSION).as_deref(),
             dialect.empty_accept_version,
         );
-        let common = theirs.intersection(self.open_versions).highest();
+        let common = theirs.intersection(self.available_versions).highest();
         let version = common.ok_or(ProtocolError::NoCommonVersion {
             offered: theirs,
-            available: self.open_versions,
+            available: self.available_versions,
             subprotocol: self.subprotocol,
         })?;
         match version {

@@ -9,7 +9,7 @@ use super::config::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::deliveries::{ChosenIds, DeliveryTag, Receiver};
 use super::delivery::Delivery;
 use super::error_frame::ErrorFrame;
-use super::event::{Answers, ErrorResponse, Responder};
+use super::event::{ErrorResponse, OnConfirm, Responder};
 use super::server::Server;
 use super::state::State;
 use super::subscriptions::{Stage, SubscriptionId};
@@ -41,7 +41,7 @@ impl<I: Instant, T> Server<I, T> {
     ///
     /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn confirm(&mut self, responder: Responder) {
-        let Responder { receipt, answers, owner } = responder;
+        let Responder { receipt, on_confirm, owner } = responder;
         if !self.is_answerable(owner) {
             return;
         }
@@ -58,10 +58,10 @@ impl<I: Instant, T> Server<I, T> {
                 self.connection.require_poll();
             }
         }
-        match answers {
-            Answers::Subscribe(subscription) => self.subscriptions.confirm(subscription),
-            Answers::Disconnect => self.connection.close(CloseReason::Disconnected),
-            Answers::Other => {}
+        match on_confirm {
+            OnConfirm::Subscribe(subscription) => self.subscriptions.confirm(subscription),
+            OnConfirm::Disconnect => self.connection.close(CloseReason::Disconnected),
+            OnConfirm::Nothing => {}
         }
     }
 
@@ -178,7 +178,7 @@ impl<I: Instant, T> Server<I, T> {
     ) -> Result<Queued<'a>, RequestError> {
         let version = self.deliverable()?;
         self.connection.check_room()?;
-        let Some(to) = self.subscriptions.get(subscription).filter(|it| it.stage == Stage::Live)
+        let Some(to) = self.subscriptions.get(subscription).filter(|it| it.stage == Stage::Active)
         else {
             return Err(self.subscriptions.refusal(subscription).into());
         };
@@ -211,14 +211,14 @@ impl<I: Instant, T> Server<I, T> {
         if ack_id.is_some_and(|id| self.deliveries.with_ack_id(id.as_bytes()).is_some()) {
             return Err(UsageError::DuplicateAckId.into());
         }
-        let makes_id = (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack);
-        if self.deliveries.has_chosen_ids() && makes_id {
+        let generates_id = (message_id.is_none() && !is_auto) || (ack_id.is_none() && has_ack);
+        if self.deliveries.has_chosen_ids() && generates_id {
             self.deliveries.skip_chosen_ids(is_auto);
         }
 
         let long_tail =
             (tail.range.len() >= SHARE_FROM).then(|| delivery.buffer.slice(tail.range.clone()));
-        let made = self.deliveries.next_id(is_auto);
+        let generated = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Message, version);
             if let Some(id) = to.name.id().filter(|_| has_subscription) {
@@ -228,12 +228,12 @@ impl<I: Instant, T> Server<I, T> {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
                 None => head.line(name::MESSAGE_ID, |out| {
                     out.extend_from_slice(self.deliveries.message_id_prefix.as_bytes());
-                    out.extend_from_slice(made.message_id());
+                    out.extend_from_slice(generated.message_id());
                 }),
             }
             match ack_id {
                 Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
-                None if has_ack => head.raw_header(name::ACK, made.ack_id()),
+                None if has_ack => head.raw_header(name::ACK, generated.ack_id()),
                 None => {}
             }
             if long_tail.is_none() {

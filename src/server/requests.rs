@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use super::deliveries::{Lookup, Receiver, Search, UnackedDelivery};
 use super::error_frame::ErrorFrame;
 use super::event::{
-    AckFrame, Answers, DisconnectFrame, Event, Responder, SendFrame, SubscribeFrame,
+    AckFrame, DisconnectFrame, Event, OnConfirm, Responder, SendFrame, SubscribeFrame,
     TransactionOperation, UnsubscribeFrame,
 };
 use super::server::Server;
@@ -40,7 +40,7 @@ impl<T> Accepted<T> {
         match self {
             Self::Send => Event::Send { frame: SendFrame { frame }, responder },
             Self::Subscribe(subscription, ack_mode) => {
-                responder.answers = Answers::Subscribe(subscription);
+                responder.on_confirm = OnConfirm::Subscribe(subscription);
                 Event::Subscribe {
                     frame: SubscribeFrame { frame, subscription, ack_mode },
                     responder,
@@ -63,7 +63,7 @@ impl<T> Accepted<T> {
                 Event::Commit { transaction, operations, responder }
             }
             Self::Disconnect => {
-                responder.answers = Answers::Disconnect;
+                responder.on_confirm = OnConfirm::Disconnect;
                 Event::Disconnect { frame: DisconnectFrame { frame }, responder }
             }
         }
@@ -89,7 +89,7 @@ impl<I: Instant, T> Server<I, T> {
             frame.headers().find(name::RECEIPT).map(|it| SharedStr::from_checked(it.raw_value()));
         self.pending_receipts = self.pending_receipts.saturating_add(receipt.is_some().into());
         let responder =
-            Responder { receipt, answers: Answers::Other, owner: self.identity.owner() };
+            Responder { receipt, on_confirm: OnConfirm::Nothing, owner: self.identity.owner() };
         match outcome {
             Ok(Some(accepted)) => return Some((accepted, responder)),
             Ok(None) => self.confirm(responder),
@@ -147,7 +147,7 @@ impl<I: Instant, T> Server<I, T> {
         let Some(transaction) = header(frame, name::TRANSACTION) else {
             return Ok(Some(Accepted::Send));
         };
-        self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
+        self.transactions.check_capacity(&transaction, frame.bytes(), self.connection.limits())?;
         self.transactions.hold(&transaction, HeldFrame::Send(frame.to_compact()));
         Ok(None)
     }
@@ -189,7 +189,7 @@ impl<I: Instant, T> Server<I, T> {
 
     fn unsubscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
         let all = &mut self.subscriptions;
-        let (live, has_ended) = match (header(frame, name::ID), version) {
+        let (active, has_ended) = match (header(frame, name::ID), version) {
             (Some(id), _) => (all.by_id(&id), all.remembers_id(&id)),
             (None, Version::V1_0) => {
                 let destination = required(frame, name::DESTINATION)?;
@@ -198,7 +198,7 @@ impl<I: Instant, T> Server<I, T> {
             (None, _) => return Err(missing(frame, name::ID)),
         };
         let accepts_repeat = self.dialect.unsubscribe_of_ended.accepts();
-        let subscription = match live {
+        let subscription = match active {
             Some(subscription) => subscription,
             None if has_ended && accepts_repeat => return Ok(None),
             None => return Err(ProtocolError::UnknownSubscription),
@@ -222,14 +222,14 @@ impl<I: Instant, T> Server<I, T> {
         let transaction = header(frame, name::TRANSACTION);
         let number = transaction.as_ref().and_then(|name| self.transactions.number(name));
         let named = match self.named_delivery(frame, version, number)? {
-            Lookup::Misnamed if version == Version::V1_2 => {
+            Lookup::Mismatched if version == Version::V1_2 => {
                 return Err(ProtocolError::AckByMessageId(command));
             }
-            Lookup::Misnamed => return Err(ProtocolError::WrongSubscription(command)),
+            Lookup::Mismatched => return Err(ProtocolError::WrongSubscription(command)),
             _ if transaction.is_some() && number.is_none() => {
                 return Err(ProtocolError::UnknownTransaction);
             }
-            Lookup::Open(named) => named,
+            Lookup::Available(named) => named,
             Lookup::Consumed => return Ok(None),
             Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
                 return Ok(None);
@@ -248,7 +248,7 @@ impl<I: Instant, T> Server<I, T> {
                 _ => Accepted::Nack(receiver, settled),
             }));
         };
-        self.transactions.check_room(&transaction, frame.bytes(), self.connection.limits())?;
+        self.transactions.check_capacity(&transaction, frame.bytes(), self.connection.limits())?;
         let (Receiver { subscription, scope, .. }, hold) =
             self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
         let frame = AckFrame::new(frame.to_compact(), subscription, scope);
@@ -330,8 +330,11 @@ impl<I: Instant, T> Server<I, T> {
         // Not the client's frame: a header such as `requeue:false` was aborted with it.
         let frame = Frame::builder(Command::Nack).build();
         let frame = AckFrame { frame, subscription, scope, is_from_abort: true };
-        let responder =
-            Responder { receipt: None, answers: Answers::Other, owner: self.identity.owner() };
+        let responder = Responder {
+            receipt: None,
+            on_confirm: OnConfirm::Nothing,
+            owner: self.identity.owner(),
+        };
         Some(Event::Nack { frame, deliveries, responder })
     }
 

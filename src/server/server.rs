@@ -42,7 +42,7 @@ use crate::version::{Version, VersionSet};
 ///     match event {
 ///         Event::Connect { frame, responder } => {
 ///             assert_eq!(frame.host().as_deref(), Some("h"));
-///             server.accept(responder, &ConnectResponse::new("session-1")).expect("no line end in it");
+///             server.accept(responder, &ConnectResponse::new("session-1")).expect("the session id is valid");
 ///         }
 ///         _ => {}
 ///     }
@@ -59,7 +59,7 @@ pub struct Server<
     T = (),
 > {
     /// The configured versions, restricted to the subprotocol if there is one.
-    pub(super) open_versions: VersionSet,
+    pub(super) available_versions: VersionSet,
     /// The version of the WebSocket subprotocol.
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
@@ -86,7 +86,7 @@ impl<I: Instant, T> Server<I, T> {
     pub fn new(config: ServerConfig, now: I) -> Self {
         // A server that kept malformed header lines would relay them.
         let malformed_header = MalformedHeader::Reject;
-        let open_versions = config.open_versions();
+        let available_versions = config.available_versions();
         let ServerConfig {
             subprotocol,
             dialect,
@@ -105,7 +105,7 @@ impl<I: Instant, T> Server<I, T> {
         let identity = Identity::new();
         let subscriptions = Subscriptions::new(identity.owner());
         Self {
-            open_versions,
+            available_versions,
             subprotocol,
             dialect,
             write_timeout,

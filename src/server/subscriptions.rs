@@ -48,7 +48,7 @@ pub(super) struct Subscriptions {
     /// On 1.0 only, where UNSUBSCRIBE may name the destination: sorted by destination, then by age.
     by_destination: Vec<Index>,
     /// The number of subscriptions created so far.
-    made: u64,
+    created: u64,
     /// The `N` in the next `auto-N` name.
     next_number: u64,
     /// Names of recently ended subscriptions, for recognising a repeated UNSUBSCRIBE or ACK.
@@ -87,7 +87,7 @@ pub(super) struct WireId {
 pub(super) enum Stage {
     /// The application has not confirmed it yet.
     Requested,
-    Live,
+    Active,
     /// Unsubscribed, but kept until its deliveries are settled.
     Ended,
     /// Ended, and the application has taken back every delivery that no transaction holds.
@@ -101,7 +101,7 @@ impl Subscriptions {
             slots: Slots::new(),
             by_id: BTreeMap::new(),
             by_destination: Vec::new(),
-            made: 0,
+            created: 0,
             next_number: 1,
             ended: Recent::default(),
         }
@@ -159,12 +159,12 @@ impl Subscriptions {
         ack_mode: AckMode,
         version: Version,
     ) -> SubscriptionId {
-        self.made += 1;
+        self.created += 1;
         let index = self.slots.next_index();
-        let handle = SubscriptionId { number: self.made, index, owner: self.owner };
+        let handle = SubscriptionId { number: self.created, index, owner: self.owner };
         if version == Version::V1_0 {
-            let place = self.place(&destination, handle.number);
-            self.by_destination.insert(place, index);
+            let position = self.position(&destination, handle.number);
+            self.by_destination.insert(position, index);
         }
         let (stage, fingerprint) = (Stage::Requested, Fingerprint::of(&name.text()));
         self.slots.insert(Subscription { handle, name, fingerprint, destination, ack_mode, stage });
@@ -193,13 +193,13 @@ impl Subscriptions {
 
     /// Finds the oldest active subscription to `destination` (1.0 only).
     pub(super) fn by_destination(&self, destination: &str) -> Option<SubscriptionId> {
-        let index = *self.by_destination.get(self.place(destination, 0))?;
+        let index = *self.by_destination.get(self.position(destination, 0))?;
         let subscription = self.slots.get(index)?;
         (*subscription.destination == *destination).then_some(subscription.handle)
     }
 
     /// Returns a subscription's position or insertion point in `by_destination`.
-    fn place(&self, destination: &str, number: u64) -> usize {
+    fn position(&self, destination: &str, number: u64) -> usize {
         self.by_destination.partition_point(|index| {
             let of = self.slots.get(*index);
             of.is_some_and(|it| (&*it.destination, it.handle.number) < (destination, number))
@@ -209,7 +209,7 @@ impl Subscriptions {
     pub(super) fn confirm(&mut self, handle: SubscriptionId) {
         if let Some(subscription) = self.get_mut(handle) {
             if subscription.stage == Stage::Requested {
-                subscription.stage = Stage::Live;
+                subscription.stage = Stage::Active;
             }
         }
     }
@@ -224,9 +224,9 @@ impl Subscriptions {
         if self.by_id.get(&*name) == Some(&handle.index) {
             self.by_id.remove(&*name);
         }
-        let place = self.place(&destination, handle.number);
-        if self.by_destination.get(place) == Some(&handle.index) {
-            self.by_destination.remove(place);
+        let position = self.position(&destination, handle.number);
+        if self.by_destination.get(position) == Some(&handle.index) {
+            self.by_destination.remove(position);
             if self.by_destination.len() < self.by_destination.capacity() / 4 {
                 self.by_destination.shrink_to_fit();
             }
@@ -256,10 +256,10 @@ impl Subscriptions {
     pub(super) fn remember_ended(&mut self, handle: SubscriptionId, version: Version) {
         let Some(subscription) = self.slots.get(handle.index) else { return };
         if self.by_id.get(&subscription.name.text()) == Some(&handle.index) {
-            self.ended.renew(subscription.fingerprint);
+            self.ended.refresh(subscription.fingerprint);
         }
         if version == Version::V1_0 {
-            self.ended.renew(destination_fingerprint(&subscription.destination));
+            self.ended.refresh(destination_fingerprint(&subscription.destination));
         }
     }
 
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_leads_to_the_live_one_and_is_free_when_that_ends() {
+    fn id_finds_the_active_subscription_and_is_freed_when_it_ends() {
         let mut all = subscriptions();
         let one = subscribe(&mut all, Some("a"), "/q");
         assert_eq!(all.by_id("a"), Some(one));
@@ -352,12 +352,12 @@ mod tests {
         assert_eq!(all.len(), 0);
         let two = subscribe(&mut all, Some("a"), "/q");
         assert!(one < two, "a handle is never given again");
-        assert!(all.get(one).is_none(), "though the other has its place");
+        assert!(all.get(one).is_none(), "though the other has its position");
         assert_eq!(all.by_id("a"), Some(two));
     }
 
     #[test]
-    fn a_destination_leads_to_the_oldest_live_one() {
+    fn destination_finds_the_oldest_active_subscription() {
         let mut all = subscriptions();
         let handles: Vec<_> = [("/q", None), ("/r", None), ("/q", Some("a")), ("/q", None)]
             .map(|(destination, id)| subscribe(&mut all, id, destination))
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_ended_one_is_forgotten() {
+    fn only_ended_subscriptions_are_forgotten() {
         let mut all = subscriptions();
         let handle = subscribe(&mut all, None, "/q");
         all.forget_ended(handle);
@@ -385,12 +385,12 @@ mod tests {
     }
 
     #[test]
-    fn places_are_used_again_whatever_the_order() {
+    fn slots_are_reused_in_any_order() {
         for step in [1, 7, 13] {
             let mut all = subscriptions();
-            let made: Vec<_> = (0..64).map(|_| subscribe(&mut all, None, "/q")).collect();
+            let created: Vec<_> = (0..64).map(|_| subscribe(&mut all, None, "/q")).collect();
             for count in 0..64 {
-                let handle = made[count * step % 64];
+                let handle = created[count * step % 64];
                 assert_eq!(all.len(), 64);
                 all.end(handle);
                 all.forget_ended(handle);
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_count_those_without_an_id_and_pass_over_ids_in_use() {
+    fn generated_names_skip_ids_in_use() {
         let mut all = subscriptions();
         let unnamed = |all: &mut Subscriptions| {
             let handle =
@@ -418,11 +418,11 @@ mod tests {
         assert_eq!((all.by_id("auto-1"), all.by_id("auto-3")), (Some(first), Some(third)));
         all.end(first);
         assert_eq!(all.by_id("auto-1"), None);
-        assert_eq!(unnamed(&mut all).1, "auto-4", "never drawn again");
+        assert_eq!(unnamed(&mut all).1, "auto-4", "numbers are not reused");
     }
 
     #[test]
-    fn a_number_that_is_no_id_frees_none() {
+    fn ending_an_unnamed_subscription_keeps_an_equal_id() {
         let mut all = subscriptions();
         let unnamed = subscribe(&mut all, None, "/q");
         let named = subscribe(&mut all, Some("auto-1"), "/q");
@@ -431,10 +431,11 @@ mod tests {
     }
 
     #[test]
-    fn confirming_makes_a_requested_one_live_and_revives_none() {
+    fn confirm_activates_only_requested_subscriptions() {
         let mut all = subscriptions();
         let handle = subscribe(&mut all, Some("a"), "/q");
-        for (stage, confirmed) in [(Stage::Requested, Stage::Live), (Stage::Ended, Stage::Ended)] {
+        for (stage, confirmed) in [(Stage::Requested, Stage::Active), (Stage::Ended, Stage::Ended)]
+        {
             if stage == Stage::Ended {
                 all.end(handle);
             }
@@ -454,7 +455,7 @@ mod tests {
         };
         (0..64).for_each(|id| end(&mut all, &format!("{id}")));
         end(&mut all, "9");
-        assert!(all.remembers_id("0"), "one that is known takes no room");
+        assert!(all.remembers_id("0"), "a repeated name evicts nothing");
         assert!(!all.remembers_destination("0"), "an id is no destination");
         end(&mut all, "0");
         end(&mut all, "one more");

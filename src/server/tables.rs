@@ -144,7 +144,7 @@ impl<const MAX: usize> Recent<MAX> {
     }
 
     /// Like `push`, but first removes any earlier occurrence, in linear time.
-    pub(super) fn renew(&mut self, name: Fingerprint) {
+    pub(super) fn refresh(&mut self, name: Fingerprint) {
         self.0.retain(|known| *known != name.0);
         self.push(name);
     }

@@ -64,7 +64,7 @@ impl Transactions {
     }
 
     /// Fails if the transaction is unknown, or if a frame of `bytes` would exceed a limit.
-    pub(super) fn check_room(
+    pub(super) fn check_capacity(
         &self,
         name: &str,
         bytes: usize,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_open_once() {
+    fn open_transactions_have_unique_names() {
         let (mut all, limits) = (Transactions::new(), limits());
         assert_eq!(all.begin("t".into(), &limits), Ok(()));
         assert_eq!(all.begin("t".into(), &limits), Err(ProtocolError::DuplicateTransaction));
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn frames_are_counted_by_transaction_and_bytes_over_all() {
         let (mut all, limits) = (Transactions::new(), limits());
-        let check = |all: &Transactions, name, bytes| all.check_room(name, bytes, &limits);
+        let check = |all: &Transactions, name, bytes| all.check_capacity(name, bytes, &limits);
         assert_eq!(check(&all, "t", 0), Err(ProtocolError::UnknownTransaction));
         all.begin("t".into(), &limits).unwrap();
         all.begin("u".into(), &limits).unwrap();

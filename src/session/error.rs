@@ -541,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn says_what_the_peer_did() {
+    fn protocol_errors_display_their_cause() {
         for (error, says) in [
             (decode().into(), "header line 3 (ack) is not UTF-8 at byte 5 (stream offset 70)"),
             (ProtocolError::UnexpectedFrame(Command::Ack), "unexpected ACK"),
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_full_is_transient() {
+    fn only_full_is_transient() {
         let full = LimitExceeded { kind: LimitKind::OutboxBytes, max: 1 };
         assert!(RequestError::Full(full).is_transient());
         for error in [RequestError::Ended, RequestError::NotConnected, UsageError::Stale.into()] {
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_behind_an_error_is_its_source() {
+    fn wrapped_errors_are_sources() {
         let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: 1 };
         let full = RequestError::from(limit);
         assert_eq!(full.source().and_then(|source| source.downcast_ref()), Some(&limit));

@@ -152,27 +152,27 @@ impl fmt::Display for ForeignProtocol {
 }
 
 /// A fixed prefix that identifies a protocol.
-struct Opener {
+struct Prefix {
     bytes: &'static [u8],
     /// The side that sends this prefix, or `None` for both.
     sender: Option<Role>,
     foreign: ForeignProtocol,
 }
 
-const fn either(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
-    Opener { bytes, sender: None, foreign }
+const fn either(bytes: &'static [u8], foreign: ForeignProtocol) -> Prefix {
+    Prefix { bytes, sender: None, foreign }
 }
 
-const fn client(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
-    Opener { bytes, sender: Some(Role::Client), foreign }
+const fn client(bytes: &'static [u8], foreign: ForeignProtocol) -> Prefix {
+    Prefix { bytes, sender: Some(Role::Client), foreign }
 }
 
-const fn server(bytes: &'static [u8], foreign: ForeignProtocol) -> Opener {
-    Opener { bytes, sender: Some(Role::Server), foreign }
+const fn server(bytes: &'static [u8], foreign: ForeignProtocol) -> Prefix {
+    Prefix { bytes, sender: Some(Role::Server), foreign }
 }
 
 /// If the input ends while several prefixes still match, the first wins.
-static OPENERS: [Opener; 52] = [
+static PREFIXES: [Prefix; 52] = [
     client(b"GET ", ForeignProtocol::Http),
     client(b"POST ", ForeignProtocol::Http),
     client(b"PUT ", ForeignProtocol::Http),
@@ -241,15 +241,15 @@ pub(super) struct Recognised {
 
 /// How well the input matches a protocol. `No` and `Yes` are final.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Fit {
+enum Match {
     No,
     /// The input is too short even for a guess.
     Unknown,
-    SoFar,
+    Partial,
     Yes,
 }
 
-impl Fit {
+impl Match {
     fn and(self, other: Self) -> Self {
         self.min(other)
     }
@@ -261,15 +261,15 @@ impl Fit {
 
 /// Identifies the protocol of `start`, which follows `offset` bytes of skipped line endings.
 pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
-    let openers = OPENERS.iter().filter(|opener| opener.sender.is_none_or(|it| it == sender));
-    let openers = openers.map(|opener| (text(start, opener.bytes), opener.foreign.clone()));
+    let prefixes = PREFIXES.iter().filter(|prefix| prefix.sender.is_none_or(|it| it == sender));
+    let prefixes = prefixes.map(|prefix| (text(start, prefix.bytes), prefix.foreign.clone()));
     let layouts = layouts(start, offset).into_iter();
     let layouts = layouts.filter(|(of, ..)| of.is_none_or(|it| it == sender));
-    let mut all = openers.chain(layouts.map(|(_, fit, foreign)| (fit, foreign)));
-    match all.find(|(fit, _)| *fit != Fit::No) {
+    let mut all = prefixes.chain(layouts.map(|(_, fit, foreign)| (fit, foreign)));
+    match all.find(|(fit, _)| *fit != Match::No) {
         Some((fit, foreign)) => Recognised {
-            protocol: (fit != Fit::Unknown).then_some(foreign),
-            is_final: fit == Fit::Yes,
+            protocol: (fit != Match::Unknown).then_some(foreign),
+            is_final: fit == Match::Yes,
         },
         None => Recognised { protocol: None, is_final: true },
     }
@@ -277,32 +277,33 @@ pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
 
 /// Matches `start` against the protocols that have no fixed prefix. Each entry names the side that
 /// sends it.
-fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 16] {
+fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol); 16] {
     use ForeignProtocol as P;
 
     let (client, server) = (Some(Role::Client), Some(Role::Server));
     let text_at = |at: usize, expected| text(start.get(at..).unwrap_or_default(), expected);
     let byte = |at: usize, fits: fn(u8) -> bool| match start.get(at) {
-        None => Fit::SoFar,
-        Some(byte) if fits(*byte) => Fit::Yes,
-        Some(_) => Fit::No,
+        None => Match::Partial,
+        Some(byte) if fits(*byte) => Match::Yes,
+        Some(_) => Match::No,
     };
-    let at_least = |len| if start.len() < len { Fit::Unknown } else { Fit::Yes };
+    let at_least = |len| if start.len() < len { Match::Unknown } else { Match::Yes };
     let letter = |at| byte(at, |it| it.is_ascii_uppercase());
 
     let line = start.get(..LINE_LEN).unwrap_or(start);
     let line = line.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
     let is_whole_line = line.len() < start.len();
-    let response = text(start, b"HTTP/").and(if is_whole_line { Fit::Yes } else { Fit::SoFar });
+    let response =
+        text(start, b"HTTP/").and(if is_whole_line { Match::Yes } else { Match::Partial });
     let status_line = SharedStr::new(&String::from_utf8_lossy(line));
     // An HTTP tunnel request starts with CONNECT, as STOMP does.
     let tunnel = match line.windows(6).any(|part| part == b" HTTP/") {
-        true => Fit::Yes,
-        false if is_whole_line => Fit::No,
-        false => Fit::Unknown,
+        true => Match::Yes,
+        false if is_whole_line => Match::No,
+        false => Match::Unknown,
     };
     // The PROXY v2 signature starts with two CRLFs, which the decoder has skipped.
-    let proxy = if offset == 4 { text(start, b"\0\r\nQUIT\n") } else { Fit::No };
+    let proxy = if offset == 4 { text(start, b"\0\r\nQUIT\n") } else { Match::No };
     // The high bytes of a length prefix: four bytes long, or three in HTTP/2.
     let length = text(start, b"\0\0");
     let settings = byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |it| it < 2));
@@ -313,7 +314,7 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 
     // MQTT 3.1.1, 2.2.3: a length of up to four bytes, all but the last with the high bit set.
     let len = start.iter().skip(1).take(4).take_while(|byte| **byte >= 0x80).count();
     let name = text_at(len + 2, b"\0\x04MQTT").or(text_at(len + 2, b"\0\x06MQIsdp"));
-    let mqtt_connect = text(start, b"\x10").and(if len < 4 { name } else { Fit::No });
+    let mqtt_connect = text(start, b"\x10").and(if len < 4 { name } else { Match::No });
     let connack = text(start, b"\x20").and(byte(1, |len| matches!(len, 2..32)));
     // A final data frame, close, ping or pong. Frames from clients are masked.
     let web_socket = byte(0, |it| matches!(it, 0x81 | 0x82 | 0x88..=0x8a));
@@ -338,10 +339,10 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Fit, ForeignProtocol); 
     ]
 }
 
-fn text(start: &[u8], expected: &[u8]) -> Fit {
+fn text(start: &[u8], expected: &[u8]) -> Match {
     match start {
-        _ if start.starts_with(expected) => Fit::Yes,
-        _ if expected.starts_with(start) => Fit::SoFar,
-        _ => Fit::No,
+        _ if start.starts_with(expected) => Match::Yes,
+        _ if expected.starts_with(start) => Match::Partial,
+        _ => Match::No,
     }
 }

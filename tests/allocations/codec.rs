@@ -46,7 +46,7 @@ fn a_decoder_does_not_allocate_for_frames_that_are_dropped_before_the_next_read(
 }
 
 #[test]
-fn nor_for_frames_that_come_byte_by_byte() {
+fn decoder_does_not_allocate_for_frames_read_byte_by_byte() {
     let mut decoder = decoder();
     let mut run = || {
         for byte in MESSAGE {
@@ -163,7 +163,7 @@ fn an_announced_length_reserves_nothing() {
 }
 
 #[test]
-fn a_body_that_drips_in_is_copied_a_bounded_number_of_times() {
+fn slowly_arriving_body_is_copied_a_bounded_number_of_times() {
     const LEN: usize = 1 << 20;
     for head in ["SEND\n\n".to_owned(), format!("SEND\ncontent-length:{LEN}\n\n")] {
         let mut decoder = decoder();

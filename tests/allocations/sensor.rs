@@ -44,7 +44,7 @@ fn connected() -> Sensor {
 }
 
 #[test]
-fn whatever_the_broker_does_it_takes_little() {
+fn sensor_memory_is_bounded_for_any_broker_input() {
     let head = b"MESSAGE\ndestination:/a\nmessage-id:1\nsubscription:1\n";
     let lines = b"name:value\n".repeat(16);
     let mut long =
@@ -78,7 +78,7 @@ fn whatever_the_broker_does_it_takes_little() {
 }
 
 #[test]
-fn idle_it_has_nearly_nothing() {
+fn idle_sensor_stays_within_its_memory_budget() {
     let (on_the_heap, sensor) = held(|| {
         let mut sensor = connected();
         let mut silence = Broker { bytes: [].iter().cycle(), says: 0, reads: usize::MAX };

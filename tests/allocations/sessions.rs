@@ -167,7 +167,7 @@ fn assert_within<S>(most: usize, make: impl FnOnce() -> S) {
 }
 
 #[test]
-fn a_server_that_has_worked_and_rests_holds_no_more_than_before() {
+fn idle_server_frees_its_working_memory() {
     let mut server = server();
     let delivery = Delivery::builder("/queue/a").body("x").build();
     let subscription = subscribe(&mut server, "id:3\ndestination:/queue/c\nack:client");
@@ -188,7 +188,7 @@ fn a_server_that_has_worked_and_rests_holds_no_more_than_before() {
 
 /// What it takes is given back, and not kept for the next time: a peer chooses how much it is.
 #[test]
-fn a_server_keeps_little_of_many_subscriptions_and_headers() {
+fn server_frees_memory_of_many_subscriptions_and_headers() {
     let mut server = server();
     rest(&mut server, 5);
     let (held, ()) = held(|| {
@@ -215,7 +215,7 @@ fn a_server_keeps_little_of_many_subscriptions_and_headers() {
 }
 
 #[test]
-fn a_client_that_has_worked_and_rests_holds_no_more_than_before() {
+fn idle_client_frees_its_working_memory() {
     let mut client = client();
     let (held, ()) = held(|| {
         let receipt = client.next_receipt();
@@ -232,7 +232,7 @@ fn a_client_that_has_worked_and_rests_holds_no_more_than_before() {
 
 /// Of a subscription that ended its names are remembered, for messages that were on their way.
 #[test]
-fn a_client_keeps_of_a_subscription_that_ended_little_more_than_its_names() {
+fn ended_subscription_retains_only_its_names() {
     let mut client = connected_client();
     let (held, ()) = held(|| {
         let subscription = client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 /// requirements A-015, U-005, A-001 to A-005, NK-001, NK-004
 #[test]
-fn one_token_takes_the_form_of_the_version() {
+fn ack_headers_follow_the_version() {
     let forms = ["message-id:m\n", "subscription:0\nmessage-id:m\n", "id:ack-m\n"];
     for (version, lines) in Version::ALL.into_iter().zip(forms) {
         let auto = ClientEnd::subscribed(version, AckMode::Auto).message(message("0", "m"));
@@ -26,7 +26,7 @@ fn one_token_takes_the_form_of_the_version() {
 
 /// requirement B-021
 #[test]
-fn an_ack_has_the_bytes_of_the_broker() {
+fn ack_echoes_the_raw_header_values() {
     let bytes = "MESSAGE\nsubscription:s:1\\c\nmessage-id:ID\\cA:x\\\\\nack:ID\\cB:y\n\
                   destination:/x\n\nx\0";
     for (version, expected) in [
@@ -45,7 +45,7 @@ fn an_ack_has_the_bytes_of_the_broker() {
 }
 
 #[test]
-fn on_1_0_an_ack_drops_blanks_before_message_id() {
+fn ack_on_1_0_trims_leading_whitespace_from_message_id() {
     let mut app = ClientEnd::subscribed(V1_0, AckMode::Client);
     let token = app.token("MESSAGE\nsubscription: 0\nmessage-id: \t7 \ndestination:/q\n\nx\0");
     app.client.ack(&token).unwrap();
@@ -72,7 +72,7 @@ fn an_acknowledgement_may_have_a_transaction_headers_and_a_receipt() {
 }
 
 #[test]
-fn of_ended_subscriptions_of_one_id_the_last_counts() {
+fn late_message_uses_the_newest_ended_subscription_with_its_id() {
     let mut app = ClientEnd::connected(V1_2);
     for mode in [AckMode::Client, AckMode::Auto, AckMode::Client] {
         app.subscribe_and_end("0", mode);
@@ -83,7 +83,7 @@ fn of_ended_subscriptions_of_one_id_the_last_counts() {
 
 /// requirement U-009
 #[test]
-fn only_so_many_ended_subscriptions_are_remembered() {
+fn ended_subscriptions_are_remembered_up_to_the_limit() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
     for id in ["a", "b", "c"] {
         app.subscribe_and_end(id, AckMode::Client);

@@ -109,7 +109,7 @@ impl Anybody {
 
 proptest! {
     #[test]
-    fn any_calls_in_any_order_do_no_harm(
+    fn random_call_sequences_keep_the_invariants(
         first in select(&["", "CONNECTED\nversion:1.1\n\n\0"]),
         steps in prop::collection::vec((select(weighted(STEPS)), 0..900usize), 0..60),
     ) {

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 /// requirement SE-005
 #[test]
-fn a_session_works_at_the_end_of_its_clock() {
+fn session_works_near_clock_overflow() {
     for margin in [Duration::ZERO, Duration::from_millis(1), Duration::from_secs(7)] {
         let timing =
             HeartBeatTiming { policy: HeartBeatPolicy::Always, ..HeartBeatTiming::default() };

@@ -25,7 +25,7 @@ fn an_error_ends_the_wait_for_the_last_receipt() {
 }
 
 #[test]
-fn eof_before_disconnect_is_written_is_no_answer() {
+fn eof_before_disconnect_is_written_is_not_graceful() {
     let disconnect = "DISCONNECT\nreceipt:1\n\n\0".len();
     for (written, told) in
         [(0, "CLOSED Eof"), (disconnect - 1, "CLOSED Eof"), (disconnect, "CLOSED Disconnected")]
@@ -38,7 +38,7 @@ fn eof_before_disconnect_is_written_is_no_answer() {
 }
 
 #[test]
-fn the_wait_for_the_last_receipt_has_an_end() {
+fn disconnect_times_out_without_a_receipt() {
     let mut app = ClientEnd::connected_with(limited(|it| it.disconnect_timeout = ms(700)), V1_2);
     app.now = ms(1000);
     app.client.disconnect(app.now).unwrap();
@@ -115,7 +115,7 @@ fn a_slow_reader_gets_time_for_each_byte_within_a_maximum() {
 
 /// The answer can be in the inbox behind messages that the application has not polled.
 #[test]
-fn not_polling_is_no_timeout_of_the_broker() {
+fn slow_polling_does_not_cause_a_disconnect_timeout() {
     let narrow = limited(|it| it.max_inbox_len = 100);
     let mut app = ClientEnd::connected_with(narrow, V1_2);
     let last = app.disconnect();
@@ -180,7 +180,7 @@ fn an_error_is_the_last_event() {
 }
 
 #[test]
-fn the_version_header_of_an_error_agrees_nothing() {
+fn version_header_of_an_error_does_not_set_the_version() {
     let mut app = ClientEnd::connected(V1_1);
     assert_eq!(app.hears("ERROR\nversion:1.0,1.1,1.2\nmessage:x\n\n\0"), ["CLOSED by ERROR: x"]);
     assert_eq!(app.client.version(), Some(V1_1));
@@ -276,7 +276,7 @@ fn a_failed_write_and_the_end_of_the_stream_are_a_lost_connection_in_any_order()
 }
 
 #[test]
-fn after_a_failed_write_the_broker_is_read_for_the_close_timeout_in_all() {
+fn failed_write_limits_reading_to_the_close_timeout() {
     let mut app = ClientEnd::beating(config().heart_beat(HeartBeat::every(ms(100))), "100,100");
     app.client.handle_write_failed();
     for at in (0..5000).step_by(1000) {
@@ -305,7 +305,7 @@ fn a_handler_that_is_slower_than_the_disconnect_timeout_gets_all_messages() {
 }
 
 #[test]
-fn after_the_total_time_of_disconnect_nothing_is_read_and_the_inbox_is_handed_out() {
+fn max_disconnect_timeout_stops_reading_and_drains_the_inbox() {
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
     let (mut fed, mut taken) = (0, 0);
@@ -345,7 +345,7 @@ fn the_reason_shows_the_first_line_of_the_body_of_an_error() {
 }
 
 #[test]
-fn a_stream_that_ended_before_disconnect_was_written_is_no_answer_however_late_it_is_polled() {
+fn early_eof_is_not_graceful_even_if_polled_after_disconnect_is_written() {
     let mut app = ClientEnd::connected(V1_2);
     app.client.handle_eof();
     app.disconnect();
@@ -379,7 +379,7 @@ fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
 }
 
 #[test]
-fn a_broker_is_not_blamed_for_a_disconnect_that_could_not_be_written() {
+fn unwritten_disconnect_reports_a_lost_connection() {
     let mut app = ClientEnd::connected(V1_2);
     app.client.disconnect(app.now).unwrap();
     app.client.handle_write_failed();
@@ -388,7 +388,7 @@ fn a_broker_is_not_blamed_for_a_disconnect_that_could_not_be_written() {
 }
 
 #[test]
-fn a_driver_that_asks_for_io_first_is_told_once_to_poll_the_end() {
+fn poll_io_signals_a_pending_close_once() {
     let mut app = ClientEnd::connected(V1_2);
     for deadline in [Some(0), None] {
         app.client.handle_eof();

@@ -12,7 +12,7 @@ fn refused(config: ClientConfig) -> UsageError {
 
 /// requirements C-018, C-008
 #[test]
-fn connect_lists_what_is_offered_ascending_in_a_fixed_order() {
+fn connect_has_sorted_versions_and_a_fixed_header_order() {
     let plain = connect(config());
     assert_eq!(plain, "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0");
     let full = config()
@@ -64,7 +64,7 @@ fn a_header_that_connect_cannot_carry_is_refused() {
 
 /// requirement C-031
 #[test]
-fn a_configuration_that_makes_no_connect_is_refused() {
+fn invalid_configuration_is_refused() {
     assert_eq!(refused(offering(&[])), UsageError::NoVersion);
     assert_eq!(refused(offering(&[V1_2]).subprotocol(V1_1)), UsageError::NoVersion);
     assert_eq!(refused(ClientConfig::without_host()), UsageError::MissingHost);
@@ -182,7 +182,7 @@ fn a_body_in_connected_is_refused_from_1_1_on() {
 
 /// requirement HB-001
 #[test]
-fn blanks_around_heart_beat_numbers_are_ignored() {
+fn whitespace_around_heart_beat_numbers_is_ignored() {
     for theirs in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
         let it =
             ClientEnd::beating(config().heart_beat(beats(2000, 500)), theirs).client.heart_beat();
@@ -191,7 +191,7 @@ fn blanks_around_heart_beat_numbers_are_ignored() {
 }
 
 #[test]
-fn line_ends_before_connected_are_skipped_and_its_lines_are_checked() {
+fn line_endings_before_connected_are_skipped_and_its_lines_are_checked() {
     let mut app = ClientEnd::new(config());
     assert_eq!(app.hears("\n\r\n"), NOTHING);
     let connected = app.connects("\nCONNECTED\nversion:1.2\n\n\0");
@@ -202,7 +202,7 @@ fn line_ends_before_connected_are_skipped_and_its_lines_are_checked() {
 
 /// requirement H-022
 #[test]
-fn bytes_behind_connected_follow_the_agreed_version() {
+fn bytes_after_connected_follow_the_agreed_version() {
     for (version, path) in [("1.0", r"a\nb\rc"), ("1.1", "a\nb\\rc"), ("1.2", "a\nb\rc")] {
         let mut app = ClientEnd::new(config());
         app.feed(format!(
@@ -240,7 +240,7 @@ fn an_error_before_connected_follows_the_highest_offer() {
 
 /// requirement C-035
 #[test]
-fn dripping_bytes_do_not_extend_the_connect_timeout() {
+fn slow_input_does_not_extend_the_connect_timeout() {
     let mut app = ClientEnd::new(limited(|it| it.connect_timeout = ms(1000)));
     assert_eq!(app.deadline(), Some(1000));
     for (index, byte) in "CONNECTED\nv".bytes().enumerate() {
@@ -291,7 +291,7 @@ fn credentials_are_never_shown() {
 
 /// `Debug` shows no bytes, because they can contain credentials.
 #[test]
-fn what_is_shown_is_how_things_stand() {
+fn debug_shows_the_current_state() {
     let shown = |it: &dyn core::fmt::Debug| format!("{it:?}");
     let mut app = ClientEnd::unwritten(config().login("l").passcode("p"));
     let config = shown(&config().login("l").passcode("p").header("x-token", "t"));

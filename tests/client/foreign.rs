@@ -66,7 +66,7 @@ fn a_status_line_is_bounded_and_printable() {
 }
 
 #[test]
-fn bytes_that_tell_too_little_are_judged_when_the_stream_ends() {
+fn ambiguous_prefix_is_classified_at_eof() {
     for (bytes, words) in [
         ("H", "peer speaks HTTP, not STOMP"),
         ("o", "stream starts with a SockJS frame, not with STOMP"),
@@ -101,7 +101,7 @@ fn a_prefix_of_another_protocol_is_an_unknown_command() {
 }
 
 #[test]
-fn behind_connected_nothing_is_another_protocol() {
+fn protocol_detection_stops_after_connected() {
     for bytes in SERVERS.iter().flat_map(|(_, all)| *all) {
         assert_eq!(ClientEnd::connected(V1_2).defect(bytes), DecodeErrorKind::UnknownCommand);
     }

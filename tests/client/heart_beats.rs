@@ -8,7 +8,7 @@ fn offer(outgoing: u32, incoming: u32) -> ClientConfig {
 
 /// requirements HB-004 to HB-006
 #[test]
-fn each_direction_takes_the_larger_number_or_none() {
+fn negotiation_takes_the_longer_interval_per_direction() {
     for (ours, theirs, expected) in [
         (offer(1000, 5000), "heart-beat:10000,0", [None, Some(10_000)]),
         (offer(1000, 5000), "heart-beat:10000,3000", [Some(3000), Some(10_000)]),
@@ -71,7 +71,7 @@ fn several_missed_intervals_make_one_beat() {
 
 /// requirements HB-009 to HB-011
 #[test]
-fn silence_ends_after_two_intervals_and_half_a_second() {
+fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
     let mut app = ClientEnd::beating(offer(0, 1000), "1000,0");
     assert_eq!(app.deadline(), Some(2500));
     for at in [1000, 2000, 3990, 6400] {
@@ -170,7 +170,7 @@ fn an_error_named_heart_beat_is_fatal() {
 
 /// The suite `server` has the cases of each field; both ends have one clock.
 #[test]
-fn the_timing_of_the_config_holds() {
+fn heart_beat_timing_is_configurable() {
     let timing = HeartBeatTiming {
         send_margin_divisor: 2,
         timeout_intervals: 3,

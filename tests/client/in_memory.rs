@@ -54,7 +54,7 @@ fn heart_beats_keep_a_pair_alive_until_it_disconnects() {
 }
 
 #[test]
-fn a_short_stall_delays_bytes_and_a_long_one_is_silence() {
+fn short_stall_delays_bytes_and_long_stall_times_out() {
     let mut pair = connected();
     pair.client.send(&SendRequest::new("/q")).unwrap();
     pair.is_stalled = true;

@@ -60,7 +60,7 @@ fn on_1_0_a_missing_subscription_is_no_deviation() {
 }
 
 #[test]
-fn no_token_is_made_of_a_guess() {
+fn message_without_the_headers_for_its_ack_ends_the_session() {
     for mode in [AckMode::Client, AckMode::ClientIndividual] {
         for (version, bytes, refused) in [
             (V1_0, "MESSAGE\ndestination:/queue/a\n\nx\0", "message-id"),
@@ -81,7 +81,7 @@ fn no_token_is_made_of_a_guess() {
 
 /// A message can be acknowledged if the headers for its ACK are there.
 #[test]
-fn a_message_with_all_that_acknowledges_it_has_a_token() {
+fn incomplete_message_has_a_token_if_its_ack_headers_are_present() {
     for (version, bytes, ack) in [
         (V1_0, "MESSAGE\nsubscription:1\nmessage-id:m\n\nx\0", "message-id:m\n"),
         (V1_1, "MESSAGE\nsubscription:1\nmessage-id:m\n\nx\0", "subscription:1\nmessage-id:m\n"),
@@ -137,7 +137,7 @@ fn an_incomplete_message_after_unsubscribe_is_accepted() {
 
 /// A leniency accepts one deviation; the others stay errors.
 #[test]
-fn each_leniency_is_its_own() {
+fn leniency_settings_are_independent() {
     let accept = Tolerance::Accept;
     let only_message_id = Leniency { missing_message_id: accept, ..Leniency::STRICT };
     let only_destination = Leniency { missing_destination: accept, ..Leniency::STRICT };
@@ -177,7 +177,7 @@ fn an_invalid_heart_beat_in_connected_means_none() {
 }
 
 #[test]
-fn deviations_have_words_for_a_log() {
+fn deviations_display_their_cause() {
     let bytes = "MESSAGE\nsubscription:1\n\nx\0";
     let message = subscribed(config(), V1_2, AckMode::Auto).message(bytes);
     let words: Vec<_> = message.deviations().map(|deviation| deviation.to_string()).collect();

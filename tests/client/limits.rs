@@ -6,7 +6,7 @@ const HEAD: &str = "MESSAGE\nsubscription:0\nmessage-id:m\ndestination:/q\n";
 
 /// requirements B-010, L-001, L-002
 #[test]
-fn a_frame_is_bounded_before_it_is_whole() {
+fn limits_apply_to_incomplete_frames() {
     use DecodeErrorKind::{BodyTooLong, HeadTooLong, TooManyHeaders};
     let config = limited(|it| (it.max_head_len, it.max_headers, it.max_body_len) = (100, 4, 9));
     let padded = |len: usize| format!("k:{}\n\n", "v".repeat(len - HEAD.len() - 4));
@@ -47,7 +47,7 @@ fn before_connected_only_an_error_may_be_long() {
 
 /// requirement F-025
 #[test]
-fn line_ends_before_connected_are_counted() {
+fn line_endings_before_connected_are_counted() {
     let app = || ClientEnd::new(limited(|it| it.max_idle_eols = 3));
     assert_eq!(app().hears("\n\r\n\nCONNECTED\nversion:1.2\n\n\0"), ["CONNECTED 1.2"]);
     let kind = app().defect("\n\n\n\n");

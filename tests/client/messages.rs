@@ -3,7 +3,7 @@
 use crate::prelude::*;
 
 #[test]
-fn a_message_reads_out_what_it_carries() {
+fn message_getters_return_headers_and_body() {
     let mut app = ClientEnd::connected(V1_2);
     let subscription = app.subscribe("a:b", AckMode::Auto);
     let message = app.message(
@@ -148,7 +148,7 @@ fn a_message_may_come_before_the_subscribe_receipt() {
 }
 
 #[test]
-fn bytes_in_any_pieces_tell_the_same() {
+fn events_do_not_depend_on_read_sizes() {
     for version in Version::ALL {
         let [first, second] = ["1", "2"].map(|id| message("0", id));
         let rest = format!("{first}\n{}{second}\n\r\nERROR\nmessage:x\n\n\0", receipt("1"));

@@ -37,7 +37,7 @@ fn renewing(has_confirmed: bool) -> ClientEnd {
 }
 
 #[test]
-fn a_refused_renewal_is_named_only_if_the_frames_of_the_broker_point_to_it() {
+fn resubscription_is_blamed_only_with_evidence() {
     let about = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
     let renewed = |number| receipt(&format!("renewal-{number}"));
     for (has_confirmed, frames, named) in [
@@ -63,14 +63,14 @@ fn a_refused_renewal_is_named_only_if_the_frames_of_the_broker_point_to_it() {
 }
 
 #[test]
-fn a_renewal_that_was_not_written_is_not_blamed() {
+fn a_resubscription_that_was_not_written_is_not_blamed() {
     let mut app = renewing(true);
     app.ends(REFUSED);
     assert_eq!(notices(&mut app), NOTHING);
 }
 
 #[test]
-fn the_receipts_of_renewals_are_in_no_event_and_under_no_limit() {
+fn the_receipts_of_resubscriptions_are_in_no_event_and_under_no_limit() {
     let mut app = renewing(true);
     app.written();
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
@@ -88,7 +88,7 @@ fn unsubscribed() -> ClientEnd {
 }
 
 #[test]
-fn an_error_that_echoes_an_unsubscribe_ends_nothing_and_is_told() {
+fn subscription_not_found_after_unsubscribe_is_only_a_notice() {
     let mut app = unsubscribed();
     let other_words = "ERROR\nmessage:No subscription found\n\n\0";
     assert_eq!(app.hears([NOT_FOUND, other_words, &receipt("1")].concat()), ["RECEIPT 1"]);
@@ -98,7 +98,7 @@ fn an_error_that_echoes_an_unsubscribe_ends_nothing_and_is_told() {
 }
 
 #[test]
-fn without_a_written_unsubscribe_of_this_session_that_error_is_the_end() {
+fn subscription_not_found_is_fatal_without_a_written_unsubscribe() {
     let mut app = unsubscribed();
     reconnect(&mut app);
     let large = Frame::builder(Command::Send).header("destination", "/q").body(vec![b'x'; 500]);
@@ -111,7 +111,7 @@ fn without_a_written_unsubscribe_of_this_session_that_error_is_the_end() {
 }
 
 #[test]
-fn that_error_is_the_reason_if_the_stream_ends_next() {
+fn subscription_not_found_is_the_close_reason_if_eof_follows() {
     let by_error = "CLOSED by ERROR: Subscription not found";
     for (next, at, end) in
         [("\n", 4999, by_error), ("", 5000, "CLOSED Eof"), (&receipt("1"), 0, "CLOSED Eof")]
@@ -135,7 +135,7 @@ fn that_error_is_the_reason_if_the_stream_ends_next() {
 }
 
 #[test]
-fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_renewal() {
+fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_resubscription() {
     let mut app = renewing(true);
     app.written();
     app.ends(REFUSED);
@@ -147,13 +147,13 @@ fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_renewal() {
 }
 
 #[test]
-fn that_error_is_the_end_if_it_refuses_a_request_that_waits_for_its_receipt() {
+fn subscription_not_found_is_fatal_with_a_receipt_id() {
     let told = unsubscribed().hears("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
     assert_eq!(told, ["CLOSED by ERROR about 1: No subscription found"]);
 }
 
 #[test]
-fn after_one_renewal_was_refused_and_dropped_the_next_can_be_named() {
+fn after_one_resubscription_was_refused_and_dropped_the_next_can_be_named() {
     let mut app = renewing(true);
     for number in 1..=3 {
         app.written();
@@ -169,7 +169,7 @@ fn after_one_renewal_was_refused_and_dropped_the_next_can_be_named() {
 }
 
 #[test]
-fn a_broker_that_confirms_only_sends_gets_no_renewal_blamed() {
+fn a_broker_that_confirms_only_sends_gets_no_resubscription_blamed() {
     let mut app = renewing(false);
     app.ask(1);
     assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);

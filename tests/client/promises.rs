@@ -115,7 +115,7 @@ impl Story {
 
 proptest! {
     #[test]
-    fn what_is_called_never_written_is_never_written(
+    fn requests_reported_as_not_written_are_never_written(
         steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..900usize), 1..60),
     ) {
         let mut app = ClientEnd::beating(config().heart_beat(beats(0, 500)), "500,0");

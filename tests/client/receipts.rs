@@ -13,7 +13,7 @@ fn sent(app: &ClientEnd) -> Vec<Sent> {
     app.client.unconfirmed().map(|it| it.sent).collect()
 }
 
-fn owed(app: &ClientEnd) -> Vec<String> {
+fn pending(app: &ClientEnd) -> Vec<String> {
     app.client.unconfirmed().map(|it| it.receipt.to_string()).collect()
 }
 
@@ -23,25 +23,25 @@ fn receipts_are_matched_by_id_in_any_order() {
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected(version);
         app.ask(3);
-        assert_eq!(owed(&app), ["1", "2", "3"]);
+        assert_eq!(pending(&app), ["1", "2", "3"]);
         assert_eq!(app.hears([receipt("2"), receipt("1")].concat()), ["RECEIPT 2", "RECEIPT 1"]);
-        assert_eq!(owed(&app), ["3"]);
+        assert_eq!(pending(&app), ["3"]);
         assert_eq!(app.hears(receipt("3")), ["RECEIPT 3"]);
-        assert_eq!(owed(&app), NOTHING);
+        assert_eq!(pending(&app), NOTHING);
     }
 }
 
 #[test]
 fn the_receipt_event_has_the_issued_id() {
     let mut app = ClientEnd::connected(V1_2);
-    let drawn = app.client.next_receipt();
+    let issued = app.client.next_receipt();
     let unused = app.client.next_receipt();
-    app.client.send(&SendRequest::new("/q").receipt(drawn)).unwrap();
+    app.client.send(&SendRequest::new("/q").receipt(issued)).unwrap();
     app.written();
     app.feed(receipt("1"));
-    assert_eq!(app.event(), Some(Event::Receipt(drawn)));
-    assert_ne!(drawn, unused);
-    assert_eq!(format!("{drawn} {drawn:?}"), "1 ReceiptId(1)");
+    assert_eq!(app.event(), Some(Event::Receipt(issued)));
+    assert_ne!(issued, unused);
+    assert_eq!(format!("{issued} {issued:?}"), "1 ReceiptId(1)");
 }
 
 /// requirement RC-007
@@ -49,8 +49,8 @@ fn the_receipt_event_has_the_issued_id() {
 fn a_receipt_without_a_request_is_unknown() {
     let mut app = ClientEnd::connected(V1_2);
     app.ask(1);
-    let drawn = app.client.next_receipt();
-    for unknown in ["nobody", "", "01", "+1", " 1", &drawn.to_string(), "18446744073709551617"] {
+    let issued = app.client.next_receipt();
+    for unknown in ["nobody", "", "01", "+1", " 1", &issued.to_string(), "18446744073709551617"] {
         assert_eq!(app.hears(receipt(unknown)), [format!("RECEIPT {unknown}, unknown")]);
     }
     assert_eq!(app.hears(receipt("1").repeat(2)), ["RECEIPT 1", "RECEIPT 1, unknown"]);
@@ -73,15 +73,15 @@ fn a_receipt_without_an_id_ends_the_session() {
 fn a_pending_receipt_is_refused_to_a_second_request() {
     let mut app = ClientEnd::subscribed(V1_2, AckMode::Client);
     let token = app.token(message("0", "m"));
-    let drawn = app.client.next_receipt();
-    let request = SendRequest::new("/q").receipt(drawn);
+    let issued = app.client.next_receipt();
+    let request = SendRequest::new("/q").receipt(issued);
     app.client.send(&request).unwrap();
     app.written();
     let duplicate = Some(RequestError::from(UsageError::DuplicateReceipt));
     assert_eq!(app.client.send(&request).err(), duplicate);
-    let subscribe = SubscribeRequest::new("/q").receipt(drawn);
+    let subscribe = SubscribeRequest::new("/q").receipt(issued);
     assert_eq!(app.client.subscribe(&subscribe).err(), duplicate);
-    assert_eq!(app.client.ack(AckRequest::new(&token).receipt(drawn)).err(), duplicate);
+    assert_eq!(app.client.ack(AckRequest::new(&token).receipt(issued)).err(), duplicate);
     let frame = Frame::builder(Command::Begin).header("receipt", "1").build();
     assert_eq!(app.client.send_frame(&frame).err(), duplicate);
     assert_eq!(app.written(), NOTHING);
@@ -90,7 +90,7 @@ fn a_pending_receipt_is_refused_to_a_second_request() {
 }
 
 #[test]
-fn only_so_many_receipts_are_owed() {
+fn pending_receipts_are_limited() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_pending_receipts = 2), V1_2);
     app.ask(2);
     let third = app.client.next_receipt();
@@ -106,14 +106,14 @@ fn only_so_many_receipts_are_owed() {
 #[test]
 fn a_raw_frame_cannot_ask_for_a_future_number() {
     let mut app = ClientEnd::connected(V1_2);
-    let drawn = app.client.next_receipt();
+    let issued = app.client.next_receipt();
     let frame = |receipt: &str| Frame::builder(Command::Begin).header("receipt", receipt).build();
-    app.client.send_frame(&frame(&drawn.to_string())).unwrap();
+    app.client.send_frame(&frame(&issued.to_string())).unwrap();
     for receipt in ["mine", "", "0", "02", "2a", "-2"] {
         assert_eq!(app.client.send_frame(&frame(receipt)), Ok(()), "{receipt}");
     }
     app.written();
-    assert_eq!(owed(&app), ["1"]);
+    assert_eq!(pending(&app), ["1"]);
     assert_eq!(app.client.send_frame(&frame("1")), Err(UsageError::DuplicateReceipt.into()));
     let receipts = [receipt("mine"), receipt("1")].concat();
     assert_eq!(app.hears(receipts), ["RECEIPT mine, unknown", "RECEIPT 1"]);
@@ -125,7 +125,7 @@ fn a_raw_frame_cannot_ask_for_a_future_number() {
     assert_eq!(app.client.send_frame(&repeated.build()), reserved, "which does the broker heed?");
     assert_eq!(app.written(), NOTHING);
     app.client.next_receipt();
-    assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "drawn now");
+    assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "issued now");
     app.written();
     assert_eq!(app.disconnect(), "3", "so one RECEIPT never confirms two requests");
 }
@@ -148,7 +148,7 @@ fn unconfirmed_says_whether_a_byte_was_written() {
     assert_eq!(sent(&app), [Written, Written, NotWritten], "what was discarded was not written");
     assert_eq!(app.events(), ["CLOSED Lost"]);
     assert_eq!(sent(&app), [Written, Written, NotWritten]);
-    assert_eq!(owed(&app), ["1", "2", "3"]);
+    assert_eq!(pending(&app), ["1", "2", "3"]);
 }
 
 /// requirement RC-003
@@ -159,13 +159,13 @@ fn a_receipt_says_that_earlier_requests_were_received() {
     app.ask(4);
     queue(&mut app, 1);
     assert_eq!(app.hears(receipt("3")), ["RECEIPT 3"]);
-    assert_eq!(owed(&app), ["1", "2", "4", "5"]);
+    assert_eq!(pending(&app), ["1", "2", "4", "5"]);
     assert_eq!(sent(&app), [Received, Received, Written, NotWritten]);
     assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
     assert_eq!(sent(&app), [Received, Written, NotWritten], "it says nothing of later ones");
     assert_eq!(app.hears("ERROR\nreceipt-id:4\n\n\0"), ["CLOSED by ERROR about 4: "]);
     assert_eq!(
-        (owed(&app), sent(&app)),
+        (pending(&app), sent(&app)),
         (vec!["2".into(), "5".into()], vec![Received, NotWritten])
     );
 }
@@ -190,7 +190,7 @@ fn the_last_receipt_says_that_every_request_was_received() {
     app.ask(2);
     assert_eq!(app.deadline(), None, "by default a receipt has no deadline");
     let last = app.disconnect();
-    assert_eq!(owed(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
+    assert_eq!(pending(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
     assert_eq!((&*last, &*app.client.next_receipt().to_string()), ("3", "4"));
     assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
     assert_eq!(sent(&app), [Sent::Received; 2]);
@@ -205,7 +205,7 @@ fn a_receipt_of_a_partly_written_request_is_unknown() {
         app.client.outbox().advance(written);
         assert_eq!(app.hears(receipt("1")), ["RECEIPT 1, unknown"], "{written} bytes more");
     }
-    assert_eq!(owed(&app), ["1", "2"]);
+    assert_eq!(pending(&app), ["1", "2"]);
     app.client.outbox().advance(1);
     assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"], "with its NUL");
     assert_eq!(app.hears(receipt("2")), ["RECEIPT 2, unknown"]);
@@ -236,17 +236,17 @@ fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let CloseReason::Error { frame, receipt: Some(failed) } = reason else { panic!("{reason:?}") };
     assert_eq!(failed.to_string(), "2");
     assert_eq!(frame.header("message").as_deref(), Some("no such queue"));
-    assert_eq!(owed(&app), ["1", "3"], "the one that failed is not in doubt");
+    assert_eq!(pending(&app), ["1", "3"], "the one that failed is not in doubt");
     for bytes in ["ERROR\nreceipt-id:9\n\n\0", "ERROR\nreceipt-id:x\n\n\0", "ERROR\n\n\0"] {
         let mut app = ClientEnd::connected(V1_2);
         app.ask(1);
         assert!(matches!(app.ends(bytes), CloseReason::Error { receipt: None, .. }));
-        assert_eq!(owed(&app), ["1"]);
+        assert_eq!(pending(&app), ["1"]);
     }
 }
 
 #[test]
-fn receipts_can_be_drawn_in_any_state() {
+fn receipt_ids_can_be_generated_in_any_state() {
     let mut app = ClientEnd::unwritten(config());
     assert_eq!(app.client.next_receipt().to_string(), "1");
     app.client.handle_lost();
@@ -260,7 +260,7 @@ fn with_receipt_timeout() -> ClientEnd {
 }
 
 #[test]
-fn a_receipt_that_does_not_come_in_time_is_an_event_and_the_session_stays() {
+fn overdue_receipt_is_reported_without_ending_the_session() {
     let mut app = with_receipt_timeout();
     app.at(100);
     app.ask(1);
@@ -313,7 +313,7 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
 
 /// A broker that never answers one request keeps no memory of those that it answers.
 #[test]
-fn receipts_that_have_come_are_forgotten_behind_one_that_has_not() {
+fn confirmed_receipts_are_forgotten_while_an_older_one_is_pending() {
     let mut app = with_receipt_timeout();
     app.at(0);
     app.ask(1);

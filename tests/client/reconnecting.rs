@@ -17,7 +17,7 @@ fn connect(app: &mut ClientEnd, version: Version) {
 }
 
 #[test]
-fn live_subscriptions_are_renewed_before_the_connected_event() {
+fn live_subscriptions_are_resubscribed_before_the_connected_event() {
     let mut app = ClientEnd::connected(V1_2);
     let receipt = app.client.next_receipt();
     let first = app.client.subscribe(&SubscribeRequest::new("/a").receipt(receipt)).unwrap();
@@ -57,7 +57,7 @@ fn live_subscriptions_are_renewed_before_the_connected_event() {
 }
 
 #[test]
-fn counters_go_on() {
+fn id_counters_continue_after_reconnect() {
     let mut app = ClientEnd::connected(V1_2);
     app.client.next_receipt();
     app.client.next_receipt();
@@ -174,7 +174,7 @@ fn assert_stale(mut ours: Scene, token: &AckToken, transaction: Transaction, rec
 }
 
 #[test]
-fn a_subscription_that_cannot_be_renewed_ends() {
+fn a_subscription_that_cannot_be_resubscribed_ends() {
     let mut app = ClientEnd::connected(V1_2);
     let odd = app.client.subscribe(&SubscribeRequest::new("/q").header("k", "a\nb")).unwrap();
     let plain = app.subscribe_to("/q", AckMode::Auto);
@@ -232,7 +232,7 @@ fn a_refused_reconnect_leaves_the_session_unchanged() {
 ///
 /// requirement SE-004
 #[test]
-fn a_refused_subscription_can_be_dropped_before_renewal() {
+fn a_refused_subscription_can_be_dropped_before_resubscription() {
     let mut app = ClientEnd::connected(V1_2);
     let good = app.subscribe_to("/good", AckMode::Auto);
     let receipt = app.client.next_receipt();
@@ -346,7 +346,7 @@ fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
 }
 
 #[test]
-fn a_client_counts_each_session_from_zero() {
+fn reconnect_resets_the_stats() {
     let mut app = ClientEnd::new(config());
     let connect = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0".len();
     app.connects("CONNECTED\nversion:1.2\n\n\0");

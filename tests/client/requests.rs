@@ -253,7 +253,7 @@ fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
 }
 
 #[test]
-fn a_full_outbox_refuses_requests_except_those_that_end() {
+fn full_outbox_allows_only_commit_abort_and_disconnect() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
     let subscription = app.subscribe("0", AckMode::Client);
     let token = app.token(message("0", "m"));

@@ -30,7 +30,7 @@ fn each_transaction_gets_a_new_number() {
 }
 
 #[test]
-fn a_transaction_that_cannot_be_ended_comes_back() {
+fn failed_commit_or_abort_returns_the_transaction() {
     let mut app = ClientEnd::connected(V1_2);
     let transaction = app.client.begin().unwrap();
     let drawn = app.send_with_receipt();

@@ -94,7 +94,7 @@ fn two_ends_whose_outboxes_are_full_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_slow_consumer_gets_everything_in_order_and_fills_nobodys_memory() {
+fn slow_consumer_gets_all_messages_in_order_with_bounded_memory() {
     for setup in Setup::all() {
         let mut pair = subscribed(with_outboxes(setup, 10_000));
         pair.app.events_per_turn = Some(1);
@@ -114,7 +114,7 @@ fn a_slow_consumer_gets_everything_in_order_and_fills_nobodys_memory() {
 }
 
 #[test]
-fn a_server_that_stops_reading_makes_the_client_say_so() {
+fn client_reports_a_full_outbox_when_the_server_stops_reading() {
     for setup in Setup::all() {
         let mut pair = with_outboxes(setup, 10_000).connected();
         pair.broker.is_paused = true;

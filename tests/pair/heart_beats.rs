@@ -21,7 +21,7 @@ fn margin(interval: u64) -> u64 {
 
 /// requirements HB-007, HB-010, HB-011
 #[test]
-fn a_peer_that_beats_as_agreed_is_never_convicted_however_late_its_beats_arrive() {
+fn network_delay_does_not_cause_a_heart_beat_timeout() {
     for interval in [1000, 8000, 60_000] {
         for setup in Setup::all() {
             let mut pair = beating(setup, interval).connected();
@@ -43,7 +43,7 @@ fn a_peer_that_beats_as_agreed_is_never_convicted_however_late_its_beats_arrive(
 
 /// requirements HB-007, HB-008, HB-010
 #[test]
-fn beats_come_a_quarter_early_and_silence_is_convicted_after_two_and_a_half_seconds() {
+fn heart_beats_are_a_quarter_early_and_silence_times_out() {
     for mut pair in every_second() {
         pair.run_for(HOUR);
         pair.take_all();
@@ -65,7 +65,7 @@ fn beats_come_a_quarter_early_and_silence_is_convicted_after_two_and_a_half_seco
 
 /// requirements HB-004 to HB-006
 #[test]
-fn each_direction_is_agreed_by_itself() {
+fn directions_are_negotiated_independently() {
     for setup in Setup::all() {
         let mut pair = setup.heart_beats(beats(0, 1000), beats(1000, 1000)).connected();
         pair.run_for(HOUR);
@@ -82,7 +82,7 @@ fn each_direction_is_agreed_by_itself() {
 
 /// requirement HB-018
 #[test]
-fn a_driver_that_oversleeps_beats_once_and_looks_before_it_judges() {
+fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {
     for mut pair in every_second() {
         pair.send("/q", "up");
         pair.subscribe("/q", AckMode::Auto);

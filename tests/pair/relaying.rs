@@ -34,7 +34,7 @@ fn a_send_is_relayed_to_a_broker_of_another_version() {
 }
 
 #[test]
-fn a_relayed_send_keeps_no_header_of_its_session_and_takes_more() {
+fn relayed_send_drops_session_headers_and_accepts_new_ones() {
     let owned = "subscription:1\nmessage-id:2\nack:3\n";
     let frame = received(V1_2, &format!("SEND\ndestination:/q\n{owned}k:1\nreceipt:r\n\nx\0"));
     let mut app = ClientEnd::connected(V1_2);
@@ -62,7 +62,7 @@ fn a_relayed_frame_without_destination_is_refused_and_so_is_what_the_version_can
 }
 
 #[test]
-fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_renewed() {
+fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_resubscribed() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(
         "SUBSCRIBE\nid:theirs\ndestination:/q\\ca\nack:client\nselector:a = 'b\\cc'\n\

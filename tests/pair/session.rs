@@ -12,7 +12,7 @@ fn sets() -> impl Iterator<Item = VersionSet> {
 
 /// requirements C-018 to C-021, H-023
 #[test]
-fn the_highest_version_in_common_is_spoken_or_none() {
+fn the_highest_version_in_common_is_negotiated_or_none() {
     for (offer, spoken) in sets().flat_map(|offer| sets().map(move |spoken| (offer, spoken))) {
         for mut setup in Setup::of(V1_2) {
             setup.client = ClientConfig::new("h").versions(offer);
@@ -44,7 +44,7 @@ fn the_highest_version_in_common_is_spoken_or_none() {
 
 /// requirements C-033, C-034, C-011, C-012, C-004 to C-010, C-014, C-036
 #[test]
-fn both_ends_learn_what_the_other_says_about_itself() {
+fn handshake_headers_reach_the_other_end() {
     let commands = [(ConnectCommand::Connect, "CONNECT"), (ConnectCommand::Stomp, "STOMP")];
     for (mut setup, (command, name)) in
         Setup::all().flat_map(|setup| commands.map(|it| (setup.clone(), it)))
@@ -132,7 +132,7 @@ fn headers_arrive_as_they_were_sent() {
 
 /// requirements S-003, M-002
 #[test]
-fn a_destination_is_whatever_the_broker_makes_of_it() {
+fn destinations_are_opaque() {
     let destinations =
         ["a", "/", "queue://a?b=c#d", "/queue/a/../%zz", "*.>#", "wholly otherwise \u{20ac}", "\\"];
     for setup in Setup::all() {
@@ -179,7 +179,7 @@ fn a_request_that_is_refused_ends_the_session_and_names_its_receipt() {
 
 /// requirements D-002, D-004, D-008
 #[test]
-fn a_client_that_leaves_is_heard_out_and_both_are_done_at_once() {
+fn disconnect_processes_earlier_frames_and_finishes_both_ends() {
     for setup in Setup::all() {
         let mut pair = setup.connected();
         pair.send("/q", "last words");
@@ -201,7 +201,7 @@ fn a_client_that_leaves_is_heard_out_and_both_are_done_at_once() {
 
 /// requirements C-017, D-001, D-009, ER-009
 #[test]
-fn the_end_of_a_stream_means_what_the_stage_says() {
+fn close_reason_of_eof_depends_on_the_state() {
     for setup in Setup::all() {
         for (owed, reason) in [("CONNECTED", "Eof"), ("", "Eof"), ("RECEIPT", "Disconnected")] {
             let [mut first, mut second] = [setup.clone(), setup.clone()].map(|setup| {

@@ -15,7 +15,7 @@ proptest! {
     #![proptest_config(cases(150))]
 
     #[test]
-    fn total_silence_is_convicted_by_whom_beats_were_promised_to(
+    fn silent_peer_times_out(
         version in prop::sample::select(Version::ALL.to_vec()),
         seed in any::<u64>(),
         beats in (heart_beat(), heart_beat()),

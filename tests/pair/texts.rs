@@ -36,7 +36,7 @@ proptest! {
     #![proptest_config(cases(400))]
 
     #[test]
-    fn what_is_sent_is_delivered_to_the_letter(
+    fn sent_headers_and_body_arrive_unchanged(
         version in versions(),
         chunking in chunkings(),
         headers in headers(),
@@ -67,7 +67,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_delivered_arrives_but_for_what_the_version_cannot_carry(
+    fn delivery_loses_only_unrepresentable_headers(
         version in versions(),
         chunking in chunkings(),
         destination in TEXT,
@@ -102,7 +102,7 @@ proptest! {
     }
 
     #[test]
-    fn a_receipt_and_an_error_say_what_they_have_to(
+    fn receipt_and_error_texts_survive_encoding(
         version in versions(),
         chunking in chunkings(),
         receipt in TEXT,
@@ -138,7 +138,7 @@ proptest! {
     }
 
     #[test]
-    fn two_ends_that_may_agree_do(
+    fn compatible_configurations_connect(
         ours in (sets(), prop::option::of(versions())),
         theirs in (sets(), prop::option::of(versions())),
         chunking in chunkings(),

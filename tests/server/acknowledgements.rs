@@ -135,7 +135,7 @@ fn an_ack_of_auto_mode_settles_nothing_where_the_dialect_writes_it() {
 }
 
 #[test]
-fn an_ack_of_auto_mode_is_none_that_is_open() {
+fn ack_id_in_auto_mode_never_matches_an_unacknowledged_message() {
     let mut broker = ServerEnd::subscribed(KUBEMQ, V1_2, &["auto", "client"]);
     let chosen = |id: &str| plain().with_ack_id(id);
     broker.send(1, &chosen("t"), 1);
@@ -150,14 +150,14 @@ fn an_ack_of_auto_mode_is_none_that_is_open() {
 
 /// requirement M-003: unique within a subscription, not within the connection
 #[test]
-fn on_1_1_the_pair_tells_two_deliveries_of_one_id_apart() {
+fn subscription_header_disambiguates_a_message_id_on_1_1() {
     let (mut broker, [first, second]) = namesakes(V1_1);
     assert_eq!(broker.hears(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
 }
 
 /// requirement A-012
 #[test]
-fn on_1_0_the_oldest_delivery_of_that_id_is_meant() {
+fn ack_on_1_0_settles_the_oldest_matching_delivery() {
     let mut broker = ServerEnd::connected_with(speaking(SPEC), V1_0);
     broker.subscribe("a", "client");
     broker.subscribe("b", "client");
@@ -201,7 +201,7 @@ fn a_peer_that_leaves_a_colon_unescaped_names_the_same_delivery() {
 }
 
 #[test]
-fn an_id_of_the_applications_is_open_once_in_a_subscription() {
+fn chosen_ids_must_be_unique_while_unacknowledged() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"; 2]);
     let acked_by = |id| named("m").with_ack_id(id);
     let first = broker.send(0, &acked_by("t"), 1);
@@ -218,7 +218,7 @@ fn an_id_of_the_applications_is_open_once_in_a_subscription() {
 }
 
 #[test]
-fn an_id_of_ours_stays_clear_of_those_that_were_chosen() {
+fn generated_ids_avoid_chosen_ids() {
     for version in [V1_1, V1_2] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
         // What another session of ours would call its third delivery, passed on by a bridge.
@@ -239,7 +239,7 @@ fn an_id_of_ours_stays_clear_of_those_that_were_chosen() {
 }
 
 #[test]
-fn a_number_is_passed_over_only_for_an_id_of_ours() {
+fn tags_are_skipped_only_when_an_id_is_generated() {
     let both = named("m").with_ack_id("t");
     let cases = [(0, both, "2"), (0, named("m"), "3"), (0, plain(), "3"), (1, plain(), "2")];
     for (of, delivery, tag) in cases {
@@ -267,7 +267,7 @@ fn an_ack_leaves_alone_what_a_transaction_holds() {
 }
 
 #[test]
-fn an_id_that_only_looks_like_one_of_ours_is_another() {
+fn id_that_resembles_a_generated_one_does_not_match_it() {
     let (mut broker, _) = ServerEnd::with_open(V1_0, "client", 1);
     broker.subscribe("1", "client");
     let chosen = broker.send(1, &named("01-0"), 2);
@@ -288,7 +288,7 @@ fn an_ack_id_counts_only_where_it_is_written() {
 
 /// requirement A-009
 #[test]
-fn a_message_id_alone_names_a_delivery_only_if_no_other_open_one_has_it() {
+fn message_id_alone_must_be_unambiguous() {
     for (version, ack, error) in [
         (V1_1, "ACK\nsubscription:none\nmessage-id:m\nreceipt:r\n\n\0", "WrongSubscription(Ack)"),
         (V1_2, "ACK\nid:m\nreceipt:r\n\n\0", "AckByMessageId(Ack)"),

@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_is_lost_and_nothing_is_said_twice(
+    fn random_call_sequences_return_each_delivery_exactly_once(
         version in prop::sample::select(&Version::ALL),
         dialect in prop::sample::select(&PRESETS),
         opens in prop::bool::weighted(0.95),

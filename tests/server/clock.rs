@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 /// requirement SE-005
 #[test]
-fn a_session_works_at_the_end_of_its_clock() {
+fn session_works_near_clock_overflow() {
     for margin in [Duration::ZERO, Duration::from_millis(1), Duration::from_secs(7)] {
         let now = Duration::MAX.saturating_sub(margin);
         let mut broker = ServerEnd::default();
@@ -48,7 +48,7 @@ fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
 
 #[cfg(feature = "std")]
 #[test]
-fn a_server_without_parameters_runs_on_the_clock_of_std() {
+fn default_clock_is_std_instant() {
     struct Connection {
         server: Server,
     }

@@ -8,7 +8,7 @@ fn counts(broker: &ServerEnd) -> (u64, u64) {
 }
 
 #[test]
-fn every_frame_counts_and_no_heart_beat() {
+fn frame_counters_exclude_heart_beats() {
     let mut broker = ServerEnd::default();
     assert_eq!(counts(&broker), (0, 0));
     broker.hears("\n\n");

@@ -20,7 +20,7 @@ pub(crate) fn send(version: Version, head: &str, body: &str) -> SendFrame {
 
 /// requirements M-001 to M-007, SU-010, SU-016
 #[test]
-fn a_message_is_written_byte_by_byte() {
+fn message_has_the_exact_expected_bytes() {
     let delivery = Delivery::builder("/q:1").header("foo", "a:b").body("hi").build();
     let chosen = Delivery::builder("/q").message_id("m:1").ack_id("t:1").body("hi").build();
     let tail = "destination:/q\\c1\nfoo:a\\cb\ncontent-length:2\n\nhi\0";
@@ -109,7 +109,7 @@ fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {
 }
 
 #[test]
-fn a_reserved_name_is_reserved_however_it_came_in() {
+fn reserved_headers_are_dropped_from_any_source() {
     let names = "subscription message-id ack destination content-length receipt transaction";
     let delivery = names.split(' ').fold(Delivery::builder("/q"), |it, name| it.header(name, "9"));
     assert_eq!(tail(delivery.body("x")), "destination:/q\ncontent-length:1\n\nx\0");
@@ -171,7 +171,7 @@ fn each_frame_is_one_message_text_or_binary() {
 
 /// requirement F-029
 #[test]
-fn frames_are_followed_by_a_line_end_if_the_config_says_so() {
+fn frames_are_followed_by_a_line_ending_if_the_config_says_so() {
     let config = ServerConfig::new().frame_end(FrameEnd::NulAndEol);
     let mut broker = ServerEnd::new(config);
     broker.hears("CONNECT\naccept-version:1.2\nhost:h\n\n\0");

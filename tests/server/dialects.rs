@@ -46,7 +46,7 @@ fn an_empty_accept_version_means_1_0_or_nothing() {
 
 /// requirement C-007
 #[test]
-fn host_is_required_or_not() {
+fn dialect_controls_missing_host() {
     for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.missing_host) {
         for version in Version::ALL {
             let mut broker = ServerEnd::new(speaking(dialect));
@@ -62,7 +62,7 @@ fn host_is_required_or_not() {
 
 /// requirement KQ-20
 #[test]
-fn an_empty_subscription_id_is_an_id_or_not() {
+fn dialect_controls_empty_subscription_id() {
     for (dialect, passes) in row([true, true, false], ACCEPT, |it| &mut it.empty_subscription_id) {
         for version in Version::ALL {
             let mut broker = ServerEnd::connected_with(speaking(dialect), version);
@@ -142,7 +142,7 @@ fn heart_beats_on_1_0() {
 
 /// requirement HB-001
 #[test]
-fn blanks_around_heart_beat_numbers_pass_or_not() {
+fn dialect_controls_whitespace_in_heart_beat() {
     for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.heart_beat_blanks) {
         for value in ["1000, 3000", " 1000,3000", "1000 ,\t3000\t"] {
             if passes {
@@ -158,7 +158,7 @@ fn blanks_around_heart_beat_numbers_pass_or_not() {
 
 /// requirements SU-016, KQ-21
 #[test]
-fn the_subscription_of_a_1_0_message() {
+fn dialect_controls_subscription_header_on_1_0() {
     let values = [SubscriptionOn1_0::IfNamed, SubscriptionOn1_0::Never];
     for (dialect, has_it) in row([true, true, false], values, |it| &mut it.subscription_on_1_0) {
         let cases = [(V1_0, "", false), (V1_1, "id:s\n", true), (V1_0, "id: s\n", has_it)];
@@ -173,7 +173,7 @@ fn the_subscription_of_a_1_0_message() {
 
 /// requirements SU-002, U-001, KQ-19
 #[test]
-fn what_a_subscription_without_an_id_is_known_by() {
+fn dialect_controls_names_of_subscriptions_without_id() {
     let values = [MissingIdOn1_0::Numbered, MissingIdOn1_0::Unnamed];
     for (dialect, is_id) in row([false, false, true], values, |it| &mut it.missing_id_on_1_0) {
         let hears = |frame: &str| {
@@ -202,7 +202,7 @@ fn what_a_subscription_without_an_id_is_known_by() {
 
 /// requirements A-010, A-013, KQ-22
 #[test]
-fn the_ack_of_a_1_2_message_in_auto_mode() {
+fn dialect_controls_ack_header_in_auto_mode() {
     let values = [AckInAuto::Written, AckInAuto::Omitted];
     for (dialect, in_auto) in row([false, false, true], values, |it| &mut it.ack_in_auto) {
         for version in Version::ALL {
@@ -217,7 +217,7 @@ fn the_ack_of_a_1_2_message_in_auto_mode() {
 
 /// requirement A-008
 #[test]
-fn what_an_ack_covers_in_the_client_mode_of_1_0() {
+fn dialect_controls_ack_scope_on_1_0() {
     let values = [AckScope::Cumulative, AckScope::Individual];
     for (mut dialect, is_cumulative) in row([false, true, false], values, |it| &mut it.ack_on_1_0) {
         dialect.nack_on_1_0 = Tolerance::Accept;
@@ -232,7 +232,7 @@ fn what_an_ack_covers_in_the_client_mode_of_1_0() {
 
 /// requirement A-002, as `Net::Stomp` sends it
 #[test]
-fn an_ack_of_1_1_without_subscription() {
+fn dialect_controls_ack_without_subscription() {
     for (dialect, passes) in
         row([false, true, false], ACCEPT, |it| &mut it.ack_without_subscription)
     {
@@ -276,7 +276,7 @@ fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error
 
 /// requirements A-011, A-002
 #[test]
-fn an_ack_of_1_1_whose_subscription_fits_none() {
+fn dialect_controls_ack_with_wrong_subscription() {
     let row = row([false, true, false], ACCEPT, |it| &mut it.ack_with_wrong_subscription);
     let why = "message-id of ACK is of an open delivery, but not of the subscription that it names";
     for lines in ["subscription:1\nmessage-id:ID\n", "subscription:none\nmessage-id:ID\n"] {
@@ -286,7 +286,7 @@ fn an_ack_of_1_1_whose_subscription_fits_none() {
 
 /// requirement A-003, as clients do for which one broker writes one value into both
 #[test]
-fn an_ack_of_1_2_by_the_message_id() {
+fn dialect_controls_ack_by_message_id() {
     let row = row([false, true, false], ACCEPT, |it| &mut it.ack_by_message_id);
     let why = "id of ACK is the message-id of an open delivery, but has to be what the ack header \
         of its MESSAGE says";
@@ -295,7 +295,7 @@ fn an_ack_of_1_2_by_the_message_id() {
 
 /// requirement U-003
 #[test]
-fn unsubscribe_of_what_has_ended() {
+fn dialect_controls_repeated_unsubscribe() {
     for (dialect, passes) in row([false, true, false], ACCEPT, |it| &mut it.unsubscribe_of_ended) {
         let cases = [(V1_0, "id:0"), (V1_0, "destination:/q"), (V1_1, "id:0"), (V1_2, "id:0")];
         for (version, line) in cases {
@@ -316,7 +316,7 @@ fn unsubscribe_of_what_has_ended() {
 
 /// requirement A-009
 #[test]
-fn an_ack_of_what_is_settled() {
+fn dialect_controls_repeated_ack() {
     for (dialect, passes) in row([false, true, false], ACCEPT, |it| &mut it.ack_of_settled) {
         // A late ACK does not need the leniencies for ids in a wrong place.
         let no = Tolerance::Refuse;

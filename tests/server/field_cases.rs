@@ -5,7 +5,7 @@ use crate::prelude::*;
 
 /// The case: CONNECT without accept-version
 #[test]
-fn a_plain_1_0_client_is_let_in() {
+fn plain_1_0_client_is_accepted() {
     let mut broker = ServerEnd::default();
     assert_eq!(broker.hears("CONNECT\nlogin:guest\npasscode:guest\n\n\0"), ["CONNECT 1.0"]);
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
@@ -30,7 +30,7 @@ fn stomp_is_handled_as_connect_is() {
 
 /// The case: silent or slow peer before CONNECT
 #[test]
-fn the_time_for_connect_is_that_of_the_whole_frame() {
+fn connect_timeout_covers_the_whole_frame() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
 
     let mut slow = ServerEnd::default();
@@ -59,7 +59,7 @@ fn no_heart_beat_header_no_heart_beats() {
 
 /// The case: receiver without an error margin; sender too late
 #[test]
-fn a_late_beat_is_forgiven_and_ours_are_early() {
+fn late_heart_beats_are_tolerated_and_ours_are_sent_early() {
     let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
     assert_eq!(broker.written_at(750), ["\n"]);
     for at in [1005, 2010, 4000, 6490] {
@@ -70,7 +70,7 @@ fn a_late_beat_is_forgiven_and_ours_are_early() {
 
 /// The case: what counts as activity
 #[test]
-fn half_a_frame_is_activity_and_the_clocks_are_two() {
+fn partial_frame_counts_as_activity_and_directions_are_timed_separately() {
     let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
     broker.feed("SEND\ndestination:/q\ncontent-length:100000\n\n");
     let mut beats = 0;
@@ -104,7 +104,7 @@ fn nothing_is_consumed_on_a_transport_that_is_dead() {
 
 /// The case: NACK on 1.0 and meaning of NACK
 #[test]
-fn nack_is_unknown_on_1_0_and_its_consequence_the_applications() {
+fn nack_needs_1_1_and_the_application_decides_its_effect() {
     let mut strict = ServerEnd::connected_with(speaking(SPEC), V1_0);
     let error = r#"NotInVersion { what: "NACK", since: V1_1, version: V1_0 }"#;
     strict.refuses("NACK\nmessage-id:1\nreceipt:n\n\n\0", error, "NACK on STOMP 1.0");
@@ -132,7 +132,7 @@ fn a_delivery_is_settled_once_and_others_are_left_alone() {
 
 /// The case: unbounded transactions; `errors::limit_exceeded` has their number and their frames
 #[test]
-fn a_transaction_does_not_grow_for_ever() {
+fn transaction_size_is_limited() {
     let mut broker = ServerEnd::connected(V1_2);
     let body = "x".repeat(8 << 20);
     let send = format!("SEND\ndestination:/q\ntransaction:t\ncontent-length:8388608\n\n{body}\0");
@@ -144,7 +144,7 @@ fn a_transaction_does_not_grow_for_ever() {
 /// The case: smaller budget before login
 /// The case: header flood
 #[test]
-fn a_flood_of_headers_ends_before_the_head_does() {
+fn header_limit_applies_before_the_head_is_complete() {
     let long = format!("x-pad:{}\n", "a".repeat(993));
     for (line, fit, kind) in [("h:v\n", 128, "TooManyHeaders"), (&long, 16, "HeadTooLong")] {
         let mut broker = ServerEnd::default();
@@ -157,7 +157,7 @@ fn a_flood_of_headers_ends_before_the_head_does() {
 
 /// The case: defaults too small for honest peers
 #[test]
-fn a_token_fits_into_connect_and_megabytes_into_a_send() {
+fn default_limits_allow_login_tokens_and_large_sends() {
     let token = "a".repeat(12_000);
     let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
     let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
@@ -176,7 +176,7 @@ fn a_token_fits_into_connect_and_megabytes_into_a_send() {
 
 /// The case: close without DISCONNECT, and work lost on DISCONNECT
 #[test]
-fn what_came_before_the_end_is_worked_on() {
+fn frames_before_eof_are_processed() {
     let sends = "SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0";
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(format!("{sends}DISCONNECT\nreceipt:77\n\n\0"));

@@ -116,14 +116,14 @@ fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
 }
 
 #[test]
-fn bytes_that_tell_too_little_are_judged_when_the_time_for_connect_is_over() {
+fn ambiguous_prefix_is_classified_at_the_connect_timeout() {
     let mut broker = ServerEnd::default();
     assert_eq!((broker.hears("P"), broker.deadline()), (vec![], Some(10_000)));
     assert_eq!(broker.events_at(10_000), ["CLOSED Protocol(Foreign(Http)) []"]);
 }
 
 #[test]
-fn what_only_begins_like_another_protocol_is_an_unknown_command() {
+fn near_match_of_another_protocol_is_an_unknown_command() {
     for bytes in [
         &b"PING\r\n"[..],
         b"GETS",
@@ -161,7 +161,7 @@ fn what_only_begins_like_another_protocol_is_an_unknown_command() {
 
 /// Once a client has said CONNECT it speaks STOMP, whatever goes wrong then.
 #[test]
-fn behind_connect_nothing_is_another_protocol() {
+fn protocol_detection_stops_after_connect() {
     for (bytes, foreign) in CLIENTS {
         let mut broker = ServerEnd::connected(V1_2);
         let told = broker.hears(bytes).concat();
@@ -170,7 +170,7 @@ fn behind_connect_nothing_is_another_protocol() {
 }
 
 #[test]
-fn rejected_bytes_stay_readable_and_are_shown_by_nothing() {
+fn rejected_bytes_are_available_but_never_displayed() {
     let request = b"GET /stomp?access_token=secret HTTP/1.1\r\nAuthorization: secret\r\n\r\n";
     let mut broker = ServerEnd::default();
     let error = ends(&mut broker, &[request]);
@@ -196,7 +196,7 @@ fn rejected_bytes_stay_readable_and_are_shown_by_nothing() {
 
 /// requirement F-030
 #[test]
-fn another_protocol_is_told_at_its_first_bytes_and_gets_no_answer() {
+fn foreign_protocol_is_detected_early_and_gets_no_reply() {
     let http = ["GET ", "POST /x", "PUT ", "HEAD ", "OPTIONS *", "PATCH ", "DELETE ", "TRACE "];
     for (bytes, foreign) in http.map(|it| (it, "Http")).into_iter().chain([("\x16\x03", "Tls")]) {
         let mut broker = ServerEnd::default();

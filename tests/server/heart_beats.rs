@@ -12,7 +12,7 @@ fn lenient(theirs: &str, ours: &str) -> ServerEnd {
 /// The case: directions mixed up, or no maximum taken
 /// requirements HB-002 to HB-006
 #[test]
-fn each_direction_is_the_larger_wish_or_nothing() {
+fn negotiation_takes_the_longer_interval_per_direction() {
     for (theirs, ours, outgoing, incoming) in [
         ("0,0", "5000,5000", None, None),
         ("0,5000", "5000,0", Some(5000), None),
@@ -133,7 +133,7 @@ fn a_server_may_beat_in_every_interval() {
 }
 
 #[test]
-fn what_arrived_before_a_late_look_counts() {
+fn input_found_by_a_late_poll_prevents_a_timeout() {
     let mut broker = lenient("1000,0", "0,1000");
     broker.feed(SEND);
     assert_eq!(broker.events_at(60_000), ["SEND /q \"x\""]);
@@ -141,7 +141,7 @@ fn what_arrived_before_a_late_look_counts() {
 }
 
 #[test]
-fn a_server_that_does_not_listen_hears_no_silence() {
+fn no_heart_beat_timeout_while_reading_is_paused() {
     let config = limited(|it| it.max_inbox_len = 10);
     let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
     broker.feed(SEND);
@@ -158,7 +158,7 @@ fn a_server_that_does_not_listen_hears_no_silence() {
 
 /// A stream that has ended is not a silent one, however late what came with it is looked at.
 #[test]
-fn the_end_of_the_stream_is_not_taken_for_silence() {
+fn eof_is_not_a_heart_beat_timeout() {
     let mut broker = lenient("1000,0", "0,1000");
     broker.feed(SEND);
     broker.server.handle_eof();
@@ -172,7 +172,7 @@ fn the_end_of_the_stream_is_not_taken_for_silence() {
 /// What is queued between the deadline and the next poll fills the outbox: the server does not read
 /// on, but the silence was before.
 #[test]
-fn a_silence_that_was_noticed_counts_though_the_outbox_is_full_now() {
+fn detected_timeout_is_reported_despite_a_full_outbox() {
     let config = limited(|it| it.max_outbox_len = 100);
     let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
     broker.subscribe("0", "auto");
@@ -185,7 +185,7 @@ fn a_silence_that_was_noticed_counts_though_the_outbox_is_full_now() {
 
 /// Once it has said DISCONNECT a client sends no more beats, however long the application takes.
 #[test]
-fn a_client_that_has_left_is_not_silent() {
+fn no_heart_beat_timeout_after_the_client_left() {
     let mut broker = lenient("1000,1000", "1000,1000");
     assert_eq!(broker.hears("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     for at in [750, 1500, 2500, 5000, 60_000] {
@@ -209,7 +209,7 @@ fn beats_that_were_not_agreed_do_no_harm() {
 }
 
 #[test]
-fn the_margins_are_the_embedders() {
+fn heart_beat_timing_is_configurable() {
     let config = ServerConfig::new().heart_beat_timing(HeartBeatTiming {
         send_margin_divisor: 2,
         max_send_margin: ms(100),
@@ -227,7 +227,7 @@ fn the_margins_are_the_embedders() {
 
 /// Every driver is late, if only by a little.
 #[test]
-fn a_driver_that_is_always_late_finds_out_all_the_same() {
+fn always_late_driver_still_detects_a_timeout() {
     for (late, looks) in [(1, 0), (100, 0), (101, 8), (60_000, 8)] {
         let mut broker = lenient("1000,0", "0,1000");
         let mut deadline = 2500;
@@ -246,7 +246,7 @@ fn a_driver_that_is_always_late_finds_out_all_the_same() {
 }
 
 #[test]
-fn a_deadline_that_was_acted_on_leaves_a_later_one() {
+fn handled_deadline_is_replaced_by_a_later_one() {
     for send_margin_divisor in [0, 1, 2, 4, u32::MAX] {
         for beats in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
             let config = timing(|timing| {

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 /// requirement A-013: it names nothing on 1.2, and never did, where the dialect does not say so
 #[test]
-fn the_message_id_of_what_is_settled_is_no_late_ack() {
+fn settled_message_id_is_not_an_ack_id_on_1_2() {
     let chosen = Delivery::builder("/q").message_id("m").ack_id("t").build();
     let dialect = Dialect { ack_by_message_id: Tolerance::Refuse, ..LENIENT };
     for delivery in [named("m"), chosen] {
@@ -51,7 +51,7 @@ fn on_1_1_the_live_subscription_comes_first_and_then_the_newest() {
 
 /// requirement U-006 does not apply: the application decides
 #[test]
-fn release_takes_back_what_is_open_and_a_later_ack_finds_it_settled() {
+fn release_settles_unacknowledged_deliveries() {
     for (dialect, passes) in [(SPEC, false), (LENIENT, true)] {
         let mut broker = ServerEnd::subscribed(dialect, V1_2, &["client"; 2]);
         let messages: Vec<_> =
@@ -124,7 +124,7 @@ fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
 
 /// A proxy passes on the ids of another session of this crate, which begin anew with each connection.
 #[test]
-fn an_ack_id_in_the_form_of_ours_is_refused_only_while_it_is_open() {
+fn chosen_ack_id_may_equal_a_generated_one_that_is_settled() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 1);
     let relayed = named("m").with_ack_id(messages[0].header("ack").unwrap());
     for value in 1..=3 {

@@ -115,7 +115,7 @@ fn client(start: &str) -> ClientEnd {
 }
 
 #[test]
-fn a_peer_that_beats_as_agreed_or_drips_a_body_is_never_cut_off() {
+fn heart_beats_or_a_slow_body_prevent_a_timeout() {
     for driver in drivers() {
         assert_eq!(driver.run(server(""), BEATS), None, "{driver:?}");
         assert_eq!(driver.run(client(""), BEATS), None, "{driver:?}");
@@ -124,7 +124,7 @@ fn a_peer_that_beats_as_agreed_or_drips_a_body_is_never_cut_off() {
 }
 
 #[test]
-fn a_peer_that_falls_silent_is_found_out() {
+fn silent_peer_times_out() {
     let peer = Peer { until: ms(30_000), ..BEATS };
     for driver in drivers() {
         for end in [driver.run(server(""), peer), driver.run(client(""), peer)] {
@@ -134,7 +134,7 @@ fn a_peer_that_falls_silent_is_found_out() {
 }
 
 #[test]
-fn a_peer_that_drips_does_not_stretch_a_total_limit() {
+fn slow_input_does_not_extend_a_total_timeout() {
     for driver in drivers() {
         let mut broker = ServerEnd::default();
         broker.feed("CONNECT\nlogin:");

@@ -31,7 +31,7 @@ fn a_frame_is_bounded_after_login() {
 }
 
 #[test]
-fn before_login_the_budget_is_smaller() {
+fn limits_are_smaller_before_login() {
     let config = limited(|it| it.max_connect_head_len = 200);
     // With this line the head of CONNECT has 200 bytes.
     let line = format!("x-pad:{}\n", "p".repeat(158));
@@ -46,7 +46,7 @@ fn before_login_the_budget_is_smaller() {
 
 /// requirement F-025
 #[test]
-fn line_ends_before_connect_are_counted() {
+fn line_endings_before_connect_are_counted() {
     let mut broker = ServerEnd::new(limited(|it| it.max_idle_eols = 3));
     assert_eq!(broker.hears("\n\r\n\nCONNECT\naccept-version:1.2\nhost:h\n\n\0"), ["CONNECT 1.2"]);
     broker.accept(&ConnectResponse::new("s"));
@@ -60,7 +60,7 @@ fn line_ends_before_connect_are_counted() {
 
 /// requirement L-005
 #[test]
-fn subscriptions_are_bounded_with_those_that_ended_and_have_something_open() {
+fn subscription_limit_counts_ended_ones_with_unacknowledged_messages() {
     let subscribe = |id: u64| format!("SUBSCRIBE\nid:{id}\ndestination:/q\nack:client\n\n\0");
     let mut broker = ServerEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
     broker.subscribe("1", "client");
@@ -78,7 +78,7 @@ fn subscriptions_are_bounded_with_those_that_ended_and_have_something_open() {
 }
 
 #[test]
-fn open_deliveries_are_bounded_and_auto_ones_are_not() {
+fn unacknowledged_limit_excludes_auto_mode() {
     let mut broker = ServerEnd::connected_with(limited(|it| it.max_unacknowledged = 2), V1_2);
     broker.subscribe("0", "client-individual");
     broker.subscribe("1", "auto");
@@ -132,7 +132,7 @@ fn an_application_that_does_not_poll_stops_the_reading() {
 }
 
 #[test]
-fn a_client_that_does_not_read_gets_no_more_and_is_read_no_more() {
+fn full_outbox_pauses_deliveries_and_reading() {
     let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
     broker.subscribe("0", "auto");
     let delivery = Delivery::builder("/q").body("x".repeat(200)).build();

@@ -25,7 +25,7 @@ fn frame_of(connect_escapes: ConnectEscapes, bytes: &str) -> ConnectFrame {
 /// The case: misspelt negotiation header
 /// requirements C-019, C-020, C-022, KQ-01 to KQ-06
 #[test]
-fn the_highest_common_version_is_spoken() {
+fn the_highest_common_version_is_negotiated() {
     for dialect in PRESETS {
         for (lines, version) in [
             ("host:h\n", V1_0),
@@ -154,7 +154,7 @@ fn escapes_in_connect_are_read_by_choice_and_never_fatal() {
 
 /// requirements C-003, C-013, C-014, C-015
 #[test]
-fn connected_is_written_byte_by_byte() {
+fn connected_has_the_exact_expected_bytes() {
     let accept = ConnectResponse::new("s:1\\")
         .server("broker/1.0 (test)")
         .heart_beat(beats(10_000, 0))
@@ -174,7 +174,7 @@ fn connected_is_written_byte_by_byte() {
 }
 
 #[test]
-fn what_connected_cannot_carry_is_refused_and_the_reply_comes_back() {
+fn invalid_connect_response_returns_the_responder() {
     let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "");
     let mut responder = broker.connect.take().unwrap();
     let (command, version, accept) = (Command::Connected, V1_2, || ConnectResponse::new("s"));
@@ -201,7 +201,7 @@ fn what_connected_cannot_carry_is_refused_and_the_reply_comes_back() {
 
 /// requirement C-032
 #[test]
-fn a_connect_with_a_body_is_one_of_1_0() {
+fn connect_may_have_a_body_only_on_1_0() {
     for version in [V1_1, V1_2] {
         for command in [Command::Connect, Command::Stomp] {
             let frame = format!("{command}\naccept-version:{version}\nhost:h\n\nbody\0");
@@ -217,7 +217,7 @@ fn a_connect_with_a_body_is_one_of_1_0() {
 
 /// requirements H-018, H-019
 #[test]
-fn blanks_before_a_value_are_data_from_1_1_on() {
+fn leading_whitespace_is_significant_since_1_1() {
     let frame =
         frame_of(ConnectEscapes::Literal, "CONNECT\naccept-version:1.1\nhost: h\nlogin: u\n\n\0");
     assert_eq!(frame.host().as_deref(), Some(" h"));
@@ -252,7 +252,7 @@ fn connect_has_no_receipt() {
 
 /// requirement HB-001
 #[test]
-fn a_heart_beat_that_is_no_pair_of_numbers_is_an_error() {
+fn malformed_heart_beat_header_is_an_error() {
     let not_two = ["", "5", "5000", "10000", "0,0,0", "0, 0, 0", ",", " , "];
     let no_numbers = ["-1,0", "1e3,0", "1 0,0", "a,b", "18446744073709551616,0"];
     let of_real_clients = ["0:00:00.000000,0:00:00.000000", "'44444,10000'"];

@@ -3,7 +3,7 @@
 use crate::prelude::*;
 
 #[test]
-fn a_message_comes_by_it_at_once_and_the_client_may_end_it() {
+fn server_opened_subscription_delivers_immediately_and_can_be_unsubscribed() {
     for (version, raw) in [(V1_0, "/r/a:1"), (V1_1, "/r/a\\c1"), (V1_2, "/r/a\\c1")] {
         let mut broker = ServerEnd::connected(version);
         let opened = broker.server.open_subscription("/r/a:1").unwrap();
@@ -29,7 +29,7 @@ fn a_message_comes_by_it_at_once_and_the_client_may_end_it() {
 }
 
 #[test]
-fn it_is_refused_where_no_message_can_come_by_it() {
+fn open_subscription_fails_when_delivery_is_impossible() {
     let mut broker = ServerEnd::default();
     assert_eq!(broker.server.open_subscription("r"), Err(RequestError::NotConnected));
 

@@ -25,7 +25,7 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
 
 /// requirement B-021: the same bytes come back
 #[test]
-fn the_value_comes_back_as_it_was_written() {
+fn receipt_id_echoes_the_raw_value() {
     let assert_echo = |version, asked: &str, id: &str| {
         let mut broker = ServerEnd::connected(version);
         assert_eq!(broker.hears(format!("BEGIN\ntransaction:t\nreceipt:{asked}\n\n\0")), NOTHING);

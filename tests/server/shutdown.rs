@@ -12,7 +12,7 @@ fn failed() -> ServerEnd {
 /// The case: ERROR without closing
 /// requirement ER-002
 #[test]
-fn error_leaves_before_the_stream_is_ended() {
+fn error_is_written_before_the_stream_is_closed() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("going down"));
     assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended);
@@ -30,7 +30,7 @@ fn error_leaves_before_the_stream_is_ended() {
 }
 
 #[test]
-fn a_peer_that_does_not_end_its_stream_has_its_time() {
+fn peer_that_never_closes_gets_the_close_timeout() {
     let mut broker = ServerEnd::connected_with(limited(|it| it.close_timeout = ms(700)), V1_2);
     broker.now = ms(100);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("x"));
@@ -46,7 +46,7 @@ fn a_peer_that_does_not_end_its_stream_has_its_time() {
 
 /// There is no drain rule: the deadline is there as soon as the last event is.
 #[test]
-fn the_last_event_comes_with_its_deadline() {
+fn close_timeout_starts_with_the_closed_event() {
     for (mut broker, bytes) in [
         (ServerEnd::connected(V1_2), "ACK\nid:nope\n\n\0"),
         (ServerEnd::default(), "GET / HTTP/1.1\r\n"),
@@ -61,7 +61,7 @@ fn the_last_event_comes_with_its_deadline() {
 }
 
 #[test]
-fn an_end_that_the_peer_made_needs_only_what_is_to_be_written() {
+fn session_finishes_after_eof_once_output_is_written() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
     assert_eq!(broker.hears_eof(), ["CLOSED Eof []"]);
@@ -92,7 +92,7 @@ fn disconnect_ends_the_session_when_it_is_confirmed() {
 }
 
 #[test]
-fn a_dead_transport_takes_all_output_with_it() {
+fn lost_transport_discards_output() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
     broker.try_deliver(0, &plain(), 1).unwrap();
     broker.feed("SEND\ndestination:/q\nreceipt:r\n\nx\0BEGIN\ntransaction:t\nreceipt:b\n\n\0");
@@ -106,7 +106,7 @@ fn a_dead_transport_takes_all_output_with_it() {
 }
 
 #[test]
-fn the_first_end_counts() {
+fn first_close_reason_wins() {
     let mut broker = failed();
     broker.server.handle_lost();
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
@@ -121,7 +121,7 @@ fn the_first_end_counts() {
 }
 
 #[test]
-fn closed_comes_once_and_then_there_is_silence() {
+fn closed_is_reported_once_and_last() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("going down"));
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
@@ -141,7 +141,7 @@ fn closed_comes_once_and_then_there_is_silence() {
 }
 
 #[test]
-fn closed_lists_what_is_open_in_the_order_of_the_deliveries() {
+fn closed_lists_unacknowledged_deliveries_in_order() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("b", "client-individual");
     broker.subscribe("a", "client");
@@ -157,7 +157,7 @@ fn closed_lists_what_is_open_in_the_order_of_the_deliveries() {
 }
 
 #[test]
-fn what_is_shown_is_how_things_stand() {
+fn debug_shows_the_current_state() {
     let (broker, _) = ServerEnd::with_open(V1_2, "client", 2);
     let server = "Server { state: Connected(V1_2), subscriptions: 1, unacknowledged: 2, .. }";
     assert_eq!(format!("{:?}", broker.server), server);
@@ -195,7 +195,7 @@ fn a_client_that_has_ended_its_stream_gets_late_answers() {
 }
 
 #[test]
-fn answers_behind_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
+fn answers_after_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
     for (mut broker, frame, closed) in [
         (ServerEnd::default(), "CONNECT\n\n\0", "CLOSED Eof []"),
         (ServerEnd::connected(V1_2), "SEND\ndestination:/q\nreceipt:r\n\n\0", "CLOSED Eof []"),
@@ -210,7 +210,7 @@ fn answers_behind_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
 }
 
 #[test]
-fn a_write_that_fails_behind_the_end_of_the_stream_does_not_change_the_reason() {
+fn a_write_that_fails_after_the_end_of_the_stream_does_not_change_the_reason() {
     for (last, reason) in [("SEND\ndestination:/q", "Eof"), ("DISCONNECT", "Disconnected")] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(format!("SEND\ndestination:/q\nreceipt:1\n\n\0{last}\nreceipt:2\n\n\0"));

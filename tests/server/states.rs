@@ -174,7 +174,7 @@ fn only_a_session_that_waits_for_connect_or_for_the_end_has_a_deadline() {
 }
 
 #[test]
-fn each_call_is_answered_by_the_state() {
+fn result_of_each_call_depends_on_the_state() {
     for (state, error, released) in [
         (State::AwaitConnect, Some(RequestError::NotConnected), &[][..]),
         (State::Answering, Some(RequestError::NotConnected), &[]),
@@ -195,7 +195,7 @@ fn each_call_is_answered_by_the_state() {
 }
 
 #[test]
-fn fail_ends_every_state_but_the_last() {
+fn fail_closes_the_session_unless_already_closed() {
     for state in STATES {
         let mut broker = state.broker();
         if state == State::Connected {

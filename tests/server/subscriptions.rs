@@ -52,7 +52,7 @@ fn on_1_0_subscriptions_without_an_id_end_by_destination_oldest_first() {
 
 /// requirement U-001
 #[test]
-fn on_1_0_the_id_decides_over_the_destination() {
+fn unsubscribe_on_1_0_prefers_id_to_destination() {
     let mut broker = ServerEnd::connected(V1_0);
     broker.feed("SUBSCRIBE\nid:a\ndestination:/q\n\n\0SUBSCRIBE\nid:b\ndestination:/q\n\n\0");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "SUBSCRIBE #1 /q auto"]);
@@ -64,7 +64,7 @@ fn on_1_0_the_id_decides_over_the_destination() {
 /// The case: subscription ids: missing, empty, duplicate
 /// requirement SU-004
 #[test]
-fn an_id_is_taken_while_it_lives_and_free_afterwards() {
+fn subscription_id_is_reusable_after_unsubscribe() {
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::connected(version);
         broker.subscribe("a:b", "auto");
@@ -80,7 +80,7 @@ fn an_id_is_taken_while_it_lives_and_free_afterwards() {
 }
 
 #[test]
-fn a_broker_can_name_a_subscription_while_it_matters() {
+fn subscription_name_is_available_until_all_is_settled() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("a\\cb", "client-individual");
     let handle = broker.subscriptions[0];
@@ -110,7 +110,7 @@ fn there_are_three_modes_and_auto_is_the_default() {
 
 /// requirements SU-008, SU-009, SU-017, T-002, T-012
 #[test]
-fn headers_of_a_subscription_are_the_applications() {
+fn subscribe_headers_reach_the_application() {
     let mut broker = ServerEnd::connected_with(speaking(SPEC), V1_2);
     broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nselector:a > 1\ntransaction:zz\n\n\0");
     let Some(Event::Subscribe { frame, responder }) = broker.event() else {
@@ -140,7 +140,7 @@ fn a_subscription_may_end_before_it_was_confirmed() {
 }
 
 #[test]
-fn on_1_0_what_is_neither_id_nor_destination_ends_no_subscription() {
+fn unsubscribe_on_1_0_needs_a_known_id_or_destination() {
     for line in ["destination:/a", "id:auto-1"] {
         let mut broker = ServerEnd::connected(V1_0);
         broker.hears(

@@ -9,7 +9,7 @@ const IN_T: &str = "transaction:t\n";
 
 /// requirements T-002, T-003, T-009, S-004
 #[test]
-fn commit_hands_the_frames_over_as_one_in_their_order() {
+fn commit_reports_all_operations_in_order() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
         broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
@@ -62,7 +62,7 @@ fn abort_drops_the_sends_and_gives_the_deliveries_back() {
 
 /// requirement T-011
 #[test]
-fn what_a_transaction_settles_is_settled_by_nothing_else() {
+fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
     for version in [V1_0, V1_1, V1_2] {
         for command in ["ACK", "NACK"] {
             for lines in ["", "transaction:u\n"] {
@@ -90,7 +90,7 @@ fn a_cumulative_ack_passes_over_what_a_transaction_holds() {
 }
 
 #[test]
-fn what_is_given_back_is_in_the_order_of_delivery_again() {
+fn abort_restores_delivery_order() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_open(version, "client", 6);
         broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
@@ -120,7 +120,7 @@ fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
 /// The case: unknown transaction
 /// requirements T-001, T-006, T-007, S-007
 #[test]
-fn a_frame_names_a_transaction_that_is_open() {
+fn unknown_transaction_is_an_error() {
     for version in Version::ALL {
         let open = || ServerEnd::with_open(version, "client", 2);
         let (_, messages) = open();
@@ -145,7 +145,7 @@ fn a_frame_names_a_transaction_that_is_open() {
 
 /// requirements T-004, T-005
 #[test]
-fn a_name_is_taken_while_the_transaction_is_open_and_free_afterwards() {
+fn transaction_id_is_reusable_after_it_ends() {
     for (end, told) in [(COMMIT, vec!["COMMIT t: "]), (ABORT, vec![])] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(BEGIN);
@@ -162,7 +162,7 @@ fn a_name_is_taken_while_the_transaction_is_open_and_free_afterwards() {
 
 /// requirement T-010
 #[test]
-fn a_frame_inside_is_checked_at_once() {
+fn transacted_frame_is_validated_immediately() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(BEGIN);
     broker.misses("SEND\ntransaction:t\nreceipt:r\n\nx\0", "destination");
@@ -174,7 +174,7 @@ fn a_frame_inside_is_checked_at_once() {
 
 /// The case: client call order under pipelining
 #[test]
-fn transactions_side_by_side_hold_their_own() {
+fn concurrent_transactions_are_independent() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
     for (name, body) in [("t", "1"), ("u", "2"), ("t", "3")] {
@@ -192,7 +192,7 @@ fn transactions_side_by_side_hold_their_own() {
 
 /// requirements T-008, T-013
 #[test]
-fn every_end_of_the_session_gives_back_what_was_tentative() {
+fn closing_returns_deliveries_held_by_transactions() {
     let begun = || {
         let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
         broker.feed(BEGIN);
@@ -296,7 +296,7 @@ fn end_of_session_returns_transacted_deliveries_of_a_released_subscription_once(
 }
 
 #[test]
-fn what_an_abort_gives_back_is_still_settled_one_by_one() {
+fn aborted_deliveries_can_be_acknowledged_individually() {
     for (count, acked, left) in [(1, &[1][..], &[][..]), (9, &[5, 2, 9, 6], &[1, 3, 4, 7, 8])] {
         let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", count);
         let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();

@@ -32,7 +32,7 @@ const STDIN: &[u8] = b"a\0\xff\n";
 type Ending = (u8, String, String);
 
 #[test]
-fn the_tour_shows_both_wires() -> Outcome<()> {
+fn tour_output_matches_the_snapshot() -> Outcome<()> {
     let mut shown = Vec::new();
     tour::run(&mut shown).map_err(|trouble| trouble.to_string())?;
     assert_eq!(String::from_utf8(shown)?, include_str!("../data/tour.txt"));
@@ -52,7 +52,7 @@ fn send_ends_when_the_message_is_confirmed() {
 }
 
 #[test]
-fn connect_says_what_the_command_line_does() {
+fn options_become_connect_headers() {
     let plain = "accept-version:1.0,1.1,1.2 host:127.0.0.1";
     let alice = "accept-version:1.1,1.2 host:/ login:alice passcode:hush";
     let nameless = format!("{plain} login: passcode:hush heart-beat:1,2");
@@ -89,7 +89,7 @@ fn subscribe_acknowledges_in_the_form_of_version_and_mode() {
 }
 
 #[test]
-fn machines_get_an_object_a_line_and_people_get_text() {
+fn messages_are_printed_as_json_or_plain_text() {
     let odd = Delivery::builder(QUEUE).message_id("m-1").ack_id("t-1").header("k", "a:b\n\"c\"");
     let odd = odd.header("k", "again").body(&b"\xc3\xa9\0\n\xff\"b"[..]).build();
     let line = concat!(
@@ -228,7 +228,7 @@ MESSAGE
 }
 
 #[test]
-fn what_is_wrong_with_the_arguments_is_said_without_a_broker() {
+fn invalid_arguments_fail_before_connecting() {
     let (listener, address) = listen();
     listener.set_nonblocking(true).unwrap();
     for (args, complaint) in [
@@ -244,7 +244,7 @@ fn what_is_wrong_with_the_arguments_is_said_without_a_broker() {
 /// Other systems may throw away what was not read before the connection was reset.
 #[cfg(target_os = "linux")]
 #[test]
-fn connection_lost_behind_a_message_is_said() {
+fn connection_lost_after_a_message_is_reported() {
     const MESSAGE: &[u8] = b"MESSAGE\nsubscription:1\nmessage-id:7\nack:7\ndestination:/q\n\nhi\0";
     let ((print, is_printing), (leave, has_left)) = (mpsc::channel(), mpsc::channel());
     let run = |args: &str| run(args, None, &mut Paused { print: Some(print), has_left });
@@ -326,7 +326,7 @@ fn a_broker_that_cannot_be_reached_is_one_line() {
 }
 
 #[test]
-fn a_command_line_that_makes_no_sense_is_one_line() {
+fn usage_errors_are_one_line() {
     let cases = [
         ("", "no ADDR given, see --help"),
         ("h:1", "no send or subscribe given, see --help"),
@@ -410,7 +410,7 @@ fn password_in_a_mistyped_address_is_not_printed() {
 }
 
 #[test]
-fn help_is_no_failure() {
+fn help_exits_with_success() {
     let (status, shown, complaint) = client("h:1 --help");
     assert_eq!((status, &*complaint), (0, ""));
     assert!(shown.contains("Usage: client [OPTIONS] ADDR send DESTINATION [BODY]"), "{shown}");

@@ -13,7 +13,7 @@ use alloc::collections::btree_map::Entry;
 
 use smallvec::SmallVec;
 
-use super::{Deliveries, Hold, Open, Receiver};
+use super::{Available, Deliveries, Hold, Receiver};
 use crate::frame::{SharedStr, text};
 use crate::server::config::{AckInAuto, Dialect};
 use crate::server::subscriptions::Subscriptions;
@@ -24,7 +24,7 @@ use crate::version::Version;
 /// The result of looking up the id in an ACK or NACK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::server) enum Lookup {
-    Open(Open),
+    Available(Available),
     /// Another transaction holds the delivery. Ignoring the frame would lose the acknowledgement if
     /// that transaction aborts.
     Held,
@@ -33,7 +33,7 @@ pub(in crate::server) enum Lookup {
     /// The delivery was consumed when it was sent, in `auto` mode.
     Consumed,
     /// Only the `message-id` matches, and the dialect forbids that or the match is ambiguous.
-    Misnamed,
+    Mismatched,
     /// The id matches no delivery of this session.
     Unknown,
 }
@@ -82,10 +82,10 @@ impl<T> Search<'_, T> {
         let chosen =
             chosen.iter().flat_map(|it| it.in_subscriptions(message_id, Fingerprint::of(id)));
         let named =
-            chosen.chain(self.deliveries.with_made_message_id(message_id)).filter(|index| {
+            chosen.chain(self.deliveries.with_generated_message_id(message_id)).filter(|index| {
                 entries.get(*index).is_some_and(|entry| subscriptions.has_id(entry.list, id))
             });
-        if let Some(lookup) = self.first_open(named) {
+        if let Some(lookup) = self.first_available(named) {
             return lookup;
         }
         // Generated ids are not recorded, so any real subscription may have settled this one.
@@ -111,8 +111,8 @@ impl<T> Search<'_, T> {
 
     /// Finds the oldest delivery with this `message-id` (1.0).
     pub(in crate::server) fn by_message_id(&self, message_id: &str) -> Lookup {
-        if let Some(open) = self.deliveries.open_with_message_id(message_id).next() {
-            return Lookup::Open(open);
+        if let Some(available) = self.deliveries.available_with_message_id(message_id).next() {
+            return Lookup::Available(available);
         }
         let mut held = self.deliveries.with_message_id(message_id).peekable();
         if held.peek().is_none() {
@@ -128,19 +128,19 @@ impl<T> Search<'_, T> {
     /// The fallback when the frame's other headers match nothing. Returns `None` if no available
     /// delivery has this `message-id`.
     fn by_message_id_alone(&self, message_id: &str, tolerance: Tolerance) -> Option<Lookup> {
-        let mut open = self.deliveries.open_with_message_id(message_id);
-        let first = open.next()?;
-        let is_accepted = tolerance.accepts() && open.next().is_none();
-        Some(if is_accepted { Lookup::Open(first) } else { Lookup::Misnamed })
+        let mut available = self.deliveries.available_with_message_id(message_id);
+        let first = available.next()?;
+        let is_accepted = tolerance.accepts() && available.next().is_none();
+        Some(if is_accepted { Lookup::Available(first) } else { Lookup::Mismatched })
     }
 
     /// Returns the first available candidate, or the reason that none is. Returns `None` if there
     /// are no candidates.
-    fn first_open(&self, deliveries: impl Iterator<Item = Index>) -> Option<Lookup> {
+    fn first_available(&self, deliveries: impl Iterator<Item = Index>) -> Option<Lookup> {
         let mut found = None;
         for index in deliveries {
-            if let Some(open) = self.deliveries.open(index) {
-                return Some(Lookup::Open(open));
+            if let Some(available) = self.deliveries.available(index) {
+                return Some(Lookup::Available(available));
             }
             if found != Some(Lookup::Settled) {
                 found = Some(self.state(index));
@@ -150,8 +150,8 @@ impl<T> Search<'_, T> {
     }
 
     fn state(&self, index: Index) -> Lookup {
-        match self.deliveries.open(index) {
-            Some(open) => Lookup::Open(open),
+        match self.deliveries.available(index) {
+            Some(available) => Lookup::Available(available),
             None if self.own_hold(index).is_some() => Lookup::Settled,
             None => Lookup::Held,
         }
@@ -203,8 +203,9 @@ impl<T> Deliveries<T> {
 
     /// Whether a subscription has an unacknowledged delivery with that `message-id`.
     pub(in crate::server) fn has_message_id(&self, receiver: Receiver, id: &str) -> bool {
-        let made = self.with_made_message_id(id).and_then(|index| self.entries.get(index));
-        made.is_some_and(|entry| entry.list == receiver.subscription.index)
+        let generated =
+            self.with_generated_message_id(id).and_then(|index| self.entries.get(index));
+        generated.is_some_and(|entry| entry.list == receiver.subscription.index)
             || self.chosen.as_ref().is_some_and(|it| it.has_message_id(receiver, id))
     }
 
@@ -212,39 +213,45 @@ impl<T> Deliveries<T> {
     /// generated id is the oldest, because ids in use are never generated.
     fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
         let chosen = self.chosen.iter().flat_map(move |it| it.with_message_id(id));
-        self.with_made_message_id(id).into_iter().chain(chosen)
+        self.with_generated_message_id(id).into_iter().chain(chosen)
     }
 
     /// Like `with_message_id`, but skips deliveries that a transaction holds.
-    fn open_with_message_id(&self, id: &str) -> impl Iterator<Item = Open> {
-        let chosen = self.chosen.iter().flat_map(move |it| it.maybe_open(id));
-        self.with_made_message_id(id).into_iter().chain(chosen).filter_map(|index| self.open(index))
+    fn available_with_message_id(&self, id: &str) -> impl Iterator<Item = Available> {
+        let chosen = self.chosen.iter().flat_map(move |it| it.maybe_available(id));
+        self.with_generated_message_id(id)
+            .into_iter()
+            .chain(chosen)
+            .filter_map(|index| self.available(index))
     }
 
     /// Records how many of a message's deliveries are held, so that later ACKs need not scan them
     /// again.
     pub(in crate::server) fn skip_held(&mut self, message_id: &str) {
         let Some(chosen) = &self.chosen else { return };
-        let first = chosen.maybe_open(message_id).find_map(|index| self.open(index));
+        let first = chosen.maybe_available(message_id).find_map(|index| self.available(index));
         if let Some(chosen) = &mut self.chosen {
-            chosen.note_held_below(message_id, first.map_or(self.next_tag, |open| open.tag));
+            chosen.note_held_below(
+                message_id,
+                first.map_or(self.next_tag, |available| available.tag),
+            );
         }
     }
 
     #[inline]
-    fn open(&self, index: Index) -> Option<Open> {
+    fn available(&self, index: Index) -> Option<Available> {
         let Self { entries, lists, .. } = self;
         let entry = entries.get(index)?;
-        let is_open = entry.links.is_some()
+        let is_available = entry.links.is_some()
             || lists.get(&entry.list)?.transacted.as_ref()?.reopened.contains(entry.tag);
-        is_open.then_some(Open { tag: entry.tag, index, list: entry.list })
+        is_available.then_some(Available { tag: entry.tag, index, list: entry.list })
     }
 
     fn parse_message_id(&self, id: &str) -> Option<(u64, Index)> {
         parse(id.strip_prefix(&*self.message_id_prefix)?.as_bytes())
     }
 
-    fn with_made_message_id(&self, id: &str) -> Option<Index> {
+    fn with_generated_message_id(&self, id: &str) -> Option<Index> {
         let (tag, index) = self.parse_message_id(id)?;
         let entry = self.entries.get(index)?;
         (entry.tag == tag && entry.ids.message_id.is_none()).then_some(index)
@@ -262,12 +269,12 @@ const CONSUMED_PREFIX: u8 = b'c';
 /// The `message-id` consists of the tag and the slot, as in `7-3`, so an ACK finds its delivery
 /// without a search. In `auto` mode there is no slot. The `ack` id adds a leading letter. The
 /// configured `message_id_prefix` is not stored here.
-pub(in crate::server) struct MadeId {
+pub(in crate::server) struct GeneratedId {
     bytes: [u8; Self::MAX_LEN],
     start: usize,
 }
 
-impl MadeId {
+impl GeneratedId {
     /// A letter, the digits of a `u64`, a hyphen, and the digits of a `u32`.
     const MAX_LEN: usize = 32;
 
@@ -323,7 +330,7 @@ fn parse(id: &[u8]) -> Option<(u64, Index)> {
     }
 }
 
-/// Splits a leading number from `text`. Parsing stops after an initial zero, because [`MadeId`]
+/// Splits a leading number from `text`. Parsing stops after an initial zero, because [`GeneratedId`]
 /// never writes leading zeros.
 #[inline]
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
@@ -332,9 +339,9 @@ fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     if number == 0 {
         return Some((0, rest));
     }
-    while let [digit @ b'0'..=b'9', behind @ ..] = rest {
+    while let [digit @ b'0'..=b'9', after @ ..] = rest {
         number = number.wrapping_mul(10).wrapping_add(u64::from(digit & 0x0f));
-        rest = behind;
+        rest = after;
     }
     // Up to 19 digits cannot overflow, and no session makes more deliveries.
     (text.len() - rest.len() < 20).then_some((number, rest))
@@ -458,7 +465,7 @@ impl ChosenIdIndex {
     }
 
     /// Like `with_message_id`, but skips the leading deliveries that are known to be held.
-    pub(super) fn maybe_open(&self, id: &str) -> impl Iterator<Item = Index> {
+    pub(super) fn maybe_available(&self, id: &str) -> impl Iterator<Item = Index> {
         let rest = |it: &Message| {
             let first = if it.aborts == self.aborts { it.held_below } else { 0 };
             self.by_age.range((it.key, first)..=(it.key, u64::MAX))
@@ -485,11 +492,11 @@ impl ChosenIdIndex {
         self.by_subscription.contains_key(&(message.key, to.id, to.subscription.number))
     }
 
-    pub(super) fn collides_with(&self, prefix: &str, made: &MadeId) -> bool {
+    pub(super) fn collides_with(&self, prefix: &str, generated: &GeneratedId) -> bool {
         let mut message_id = SmallVec::<[u8; 64]>::from_slice(prefix.as_bytes());
-        message_id.extend_from_slice(made.message_id());
+        message_id.extend_from_slice(generated.message_id());
         self.messages.contains_key(&SharedStr::from_checked(&message_id))
-            || self.by_ack_id.contains_key(&SharedStr::from_checked(made.ack_id()))
+            || self.by_ack_id.contains_key(&SharedStr::from_checked(generated.ack_id()))
     }
 
     /// Frees the nodes that the maps retain. All of them must be empty.
@@ -505,20 +512,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_made_id_reads_back() {
+    fn generated_id_round_trips() {
         for (tag, index, text) in [
             (1, 0, "1-0"),
             (90, 305, "90-305"),
             (9_999_999_999_999_999_999, Index::MAX, "9999999999999999999-4294967295"),
         ] {
-            let id = MadeId::new(tag, Some(index));
+            let id = GeneratedId::new(tag, Some(index));
             assert_eq!(id.message_id(), text.as_bytes());
             assert_eq!(parse(text.as_bytes()), Some((tag, index)));
         }
     }
 
     #[test]
-    fn other_forms_are_no_made_id() {
+    fn malformed_generated_ids_do_not_parse() {
         for text in [
             "",
             "-",

@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use core::{fmt, iter, mem};
 
 use self::ids::ChosenIdIndex;
-pub(super) use self::ids::{ChosenIds, Lookup, MadeId, Remembered, Search};
+pub(super) use self::ids::{ChosenIds, GeneratedId, Lookup, Remembered, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
 use super::subscriptions::SubscriptionId;
@@ -113,18 +113,18 @@ struct Held {
     again: TagSet,
     /// The remaining, newer deliveries, oldest first. A vector defers the cost of building a set to
     /// ABORT.
-    first_time: Vec<Place>,
+    first_time: Vec<TagAndSlot>,
 }
 
 /// The tag and the index of a delivery.
-type Place = (u64, Index);
+type TagAndSlot = (u64, Index);
 
 impl Held {
     fn contains(&self, tag: u64) -> bool {
         self.again.contains(tag) || self.first_time.binary_search_by_key(&tag, |it| it.0).is_ok()
     }
 
-    fn into_vec(mut self) -> Vec<Place> {
+    fn into_vec(mut self) -> Vec<TagAndSlot> {
         self.first_time.splice(..0, self.again.into_vec());
         self.first_time
     }
@@ -141,7 +141,7 @@ pub(super) struct Hold {
 
 /// The location of an unacknowledged delivery that no transaction holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Open {
+pub(super) struct Available {
     tag: u64,
     index: Index,
     list: Index,
@@ -175,8 +175,8 @@ impl<T> Deliveries<T> {
 
     /// Returns the ids to generate for the next delivery.
     #[inline]
-    pub(super) fn next_id(&self, is_auto: bool) -> MadeId {
-        MadeId::new(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
+    pub(super) fn next_id(&self, is_auto: bool) -> GeneratedId {
+        GeneratedId::new(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
     }
 
     pub(super) fn has_chosen_ids(&self) -> bool {
@@ -227,7 +227,10 @@ impl<T> Deliveries<T> {
     }
 
     /// Removes and returns the deliveries that an ACK or NACK covers, oldest first.
-    pub(super) fn settle(&mut self, named: Open) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
+    pub(super) fn settle(
+        &mut self,
+        named: Available,
+    ) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
         self.remove(named.list, |list| Covered {
             unlinked: list.take_reopened(named).map_or_else(Vec::new, TagSet::into_vec),
             chain: list.chain_through(named),
@@ -235,7 +238,7 @@ impl<T> Deliveries<T> {
     }
 
     /// Holds the deliveries that an ACK or NACK covers, until COMMIT or ABORT.
-    pub(super) fn hold(&mut self, named: Open, transaction: u64) -> Option<(Receiver, Hold)> {
+    pub(super) fn hold(&mut self, named: Available, transaction: u64) -> Option<(Receiver, Hold)> {
         let list = self.lists.get_mut(&named.list)?;
         let (again, mut chain) =
             (list.take_reopened(named).unwrap_or_default(), list.chain_through(named));
@@ -340,7 +343,7 @@ impl<T> Deliveries<T> {
 
 /// A selection from one list: deliveries outside its chain, plus a section of the chain.
 struct Covered {
-    unlinked: Vec<Place>,
+    unlinked: Vec<TagAndSlot>,
     chain: Chain,
 }
 
@@ -353,7 +356,7 @@ struct Chain {
 impl List {
     /// The part of the chain that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack Header").
     #[inline]
-    fn chain_through(&self, named: Open) -> Chain {
+    fn chain_through(&self, named: Available) -> Chain {
         let next = match self.receiver.scope {
             AckScope::Cumulative => self.first,
             AckScope::Individual => Some(named.index),
@@ -363,7 +366,7 @@ impl List {
 
     /// Takes the deliveries in `reopened` that an ACK or NACK covers.
     #[inline]
-    fn take_reopened(&mut self, named: Open) -> Option<TagSet> {
+    fn take_reopened(&mut self, named: Available) -> Option<TagSet> {
         let reopened = &mut self.transacted.as_mut()?.reopened;
         let mut covered = reopened.split_through(named.tag);
         if self.receiver.scope == AckScope::Individual {
@@ -379,7 +382,7 @@ impl List {
         &mut self,
         chain: &mut Chain,
         entries: &mut Slots<Entry<T>>,
-    ) -> Option<Place> {
+    ) -> Option<TagAndSlot> {
         let index = chain.next?;
         let entry = entries.get_mut(index).filter(|entry| entry.tag <= chain.last_tag)?;
         let (tag, Links { previous, next }) = (entry.tag, entry.links.take()?);

@@ -17,34 +17,34 @@ fn search(deliveries: &Deliveries<()>, transaction: Option<u64>) -> Search<'_, (
 }
 
 #[test]
-fn a_made_id_is_open_settled_or_unknown() {
+fn generated_id_is_available_settled_or_unknown() {
     let (mut deliveries, to) = (Deliveries::new("".into()), receiver(0, AckScope::Individual));
-    let open = |tag, index| Open { tag, index, list: 0 };
+    let open = |tag, index| Available { tag, index, list: 0 };
     deliveries.insert(to, ChosenIds::default(), ());
     deliveries.insert(to, ChosenIds::default(), ());
     deliveries.settle(open(1, 0));
     deliveries.insert(to, ChosenIds::default(), ());
     let search = search(&deliveries, None);
     assert_eq!(search.by_ack_id(b"a1-0"), Lookup::Settled);
-    assert_eq!(search.by_ack_id(b"a2-1"), Lookup::Open(open(2, 1)));
-    assert_eq!(search.by_ack_id(b"a3-0"), Lookup::Open(open(3, 0)));
-    assert_eq!(search.by_ack_id(b"2-1"), Lookup::Misnamed);
+    assert_eq!(search.by_ack_id(b"a2-1"), Lookup::Available(open(2, 1)));
+    assert_eq!(search.by_ack_id(b"a3-0"), Lookup::Available(open(3, 0)));
+    assert_eq!(search.by_ack_id(b"2-1"), Lookup::Mismatched);
     for id in ["a4-0", "a0-0", "a2", "a+2-1", "a02-1", "a2-01", "a3-00", "a2-99999999999", "c1", ""]
     {
         assert_eq!(search.by_ack_id(id.as_bytes()), Lookup::Unknown, "{id}");
     }
-    assert_eq!(search.by_message_id("2-1"), Lookup::Open(open(2, 1)));
+    assert_eq!(search.by_message_id("2-1"), Lookup::Available(open(2, 1)));
     assert_eq!(search.by_message_id("1-0"), Lookup::Settled);
     assert_eq!(search.by_message_id("a2-1"), Lookup::Unknown);
 }
 
 #[test]
-fn a_chosen_id_replaces_the_made_one() {
+fn chosen_id_replaces_the_generated_one() {
     let mut deliveries = Deliveries::new("".into());
     let ids = ChosenIds { message_id: Some("9-9".into()), ack_id: Some("a9-9".into()) };
     deliveries.insert(receiver(0, AckScope::Individual), ids, ());
     let (search, open) =
-        (search(&deliveries, None), Lookup::Open(Open { tag: 1, index: 0, list: 0 }));
+        (search(&deliveries, None), Lookup::Available(Available { tag: 1, index: 0, list: 0 }));
     assert_eq!([search.by_message_id("1-0"), search.by_ack_id(b"a1-0")], [Lookup::Unknown; 2]);
     assert_eq!([search.by_message_id("9-9"), search.by_ack_id(b"a9-9")], [open; 2]);
 }
@@ -52,7 +52,7 @@ fn a_chosen_id_replaces_the_made_one() {
 #[test]
 fn held_copies_of_a_message_are_passed_over_once_and_found_again_after_an_abort() {
     let (mut all, mut holds) = (Deliveries::new("".into()), Vec::new());
-    let copy = |list| Open { tag: u64::from(list) + 1, index: list, list };
+    let copy = |list| Available { tag: u64::from(list) + 1, index: list, list };
     for list in 0..5 {
         all.insert(
             receiver(list, AckScope::Cumulative),
@@ -60,19 +60,19 @@ fn held_copies_of_a_message_are_passed_over_once_and_found_again_after_an_abort(
             (),
         );
         all.skip_held("m");
-        assert!(all.chosen.as_ref().unwrap().maybe_open("m").eq([list]));
-        assert_eq!(search(&all, Some(1)).by_message_id("m"), Lookup::Open(copy(list)));
+        assert!(all.chosen.as_ref().unwrap().maybe_available("m").eq([list]));
+        assert_eq!(search(&all, Some(1)).by_message_id("m"), Lookup::Available(copy(list)));
         holds.push(all.hold(copy(list), 1).unwrap().1);
         all.skip_held("m");
     }
     assert_eq!(search(&all, Some(1)).by_message_id("m"), Lookup::Settled);
     assert_eq!(search(&all, None).by_message_id("m"), Lookup::Held);
     all.abort(holds[2]);
-    assert_eq!(search(&all, None).by_message_id("m"), Lookup::Open(copy(2)));
+    assert_eq!(search(&all, None).by_message_id("m"), Lookup::Available(copy(2)));
 }
 
 /// A delivery, and what holds it.
-type Row = (Open, Option<Hold>);
+type Row = (Available, Option<Hold>);
 
 /// Asserts that exactly the rows that are `meant` were settled, oldest first, and removes them.
 fn assert_settled(
@@ -93,18 +93,18 @@ proptest! {
         operations in prop::collection::vec((0..16u8, 0..3u32, 0..3u64, 0..4usize), 0..80),
     ) {
         let (mut all, mut rows, mut holds) = (Deliveries::new("".into()), Vec::<Row>::new(), Vec::<Hold>::new());
-        for (operation, list, transaction, place) in operations {
+        for (operation, list, transaction, position) in operations {
             let to = receiver(list, if list == 0 { AckScope::Individual } else { AckScope::Cumulative });
-            let is_open = |row: &Row| row.0.list == list && row.1.is_none();
-            let named = rows.iter().filter(|row| is_open(row)).take(place + 1).last().map(|row| row.0);
+            let is_available = |row: &Row| row.0.list == list && row.1.is_none();
+            let named = rows.iter().filter(|row| is_available(row)).take(position + 1).last().map(|row| row.0);
             let is_covered = |row: &Row| {
-                is_open(row) && named.is_some_and(|it| it == row.0 || (list > 0 && row.0.tag < it.tag))
+                is_available(row) && named.is_some_and(|it| it == row.0 || (list > 0 && row.0.tag < it.tag))
             };
             match (operation, named) {
-                (0..=2, _) => for _ in 0..=place {
+                (0..=2, _) => for _ in 0..=position {
                     let index = all.entries.next_index();
                     let DeliveryTag(tag) = all.insert(to, ChosenIds::default(), ());
-                    rows.push((Open { tag, index, list }, None));
+                    rows.push((Available { tag, index, list }, None));
                 },
                 (3..=8, Some(named)) => {
                     let (_, hold) = all.hold(named, transaction).unwrap();
@@ -123,12 +123,12 @@ proptest! {
                     holds.retain(|it| it.transaction != transaction);
                 }
                 (12..=14, Some(named)) => assert_settled(&all.settle(named).unwrap().1, &mut rows, is_covered),
-                (15, _) => assert_settled(&all.release(to.subscription), &mut rows, is_open),
+                (15, _) => assert_settled(&all.release(to.subscription), &mut rows, is_available),
                 _ => all.shrink(),
             }
             for (open, hold) in &rows {
                 let expected = match hold {
-                    None => Lookup::Open(*open),
+                    None => Lookup::Available(*open),
                     Some(hold) if hold.transaction == transaction => Lookup::Settled,
                     Some(_) => Lookup::Held,
                 };

@@ -39,7 +39,7 @@ fn a_client_that_reads_slowly_gets_everything_to_the_last_receipt() {
 }
 
 #[test]
-fn a_client_that_stops_reading_has_its_time_from_then_on() {
+fn close_timeout_starts_when_the_client_stops_reading() {
     let mut broker = leaving();
     broker.at(4000);
     broker.take(KIB);
@@ -51,7 +51,7 @@ fn a_client_that_stops_reading_has_its_time_from_then_on() {
 
 /// It has ended its stream, and what is queued is more than is allowed: no frame is read any more.
 #[test]
-fn a_client_that_has_left_and_reads_nothing_is_not_waited_for_for_ever() {
+fn departed_client_that_never_reads_times_out() {
     let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = KIB), V1_2);
     broker.subscribe("0", "client");
     let delivery = Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build();
@@ -65,7 +65,7 @@ fn a_client_that_has_left_and_reads_nothing_is_not_waited_for_for_ever() {
 
 /// Not polling is back-pressure, and no reason to lose what has come.
 #[test]
-fn what_a_silent_client_sent_is_delivered_before_it_is_convicted() {
+fn buffered_frames_are_delivered_before_a_heart_beat_timeout() {
     let mut broker = beating(ServerConfig::new());
     broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0");
     broker.at(1);
@@ -74,7 +74,7 @@ fn what_a_silent_client_sent_is_delivered_before_it_is_convicted() {
 }
 
 #[test]
-fn a_driver_that_overslept_may_read_first() {
+fn late_driver_reads_before_a_timeout() {
     let mut broker = beating(ServerConfig::new());
     assert_eq!(broker.events_at(60_000), NOTHING, "its beats may lie in the socket");
     assert_eq!(broker.deadline(), Some(60_100));
@@ -85,7 +85,7 @@ fn a_driver_that_overslept_may_read_first() {
 
 /// `Duration::MAX` is a natural way to say "never", and more than a clock can add.
 #[test]
-fn no_time_is_too_long_for_a_clock() {
+fn huge_timeouts_do_not_overflow_the_clock() {
     let config = limited(|limits| {
         limits.connect_timeout = Duration::MAX;
         limits.close_timeout = Duration::MAX;
@@ -138,7 +138,7 @@ fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout
 }
 
 #[test]
-fn each_byte_that_the_socket_takes_starts_the_write_timeout_anew() {
+fn each_written_byte_restarts_the_write_timeout() {
     let mut broker = not_reading(|config| config.write_timeout(Duration::from_secs(7)));
     broker.feed("SEND\ndestination:/q\n\nlast\0");
     for at in (0..=60_000).step_by(6000) {
@@ -150,7 +150,7 @@ fn each_byte_that_the_socket_takes_starts_the_write_timeout_anew() {
 }
 
 #[test]
-fn a_client_that_takes_nothing_stays_while_its_heart_beats_are_read() {
+fn client_that_does_not_read_survives_while_its_heart_beats_arrive() {
     let mut broker = not_reading(|config| config);
     for second in 0..600 {
         broker.at(second * 1000);

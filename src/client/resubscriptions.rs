@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
-use super::receipts::{OutboxRange, own_number};
+use super::receipts::{OutboxRange, parse_generated_id};
 use super::subscriptions::{Subscription, SubscriptionHandle, Subscriptions};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, name};
@@ -20,40 +20,40 @@ use crate::version::Version;
 pub(super) const RECEIPT_PREFIX: &str = "renewal-";
 
 #[derive(Default)]
-pub(super) struct Renewals {
+pub(super) struct Resubscriptions {
     /// Unconfirmed resubscriptions by handle number, which is also the order they were queued in.
-    pending: BTreeMap<u64, Renewal>,
+    pending: BTreeMap<u64, Resubscription>,
     /// Subscriptions with an unconfirmed UNSUBSCRIBE, oldest first. The receipt id is `None` if
     /// that was in an earlier session.
-    leaving: Vec<(Option<ReceiptId>, Subscription)>,
+    unsubscribing: Vec<(Option<ReceiptId>, Subscription)>,
     /// Whether the broker has ever confirmed a SUBSCRIBE. If not, a missing RECEIPT proves nothing.
     confirms_subscribe: bool,
 }
 
-struct Renewal {
+struct Resubscription {
     handle: SubscriptionHandle,
     frame: OutboxRange,
     has_message: bool,
 }
 
-impl Renewals {
+impl Resubscriptions {
     pub(super) fn reconnect(&mut self) {
         self.pending.clear();
-        for (receipt, _) in &mut self.leaving {
+        for (receipt, _) in &mut self.unsubscribing {
             *receipt = None;
         }
     }
 
     /// Queues SUBSCRIBE for every active subscription. Removes and returns those that `version`
     /// cannot represent.
-    pub(super) fn renew(
+    pub(super) fn resubscribe(
         &mut self,
         subscriptions: &mut Subscriptions,
         connection: &mut Connection<impl Instant>,
         version: Version,
     ) -> Vec<SubscriptionHandle> {
         let mut not_renewed = Vec::new();
-        for subscription in subscriptions.live() {
+        for subscription in subscriptions.active() {
             let handle = subscription.handle;
             let write = |out: &mut BytesMut| -> Result<(), EncodeError> {
                 let mut head = HeadWriter::new(out, Command::Subscribe, version);
@@ -70,8 +70,10 @@ impl Renewals {
                 not_renewed.push(handle);
             } else if connection.can_write() {
                 let frame = OutboxRange { start, end: connection.outbox.end() };
-                self.pending
-                    .insert(handle.number.get(), Renewal { handle, frame, has_message: false });
+                self.pending.insert(
+                    handle.number.get(),
+                    Resubscription { handle, frame, has_message: false },
+                );
             }
         }
         for handle in &not_renewed {
@@ -85,8 +87,8 @@ impl Renewals {
         &mut self,
         receipt_id: &[u8],
     ) -> Option<(SubscriptionHandle, OutboxRange)> {
-        let number = own_number(receipt_id.strip_prefix(RECEIPT_PREFIX.as_bytes())?)?;
-        let Renewal { handle, frame, .. } = self.pending.remove(&number)?;
+        let number = parse_generated_id(receipt_id.strip_prefix(RECEIPT_PREFIX.as_bytes())?)?;
+        let Resubscription { handle, frame, .. } = self.pending.remove(&number)?;
         if self.pending.is_empty() {
             self.pending = BTreeMap::new();
         }
@@ -98,15 +100,15 @@ impl Renewals {
     }
 
     #[inline]
-    pub(super) fn message_came(&mut self, handle: Option<SubscriptionHandle>) {
-        if let Some(renewal) = handle.and_then(|it| self.pending.get_mut(&it.number.get())) {
-            renewal.has_message = true;
+    pub(super) fn message_received(&mut self, handle: Option<SubscriptionHandle>) {
+        if let Some(resubscription) = handle.and_then(|it| self.pending.get_mut(&it.number.get())) {
+            resubscription.has_message = true;
         }
     }
 
     /// Guesses which resubscription caused an ERROR without `receipt-id`. `received` counts the
     /// `written` bytes that are known to have reached the broker.
-    pub(super) fn suspect(&self, received: u64, written: u64) -> Option<SubscriptionHandle> {
+    pub(super) fn guess_refused(&self, received: u64, written: u64) -> Option<SubscriptionHandle> {
         let first = self.pending.values().find(|it| !it.has_message)?;
         let is_next = received < first.frame.end && first.frame.end <= written;
         (self.confirms_subscribe && is_next).then_some(first.handle)
@@ -125,23 +127,26 @@ impl Renewals {
         receipt: Option<ReceiptId>,
         max: usize,
     ) {
-        self.leaving.retain(|(_, it)| it.handle != subscription.handle);
+        self.unsubscribing.retain(|(_, it)| it.handle != subscription.handle);
         if receipt.is_some() {
-            self.leaving.push((receipt, subscription.clone()));
+            self.unsubscribing.push((receipt, subscription.clone()));
         }
-        self.leaving.drain(..self.leaving.len().saturating_sub(max));
+        self.unsubscribing.drain(..self.unsubscribing.len().saturating_sub(max));
     }
 
     pub(super) fn unsubscribe_answered(&mut self, receipt: ReceiptId) {
-        self.leaving.retain(|(asked, _)| *asked != Some(receipt));
-        if self.leaving.is_empty() {
-            self.leaving = Vec::new();
+        self.unsubscribing.retain(|(asked, _)| *asked != Some(receipt));
+        if self.unsubscribing.is_empty() {
+            self.unsubscribing = Vec::new();
         }
     }
 
     /// Returns the subscription if an earlier session left its UNSUBSCRIBE unconfirmed.
-    pub(super) fn left_unconfirmed(&self, handle: SubscriptionHandle) -> Option<&Subscription> {
-        self.leaving
+    pub(super) fn repeatable_unsubscribe(
+        &self,
+        handle: SubscriptionHandle,
+    ) -> Option<&Subscription> {
+        self.unsubscribing
             .iter()
             .find_map(|(asked, it)| (asked.is_none() && it.handle == handle).then_some(it))
     }
