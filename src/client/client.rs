@@ -172,6 +172,7 @@ impl<I: Instant> Client<I> {
     /// Returns `true` if the outbox is within [`max_outbox_len`](crate::Limits::max_outbox_len) and
     /// so accepts requests. Writing to the transport frees capacity.
     #[must_use]
+    #[doc(alias = "has_capacity")]
     pub fn has_room(&self) -> bool {
         !self.connection.is_full()
     }

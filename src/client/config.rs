@@ -97,12 +97,14 @@ impl ClientConfig {
     }
 
     /// Sets the user name. Default: none.
+    #[doc(alias = "username")]
     pub fn login(mut self, login: impl Into<String>) -> Self {
         self.login = Some(login.into());
         self
     }
 
     /// Sets the password. Default: none.
+    #[doc(alias = "password")]
     pub fn passcode(mut self, passcode: impl Into<String>) -> Self {
         self.passcode = Some(passcode.into());
         self
@@ -156,6 +158,7 @@ impl ClientConfig {
     /// [`HeartBeat::NONE`].
     ///
     /// STOMP 1.0 does not define heart-beats, but the client uses them if the broker agrees.
+    #[doc(alias = "heartbeat")]
     pub fn heart_beat(mut self, heart_beat: HeartBeat) -> Self {
         self.heart_beat = heart_beat;
         self

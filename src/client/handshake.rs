@@ -6,7 +6,7 @@ use alloc::string::ToString;
 use bytes::BytesMut;
 
 use super::config::{ClientConfig, ConnectCommand, VersionMismatch};
-use super::request::check_headers;
+use super::headers::check_headers;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::text::EscapeRules;
 use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};

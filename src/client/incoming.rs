@@ -4,9 +4,10 @@ use alloc::boxed::Box;
 
 use super::client::Client;
 use super::config::{Deviation, Deviations};
-use super::event::{Connected, Event, Message, MessageMeta};
+use super::event::{Connected, Event, Message};
 use super::notice::Notice;
 use super::state::{Reply, State};
+use super::validation::MessageMeta;
 use crate::codec::Layout;
 use crate::frame::{Command, Frame, Header, HeaderEncoding, SharedStr, name};
 use crate::session::{CloseReason, HeartBeat, Instant, ProtocolError, ReceiptId};

@@ -53,24 +53,25 @@ mod config;
 mod deadlines;
 mod event;
 mod handshake;
+mod headers;
 mod incoming;
 mod notice;
 mod outgoing;
 mod receipts;
 mod request;
 mod resubscriptions;
+mod settlement;
 mod state;
 mod subscriptions;
+mod validation;
 
 pub use client::Client;
 pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMismatch};
 pub use event::{Connected, Event, Message};
 pub use notice::Notice;
 pub use receipts::{Sent, Unconfirmed};
-pub use request::{
-    AckRequest, AckToken, EndTransaction, SendRequest, SubscribeRequest, Transaction,
-    UnsubscribeRequest,
-};
+pub use request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
+pub use settlement::{AckRequest, AckToken, EndTransaction, Transaction};
 pub use subscriptions::SubscriptionHandle;
 
 pub use crate::frame::AckMode;

@@ -3,12 +3,11 @@
 use bytes::{Bytes, BytesMut};
 
 use super::client::Client;
+use super::headers::check_headers;
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::request::{
-    AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
-    check_headers,
-};
+use super::request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
 use super::resubscriptions::RECEIPT_PREFIX;
+use super::settlement::{AckRequest, EndTransaction, Transaction};
 use super::state::{Disconnect, State};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
@@ -17,7 +16,7 @@ use crate::session::{Instant, ReceiptId, Refused, RequestError, UsageError};
 use crate::version::Version;
 
 #[cfg(doc)]
-use super::{event::Event, request::AckToken};
+use super::{event::Event, settlement::AckToken};
 #[cfg(doc)]
 use crate::session::CloseReason;
 
@@ -37,6 +36,7 @@ impl<I: Instant> Client<I> {
     /// * [`UsageError::Stale`]: the transaction or receipt id belongs to another session.
     /// * [`UsageError::DuplicateReceipt`]: a pending request already uses the receipt id.
     /// * [`UsageError::ReservedNumber`]: see [`SendRequest::untracked_receipt`].
+    #[doc(alias = "publish")]
     pub fn send(&mut self, request: &SendRequest<'_>) -> Result<(), RequestError> {
         let version = self.ready()?;
         if !request.has_destination() {

@@ -6,13 +6,15 @@ use alloc::borrow::Cow;
 use core::fmt;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 
-use super::state::SessionId;
+use super::headers::ExtraHeaders;
+use super::settlement::Transaction;
 use super::subscriptions::SubscriptionHandle;
+#[cfg(doc)]
+use crate::UsageError;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
-use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
-use crate::session::{ReceiptId, UsageError};
+use crate::frame::{AckMode, Command, Frame, name};
+use crate::session::ReceiptId;
 
 /// A builder for a SEND frame. Pass it to [`Client::send`](super::Client::send).
 ///
@@ -375,268 +377,13 @@ impl From<SubscriptionHandle> for UnsubscribeRequest<'_> {
     }
 }
 
-/// Rejects headers that the session writes itself. They are listed at [`SendRequest`].
-#[inline(always)]
-#[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
-pub(super) fn check_headers<'a>(
-    command: Command,
-    mut names: impl Iterator<Item = &'a str>,
-) -> Result<(), UsageError> {
-    match names.find(|name| name::is_owned(command, name.as_bytes())) {
-        Some(name) => Err(UsageError::OwnedHeader(SharedStr::new(name))),
-        None => Ok(()),
-    }
-}
-
-/// Identifies a message in an ACK or NACK. Returned by [`Message::token`](super::Message::token).
-///
-/// A token is valid only in the session that received the message. It keeps the read buffer
-/// allocated, so use [`AckToken::to_compact`] to store it for long.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct AckToken {
-    pub(super) session: SessionId,
-    headers: AckHeaders,
-}
-
-/// The headers that identify a message in ACK and NACK, with the broker's raw values.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum AckHeaders {
-    /// STOMP 1.0, "ACK".
-    V1_0 { message_id: Bytes },
-    /// STOMP 1.1, "ACK".
-    V1_1 { subscription: Bytes, message_id: Bytes },
-    /// STOMP 1.2, "ACK".
-    V1_2 { ack: Bytes },
-}
-
-impl AckToken {
-    pub(super) fn new(session: SessionId, headers: AckHeaders) -> Self {
-        Self { session, headers }
-    }
-
-    /// Returns a copy of the token that does not keep the read buffer allocated.
-    #[must_use]
-    pub fn to_compact(&self) -> Self {
-        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-        let headers = match &self.headers {
-            AckHeaders::V1_0 { message_id } => AckHeaders::V1_0 { message_id: copy(message_id) },
-            AckHeaders::V1_1 { subscription, message_id } => {
-                AckHeaders::V1_1 { subscription: copy(subscription), message_id: copy(message_id) }
-            }
-            AckHeaders::V1_2 { ack } => AckHeaders::V1_2 { ack: copy(ack) },
-        };
-        Self { session: self.session, headers }
-    }
-
-    fn write(&self, head: &mut HeadWriter<'_>) {
-        match &self.headers {
-            AckHeaders::V1_0 { message_id } => head.raw_header(name::MESSAGE_ID, message_id),
-            AckHeaders::V1_1 { subscription, message_id } => {
-                head.raw_header(name::SUBSCRIPTION, subscription);
-                head.raw_header(name::MESSAGE_ID, message_id);
-            }
-            AckHeaders::V1_2 { ack } => head.raw_header(name::ID, ack),
-        }
-    }
-}
-
-/// A builder for an ACK or NACK frame. Pass it to [`Client::ack`](super::Client::ack) or
-/// [`Client::nack`](super::Client::nack).
-#[derive(Clone, Debug)]
-#[must_use]
-pub struct AckRequest<'a> {
-    pub(super) token: &'a AckToken,
-    pub(super) transaction: Option<&'a Transaction>,
-    pub(super) headers: ExtraHeaders<'a>,
-    pub(super) receipt: Option<ReceiptId>,
-}
-
-impl<'a> AckRequest<'a> {
-    /// Creates a request to acknowledge or reject the message that `token` identifies.
-    pub fn new(token: &'a AckToken) -> Self {
-        Self { token, transaction: None, headers: ExtraHeaders::default(), receipt: None }
-    }
-
-    /// Makes the acknowledgement part of a transaction.
-    ///
-    /// Artemis ignores this: it applies the ACK immediately, even if the transaction is later
-    /// aborted.
-    pub fn transaction(mut self, transaction: &'a Transaction) -> Self {
-        self.transaction = Some(transaction);
-        self
-    }
-
-    /// Appends a header, such as RabbitMQ's `requeue` for a NACK. It must not be one that the
-    /// request [owns](super::SendRequest#headers-that-a-request-owns).
-    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
-        self.headers.push(name, value);
-        self
-    }
-
-    /// Requests a receipt for the ACK or NACK.
-    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
-        self.receipt = Some(receipt);
-        self
-    }
-
-    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
-        self.token.write(head);
-        if let Some(transaction) = self.transaction {
-            transaction.write(head);
-        }
-        self.headers.write_with_receipt(head, self.receipt)
-    }
-}
-
-impl<'a> From<&'a AckToken> for AckRequest<'a> {
-    fn from(token: &'a AckToken) -> Self {
-        Self::new(token)
-    }
-}
-
-/// An open transaction, returned by [`Client::begin`](super::Client::begin).
-///
-/// Committing or aborting consumes it. Dropping it sends nothing: the broker keeps the transaction
-/// open and aborts it when the session ends.
-#[derive(PartialEq, Eq, Hash)]
-#[must_use = "a transaction that is never committed has no effect"]
-pub struct Transaction {
-    pub(super) session: SessionId,
-    number: u64,
-}
-
-impl Transaction {
-    pub(super) fn new(session: SessionId, number: u64) -> Self {
-        Self { session, number }
-    }
-
-    /// Writes the `transaction` header.
-    pub(super) fn write(&self, head: &mut HeadWriter<'_>) {
-        head.decimal(name::TRANSACTION, self.number);
-    }
-}
-
-impl fmt::Debug for Transaction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Transaction({})", self.number)
-    }
-}
-
-/// A builder for a COMMIT or ABORT frame. Pass it to [`Client::commit`](super::Client::commit) or
-/// [`Client::abort`](super::Client::abort).
-#[derive(Debug)]
-#[must_use]
-pub struct EndTransaction<'a> {
-    pub(super) transaction: Transaction,
-    pub(super) headers: ExtraHeaders<'a>,
-    pub(super) receipt: Option<ReceiptId>,
-}
-
-impl<'a> EndTransaction<'a> {
-    /// Creates a request to commit or abort `transaction`.
-    pub fn new(transaction: Transaction) -> Self {
-        Self { transaction, headers: ExtraHeaders::default(), receipt: None }
-    }
-
-    /// Appends a header. It must not be one that the request
-    /// [owns](super::SendRequest#headers-that-a-request-owns).
-    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
-        self.headers.push(name, value);
-        self
-    }
-
-    /// Requests a receipt for the COMMIT or ABORT. Without one, the outcome is unknown.
-    ///
-    /// On RabbitMQ this receipt does not prove that the transaction's messages were stored. Only
-    /// their own receipts do, and those arrive after it.
-    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
-        self.receipt = Some(receipt);
-        self
-    }
-
-    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
-        self.transaction.write(head);
-        self.headers.write_with_receipt(head, self.receipt)
-    }
-}
-
-impl From<Transaction> for EndTransaction<'_> {
-    fn from(transaction: Transaction) -> Self {
-        Self::new(transaction)
-    }
-}
-
-/// The headers that the application added, replaced or removed.
-#[derive(Clone, Default)]
-pub(super) struct ExtraHeaders<'a> {
-    /// An entry without a value only removes relayed headers.
-    all: SmallVec<[(&'a str, Option<&'a str>); 4]>,
-    /// The number of leading entries that override relayed headers.
-    replacing: usize,
-}
-
-impl<'a> ExtraHeaders<'a> {
-    #[inline]
-    pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
-        self.all.push((name, Some(value)));
-    }
-
-    fn replace(&mut self, name: &'a str, value: Option<&'a str>) {
-        let at = self.replaced_names().filter(|it| *it != name).count();
-        self.all.retain(|(it, _)| *it != name);
-        self.all.insert(at, (name, value));
-        self.replacing = at + 1;
-    }
-
-    fn replaced_names(&self) -> impl Iterator<Item = &'a str> {
-        self.all.iter().take(self.replacing).map(|(name, _)| *name)
-    }
-
-    /// Returns the headers of `relayed` that were neither replaced nor removed.
-    fn retained_from<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
-        relayed.headers().iter().filter(|it| !self.replaced_names().any(|name| it.name() == name))
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.all.iter().filter_map(|&(name, value)| Some((name, value?)))
-    }
-
-    pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {
-        self.iter().map(|(name, _)| name)
-    }
-
-    /// Writes the headers, followed by `receipt`.
-    #[inline]
-    pub(super) fn write_with_receipt(
-        &self,
-        head: &mut HeadWriter<'_>,
-        receipt: Option<ReceiptId>,
-    ) -> Result<(), EncodeError> {
-        for (name, value) in self.iter() {
-            head.inlined_header(name.as_bytes(), value.as_bytes())?;
-        }
-        if let Some(receipt) = receipt {
-            receipt.write(head);
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Debug for ExtraHeaders<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let redacted = self.iter().map(|(name, value)| {
-            let is_secret = name::is_secret(name);
-            (name, if is_secret { "…" } else { value })
-        });
-        f.debug_map().entries(redacted).finish()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use alloc::format;
 
     use super::*;
+    use crate::UsageError;
+    use crate::client::headers::check_headers;
 
     #[test]
     fn debug_shows_no_credential_and_no_body() {

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::event::ErrorResponse;
+use super::response::ErrorResponse;
 use crate::codec::{DecodeError, DecodeErrorKind, Position};
 use crate::frame::text::EscapeRules;
 use crate::frame::{Command, SharedStr, name, text};

@@ -4,7 +4,8 @@ use bytes::BytesMut;
 
 use super::config::HeartBeatOn1_0;
 use super::deliveries::Remembered;
-use super::event::{ConnectFrame, ConnectResponder, ConnectResponse, Event};
+use super::event::{ConnectFrame, Event};
+use super::response::{ConnectResponder, ConnectResponse};
 use super::server::Server;
 use super::state::{Handshake, State};
 use crate::codec::{EncodeError, HeadWriter};

@@ -18,6 +18,7 @@ mod event;
 mod handshake;
 mod outgoing;
 mod requests;
+mod response;
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod server;
 mod state;
@@ -32,10 +33,11 @@ pub use config::{
 pub use deliveries::{DeliveryTag, UnackedDelivery};
 pub use delivery::{Delivery, DeliveryBuilder};
 pub use event::{
-    AckFrame, ConnectFrame, ConnectResponder, ConnectResponse, DisconnectFrame, ErrorResponse,
-    Event, Responder, SendFrame, SubscribeFrame, TransactionOperation, UnsubscribeFrame,
+    AckFrame, ConnectFrame, DisconnectFrame, Event, SendFrame, SubscribeFrame,
+    TransactionOperation, UnsubscribeFrame,
 };
 pub use outgoing::Delivered;
+pub use response::{ConnectResponder, ConnectResponse, ErrorResponse, Responder};
 pub use server::Server;
 pub use subscriptions::SubscriptionId;
 

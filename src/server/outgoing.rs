@@ -9,7 +9,7 @@ use super::config::{AckInAuto, AckScope, SubscriptionOn1_0};
 use super::deliveries::{ChosenIds, DeliveryTag, Receiver};
 use super::delivery::Delivery;
 use super::error_frame::ErrorFrame;
-use super::event::{ErrorResponse, OnConfirm, Responder};
+use super::response::{ErrorResponse, OnConfirm, Responder};
 use super::server::Server;
 use super::state::State;
 use super::subscriptions::{Stage, SubscriptionId};

@@ -8,9 +8,10 @@ use bytes::BytesMut;
 use super::deliveries::{Lookup, Receiver, Search, UnackedDelivery};
 use super::error_frame::ErrorFrame;
 use super::event::{
-    AckFrame, DisconnectFrame, Event, OnConfirm, Responder, SendFrame, SubscribeFrame,
-    TransactionOperation, UnsubscribeFrame,
+    AckFrame, DisconnectFrame, Event, SendFrame, SubscribeFrame, TransactionOperation,
+    UnsubscribeFrame,
 };
+use super::response::{OnConfirm, Responder};
 use super::server::Server;
 use super::state::State;
 use super::subscriptions::{SubscriptionId, WireId};
@@ -349,6 +350,7 @@ impl<I: Instant, T> Server<I, T> {
     /// * by [`Event::Nack`], if it aborts and you had called `release` after UNSUBSCRIBE (see
     ///   [`AckFrame::is_from_abort`]). Otherwise ABORT just makes them unacknowledged again;
     /// * by [`Event::Closed`], if the session ends first.
+    #[doc(alias = "requeue")]
     pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
         if self.subscriptions.get(subscription).is_none() {
             return Vec::new();

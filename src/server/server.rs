@@ -144,6 +144,7 @@ impl<I: Instant, T> Server<I, T> {
     /// Returns `true` if the outbox is within [`max_outbox_len`](crate::Limits::max_outbox_len) and
     /// so accepts deliveries. Writing to the transport frees capacity.
     #[must_use]
+    #[doc(alias = "has_capacity")]
     pub fn has_room(&self) -> bool {
         !self.connection.is_full()
     }

@@ -4,7 +4,9 @@
 //! linear in the number of deliveries it settles. A delivery is *held* while an open transaction
 //! has an ACK or NACK for it, and *available* otherwise.
 
-mod ids;
+mod chosen;
+mod generated;
+mod lookup;
 mod tag_set;
 #[cfg(test)]
 mod tests;
@@ -14,8 +16,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::{fmt, iter, mem};
 
-use self::ids::ChosenIdIndex;
-pub(super) use self::ids::{ChosenIds, GeneratedId, Lookup, Remembered, Search};
+use self::chosen::ChosenIdIndex;
+pub(super) use self::chosen::{ChosenIds, Remembered};
+use self::generated::GeneratedId;
+pub(super) use self::lookup::{Lookup, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
 use super::subscriptions::SubscriptionId;

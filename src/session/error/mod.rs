@@ -1,13 +1,16 @@
 //! The errors of a session, grouped by who caused them.
 
+mod request;
+
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::string::String;
 use core::fmt;
 
+pub use self::request::{LimitExceeded, LimitKind, Refused, RequestError, UsageError};
 use super::ReceiptId;
 use super::foreign::ForeignProtocol;
-use crate::codec::{DecodeError, EncodeError};
+use crate::codec::DecodeError;
 use crate::frame::{Command, Frame, SharedStr, name};
 use crate::version::{Version, VersionSet};
 
@@ -27,6 +30,7 @@ pub enum CloseReason {
     TimedOut,
     /// The heart-beat timeout expired: the peer sent nothing within the agreed interval and its
     /// [tolerance](crate::HeartBeatTiming).
+    #[doc(alias("heartbeat", "HeartBeatTimeout"))]
     PeerSilent,
     /// The peer violated the protocol.
     Protocol(ProtocolError),
@@ -283,249 +287,13 @@ impl core::error::Error for ProtocolError {
     }
 }
 
-/// A mistake by the caller. Repeating the same call fails again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum UsageError {
-    /// The negotiated STOMP version cannot represent the frame.
-    Encode(EncodeError),
-    /// The caller added a header that the session writes itself.
-    OwnedHeader(SharedStr),
-    /// The named header has a numeric id, which could collide with one that the session generates.
-    ReservedNumber(&'static str),
-    /// The request's destination is missing or empty.
-    MissingDestination,
-    /// The client configuration offers 1.1 or later but has no host.
-    MissingHost,
-    /// The client configuration leaves no STOMP version to offer.
-    NoVersion,
-    /// A token, handle or id belongs to another session, which may have been dropped.
-    ///
-    /// Clients and servers are numbered by a process-wide atomic counter. On targets without 64-bit
-    /// atomics it wraps after 2<sup>32</sup> of them. Targets without 32-bit atomic
-    /// read-modify-write operations, such as `thumbv6m`, use a heap address instead. There a new
-    /// session may accept a dropped session's tokens and responders, so drop those together with
-    /// their session.
-    Stale,
-    /// An active subscription already uses this id.
-    DuplicateSubscription,
-    /// A pending request already uses this receipt id.
-    DuplicateReceipt,
-    /// An unacknowledged message of the same subscription already uses this `message-id`.
-    DuplicateMessageId,
-    /// An unacknowledged message already uses this `ack` id.
-    DuplicateAckId,
-    /// The subscription has ended or, on a server, has not been confirmed yet.
-    UnknownSubscription,
-    /// The negotiated version cannot represent this many of a delivery's headers, and
-    /// [`unrepresentable_header`](crate::server::Dialect::unrepresentable_header) forbids omitting
-    /// them.
-    HeadersNotCarried(usize),
-    /// [`Client::send_frame`](crate::Client::send_frame) does not allow this command.
-    WrongCommand(Command),
-}
-
-impl From<EncodeError> for UsageError {
-    fn from(error: EncodeError) -> Self {
-        Self::Encode(error)
-    }
-}
-
-impl fmt::Display for UsageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Encode(error) => error.fmt(f),
-            Self::OwnedHeader(name) => write!(f, "header {name:?} is written by the session"),
-            Self::ReservedNumber(name) => {
-                write!(f, "number in header {name:?} is reserved for the session")
-            }
-            Self::MissingDestination => f.write_str("request without a destination"),
-            Self::MissingHost => f.write_str("STOMP 1.1 and later need a host"),
-            Self::NoVersion => f.write_str("no version to offer"),
-            Self::Stale => f.write_str("token of another session"),
-            Self::DuplicateSubscription => f.write_str("subscription id is in use"),
-            Self::DuplicateReceipt => f.write_str("receipt is owed already"),
-            Self::DuplicateMessageId => f.write_str("message-id is open in this subscription"),
-            Self::DuplicateAckId => f.write_str("acknowledgement id is open"),
-            Self::UnknownSubscription => f.write_str("no such subscription"),
-            Self::HeadersNotCarried(count) => {
-                write!(f, "{count} headers that this version cannot carry")
-            }
-            Self::WrongCommand(command) => write!(f, "{command} is not sent by this end"),
-        }
-    }
-}
-
-impl core::error::Error for UsageError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Encode(error) => Some(error),
-            _ => None,
-        }
-    }
-}
-
-/// The reason a request or delivery was refused. The call changed nothing and queued nothing.
-///
-/// ```
-/// use stomp_proto::RequestError;
-/// # fn handle(error: RequestError) -> Result<(), RequestError> {
-/// match error {
-///     RequestError::Full(limit) => println!("later: {limit}"),
-///     RequestError::NotConnected | RequestError::Ended => println!("in another session"),
-///     RequestError::Usage(error) => return Err(error.into()),
-/// }
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RequestError {
-    /// The handshake is not complete, or DISCONNECT has been queued.
-    NotConnected,
-    /// The session has ended, or the transport is lost.
-    Ended,
-    /// A limit is reached. The request can succeed later in the same session.
-    Full(LimitExceeded),
-    /// The request is invalid, and retrying will not help.
-    Usage(UsageError),
-}
-
-/// An error that returns ownership of a value to the caller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused<T, E = RequestError> {
-    /// The reason the call was refused.
-    pub error: E,
-    /// The value you passed, returned so that you can retry.
-    pub value: T,
-}
-
-impl RequestError {
-    /// Returns `true` if the same request may succeed later in this session, once output has been
-    /// written or the peer has replied.
-    #[must_use]
-    pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Full(_))
-    }
-}
-
-impl From<UsageError> for RequestError {
-    fn from(error: UsageError) -> Self {
-        Self::Usage(error)
-    }
-}
-
-impl From<EncodeError> for RequestError {
-    fn from(error: EncodeError) -> Self {
-        Self::Usage(error.into())
-    }
-}
-
-impl From<LimitExceeded> for RequestError {
-    fn from(limit: LimitExceeded) -> Self {
-        Self::Full(limit)
-    }
-}
-
-impl<T, E> Refused<T, E> {
-    pub(crate) fn new(error: E, value: T) -> Self {
-        Self { error, value }
-    }
-}
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotConnected => f.write_str("session is not connected"),
-            Self::Ended => f.write_str("session has ended"),
-            Self::Full(limit) => limit.fmt(f),
-            Self::Usage(error) => error.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for RequestError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::NotConnected | Self::Ended => None,
-            Self::Full(limit) => Some(limit),
-            Self::Usage(error) => Some(error),
-        }
-    }
-}
-
-impl<T, E: fmt::Display> fmt::Display for Refused<T, E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
-    }
-}
-
-impl<T: fmt::Debug, E: core::error::Error + 'static> core::error::Error for Refused<T, E> {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        Some(&self.error)
-    }
-}
-
-/// The error for exceeding one of a session's [`Limits`](crate::codec::Limits).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LimitExceeded {
-    /// The limit that was exceeded.
-    pub kind: LimitKind,
-    /// The configured value of the limit.
-    pub max: usize,
-}
-
-/// Identifies the field of [`Limits`](crate::codec::Limits) that was exceeded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum LimitKind {
-    /// `max_subscriptions`: active subscriptions, plus ended ones with unacknowledged messages.
-    Subscriptions,
-    /// `max_unacknowledged`: messages that the client has not acknowledged.
-    Unacknowledged,
-    /// `max_transactions`: transactions that are open at once.
-    Transactions,
-    /// `max_transaction_frames`: frames in one transaction.
-    TransactionFrames,
-    /// `max_transaction_len`: bytes in all open transactions of a session.
-    TransactionBytes,
-    /// `max_pending_receipts`: requests that are waiting for a receipt.
-    PendingReceipts,
-    /// `max_outbox_len`: bytes that are queued but not yet written.
-    OutboxBytes,
-}
-
-impl LimitExceeded {
-    /// Refuses a `count` above `max`.
-    #[inline]
-    pub(crate) fn check(kind: LimitKind, count: usize, max: usize) -> Result<(), Self> {
-        if count > max { Err(Self { kind, max }) } else { Ok(()) }
-    }
-}
-
-impl core::error::Error for LimitExceeded {}
-
-impl fmt::Display for LimitExceeded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.kind {
-            LimitKind::Subscriptions => "subscriptions",
-            LimitKind::Unacknowledged => "open deliveries",
-            LimitKind::Transactions => "open transactions",
-            LimitKind::TransactionFrames => "frames in a transaction",
-            LimitKind::TransactionBytes => "bytes in transactions",
-            LimitKind::PendingReceipts => "receipts owed",
-            LimitKind::OutboxBytes => "bytes to be written",
-        };
-        write!(f, "more than {} {what}", self.max)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use alloc::string::ToString;
     use core::error::Error;
 
     use super::*;
-    use crate::codec::{DecodeErrorKind, Position};
+    use crate::codec::{DecodeErrorKind, EncodeError, Position};
 
     #[test]
     fn names_the_error_of_the_application_on_one_line() {

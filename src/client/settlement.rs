@@ -1,0 +1,189 @@
+//! Tokens and request builders for acknowledgements and transactions.
+
+use core::fmt;
+
+use bytes::Bytes;
+
+use super::headers::ExtraHeaders;
+use super::state::SessionId;
+use crate::codec::{EncodeError, HeadWriter};
+use crate::frame::name;
+use crate::session::ReceiptId;
+
+/// Identifies a message in an ACK or NACK. Returned by [`Message::token`](super::Message::token).
+///
+/// A token is valid only in the session that received the message. It keeps the read buffer
+/// allocated, so use [`AckToken::to_compact`] to store it for long.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct AckToken {
+    pub(super) session: SessionId,
+    headers: AckHeaders,
+}
+
+/// The headers that identify a message in ACK and NACK, with the broker's raw values.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum AckHeaders {
+    /// STOMP 1.0, "ACK".
+    V1_0 { message_id: Bytes },
+    /// STOMP 1.1, "ACK".
+    V1_1 { subscription: Bytes, message_id: Bytes },
+    /// STOMP 1.2, "ACK".
+    V1_2 { ack: Bytes },
+}
+
+impl AckToken {
+    pub(super) fn new(session: SessionId, headers: AckHeaders) -> Self {
+        Self { session, headers }
+    }
+
+    /// Returns a copy of the token that does not keep the read buffer allocated.
+    #[must_use]
+    pub fn to_compact(&self) -> Self {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        let headers = match &self.headers {
+            AckHeaders::V1_0 { message_id } => AckHeaders::V1_0 { message_id: copy(message_id) },
+            AckHeaders::V1_1 { subscription, message_id } => {
+                AckHeaders::V1_1 { subscription: copy(subscription), message_id: copy(message_id) }
+            }
+            AckHeaders::V1_2 { ack } => AckHeaders::V1_2 { ack: copy(ack) },
+        };
+        Self { session: self.session, headers }
+    }
+
+    fn write(&self, head: &mut HeadWriter<'_>) {
+        match &self.headers {
+            AckHeaders::V1_0 { message_id } => head.raw_header(name::MESSAGE_ID, message_id),
+            AckHeaders::V1_1 { subscription, message_id } => {
+                head.raw_header(name::SUBSCRIPTION, subscription);
+                head.raw_header(name::MESSAGE_ID, message_id);
+            }
+            AckHeaders::V1_2 { ack } => head.raw_header(name::ID, ack),
+        }
+    }
+}
+
+/// A builder for an ACK or NACK frame. Pass it to [`Client::ack`](super::Client::ack) or
+/// [`Client::nack`](super::Client::nack).
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct AckRequest<'a> {
+    pub(super) token: &'a AckToken,
+    pub(super) transaction: Option<&'a Transaction>,
+    pub(super) headers: ExtraHeaders<'a>,
+    pub(super) receipt: Option<ReceiptId>,
+}
+
+impl<'a> AckRequest<'a> {
+    /// Creates a request to acknowledge or reject the message that `token` identifies.
+    pub fn new(token: &'a AckToken) -> Self {
+        Self { token, transaction: None, headers: ExtraHeaders::default(), receipt: None }
+    }
+
+    /// Makes the acknowledgement part of a transaction.
+    ///
+    /// Artemis ignores this: it applies the ACK immediately, even if the transaction is later
+    /// aborted.
+    pub fn transaction(mut self, transaction: &'a Transaction) -> Self {
+        self.transaction = Some(transaction);
+        self
+    }
+
+    /// Appends a header, such as RabbitMQ's `requeue` for a NACK. It must not be one that the
+    /// request [owns](super::SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
+    }
+
+    /// Requests a receipt for the ACK or NACK.
+    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
+        self.receipt = Some(receipt);
+        self
+    }
+
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        self.token.write(head);
+        if let Some(transaction) = self.transaction {
+            transaction.write(head);
+        }
+        self.headers.write_with_receipt(head, self.receipt)
+    }
+}
+
+impl<'a> From<&'a AckToken> for AckRequest<'a> {
+    fn from(token: &'a AckToken) -> Self {
+        Self::new(token)
+    }
+}
+
+/// An open transaction, returned by [`Client::begin`](super::Client::begin).
+///
+/// Committing or aborting consumes it. Dropping it sends nothing: the broker keeps the transaction
+/// open and aborts it when the session ends.
+#[derive(PartialEq, Eq, Hash)]
+#[must_use = "a transaction that is never committed has no effect"]
+pub struct Transaction {
+    pub(super) session: SessionId,
+    number: u64,
+}
+
+impl Transaction {
+    pub(super) fn new(session: SessionId, number: u64) -> Self {
+        Self { session, number }
+    }
+
+    /// Writes the `transaction` header.
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) {
+        head.decimal(name::TRANSACTION, self.number);
+    }
+}
+
+impl fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Transaction({})", self.number)
+    }
+}
+
+/// A builder for a COMMIT or ABORT frame. Pass it to [`Client::commit`](super::Client::commit) or
+/// [`Client::abort`](super::Client::abort).
+#[derive(Debug)]
+#[must_use]
+pub struct EndTransaction<'a> {
+    pub(super) transaction: Transaction,
+    pub(super) headers: ExtraHeaders<'a>,
+    pub(super) receipt: Option<ReceiptId>,
+}
+
+impl<'a> EndTransaction<'a> {
+    /// Creates a request to commit or abort `transaction`.
+    pub fn new(transaction: Transaction) -> Self {
+        Self { transaction, headers: ExtraHeaders::default(), receipt: None }
+    }
+
+    /// Appends a header. It must not be one that the request
+    /// [owns](super::SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
+    }
+
+    /// Requests a receipt for the COMMIT or ABORT. Without one, the outcome is unknown.
+    ///
+    /// On RabbitMQ this receipt does not prove that the transaction's messages were stored. Only
+    /// their own receipts do, and those arrive after it.
+    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
+        self.receipt = Some(receipt);
+        self
+    }
+
+    pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        self.transaction.write(head);
+        self.headers.write_with_receipt(head, self.receipt)
+    }
+}
+
+impl From<Transaction> for EndTransaction<'_> {
+    fn from(transaction: Transaction) -> Self {
+        Self::new(transaction)
+    }
+}

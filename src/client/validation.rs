@@ -1,0 +1,252 @@
+//! Checks a MESSAGE for its required headers and finds its subscription.
+
+use super::config::{Deviation, Deviations, Tolerances};
+use super::subscriptions::{SubscriptionHandle, Subscriptions};
+use crate::frame::{Command, Header, Headers, name};
+use crate::session::ProtocolError;
+use crate::version::Version;
+
+/// The result of validating a MESSAGE.
+///
+/// Invariant: the frame has every header that an ACK in `ack_version` needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MessageMeta {
+    pub(super) positions: Positions,
+    pub(super) subscription: Option<SubscriptionHandle>,
+    /// Selects the headers of the ACK. `None` if the message takes no acknowledgement.
+    pub(super) ack_version: Option<Version>,
+    pub(super) deviations: Deviations,
+}
+
+impl MessageMeta {
+    /// Checks a MESSAGE for its required headers and finds its subscription.
+    #[inline]
+    pub(super) fn of(
+        headers: Headers<'_>,
+        version: Version,
+        subscriptions: &Subscriptions,
+        tolerances: Tolerances,
+    ) -> Result<Self, ProtocolError> {
+        let positions = Positions::of(headers);
+        // Only 1.0 lets a broker leave `subscription` out.
+        let has_no_subscription = positions.subscription == MISSING;
+        if positions.destination == MISSING
+            || positions.message_id == MISSING
+            || (has_no_subscription && version > Version::V1_0)
+        {
+            return Self::of_incomplete(positions, headers, version, subscriptions, tolerances);
+        }
+        let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
+        let route = if let Some(id) = bytes(positions.subscription) {
+            subscriptions.by_id(&id)
+        } else {
+            let destination = bytes(positions.destination).unwrap_or_default();
+            let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
+            same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
+        };
+        let route = route.unwrap_or_default();
+        let mut deviations = Deviations::NONE;
+        let mut ack_version = route.is_by_client.then_some(version);
+        if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
+            // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
+            // earlier subscription with the same id may not need it.
+            if !route.may_be_auto {
+                if !tolerances.accepts(Deviation::MissingAck) {
+                    return Err(missing(name::ACK));
+                }
+                deviations.add(Deviation::MissingAck);
+            }
+            ack_version = None;
+        }
+        Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
+    }
+
+    /// The slow path of [`Self::of`], for a MESSAGE that lacks a required header.
+    #[cold]
+    fn of_incomplete(
+        positions: Positions,
+        headers: Headers<'_>,
+        version: Version,
+        subscriptions: &Subscriptions,
+        tolerances: Tolerances,
+    ) -> Result<Self, ProtocolError> {
+        let mut deviations = Deviations::NONE;
+        let mut first_missing = None;
+        for (deviation, position, name) in [
+            (Deviation::MissingDestination, positions.destination, name::DESTINATION),
+            (Deviation::MissingMessageId, positions.message_id, name::MESSAGE_ID),
+            (Deviation::MissingSubscription, positions.subscription, name::SUBSCRIPTION),
+        ] {
+            let is_required =
+                deviation != Deviation::MissingSubscription || version > Version::V1_0;
+            if position != MISSING || !is_required {
+                continue;
+            }
+            deviations.add(deviation);
+            if !tolerances.accepts(deviation) {
+                return Err(missing(name));
+            }
+            first_missing = first_missing.or(Some(name));
+        }
+        let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
+        let id = bytes(positions.subscription);
+        let route = match (&id, bytes(positions.destination)) {
+            (Some(id), _) => subscriptions.by_id(id),
+            (None, Some(destination)) => {
+                subscriptions.by_destination(|it| *it.as_bytes() == *destination)
+            }
+            (None, None) => None,
+        };
+        let Some(route) = route.filter(|it| !it.is_ambiguous) else {
+            return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
+        };
+        let missing_for_ack =
+            route.is_by_client.then(|| positions.missing_for_ack(version)).flatten();
+        let needs_no_ack = || match version {
+            Version::V1_2 => route.may_be_auto,
+            // The subscription has ended.
+            Version::V1_0 | Version::V1_1 => route.subscription.is_none(),
+        };
+        let ack_version = match missing_for_ack {
+            None => route.is_by_client.then_some(version),
+            Some(_) if needs_no_ack() => None,
+            Some(name::ACK) if tolerances.accepts(Deviation::MissingAck) => {
+                deviations.add(Deviation::MissingAck);
+                None
+            }
+            // A token with a guessed value could acknowledge another message.
+            Some(name) => return Err(missing(name)),
+        };
+        Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
+    }
+}
+
+/// Returns whether a wildcard subscription could match `destination`. Wildcards differ between
+/// brokers, so only the text before the first one is compared.
+fn may_match(pattern: &str, destination: &[u8]) -> bool {
+    let start = pattern.split_once(['*', '#', '>']).map(|(start, _)| start.trim_end_matches('.'));
+    start.is_some_and(|start| destination.starts_with(start.as_bytes()))
+}
+
+fn missing(name: &'static str) -> ProtocolError {
+    ProtocolError::MissingHeader { command: Command::Message, name }
+}
+
+/// The index of each header's first occurrence in a MESSAGE, or [`MISSING`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Positions {
+    pub(super) destination: u32,
+    pub(super) message_id: u32,
+    pub(super) subscription: u32,
+    pub(super) ack: u32,
+}
+
+impl Positions {
+    #[inline]
+    fn of(headers: Headers<'_>) -> Self {
+        let names = [name::DESTINATION, name::MESSAGE_ID, name::SUBSCRIPTION, name::ACK];
+        let [destination, message_id, subscription, ack] = headers.positions(names);
+        Self { destination, message_id, subscription, ack }
+    }
+
+    /// Returns the name of a missing header that the ACK would need.
+    fn missing_for_ack(self, version: Version) -> Option<&'static str> {
+        let needed = match version {
+            Version::V1_0 => &[(self.message_id, name::MESSAGE_ID)][..],
+            Version::V1_1 => {
+                &[(self.message_id, name::MESSAGE_ID), (self.subscription, name::SUBSCRIPTION)]
+            }
+            Version::V1_2 => &[(self.ack, name::ACK)],
+        };
+        needed.iter().find(|(position, _)| *position == MISSING).map(|(_, name)| *name)
+    }
+}
+
+const MISSING: u32 = Headers::NOWHERE;
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::client::settlement::{AckHeaders, AckToken};
+    use crate::client::state::SessionId;
+    use crate::client::{Leniency, Message, SubscribeRequest};
+    use crate::frame::{AckMode, Frame};
+    use crate::session::{Identity, Tolerance};
+
+    const STRICT: Tolerances =
+        Tolerances { leniency: Leniency::STRICT, missing_ack: Tolerance::Refuse };
+
+    fn subscriptions(ack_mode: AckMode) -> Subscriptions {
+        let mut subscriptions = Subscriptions::new(Identity::new().owner());
+        let request = SubscribeRequest::new("/q").id("a").ack_mode(ack_mode);
+        let subscription = subscriptions.prepare(&request, 10).unwrap();
+        subscriptions.add(subscription);
+        subscriptions
+    }
+
+    fn frame(headers: &[(&str, &str)]) -> Frame {
+        let builder = Frame::builder(Command::Message);
+        headers.iter().fold(builder, |builder, (name, value)| builder.header(name, value)).build()
+    }
+
+    fn ack_headers(frame: Frame, version: Version, ack_mode: AckMode) -> Option<AckHeaders> {
+        let subscriptions = subscriptions(ack_mode);
+        let meta = MessageMeta::of(frame.headers(), version, &subscriptions, STRICT);
+        let session = SessionId::first(Identity::new().owner());
+        let token = Message::new(frame, meta.unwrap(), session).token()?;
+        let token_of = |headers| AckToken::new(session, headers);
+        let forms = [
+            AckHeaders::V1_0 { message_id: "7".into() },
+            AckHeaders::V1_1 { subscription: "a".into(), message_id: "7".into() },
+            AckHeaders::V1_2 { ack: "t".into() },
+        ];
+        Some(forms.into_iter().find(|it| token == token_of(it.clone())).unwrap())
+    }
+
+    /// requirements
+    #[test]
+    fn a_token_takes_the_form_of_the_version() {
+        let all = [
+            ("ack", "t"),
+            ("message-id", "7"),
+            ("destination", "/q"),
+            ("subscription", "a"),
+            ("ack", "later"),
+            ("message-id", "later"),
+        ];
+        for mode in [AckMode::Client, AckMode::ClientIndividual] {
+            let of = |version| ack_headers(frame(&all), version, mode);
+            assert_eq!(of(Version::V1_0), Some(AckHeaders::V1_0 { message_id: "7".into() }));
+            let v1_1 = AckHeaders::V1_1 { subscription: "a".into(), message_id: "7".into() };
+            assert_eq!(of(Version::V1_1), Some(v1_1));
+            assert_eq!(of(Version::V1_2), Some(AckHeaders::V1_2 { ack: "t".into() }));
+        }
+        for version in Version::ALL {
+            assert_eq!(ack_headers(frame(&all), version, AckMode::Auto), None);
+        }
+    }
+
+    /// requirements M-008, M-011
+    #[test]
+    fn required_message_headers_depend_on_the_version() {
+        let all = [("destination", "/q"), ("message-id", "7"), ("subscription", "a"), ("ack", "t")];
+        for version in Version::ALL {
+            for (index, (name, _)) in all.iter().enumerate() {
+                let others: Vec<_> = all.iter().copied().filter(|it| it.0 != *name).collect();
+                let subscriptions = subscriptions(AckMode::Client);
+                let error =
+                    MessageMeta::of(frame(&others).headers(), version, &subscriptions, STRICT)
+                        .err();
+                let is_needed = match index {
+                    0 | 1 => true,
+                    2 => version > Version::V1_0,
+                    _ => version == Version::V1_2,
+                };
+                let missing = ProtocolError::MissingHeader { command: Command::Message, name };
+                assert_eq!(error, is_needed.then_some(missing), "{name} on {version}");
+            }
+        }
+    }
+}
