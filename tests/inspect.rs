@@ -10,13 +10,13 @@ use std::io::{self, ErrorKind, Write};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use inspect::Verdict::{self, Broken, Sound};
+use inspect::Verdict::{self, Broken, Valid};
 
 const NO_TITLE: &str = "expected `connection NAME tcp` or `connection NAME ws`";
 const NO_READ: &str =
-    "expected milliseconds, c2s or s2c, and the bytes, with one blank between them";
+    "expected milliseconds, c2s or s2c, and the bytes, separated by single spaces";
 const NO_ESCAPE: &str =
-    "a backslash needs n, r, t, a backslash, a quote, or x and two digits behind it";
+    "a backslash needs n, r, t, a backslash, a quote, or x and two digits after it";
 
 /// A session on 1.1: a client in a hurry, beats, a malformed header that the broker relays, a body
 /// in two reads, and a client that ends with an escape of no version.
@@ -106,9 +106,9 @@ connection probe/12 (ws)
 fn plain_output_omits_unknown_times_and_truncates_bodies() {
     let long = "é\t".repeat(40);
     let shown = format!("→ SEND\n    [120 bytes] {}…\n→ 1 EOL\n", r"é\t".repeat(32));
-    assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), ended(Sound, &shown));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), ended(Valid, &shown));
     let shown = format!("→ SEND\n    [64 bytes] {}\n", "x".repeat(64));
-    assert_eq!(inspect(&["-"], format!("SEND\n\n{}\0", "x".repeat(64))), ended(Sound, &shown));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{}\0", "x".repeat(64))), ended(Valid, &shown));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn plain_output_hides_credentials() {
     Authorization: …
     malformed header: …
 ";
-    assert_eq!(inspect(&["--from", "server", "-"], connect), ended(Sound, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], connect), ended(Valid, shown));
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn json_has_one_line_per_frame_eol_run_or_error() {
         ("--from=client", malformed, "client", rejected),
         ("--from=server", malformed, "server", kept),
     ] {
-        let verdict = if fields.contains("error") { Broken } else { Sound };
+        let verdict = if fields.contains("error") { Broken } else { Valid };
         assert_json(&[option, "-"], bytes, verdict, &[&format!(r#"{{"from":"{from}",{fields}}}"#)]);
     }
     let error = r#"{"from":"client","error":"TooManyEols","offset":64}"#;
@@ -148,7 +148,7 @@ fn json_has_one_line_per_frame_eol_run_or_error() {
 /// What people get for these reads of one connection, with single blanks and in one line.
 fn timeline(reads: &[&str]) -> String {
     let file = format!("connection 1 tcp\n{}\n", reads.join("\n"));
-    let (_, shown) = inspect(&["-"], file).unwrap_or_else(|trouble| (Broken, trouble));
+    let (_, shown) = inspect(&["-"], file).unwrap_or_else(|failure| (Broken, failure));
     shown.lines().skip(1).flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
 
@@ -199,7 +199,7 @@ fn an_error_stops_its_direction_alone() {
 fn a_client_that_is_never_connected_has_no_version() {
     let read = r"1 c2s CONNECT\naccept-version:1.2\n\n\x00SEND\nk: a\\c\n\n\x00";
     let (verdict, shown) = inspect(&["--json", "-"], format!("connection 1 tcp\n{read}")).unwrap();
-    assert!(verdict == Sound && shown.contains(r#"[["k"," a\\c"]]"#), "{shown}");
+    assert!(verdict == Valid && shown.contains(r#"[["k"," a\\c"]]"#), "{shown}");
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn from_option_selects_the_limits() {
     let lines = "a:1\n".repeat(129);
     let message = |command: &str| format!("{command}\n{lines}\n\0");
     let (verdict, shown) = inspect(&["--json", "-"], message("MESSAGE")).unwrap();
-    assert!(verdict == Sound && !shown.contains("error"), "{shown}");
+    assert!(verdict == Valid && !shown.contains("error"), "{shown}");
     let broken = r#"{"from":"client","error":"TooManyHeaders","offset":517}"#;
     assert_json(&["-"], message("SEND"), Broken, &[broken]);
 }
@@ -253,8 +253,8 @@ fn without_from_the_first_command_tells_the_sender() {
         assert!(shown.starts_with(&format!(r#"{{"from":"{sender}""#)), "{bytes:?} {shown}");
     }
     let beat = r#"{"from":"client","eols":1}"#;
-    assert_json(&["--from", "client", "-"], "\n", Sound, &[beat]);
-    assert_json(&["-"], "", Sound, &[]);
+    assert_json(&["--from", "client", "-"], "\n", Valid, &[beat]);
+    assert_json(&["-"], "", Valid, &[]);
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn plain_output_escapes_misleading_characters() {
     let bytes = format!("SEND\n{misleading}:{misleading}\n\n{misleading}\0");
     let len = misleading.len();
     let shown = format!("→ SEND\n    {shown}: {shown}\n    [{len} bytes] {shown}\n");
-    assert_eq!(inspect(&["-"], bytes), ended(Sound, &shown));
+    assert_eq!(inspect(&["-"], bytes), ended(Valid, &shown));
 
     let (_, shown) = inspect(
         &["-"],
@@ -281,7 +281,7 @@ fn plain_output_escapes_misleading_characters() {
 fn json_escapes_misleading_characters() {
     let bytes = "SEND\n\u{202e}:\u{2028}\u{e0041}\u{85}é\n\n\u{202e}\0";
     let line = r#"{"from":"client","command":"SEND","headers":[["\u202e","\u2028\udb40\udc41\u0085é"]],"body":"\\xe2\\x80\\xae","body_len":3}"#;
-    assert_json(&["-"], bytes, Sound, &[line]);
+    assert_json(&["-"], bytes, Valid, &[line]);
     let headers: serde_json::Value = serde_json::from_str(line).unwrap();
     assert_eq!(headers["headers"][0][1], "\u{2028}\u{e0041}\u{85}é");
 }
@@ -313,7 +313,7 @@ fn files_of_another_kind_get_a_hint() {
     let kind = "text with a byte order mark, which STOMP has none of:";
     assert_hint(b"\xef\xbb\xbfSEND\n", kind, "try tail -c +4 FILE");
     // Line ends in front of a frame are STOMP, though a pcapng file starts with them.
-    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), ended(Sound, "→ 2 EOLs\n→ SEND\n"));
+    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), ended(Valid, "→ 2 EOLs\n→ SEND\n"));
 }
 
 #[test]
@@ -334,12 +334,12 @@ fn a_line_of_any_length_is_one_read() {
                 body.replace('\\', r"\\"),
                 start.len() + 3 * 8_000,
             );
-            assert_json(&["-"], file, Sound, &[r#"{"connection":"1"}"#, connected, &line]);
+            assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#, connected, &line]);
         }
     }
     let comment = "x".repeat(100_000);
     let file = format!("# STOMP transcript {comment}\nconnection 1 tcp\n# {comment}\n");
-    assert_json(&["-"], file, Sound, &[r#"{"connection":"1"}"#]);
+    assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#]);
     let file = format!("# STOMP transcript\nconnection {comment} tcp\n");
     let said = format!("line 2 of the transcript is malformed: {NO_TITLE}");
     assert_eq!(inspect(&["-"], file), Err(said));
@@ -363,8 +363,8 @@ fn a_version_that_comes_too_late_is_not_waited_for() {
 fn what_precedes_a_malformed_line_is_printed() {
     let file = "# STOMP transcript\nconnection 1 tcp\n1 c2s SEND\\n\\n\\x00\\n\nnonsense\n";
     let mut out = Vec::new();
-    let trouble = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
-    assert_eq!(trouble.to_string(), format!("line 4 of the transcript is malformed: {NO_READ}"));
+    let failure = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
+    assert_eq!(failure.to_string(), format!("line 4 of the transcript is malformed: {NO_READ}"));
     let shown = "connection 1 (tcp)\n     1 ms → SEND\n     1 ms → 1 EOL\n";
     assert_eq!(String::from_utf8(out).unwrap(), shown);
 }
@@ -394,7 +394,7 @@ fn what_was_read_is_printed_before_more_is_read() {
     let printed = Cell::new(0);
     let mut slow = Slow(&printed, b"SEND\ndestination:/queue/a\n\nhello\0");
     let verdict = inspect::run(["-"], &mut slow, &mut Counted(&printed)).unwrap();
-    assert_eq!(verdict, Sound);
+    assert_eq!(verdict, Valid);
 }
 
 /// The test runs itself as the process whose memory is looked at.
@@ -450,7 +450,7 @@ fn files_are_read() {
     let file =
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/captures/raw-auth-ok-activemq_auth_42211.txt");
     let (verdict, shown) = inspect(&[file], "not looked at").unwrap();
-    assert_eq!(verdict, Sound);
+    assert_eq!(verdict, Valid);
     assert!(shown.contains("← CONNECTED\n"), "{shown}");
 }
 
@@ -458,7 +458,7 @@ fn files_are_read() {
 fn help_is_printed_at_once() {
     for args in [&["--help"][..], &["-h"], &["--json", "--help", "file"]] {
         let (verdict, shown) = inspect(args, "").unwrap();
-        assert_eq!(verdict, Sound);
+        assert_eq!(verdict, Valid);
         assert!(shown.contains("Usage: inspect [--json]"), "{shown}");
     }
 }
@@ -507,7 +507,7 @@ fn transcripts_may_have_other_line_endings_and_every_escape() {
     assert_json(
         &["-"],
         "# STOMP transcript\r\n\r\nconnection 1 tcp\r\n1 c2s SEND\\n\\n\\t\\r\\\"\\'\\\\\\x7F\\xe9é\\x00\r\n",
-        Sound,
+        Valid,
         &[
             r#"{"connection":"1"}"#,
             r#"{"from":"client","command":"SEND","headers":[],"body":"\\t\\r\\\"\\'\\\\\\x7f\\xe9\\xc3\\xa9","body_len":9,"at_ms":1}"#,
@@ -517,11 +517,11 @@ fn transcripts_may_have_other_line_endings_and_every_escape() {
 
 #[test]
 fn broken_pipe_is_not_an_error() {
-    for (kind, trouble) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
+    for (kind, failure) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
         for args in [&["-"][..], &["--json", "-"], &["--help"]] {
             let ended =
                 inspect::run(args, &mut SESSION.as_bytes(), &mut stomp_test::peer::Failing(kind));
-            assert_eq!(ended.is_err(), trouble, "{kind} {args:?}");
+            assert_eq!(ended.is_err(), failure, "{kind} {args:?}");
         }
     }
 }
@@ -559,7 +559,7 @@ fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
     ] {
         for text in as_saved(dump) {
             let shown = format!("{connect}{answer}{send}");
-            assert_eq!(inspect(&["-"], &text), ended(Sound, &shown), "{text}");
+            assert_eq!(inspect(&["-"], &text), ended(Valid, &shown), "{text}");
         }
     }
     // The tab puts the two digits of one byte into two pieces of the line.
@@ -571,8 +571,8 @@ fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
 fn a_capture_that_starts_with_the_server_has_the_right_senders() {
     let text = "========\n524543454950540a6b3a5c630a0a00\n\t41434b0a0a00\n";
     let shown = "← RECEIPT\n    k: :\n→ ACK\n";
-    assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Sound, shown));
-    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Sound, "← 1 EOL\n"));
+    assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Valid, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Valid, "← 1 EOL\n"));
 }
 
 #[test]
@@ -584,7 +584,7 @@ fn capture_that_starts_after_the_handshake_has_no_handshake_limits() {
         let reads = [first, rest].map(|it| format!("0 {direction} {}\n", it.escape_ascii()));
         for input in [&raw, &format!("connection 1 tcp\n{}", reads.concat())] {
             let (verdict, shown) = inspect(&["-"], input).unwrap();
-            assert!(verdict == Sound && shown.contains("[70000 bytes]"), "{shown}");
+            assert!(verdict == Valid && shown.contains("[70000 bytes]"), "{shown}");
         }
         assert_eq!(inspect(&["--version", "pre", "-"], raw).unwrap().0, Broken);
     }
@@ -607,11 +607,11 @@ fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
 fn damaged_hexadecimal_text_is_refused_with_the_line() {
     for (text, said) in [
         ("53454e44\n0a0\n", "2: the number of digits is odd"),
-        ("53454e44\n0g\n", "2: `g` is no hexadecimal digit"),
+        ("53454e44\n0g\n", "2: `g` is not a hexadecimal digit"),
         ("53454e44\n\t0a\n", "2: a second direction needs the heading of tshark"),
         ("00000000: 53  S\n00000002: 4e  N\n", "2: offset 00000002 stands where 00000001 is next"),
         ("00000000  53\n*\n", "2: no offset follows the line `*`"),
-        ("0000000 4553 444e\n", "1: this is no line of xxd or hexdump -C"),
+        ("0000000 4553 444e\n", "1: this line is not from xxd or hexdump -C"),
         ("========\nFollow: tcp,ascii\n", "2: bytes are lost in this form; use follow,tcp,raw"),
         ("========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow one at a time"),
     ] {
@@ -640,11 +640,11 @@ fn another_protocol_is_named_as_a_session_names_it() {
     );
 }
 
-/// Runs the example: how it ended, or what trouble it had.
+/// Runs the example: how it ended, or what failure it had.
 fn inspect(args: &[&str], stdin: impl AsRef<[u8]>) -> Result<(Verdict, String), String> {
     let mut out = Vec::new();
     let verdict = inspect::run(args, &mut stdin.as_ref(), &mut out);
-    let verdict = verdict.map_err(|trouble| trouble.to_string())?;
+    let verdict = verdict.map_err(|failure| failure.to_string())?;
     let shown = String::from_utf8(out).map_err(|error| error.to_string())?;
     Ok((verdict, shown))
 }

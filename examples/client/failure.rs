@@ -1,4 +1,4 @@
-//! What can go wrong, each in one line.
+//! One-line error messages and their exit statuses.
 
 use core::fmt;
 use std::io;
@@ -8,10 +8,10 @@ use stomp_proto::{CloseReason, ProtocolError, RequestError, UsageError};
 
 use super::visible::visible;
 
-/// Characters that are shown of the body of an ERROR.
+/// The number of characters shown from an ERROR's body.
 const BODY_SHOWN: usize = 200;
 
-/// Why the program ends without having done what it was asked to do.
+/// An error that ends the program.
 #[derive(Debug)]
 pub(crate) struct Failure {
     /// The exit status.
@@ -25,12 +25,12 @@ impl Failure {
         Self { status: 1, text: text.to_string() }
     }
 
-    /// The session ended; `error` is what was wrong with the socket, if anything, and `rejected` what
-    /// could not be read as STOMP.
+    /// Describes a session that ended early. `error` is the socket's error, if any, and `rejected`
+    /// is input that was not STOMP.
     pub(crate) fn closed(reason: &CloseReason, error: Option<&io::Error>, rejected: &[u8]) -> Self {
         const UNKNOWN: DecodeErrorKind = DecodeErrorKind::UnknownCommand;
         match (reason, error) {
-            // No protocol that is known by name.
+            // The protocol was not recognised, so show the bytes.
             (
                 CloseReason::Protocol(ProtocolError::Decode(DecodeError { kind: UNKNOWN, .. })),
                 _,
@@ -56,7 +56,7 @@ impl Failure {
     }
 }
 
-/// A request that comes too late is no failure: the connection has ended, and `Closed` will say how.
+/// Ignores `Ended`, because the `Closed` event that follows has the real cause.
 pub(crate) fn unless_closed<T>(requested: Result<T, RequestError>) -> Result<(), Failure> {
     match requested {
         Ok(_) | Err(RequestError::Ended) => Ok(()),
@@ -70,14 +70,14 @@ impl From<lexopt::Error> for Failure {
     }
 }
 
-/// The configuration is made from the arguments.
+/// The configuration comes from the arguments, so this is a usage error.
 impl From<UsageError> for Failure {
     fn from(error: UsageError) -> Self {
         Self::usage(error)
     }
 }
 
-/// The session can only refuse the arguments: a destination with a line end on 1.0, for example.
+/// Only an argument can make a request invalid, such as a destination with a newline on 1.0.
 impl From<RequestError> for Failure {
     fn from(error: RequestError) -> Self {
         Self::usage(error)
@@ -86,7 +86,7 @@ impl From<RequestError> for Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // One line, whatever the broker or the command line brought in.
+        // Escape control characters that came from the broker or the arguments.
         f.write_str(&visible(&self.text))
     }
 }

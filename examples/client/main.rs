@@ -1,4 +1,4 @@
-//! A STOMP client for the command line, on blocking `std`.
+//! A command-line STOMP client that uses the blocking driver.
 //!
 //! ```text
 //! cargo run --example client -- 127.0.0.1:61613 send /queue/a hello
@@ -26,7 +26,7 @@ use stomp_proto::blocking::Driver;
 use failure::Failure;
 use options::{Action, Options};
 
-/// How long an address may take to answer.
+/// The TCP connect timeout for each resolved address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     match run(args, passcode, &mut io::stdin().lock(), &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Without standard error there is nobody to tell.
+            // A failure to write to standard error cannot be reported.
             let _ = writeln!(io::stderr(), "client: {failure}");
             ExitCode::from(failure.status)
         }
@@ -65,7 +65,7 @@ pub(crate) fn run_with_warnings(
         return out.write_all(options::USAGE.as_bytes()).map_err(Failure::session);
     };
     let Options { address, config, destination, headers, action } = options;
-    // What CONNECT cannot say is to be told before there is a broker that waits for it.
+    // Validate the configuration before opening a connection.
     Client::new(config.clone(), Instant::now())?;
     let driver = || -> Result<_, Failure> {
         let socket = connect(&address);
@@ -76,7 +76,7 @@ pub(crate) fn run_with_warnings(
     };
     match action {
         Action::Send { body } => {
-            // Before there is a broker that waits for it.
+            // Read first: slow input would run into the broker's connect timeout.
             let body = body.map_or_else(|| read(stdin), |body| Ok(body.into()))?;
             send::send(driver()?, &destination, &headers, body)
         }
@@ -94,7 +94,7 @@ fn read(stdin: &mut dyn Read) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Connects to the first address of a name that answers.
+/// Tries each resolved address in turn.
 fn connect(address: &str) -> io::Result<TcpStream> {
     let mut failure = io::Error::from(io::ErrorKind::NotFound);
     for address in address.to_socket_addrs()? {

@@ -1,4 +1,4 @@
-//! The command line.
+//! Parses the command line.
 
 use core::net::Ipv6Addr;
 use core::num::NonZeroU64;
@@ -34,7 +34,7 @@ Options:
                           soon as the broker sends it. Default: auto; with --count it is client,
                           so that the remaining messages stay in the queue.
     --count N             End after that many messages, at least 1. Default: when the broker ends.
-    --json                Print JSON, an object a line: {\"headers\":[[name,value],…],\"body\":\"…\"},
+    --json                Print JSON, one object per line: {\"headers\":[[name,value],…],\"body\":\"…\"},
                           the body as Rust's escape_ascii writes it. Malformed header lines
                           follow as \"malformed\":[line,…], written likewise.
     --help                Print this.
@@ -49,7 +49,7 @@ Exit status:
     2  The command line is invalid, or the STOMP version cannot carry one of its values.
 ";
 
-/// What the command line asks for.
+/// The validated arguments.
 pub(crate) struct Options {
     pub(crate) address: String,
     pub(crate) config: ClientConfig,
@@ -66,16 +66,16 @@ pub(crate) enum Action {
     Subscribe(Subscribe),
 }
 
-/// How to go about a subscription.
+/// The options of `subscribe`.
 pub(crate) struct Subscribe {
     pub(crate) ack: Option<AckMode>,
-    /// Messages to take; `None`: all.
+    /// The number of messages to print, or `None` for no limit.
     pub(crate) count: Option<NonZeroU64>,
     pub(crate) json: bool,
 }
 
-/// Reads the arguments behind the program's name; `passcode` is that of the environment. `None`:
-/// only help is wanted.
+/// Parses the arguments after the program name. `passcode` comes from the environment. Returns
+/// `None` for `--help`.
 pub(crate) fn parse(
     args: impl IntoIterator<Item: Into<OsString>>,
     passcode: Option<OsString>,
@@ -134,7 +134,7 @@ impl Given {
         let config = if self.ack.is_none() { config.accept_missing_ack() } else { config };
         match (&self.login, self.passcode.clone().or(passcode)) {
             (Some(login), Some(passcode)) => {
-                // Not shown, as other arguments that make no sense are.
+                // Unlike other invalid arguments, this one must not be echoed.
                 let passcode = passcode.into_string().map_err(|_| "passcode is not UTF-8")?;
                 Ok(config.login(login).passcode(passcode))
             }
@@ -168,7 +168,7 @@ impl Given {
     }
 }
 
-/// The host of `HOST:PORT`, an IPv6 address without its brackets.
+/// Validates `HOST:PORT` and returns the host, without IPv6 brackets.
 fn host_of(address: &str) -> Option<&str> {
     let (host, port) = address.rsplit_once(':')?;
     let _: u16 = port.parse().ok()?;

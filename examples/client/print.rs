@@ -1,4 +1,4 @@
-//! Prints a message, for people or as a line of JSON.
+//! Prints a message as plain text or JSON.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use stomp_proto::client::Message;
 
 use super::visible::{visible, visible_json};
 
-/// Headers and the text of the body, with nothing in it that a terminal would act on.
+/// Prints the headers and body with control characters escaped.
 pub(crate) fn plain(message: &Message, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "MESSAGE")?;
     for header in message.headers().iter() {
@@ -26,7 +26,7 @@ pub(crate) fn plain(message: &Message, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out)
 }
 
-/// An object, its members in a fixed order, which a map would not keep.
+/// Prints one JSON object. It is formatted by hand to keep the order of its members.
 pub(crate) fn json(message: &Message, out: &mut dyn Write) -> io::Result<()> {
     let headers = message.headers().iter().map(|header| [header.name(), header.value()]);
     let headers: Value = headers.collect();

@@ -26,13 +26,13 @@ pub(crate) fn send(
                 is_confirmed = true;
                 unless_closed(driver.session().disconnect(Instant::now()))?;
             }
-            // After DISCONNECT it goes on until the broker ends its stream as well.
+            // After DISCONNECT, keep driving until the broker closes its side.
             Event::Closed(CloseReason::Disconnected)
             | Event::Message(_)
             | Event::Receipt(_)
             | Event::ReceiptOverdue(_)
             | Event::UnknownReceipt(_) => {}
-            // The broker has the message, however it takes its leave.
+            // The message is confirmed, so the close reason no longer matters.
             Event::Closed(_) if is_confirmed => break,
             Event::Closed(reason) => {
                 let rejected = driver.session().rejected_bytes().to_vec();

@@ -36,7 +36,7 @@ pub(crate) fn subscribe(
                 is_connected = true;
                 unless_closed(driver.session().subscribe(&request))?;
             }
-            // Those that are under way behind the last one go back to the broker.
+            // Later messages are not acknowledged, so outside `auto` mode the broker requeues them.
             Event::Message(message) if wanted > 0 => {
                 wanted -= 1;
                 if print(&message, options.json, out)? {
@@ -48,15 +48,15 @@ pub(crate) fn subscribe(
                     unless_closed(driver.session().disconnect(Instant::now()))?;
                 }
             }
-            // After DISCONNECT it goes on until the broker ends its stream as well.
+            // After DISCONNECT, keep driving until the broker closes its side.
             Event::Closed(CloseReason::Disconnected)
             | Event::Message(_)
             | Event::Receipt(_)
             | Event::ReceiptOverdue(_)
             | Event::UnknownReceipt(_) => {}
-            // Without a count it goes on for as long as the broker does.
+            // Without `--count`, EOF is the normal end.
             Event::Closed(CloseReason::Eof) if is_connected && options.count.is_none() => break,
-            // In mode auto nothing is left to be done behind the last message.
+            // In `auto` mode there is no ACK that could have been lost.
             Event::Closed(_) if wanted == 0 && mode == AckMode::Auto => break,
             Event::Closed(reason) => {
                 let rejected = driver.session().rejected_bytes().to_vec();
@@ -73,7 +73,7 @@ pub(crate) fn subscribe(
     Ok(())
 }
 
-/// `false`: the reader of our output has seen enough.
+/// Returns `false` if standard output was closed.
 fn print(message: &Message, json: bool, out: &mut dyn Write) -> Result<bool, Failure> {
     let printed = if json { print::json(message, out) } else { print::plain(message, out) };
     match printed.and_then(|()| out.flush()) {
@@ -84,7 +84,7 @@ fn print(message: &Message, json: bool, out: &mut dyn Write) -> Result<bool, Fai
 }
 
 fn acknowledge(message: &Message, client: &mut Client<Instant>) -> Result<(), Failure> {
-    // In mode auto there is nothing to acknowledge it with.
+    // There is no token in `auto` mode.
     if let Some(token) = message.token() {
         unless_closed(client.ack(&token))?;
     }

@@ -1,6 +1,6 @@
-//! Makes text from elsewhere safe to print: what a terminal would act on or hide is escaped.
+//! Escapes untrusted text so that it is safe to print to a terminal.
 
-/// Text on one line, its characters in the order in which they came.
+/// Returns `text` with every misleading character escaped.
 pub(crate) fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -13,10 +13,10 @@ pub(crate) fn visible(text: &str) -> String {
     shown
 }
 
-/// Whether a character does something else than to be seen: it ends the line, turns its direction
-/// around, takes no width, or controls the terminal.
+/// Returns whether a character breaks the line, changes the text direction, is invisible, or
+/// controls the terminal.
 pub(crate) fn is_misleading(character: char) -> bool {
-    // Unicode's Cc, Zl and Zp, and those of Cf that have no form of their own.
+    // Unicode categories Cc, Zl and Zp, and the invisible part of Cf.
     character.is_control()
         || matches!(
             character,
@@ -34,7 +34,7 @@ pub(crate) fn is_misleading(character: char) -> bool {
         )
 }
 
-/// JSON with the same characters escaped, which JSON itself lets pass.
+/// Escapes the misleading characters that JSON allows unescaped.
 pub(crate) fn visible_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for character in json.chars() {

@@ -1,6 +1,6 @@
-//! Tells files that hold no STOMP as it was sent by how they start, and says what to do with them.
+//! Recognises unsupported file formats and suggests how to convert them.
 
-/// How a kind of file starts, what it is called, and what to do with it.
+/// Each format's magic bytes, description and remedy.
 const KINDS: [(&[u8], &str, Advice); 15] = [
     (b"\xd4\xc3\xb2\xa1", "a pcap file", Advice::Extract),
     (b"\xa1\xb2\xc3\xd4", "a pcap file", Advice::Extract),
@@ -19,23 +19,23 @@ const KINDS: [(&[u8], &str, Advice); 15] = [
     (b"\xef\xbb\xbf", "text with a byte order mark", Advice::Unmark),
 ];
 
-/// How a pcapng file starts: line ends, to STOMP, so that more of it is looked at.
+/// The pcapng magic. It is also valid as STOMP heart-beats, so the byte order is checked too.
 const PCAPNG: &[u8] = b"\n\r\r\n";
 
-/// What follows in it behind a length of four bytes.
+/// The pcapng byte-order marks, which follow a four-byte length.
 const PCAPNG_ORDERS: [&[u8]; 2] = [b"\x1a\x2b\x3c\x4d", b"\x4d\x3c\x2b\x1a"];
 
 #[derive(Clone, Copy)]
 enum Advice {
-    /// Take a stream out of the packets.
+    /// Extract the TCP stream from the packets.
     Extract,
-    /// Run that command first.
+    /// Decompress with this command.
     Decompress(&'static str),
     Convert,
     Unmark,
 }
 
-/// What a file is that starts so, and what to do with it; `None`: perhaps STOMP.
+/// Describes a recognised format and its remedy. Returns `None` if the input may be STOMP.
 pub(crate) fn hint(start: &[u8]) -> Option<String> {
     if is_pcapng(start) {
         return Some(describe("a pcapng file", Advice::Extract));

@@ -1,4 +1,4 @@
-//! Bytes as hexadecimal text: what `xxd`, `xxd -p`, `hexdump -C` and `tshark -z follow,tcp,raw` print.
+//! Reads the hex dumps of `xxd`, `xxd -p`, `hexdump -C` and `tshark -z follow,tcp,raw`.
 
 #![expect(clippy::std_instead_of_alloc, reason = "a program with `std`")]
 
@@ -8,22 +8,22 @@ use std::io::{self, BufRead, ErrorKind, Read};
 /// The line above and below a connection that tshark follows.
 pub(crate) const RULE: &[u8] = b"========";
 
-/// Bytes of a line that are held at once.
+/// The maximum number of bytes buffered from one line.
 const PIECE_LEN: u64 = 16 << 10;
 
 /// Columns between the offset and the text of `hexdump -C`, and of tshark's `follow,tcp,hex`.
 const DIGITS_WIDTH: usize = 50;
 
-/// Whether input that starts so is hexadecimal text. No STOMP command starts with three such digits.
+/// Returns whether the input starts with eight hex digits, which no STOMP command does.
 pub(crate) fn is_hex(start: &[u8]) -> bool {
     let digits = start.iter().filter(|byte| !is_separator(**byte));
     digits.take(8).filter(|byte| byte.is_ascii_hexdigit()).count() == 8
 }
 
-/// Some bytes of one end.
+/// Decoded bytes from one side of the connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Piece {
-    /// Whether a tab is in front. So tshark marks what the second end sent.
+    /// Whether the line starts with a tab, which is how tshark marks the second side.
     pub(crate) is_indented: bool,
     pub(crate) bytes: Vec<u8>,
 }
@@ -36,14 +36,14 @@ pub(crate) struct Reader<R> {
     is_inside_line: bool,
     /// The first digit of a byte whose second digit is in the next piece of the line.
     half: Option<u8>,
-    /// Whether lines start with an offset. The first line with digits tells.
+    /// Whether lines start with an offset. The first data line decides.
     has_offsets: Option<bool>,
-    /// The offset that the next line of each end has to have.
+    /// The next expected offset for each side.
     offsets: [Option<u64>; 2],
     /// The last piece, which a line `*` repeats up to the next offset.
     last: Piece,
-    is_behind_star: bool,
-    /// Pieces to hand out, and how often each.
+    follows_star: bool,
+    /// Decoded pieces with their repeat counts.
     ready: VecDeque<(Piece, u64)>,
 }
 
@@ -57,7 +57,7 @@ impl<R: BufRead> Reader<R> {
             has_offsets: None,
             offsets: [None; 2],
             last: Piece::default(),
-            is_behind_star: false,
+            follows_star: false,
             ready: VecDeque::new(),
         }
     }
@@ -68,7 +68,7 @@ impl<R: BufRead> Reader<R> {
             let mut text = Vec::new();
             let len = (&mut self.input).take(PIECE_LEN).read_until(b'\n', &mut text)?;
             if len == 0 && !self.is_inside_line {
-                if self.is_behind_star {
+                if self.follows_star {
                     return Err(self.error("no offset follows the line `*`"));
                 }
                 return Ok(None);
@@ -113,7 +113,7 @@ impl<R: BufRead> Reader<R> {
             return self.add(text);
         }
         if text == b"*" {
-            self.is_behind_star = true;
+            self.follows_star = true;
             return Ok(());
         }
         let digits = match rest {
@@ -122,7 +122,7 @@ impl<R: BufRead> Reader<R> {
             }
             [] | [b' ', b' ', ..] if offset.len() >= 8 => rest.get(..DIGITS_WIDTH).unwrap_or(rest),
             // `od` and `hexdump` without `-C` swap bytes, and `tshark -x` prints whole packets.
-            _ => return Err("this is no line of xxd or hexdump -C".into()),
+            _ => return Err("this line is not from xxd or hexdump -C".into()),
         };
         let offset = u64::from_str_radix(&String::from_utf8_lossy(offset), 16);
         self.go_to(offset.map_err(|error| format!("offset: {error}"))?)?;
@@ -133,7 +133,7 @@ impl<R: BufRead> Reader<R> {
     fn go_to(&mut self, offset: u64) -> Result<(), String> {
         let expected = self.offset().replace(offset).unwrap_or(offset);
         let len = self.last.bytes.len() as u64;
-        match (offset.checked_sub(expected), core::mem::take(&mut self.is_behind_star)) {
+        match (offset.checked_sub(expected), core::mem::take(&mut self.follows_star)) {
             (Some(0), _) => {}
             (Some(gap), true) if gap.checked_rem(len) == Some(0) => {
                 self.ready.push_back((self.last.clone(), gap / len));
@@ -147,7 +147,7 @@ impl<R: BufRead> Reader<R> {
         self.last.bytes.clear();
         for digit in digits.iter().filter(|byte| !is_separator(**byte)) {
             let Some(low) = super::transcript::hex_digit(*digit) else {
-                return Err(format!("`{}` is no hexadecimal digit", digit.escape_ascii()));
+                return Err(format!("`{}` is not a hexadecimal digit", digit.escape_ascii()));
             };
             match self.half.take() {
                 Some(high) => self.last.bytes.push((high << 4) | low),
@@ -174,7 +174,7 @@ impl<R: BufRead> Reader<R> {
     }
 }
 
-/// The bytes of a text that holds one direction.
+/// Adapts a dump of a single direction to `Read`.
 #[derive(Debug)]
 pub(crate) struct OneDirection<R> {
     reader: Reader<R>,

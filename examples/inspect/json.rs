@@ -1,4 +1,4 @@
-//! Prints a timeline for machines: a JSON object a line.
+//! Prints a timeline as JSON lines.
 
 use std::io::{self, Write};
 
@@ -11,7 +11,7 @@ use super::stream::{Entry, Happening};
 use super::transcript::Title;
 use super::visible::visible_json;
 
-/// Writes the name of the connection that what follows belongs to.
+/// Writes the line that starts a connection.
 pub(crate) fn write_title(title: &Title, out: &mut dyn Write) -> io::Result<()> {
     let name = Value::from(&*title.name).to_string();
     writeln!(out, r#"{{"connection":{}}}"#, visible_json(&name))
@@ -39,7 +39,7 @@ fn write_frame(frame: &Frame, out: &mut dyn Write) -> io::Result<()> {
     let headers = visible_json(&headers.to_string());
     let body = frame.body();
     write!(out, r#","command":"{}","headers":{headers},"body":"#, frame.command())?;
-    // Not put together in memory: an escaped body is up to four times as long, and more in JSON.
+    // Stream the body, because escaping can make it five times as long.
     serde_json::to_writer(&mut *out, &format_args!("{}", body.escape_ascii()))?;
     write!(out, r#","body_len":{}"#, body.len())?;
     let malformed: Vec<Value> = frame.malformed_headers().map(escaped).collect();

@@ -1,4 +1,4 @@
-//! Prints recorded STOMP traffic, for people or as JSON lines.
+//! Prints recorded STOMP traffic as plain text or JSON lines.
 //!
 //! ```text
 //! cargo run --example inspect -- tests/captures/stomp.py-1.2-rabbitmq.txt
@@ -30,37 +30,37 @@ use timeline::{Runs, Timeline};
 use transcript::{Line, Reader, Title};
 use visible::visible;
 
-/// Bytes that tell what the input is.
+/// The number of bytes needed to detect the input format.
 const START_LEN: usize = 18;
 
-/// Bytes of one read.
+/// The size of the read buffer.
 const READ_LEN: usize = 16 << 10;
 
-/// What some editors write in front of a text.
+/// Some editors put this at the start of a text file.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 fn main() -> ExitCode {
     match run(env::args_os().skip(1), &mut io::stdin().lock(), &mut io::stdout().lock()) {
-        Ok(Verdict::Sound) => ExitCode::SUCCESS,
+        Ok(Verdict::Valid) => ExitCode::SUCCESS,
         Ok(Verdict::Broken) => ExitCode::from(1),
-        Err(trouble) => {
-            // Without standard error there is nobody to tell.
-            let _ = writeln!(io::stderr(), "inspect: {}", visible(&trouble.to_string()));
+        Err(failure) => {
+            // A failure to write to standard error cannot be reported.
+            let _ = writeln!(io::stderr(), "inspect: {}", visible(&failure.to_string()));
             ExitCode::from(2)
         }
     }
 }
 
-/// Whether what was read is STOMP.
+/// Whether the input was valid STOMP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// All of it was decoded.
-    Sound,
+    Valid,
     /// A direction ended with an error.
     Broken,
 }
 
-/// Does what the command line says, its program name left out.
+/// Runs the command given by `args`, which exclude the program name.
 pub(crate) fn run(
     args: impl IntoIterator<Item: Into<OsString>>,
     stdin: &mut dyn Read,
@@ -69,7 +69,7 @@ pub(crate) fn run(
     let options = match options::parse(args)? {
         Request::Help => {
             unless_closed(out.write_all(options::USAGE.as_bytes()))?;
-            return Ok(Verdict::Sound);
+            return Ok(Verdict::Valid);
         }
         Request::Inspect(options) => options,
     };
@@ -81,41 +81,41 @@ pub(crate) fn run(
     let mut output = Output { out: BufWriter::new(out), json: options.json, is_broken: false };
     match inspect(&mut input, &options, &mut output) {
         Ok(()) => {}
-        // The reader of our output has seen enough.
-        Err(Trouble::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {}
-        Err(Trouble::Output(error)) => return Err(error.into()),
-        Err(Trouble::Input(error)) => return Err(format!("{file}: {error}").into()),
-        Err(Trouble::Foreign(hint)) => return Err(format!("{file} is {hint}").into()),
-        Err(Trouble::Malformed(number, why)) => {
+        // The output was closed early, for example by `head`.
+        Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {}
+        Err(Failure::Output(error)) => return Err(error.into()),
+        Err(Failure::Input(error)) => return Err(format!("{file}: {error}").into()),
+        Err(Failure::Foreign(hint)) => return Err(format!("{file} is {hint}").into()),
+        Err(Failure::Malformed(number, why)) => {
             return Err(format!("line {number} of the transcript is malformed: {why}").into());
         }
-        Err(Trouble::Usage(trouble)) => return Err(trouble.into()),
+        Err(Failure::Usage(failure)) => return Err(failure.into()),
     }
     Ok(output.verdict())
 }
 
-/// Why it goes no further.
-enum Trouble {
+/// An error that stops the inspection.
+enum Failure {
     Input(io::Error),
     Output(io::Error),
-    /// The input is of another kind: which, and what to do with it.
+    /// The input has an unsupported format. The text names it and a remedy.
     Foreign(String),
     /// The line of the transcript, counted from 1, and what is wrong with it.
     Malformed(usize, &'static str),
     Usage(&'static str),
 }
 
-impl From<io::Error> for Trouble {
+impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         Self::Output(error)
     }
 }
 
-impl From<transcript::Trouble> for Trouble {
-    fn from(trouble: transcript::Trouble) -> Self {
-        match trouble {
-            transcript::Trouble::Input(error) => Self::Input(error),
-            transcript::Trouble::Malformed(number, why) => Self::Malformed(number, why),
+impl From<transcript::Failure> for Failure {
+    fn from(failure: transcript::Failure) -> Self {
+        match failure {
+            transcript::Failure::Input(error) => Self::Input(error),
+            transcript::Failure::Malformed(number, why) => Self::Malformed(number, why),
         }
     }
 }
@@ -127,19 +127,19 @@ fn open<'a>(file: &Path, stdin: &'a mut dyn Read) -> io::Result<Box<dyn Read + '
     Ok(Box::new(File::open(file)?))
 }
 
-/// Prints what the input holds while it is read. No more of it is held than a frame takes.
+/// Detects the input format and prints frames as they are read, buffering at most one.
 fn inspect(
     input: &mut dyn Read,
     options: &Options,
     output: &mut Output<'_>,
-) -> Result<(), Trouble> {
-    let start = read_start(input).map_err(Trouble::Input)?;
+) -> Result<(), Failure> {
+    let start = read_start(input).map_err(Failure::Input)?;
     let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&start);
     let is_followed = text.trim_ascii_start().starts_with(hex::RULE);
     // A capture that starts inside a body can look like a hex dump, but only frames contain NUL.
     let is_dump = (is_followed || hex::is_hex(text))
         && !start.contains(&0)
-        && !file_has_nul(&options.file).map_err(Trouble::Input)?;
+        && !file_has_nul(&options.file).map_err(Failure::Input)?;
     if is_dump && is_followed {
         return inspect_followed(text.chain(input), options, output);
     }
@@ -152,14 +152,14 @@ fn inspect(
     }
     if transcript::is_transcript(text) {
         if options.from.is_some() || options.version.is_some() {
-            return Err(Trouble::Usage(
+            return Err(Failure::Usage(
                 "--from and --version are not for transcripts, which tell both",
             ));
         }
         return inspect_transcript(text.chain(input), output);
     }
     if let Some(hint) = foreign::hint(&start) {
-        return Err(Trouble::Foreign(hint));
+        return Err(Failure::Foreign(hint));
     }
     let from = options.from.unwrap_or_else(|| stream::likely_sender(&start));
     let version = options.version.unwrap_or(VersionSource::Announced);
@@ -182,10 +182,10 @@ fn file_has_nul(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Reads as much as it takes to tell what it is.
+/// Reads enough input to detect its format.
 fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
-    // Line ends may stand in front of a frame.
+    // Heart-beats may precede the first frame.
     while start.trim_ascii_start().len() < START_LEN && start.len() < READ_LEN {
         let mut chunk = [0; READ_LEN];
         match input.read(&mut chunk) {
@@ -198,23 +198,24 @@ fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), Trouble> {
+fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), Failure> {
     let mut reader = Reader::new(BufReader::with_capacity(READ_LEN, input));
     let mut timeline: Option<Timeline> = None;
     loop {
         let line = match reader.next_line() {
             Ok(line) => line,
-            Err(trouble) => {
+            Err(failure) => {
                 if let Some(mut timeline) = timeline {
                     timeline.pause(&mut |entry| output.entry(&entry))?;
                 }
                 output.out.flush()?;
-                return Err(trouble.into());
+                return Err(failure.into());
             }
         };
         match line {
             Some(Line::Read(read)) => {
-                // One is there: a read before the first connection is malformed.
+                // The reader rejects data before the first `connection` line, so this is always
+                // set.
                 if let Some(timeline) = &mut timeline {
                     timeline.receive(read, &mut |entry| output.entry(&entry))?;
                 }
@@ -241,7 +242,7 @@ fn inspect_followed(
     input: impl Read,
     options: &Options,
     output: &mut Output<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), Failure> {
     let mut reader = hex::Reader::new(BufReader::new(input));
     let mut timeline = Timeline::without_times(options.version);
     let mut is_client_indented = options.from.map(|first| first == Role::Server);
@@ -252,7 +253,7 @@ fn inspect_followed(
             Ok(None) => break,
             Err(error) => {
                 timeline.pause(&mut print)?;
-                return Err(Trouble::Input(error));
+                return Err(Failure::Input(error));
             }
         };
         // A capture can start in the middle of a session, with either end. Heart-beats do not tell which.
@@ -273,19 +274,19 @@ fn inspect_stream(
     mut input: impl Read,
     mut stream: Stream,
     output: &mut Output<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), Failure> {
     let (mut runs, mut chunk) = (Runs::default(), vec![0; READ_LEN]);
     while !stream.has_failed() {
         let count = match input.read(&mut chunk) {
             Ok(0) => break,
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            Err(error) => return Err(Trouble::Input(error)),
+            Err(error) => return Err(Failure::Input(error)),
         };
         let mut entries = Vec::new();
         stream.receive(chunk.get(..count).unwrap_or_default(), None, &mut entries);
         runs.pass(entries, &mut |entry| output.entry(&entry))?;
-        // The input may be slow, and somebody watch.
+        // The input may be a live pipe, so show each read immediately.
         output.out.flush()?;
     }
     let mut entries = Vec::new();
@@ -295,7 +296,7 @@ fn inspect_stream(
     Ok(output.out.flush()?)
 }
 
-/// Prints in the form that is asked for.
+/// Writes entries in the selected format.
 struct Output<'a> {
     out: BufWriter<&'a mut dyn Write>,
     json: bool,
@@ -312,7 +313,7 @@ impl Output<'_> {
         }
     }
 
-    /// Between two connections.
+    /// Separates two connections.
     fn gap(&mut self) -> io::Result<()> {
         if self.json { Ok(()) } else { writeln!(self.out) }
     }
@@ -327,11 +328,11 @@ impl Output<'_> {
     }
 
     fn verdict(&self) -> Verdict {
-        if self.is_broken { Verdict::Broken } else { Verdict::Sound }
+        if self.is_broken { Verdict::Broken } else { Verdict::Valid }
     }
 }
 
-/// Takes it as no error that the reader of our output has seen enough.
+/// Treats a broken pipe as success.
 fn unless_closed(written: io::Result<()>) -> io::Result<()> {
     written.or_else(|error| match error.kind() {
         ErrorKind::BrokenPipe => Ok(()),

@@ -1,4 +1,4 @@
-//! The command line.
+//! Parses the command line.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -36,19 +36,19 @@ tshark's Node 0 is:
     tshark -r FILE -q -z follow,tcp,raw,0 | inspect -
 
 Options:
-    --json     Print JSON, an object a line, for machines: lossless, so credentials too are shown.
+    --json     Print JSON, one object per line, for machines: lossless, so credentials too are shown.
     --version  The STOMP version of all of FILE; pre means that none is agreed yet.
                Default: pre, and then the version of CONNECTED, or the highest one that CONNECT
                or STOMP offers. Give it for a capture that starts after the handshake: without a
                version, header escapes are not decoded.
     --from     Who sent FILE: a malformed header line is an error from a client and kept apart from
-               a server. Default: server if FILE starts with a command of servers, else client.
+               a server. Default: server if FILE starts with a server command, else client.
     --help     Print this.
 
-Exit status: 0 if all was decoded, 1 if a direction ended with an error, 2 for any other trouble.
+Exit status: 0 if all was decoded, 1 if a direction ended with an error, 2 for any other failure.
 ";
 
-/// What the command line asks for.
+/// The action that the arguments select.
 #[derive(Debug)]
 pub(crate) enum Request {
     Help,
@@ -63,7 +63,7 @@ pub(crate) struct Options {
     pub(crate) file: PathBuf,
 }
 
-/// Reads the arguments behind the program's name.
+/// Parses the arguments after the program name.
 pub(crate) fn parse(args: impl IntoIterator<Item: Into<OsString>>) -> Result<Request, Error> {
     let mut parser = Parser::from_args(args);
     let (mut json, mut version, mut from, mut file) = (false, None, None, None);

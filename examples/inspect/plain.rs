@@ -1,4 +1,4 @@
-//! Prints a timeline for people: what is long is shortened, what is secret is hidden.
+//! Prints a timeline as plain text, with bodies truncated and credentials hidden.
 
 use std::io::{self, Write};
 
@@ -9,13 +9,13 @@ use super::stream::{Entry, Happening};
 use super::transcript::Title;
 use super::visible::is_misleading;
 
-/// Characters, or bytes where it is no text, that are shown of a body.
+/// The number of characters, or invalid bytes, shown from a body.
 const BODY_SHOWN: usize = 64;
 
-/// Stands for a credential.
+/// The placeholder for a credential.
 const HIDDEN: &str = "…";
 
-/// The least width of a time: it is not known what times are still to come.
+/// The minimum width of the time column. It is fixed because later times are not known yet.
 const TIME_WIDTH: usize = 6;
 
 /// Writes the heading of a connection.
@@ -95,12 +95,12 @@ fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{plural}")
 }
 
-/// Whether the value of a header is not for every eye.
+/// Returns whether a header holds a credential.
 fn is_secret(header: &str) -> bool {
     header.eq_ignore_ascii_case(name::PASSCODE) || header.eq_ignore_ascii_case("authorization")
 }
 
-/// Text with nothing in it that a terminal would act on.
+/// Escapes backslashes and characters that could mislead on a terminal.
 fn visible(text: &str) -> String {
     text.chars().map(visible_char).collect()
 }

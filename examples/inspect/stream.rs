@@ -1,4 +1,4 @@
-//! One direction of a connection: bytes in, what happened out.
+//! Decodes one direction of a connection into timeline entries.
 
 use core::time::Duration;
 
@@ -9,14 +9,14 @@ use stomp_proto::{
     ProtocolError, Server, ServerConfig, Version, VersionSet, client, server,
 };
 
-/// Bytes at the start of a stream that are kept to tell which other protocol it is.
+/// The number of initial bytes kept for protocol detection.
 const KEPT_LEN: usize = 1024;
 
-/// Something that one end did.
+/// One item of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) from: Role,
-    /// When it was complete; of a run of EOLs, when it began.
+    /// The time at which a frame was complete, or a run of EOLs began.
     pub(crate) at_ms: Option<u64>,
     pub(crate) happening: Happening,
 }
@@ -29,22 +29,22 @@ pub(crate) enum Happening {
         count: u64,
         until_ms: Option<u64>,
     },
-    /// It broke the protocol; what else it sent is not looked at.
+    /// A decoding error. The rest of this direction is ignored.
     Error {
         error: DecodeError,
-        /// What it speaks instead of STOMP.
+        /// The protocol that was detected instead of STOMP.
         foreign: Option<ForeignProtocol>,
         /// The line of the input, if that is text with both directions.
         line: Option<usize>,
     },
 }
 
-/// What tells the version that a stream is written in.
+/// Where a stream's STOMP version comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VersionSource {
-    /// The caller, for all of the stream. `None`: as before a version is agreed.
+    /// `--version`, for the whole stream. `None` selects the rules that apply before negotiation.
     Given(Option<Version>),
-    /// The server's CONNECTED, for what stands behind CONNECT, STOMP or CONNECTED.
+    /// The server's CONNECTED. It applies after this stream's handshake frame.
     Agreed(Option<Version>),
     /// The stream's own CONNECTED or, at a guess, CONNECT or STOMP.
     Announced,
@@ -89,12 +89,12 @@ impl Stream {
         stream
     }
 
-    /// Sets the version that the server's CONNECTED settles, if that was not known before.
+    /// Sets the version that the server's CONNECTED selected.
     pub(crate) fn agree(&mut self, version: Option<Version>) {
         self.version_source = VersionSource::Agreed(version);
     }
 
-    /// Takes bytes in and adds what they complete to `entries`.
+    /// Decodes `bytes` and appends the completed items to `entries`.
     pub(crate) fn receive(&mut self, bytes: &[u8], at_ms: Option<u64>, entries: &mut Vec<Entry>) {
         let known_len = self.start.len();
         let was_undecided = starts_mid_session(&self.start).is_none();
@@ -117,7 +117,7 @@ impl Stream {
         }
     }
 
-    /// Says that the stream has ended.
+    /// Handles EOF, and reports a truncated frame.
     pub(crate) fn finish(&mut self, at_ms: Option<u64>, entries: &mut Vec<Entry>) {
         if self.has_failed {
             return;
@@ -127,7 +127,7 @@ impl Stream {
         }
     }
 
-    /// Whether it broke the protocol: nothing that follows is looked at.
+    /// Returns whether a decoding error has stopped the stream.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed
     }
@@ -165,7 +165,7 @@ impl Stream {
         self.has_failed = true;
     }
 
-    /// Sets the version if `frame` is where it takes hold.
+    /// Switches to the negotiated version if `frame` is the handshake frame.
     fn settle_version(&mut self, frame: &Frame) {
         if self.version.is_some() {
             return;
@@ -205,7 +205,7 @@ fn starts_mid_session(start: &[u8]) -> Option<bool> {
     Some(!matches!(start.trim_ascii_start().get(..3)?, b"CON" | b"STO" | b"ERR"))
 }
 
-/// The other protocol that a session names when it receives these bytes first.
+/// Detects another protocol by feeding `start` to a session.
 fn foreign_protocol(from: Role, start: &[u8]) -> Option<ForeignProtocol> {
     let now = Duration::ZERO;
     let reason = match from {
@@ -228,7 +228,7 @@ fn foreign_protocol(from: Role, start: &[u8]) -> Option<ForeignProtocol> {
     Some(foreign)
 }
 
-/// Who sends a stream, by how it starts.
+/// Guesses the sender from the first command.
 pub(crate) fn likely_sender(bytes: &[u8]) -> Role {
     let frame = bytes.trim_ascii_start();
     let mut of_servers =
@@ -240,13 +240,13 @@ pub(crate) fn likely_sender(bytes: &[u8]) -> Role {
     }
 }
 
-/// What CONNECT or STOMP asks for at best. A server may still choose less.
+/// Returns the highest version offered. The server may have selected a lower one.
 fn highest_accepted(connect: &Frame) -> Option<Version> {
     let value = connect.header(name::ACCEPT_VERSION);
     VersionSet::accepted(value.as_deref(), EmptyAcceptVersion::Means1_0).highest()
 }
 
-/// What CONNECTED says; without a word it is 1.0, and so are brokers that know no other.
+/// Returns the version in CONNECTED. Brokers that support only 1.0 omit the header.
 pub(crate) fn negotiated(connected: &Frame) -> Option<Version> {
     match connected.header(name::VERSION) {
         Some(version) => Version::parse(&version),

@@ -1,4 +1,4 @@
-//! What both ends of a connection did, in time order, as it is read.
+//! Merges both directions of a connection in time order.
 
 use std::io;
 
@@ -8,10 +8,10 @@ use stomp_proto::{Command, Version};
 use super::stream::{Entry, Happening, Stream, VersionSource, negotiated};
 use super::transcript::Read;
 
-/// Bytes that are held while it is not known which version the server will choose.
+/// The maximum number of bytes buffered while waiting for the negotiated version.
 const AHEAD_LEN: usize = 1 << 20;
 
-/// Takes one entry after the other.
+/// A callback that receives each entry.
 pub(crate) type Sink<'a> = dyn FnMut(Entry) -> io::Result<()> + 'a;
 
 /// One recorded connection.
@@ -37,7 +37,7 @@ impl Timeline {
         }
     }
 
-    /// For reads whose times are unknown. Without a `version`, CONNECTED tells it.
+    /// Creates a timeline for input without timestamps. `version` overrides the one in CONNECTED.
     pub(crate) fn without_times(version: Option<VersionSource>) -> Self {
         let timeline = Self { has_times: false, ..Self::new() };
         let Some(version) = version else { return timeline };
@@ -45,7 +45,7 @@ impl Timeline {
         Self { client, server, ahead: None, ..timeline }
     }
 
-    /// Takes what arrived next.
+    /// Processes the next read.
     pub(crate) fn receive(&mut self, read: Read, sink: &mut Sink<'_>) -> io::Result<()> {
         self.end_ms = self.has_times.then_some(read.at_ms);
         let Some(ahead) = &mut self.ahead else { return self.decode(&read, sink) };
@@ -55,13 +55,13 @@ impl Timeline {
         }
     }
 
-    /// Hands out what was held back, and says nothing of what may follow.
+    /// Emits buffered entries without treating the input as ended.
     pub(crate) fn pause(&mut self, sink: &mut Sink<'_>) -> io::Result<()> {
         self.agree(None, sink)?;
         self.runs.flush(sink)
     }
 
-    /// Says that nothing more arrives.
+    /// Emits buffered entries and ends both directions.
     pub(crate) fn finish(&mut self, sink: &mut Sink<'_>) -> io::Result<()> {
         self.agree(None, sink)?;
         let mut entries = Vec::new();
@@ -71,7 +71,7 @@ impl Timeline {
         self.runs.flush(sink)
     }
 
-    /// Decodes what was held back for the version.
+    /// Decodes the reads that were waiting for the version.
     fn agree(&mut self, version: Option<Version>, sink: &mut Sink<'_>) -> io::Result<()> {
         let Some(ahead) = self.ahead.take() else { return Ok(()) };
         self.client.agree(version);
@@ -96,8 +96,7 @@ impl Timeline {
     }
 }
 
-/// The reads in front of the server's CONNECTED, which settles the version for what a client sends
-/// before it saw CONNECTED, too.
+/// Buffers reads until CONNECTED, whose version also applies to frames that the client pipelined.
 #[derive(Debug)]
 struct Ahead {
     server: Stream,
@@ -106,9 +105,9 @@ struct Ahead {
 }
 
 enum Outlook {
-    /// It is still to be seen which version will be agreed.
+    /// The version is not known yet.
     Open,
-    /// That one, or none.
+    /// The negotiated version, or `None` if there is none.
     Agreed(Option<Version>),
 }
 
@@ -134,10 +133,10 @@ impl Ahead {
     }
 }
 
-/// Joins runs of EOLs, which end with whatever else happens at either end.
+/// Merges consecutive EOLs. Any other entry from either side ends the run.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
-    /// One for each end at most, the first to begin first.
+    /// At most one run per side, in the order they began.
     open: Vec<Entry>,
 }
 
@@ -154,7 +153,7 @@ impl Runs {
         Ok(())
     }
 
-    /// Says that nothing follows for now.
+    /// Emits the unfinished runs.
     pub(crate) fn flush(&mut self, sink: &mut Sink<'_>) -> io::Result<()> {
         self.open.drain(..).try_for_each(sink)
     }

@@ -1,21 +1,20 @@
-//! Transcripts: text files that hold recorded connections, both directions, without loss.
+//! Reads transcripts: lossless text recordings of both directions of a connection.
 
 use core::mem;
 use std::io::{self, BufRead, Read as _};
 
 use stomp_proto::frame::Role;
 
-/// What can be wrong with a line.
 const NO_TITLE: &str = "expected `connection NAME tcp` or `connection NAME ws`";
 const NO_READ: &str =
-    "expected milliseconds, c2s or s2c, and the bytes, with one blank between them";
+    "expected milliseconds, c2s or s2c, and the bytes, separated by single spaces";
 const NO_ESCAPE: &str =
-    "a backslash needs n, r, t, a backslash, a quote, or x and two digits behind it";
+    "a backslash needs n, r, t, a backslash, a quote, or x and two digits after it";
 
-/// Bytes of a line that are held at once. What a longer line holds comes in several reads.
+/// The maximum number of bytes buffered from one line. Longer lines yield several reads.
 const PIECE_LEN: u64 = 16 << 10;
 
-/// Whether input that starts so is a transcript, also one whose first lines are missing.
+/// Returns whether the input is a transcript, even if its first lines are missing.
 pub(crate) fn is_transcript(start: &[u8]) -> bool {
     let start = start.trim_ascii_start();
     start.starts_with(b"#") || start.starts_with(b"connection ") || parse_head(start).is_some()
@@ -25,28 +24,28 @@ pub(crate) fn is_transcript(start: &[u8]) -> bool {
 #[derive(Debug)]
 pub(crate) struct Reader<R> {
     input: R,
-    /// What is not yet used of the line.
+    /// The unprocessed part of the current line.
     line: Vec<u8>,
     /// Whether the end of the line was reached.
     is_whole: bool,
-    /// Of the line, counted from 1.
+    /// The current line number, starting at 1.
     number: usize,
-    /// When and from where the rest of the line came.
+    /// The time and sender of a line that continues in the next piece.
     going_on: Option<(u64, Role)>,
-    /// Whether a connection was named: a read belongs to one.
+    /// Whether a `connection` line has been seen. Reads are invalid before it.
     has_title: bool,
 }
 
-/// What a line says.
+/// A parsed line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Line {
     /// A connection begins.
     Connection(Title),
-    /// Something arrived, or a part of it.
+    /// A read, or one piece of a long read.
     Read(Read),
 }
 
-/// Which connection it was.
+/// The contents of a `connection` line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Title {
     pub(crate) name: String,
@@ -54,20 +53,20 @@ pub(crate) struct Title {
     pub(crate) transport: String,
 }
 
-/// What arrived from one end at once.
+/// The bytes that one read returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Read {
     pub(crate) at_ms: u64,
     pub(crate) from: Role,
     /// Empty: the end of that direction.
     pub(crate) bytes: Vec<u8>,
-    /// Where it stands, counted from 1.
+    /// The line number in the input, starting at 1.
     pub(crate) line: usize,
 }
 
-/// Why a transcript cannot be read on.
+/// An error in reading a transcript.
 #[derive(Debug)]
-pub(crate) enum Trouble {
+pub(crate) enum Failure {
     Input(io::Error),
     /// The number of a line, counted from 1, and what is wrong with it.
     Malformed(usize, &'static str),
@@ -85,8 +84,8 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// What the next line says; `None`: that was the last one.
-    pub(crate) fn next_line(&mut self) -> Result<Option<Line>, Trouble> {
+    /// Parses the next line. Returns `None` at EOF.
+    pub(crate) fn next_line(&mut self) -> Result<Option<Line>, Failure> {
         if let Some(read) = self.go_on()? {
             return Ok(Some(Line::Read(read)));
         }
@@ -104,16 +103,16 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    fn parse(&mut self) -> Result<Line, Trouble> {
+    fn parse(&mut self) -> Result<Line, Failure> {
         if let Some(title) = self.line.strip_prefix(b"connection ") {
             let title = parse_title(title).filter(|_| self.is_whole);
-            let title = title.ok_or(Trouble::Malformed(self.number, NO_TITLE))?;
+            let title = title.ok_or(Failure::Malformed(self.number, NO_TITLE))?;
             self.has_title = true;
             return Ok(Line::Connection(title));
         }
         let why = if self.has_title { NO_READ } else { NO_TITLE };
         let head = parse_head(&self.line).filter(|_| self.has_title);
-        let (at_ms, from, bytes) = head.ok_or(Trouble::Malformed(self.number, why))?;
+        let (at_ms, from, bytes) = head.ok_or(Failure::Malformed(self.number, why))?;
         let used = self.line.len() - bytes.len();
         self.line.drain(..used);
         let bytes = self.bytes()?;
@@ -121,31 +120,31 @@ impl<R: BufRead> Reader<R> {
         Ok(Line::Read(Read { at_ms, from, bytes, line: self.number }))
     }
 
-    /// The next piece of a line that is too long for one.
-    fn go_on(&mut self) -> Result<Option<Read>, Trouble> {
+    /// Returns the next piece of a long line.
+    fn go_on(&mut self) -> Result<Option<Read>, Failure> {
         let Some((at_ms, from)) = self.going_on else { return Ok(None) };
         self.fill()?;
         let bytes = self.bytes()?;
         if self.is_whole {
             self.going_on = None;
         }
-        // Nothing more is no end of the direction.
+        // An empty last piece must not be mistaken for EOF.
         Ok(Some(Read { at_ms, from, bytes, line: self.number })
             .filter(|read| !read.bytes.is_empty()))
     }
 
-    /// Takes what the piece holds, all but the start of an escape or line end at its end.
-    fn bytes(&mut self) -> Result<Vec<u8>, Trouble> {
+    /// Unescapes the buffered piece, leaving an incomplete escape or line ending for the next one.
+    fn bytes(&mut self) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::with_capacity(self.line.len());
         let rest =
-            unescape(&self.line, &mut bytes).ok_or(Trouble::Malformed(self.number, NO_ESCAPE))?;
+            unescape(&self.line, &mut bytes).ok_or(Failure::Malformed(self.number, NO_ESCAPE))?;
         let mut rest = rest.to_vec();
         if self.is_whole {
             if !rest.is_empty() {
-                return Err(Trouble::Malformed(self.number, NO_ESCAPE));
+                return Err(Failure::Malformed(self.number, NO_ESCAPE));
             }
         } else if rest.is_empty() && self.line.ends_with(b"\r") {
-            // Perhaps that of the line end.
+            // This may be the first half of CRLF.
             bytes.pop();
             rest.push(b'\r');
         }
@@ -153,8 +152,8 @@ impl<R: BufRead> Reader<R> {
         Ok(bytes)
     }
 
-    /// Reads on in the line, a piece at most; `false`: the input ended.
-    fn fill(&mut self) -> Result<bool, Trouble> {
+    /// Reads up to one more piece of the line. Returns `false` at EOF.
+    fn fill(&mut self) -> Result<bool, Failure> {
         let count = (&mut self.input).take(PIECE_LEN).read_until(b'\n', &mut self.line)?;
         self.is_whole = self.line.ends_with(b"\n") || (count as u64) < PIECE_LEN;
         if self.line.ends_with(b"\n") {
@@ -167,7 +166,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Drops what is left of a line.
-    fn skip_line(&mut self) -> Result<(), Trouble> {
+    fn skip_line(&mut self) -> Result<(), Failure> {
         while !mem::replace(&mut self.is_whole, true) {
             self.line.clear();
             self.fill()?;
@@ -182,7 +181,7 @@ fn parse_title(title: &[u8]) -> Option<Title> {
     Some(Title { name: name.to_owned(), transport: transport.to_owned() })
 }
 
-/// What stands in front of the bytes of a read, and them.
+/// Splits a line into its time, direction and escaped bytes.
 fn parse_head(line: &[u8]) -> Option<(u64, Role, &[u8])> {
     let mut words = line.splitn(3, |byte| *byte == b' ');
     let at_ms = core::str::from_utf8(words.next()?).ok()?.parse().ok()?;
@@ -194,7 +193,7 @@ fn parse_head(line: &[u8]) -> Option<(u64, Role, &[u8])> {
     Some((at_ms, from, words.next().unwrap_or_default()))
 }
 
-/// Undoes `escape_ascii`, up to an escape that is not whole: that is the answer.
+/// Reverses `escape_ascii`. Stops at an incomplete escape and returns the remainder.
 fn unescape<'a>(mut escaped: &'a [u8], bytes: &mut Vec<u8>) -> Option<&'a [u8]> {
     while let Some((byte, rest)) = escaped.split_first() {
         let (byte, rest) = match (byte, rest) {
@@ -219,7 +218,7 @@ pub(crate) fn hex_digit(digit: u8) -> Option<u8> {
     char::from(digit).to_digit(16)?.try_into().ok()
 }
 
-impl From<io::Error> for Trouble {
+impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         Self::Input(error)
     }

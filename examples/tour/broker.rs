@@ -1,4 +1,4 @@
-//! The application at the server's end: a broker with one client, whose queues hold nothing.
+//! The server application: a broker with one client and no storage.
 
 use core::error::Error;
 use core::time::Duration;
@@ -15,12 +15,12 @@ use super::journal::Journal;
 
 #[derive(Debug, Default)]
 pub(crate) struct Broker {
-    /// By destination.
+    /// The subscriptions, keyed by destination.
     subscriptions: HashMap<String, SubscriptionId>,
 }
 
 impl Broker {
-    /// Carries a request out and answers it. What a delivery holds comes back when it is settled.
+    /// Handles and answers a request. Each delivery's value is returned when it is acknowledged.
     pub(crate) fn handle(
         &mut self,
         event: Event<String>,
@@ -73,7 +73,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Hands a message to whoever subscribed to its destination.
+    /// Delivers a message to its destination's subscriber.
     fn publish(
         &self,
         send: &SendFrame,

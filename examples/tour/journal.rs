@@ -1,4 +1,4 @@
-//! Prints what passes, and remembers in what the versions differ.
+//! Prints the traffic and records how the versions differ.
 
 use core::time::Duration;
 use std::io::{self, Write};
@@ -8,10 +8,10 @@ use stomp_proto::frame::Role;
 
 use super::visible::visible;
 
-/// As wide as what stands before a command.
+/// Aligns continuation lines with the command.
 const INDENT: &str = "          ";
 
-/// Prints one connection as it goes on.
+/// Prints the traffic of one connection.
 pub(crate) struct Journal<'a> {
     out: &'a mut dyn Write,
     /// The time of the last entry.
@@ -19,13 +19,13 @@ pub(crate) struct Journal<'a> {
     summary: Summary,
 }
 
-/// What one version does in its own way.
+/// The details that differ between versions.
 #[derive(Debug)]
 pub(crate) struct Summary {
     version: Version,
     /// The headers by which ACK names a message.
     ack: String,
-    /// The note of the order, as it stood on the wire.
+    /// The order's note header, as encoded on the wire.
     note: String,
     heart_beats: u32,
 }
@@ -38,7 +38,7 @@ impl<'a> Journal<'a> {
         Ok(Self { out, latest: Duration::ZERO, summary })
     }
 
-    /// A frame or heart-beat that one end sends.
+    /// Prints a frame or heart-beat.
     pub(crate) fn frame(&mut self, now: Duration, from: Role, bytes: &[u8]) -> io::Result<()> {
         let text = String::from_utf8_lossy(bytes);
         let Some((head, body)) = text.trim_end_matches('\0').split_once("\n\n") else {
@@ -58,12 +58,12 @@ impl<'a> Journal<'a> {
         Ok(())
     }
 
-    /// One end ends its stream.
+    /// Prints that one side closed its stream.
     pub(crate) fn end(&mut self, now: Duration, from: Role) -> io::Result<()> {
         self.entry(now, arrow(from), "end of stream")
     }
 
-    /// What an application has to say.
+    /// Prints a remark from an application.
     pub(crate) fn note(&mut self, now: Duration, who: Role, text: &str) -> io::Result<()> {
         let who = match who {
             Role::Client => "client",
@@ -88,7 +88,7 @@ impl<'a> Journal<'a> {
 }
 
 impl Summary {
-    /// Takes in a header line of a frame.
+    /// Records a header line if it differs between versions.
     fn add(&mut self, command: &str, line: &str) {
         let Some((name, value)) = line.split_once(':') else { return };
         match (command, name) {
@@ -101,7 +101,7 @@ impl Summary {
     }
 }
 
-/// Prints what differed, a line for each version.
+/// Prints the differences, one line per version.
 pub(crate) fn write_summaries(summaries: &[Summary], out: &mut dyn Write) -> io::Result<()> {
     heading("What differed", out)?;
     writeln!(out, "     {:<26}{:<24}heart-beats", "ACK names", "the note on the wire")?;

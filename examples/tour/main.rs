@@ -27,24 +27,24 @@ use broker::Broker;
 use journal::Journal;
 use waiter::Waiter;
 
-/// How long bytes are under way.
+/// The simulated network latency.
 const LATENCY: Duration = Duration::from_millis(5);
 
-/// What either end says: it can send a heart-beat each second, and wants to get one each second.
+/// Both sides offer and request one heart-beat per second.
 const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
 
 fn main() -> ExitCode {
     match run(&mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(trouble) => {
-            // Without standard error there is nobody to tell.
+            // A failure to write to standard error cannot be reported.
             let _ = writeln!(io::stderr(), "tour: {trouble}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// A connection a version, and what differed.
+/// Runs one connection per version, then prints the differences.
 pub(crate) fn run(out: &mut dyn Write) -> Result<(), Box<dyn Error>> {
     let mut summaries = Vec::new();
     for version in Version::ALL {
@@ -56,7 +56,7 @@ pub(crate) fn run(out: &mut dyn Write) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Both ends of a connection, the applications behind them, and the clock.
+/// Both sessions, their applications and the virtual clock.
 struct Connection<'a> {
     client: Client<Duration>,
     waiter: Waiter,
@@ -66,21 +66,21 @@ struct Connection<'a> {
     journal: Journal<'a>,
 }
 
-/// What an end does next, once it has done what it can.
+/// The state of one side after its pending I/O is done.
 struct Next {
-    /// Whether something was carried to the other end.
+    /// Whether anything was transferred to the other side.
     has_carried: bool,
     is_finished: bool,
     deadline: Option<Duration>,
 }
 
 impl<'a> Connection<'a> {
-    /// The client speaks `version` and those before it, the server all.
+    /// The client offers versions up to `version`. The server supports all.
     fn open(version: Version, out: &'a mut dyn Write) -> Result<Self, Box<dyn Error>> {
         let versions: VersionSet = Version::ALL.into_iter().filter(|it| *it <= version).collect();
         let client = ClientConfig::new("cafe").versions(versions).heart_beat(HEART_BEAT);
         let mut server = ServerConfig::default();
-        // What the texts say and no more, so that it shows how they differ.
+        // The strict dialect makes the differences between versions visible.
         server = server.dialect(Dialect::SPEC);
         let now = Duration::ZERO;
         Ok(Self {
@@ -103,7 +103,7 @@ impl<'a> Connection<'a> {
             if client.has_carried || server.has_carried {
                 continue;
             }
-            // Time passes until something is due: in a session, or for the waiter.
+            // Advance the clock to the next deadline of a session or the waiter.
             let deadlines = [client.deadline, server.deadline, self.waiter.deadline()];
             let next = deadlines.into_iter().flatten().min();
             self.now = self.now.max(next.ok_or("each end waits for the other")?);
@@ -136,7 +136,7 @@ impl<'a> Connection<'a> {
     }
 }
 
-/// Does what a session says: takes what it wants written to the other end, and ends its stream.
+/// Performs a session's I/O: moves its output to the other side, and closes its stream on request.
 fn carry(
     role: Role,
     from: &mut impl Session<Instant = Duration>,

@@ -1,4 +1,4 @@
-//! The application at the client's end: a waiter who brings an order in, gets one out, and leaves.
+//! The client application: a waiter who sends an order, receives it, and disconnects.
 
 use core::error::Error;
 use core::time::Duration;
@@ -89,7 +89,7 @@ impl Waiter {
             let order =
                 SendRequest::new(ORDERS).header("note", text).body("two teas").receipt(receipt);
             match client.send(&order) {
-                // Nothing was queued: the session goes on as if it had not been asked.
+                // A refused request queues nothing, so it is safe to try the next note.
                 Err(RequestError::Usage(UsageError::Encode(error))) => {
                     note(format!("refused {text:?}: {error}"))?;
                 }
@@ -103,7 +103,7 @@ impl Waiter {
         Err("no spelling of the note can be sent".into())
     }
 
-    /// Sends the bill and settles the order, both or neither.
+    /// Sends the bill and acknowledges the order in one transaction.
     fn serve(
         &mut self,
         order: &Message,
