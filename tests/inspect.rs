@@ -403,9 +403,9 @@ fn what_was_read_is_printed_before_more_is_read() {
 fn memory_does_not_grow_with_the_input() {
     const NAME: &str = "memory_does_not_grow_with_the_input";
     const ARGS: &str = "INSPECT_ARGS";
-    /// Kibibytes: what the input is a multiple of.
+    /// In KiB. Buffering the input would exceed it.
     const BOUND: u64 = 24 << 10;
-    const INPUT_LEN: usize = 64 << 20;
+    let input_len: usize = stomp_test::quick_or_full(25 << 20, 64 << 20);
     if let Ok(args) = env::var(ARGS) {
         inspect::run(args.split(' '), &mut io::stdin().lock(), &mut io::sink()).unwrap();
         let status = fs::read_to_string("/proc/self/status").unwrap();
@@ -433,7 +433,7 @@ fn memory_does_not_grow_with_the_input() {
             .unwrap();
         let mut stdin = child.stdin.take().unwrap();
         stdin.write_all(start.as_bytes()).unwrap();
-        for _ in 0..INPUT_LEN / more.len() {
+        for _ in 0..input_len / more.len() {
             stdin.write_all(more.as_bytes()).unwrap();
         }
         drop(stdin);

@@ -23,7 +23,7 @@ fn a_client_that_stops_reading_is_waited_for() {
         let mut pair = subscribed(with_outboxes(setup.heart_beats(beats, beats), 10_000));
         pair.app.events_per_turn = Some(0);
         pair.broker.publish_all("/down", [&*"x".repeat(1000); 50]);
-        pair.run_for(ms(3_600_000));
+        pair.run_for(ms(quick_or_full(180_000, 3_600_000)));
         assert_bounded(&mut pair, 10_000);
         assert!(!pair.client_driver.wants_read());
         assert!((1..50).contains(&pair.broker.waiting("/down").len()));
@@ -57,8 +57,8 @@ fn assert_bounded(pair: &mut Pair, outbox: usize) {
 }
 
 #[test]
-fn a_mebibyte_goes_either_way_at_once_through_small_sockets() {
-    let [up, down] = [noise(1 << 20, 1), noise(1 << 20, 2)];
+fn large_messages_cross_in_both_directions_through_small_sockets() {
+    let [up, down] = [1, 2].map(|seed| noise(quick_or_full(128 << 10, 1 << 20), seed));
     for mut setup in CHUNKINGS.map(|chunking| Setup::new(V1_2, chunking)) {
         setup.capacity = 5000;
         let mut pair = subscribed(setup);

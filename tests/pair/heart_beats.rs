@@ -2,9 +2,17 @@
 
 use crate::prelude::*;
 
-const HOUR: Duration = ms(3_600_000);
+/// A time that spans many heart-beat intervals.
+fn long_time() -> Duration {
+    ms(quick_or_full(180_000, 3_600_000))
+}
 
-/// Both ends beat, and want to be beaten to, at that interval.
+/// The number of heart-beats in [`long_time`] with an interval of 1 s: one every 750 ms.
+fn beats_in_long_time() -> usize {
+    quick_or_full(240, 4800)
+}
+
+/// Makes both ends offer and request heart-beats at this interval.
 fn beating(setup: Setup, interval: u32) -> Setup {
     setup.heart_beats(beats(interval, interval), beats(interval, interval))
 }
@@ -27,7 +35,7 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
             let mut pair = beating(setup, interval).connected();
             let interval = u64::from(interval);
             let mut rng = Rng::new(interval);
-            while pair.now < HOUR {
+            while pair.now < long_time() {
                 pair.up.latency = ms(rng.below(margin(interval)));
                 pair.down.latency = ms(rng.below(margin(interval)));
                 pair.run_for(ms(1 + rng.below(interval + 1)));
@@ -35,7 +43,11 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
             assert_eq!((pair.app.events(), pair.broker.events()), (vec![], vec![]));
             for beats in [pair.up.take_written(), pair.down.take_written()] {
                 assert!(beats.bytes().all(|byte| byte == b'\n'));
-                assert!(beats.len() as u64 >= 3_600_000 / interval, "{} beats", beats.len());
+                assert!(
+                    beats.len() as u64 >= long_time().as_secs() * 1000 / interval,
+                    "{} beats",
+                    beats.len()
+                );
             }
         }
     }
@@ -45,7 +57,7 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
 #[test]
 fn heart_beats_are_a_quarter_early_and_silence_times_out() {
     for mut pair in every_second() {
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         pair.take_all();
         pair.run_for(ms(7500));
         assert_eq!([pair.up.take_written(), pair.down.take_written()], [&*"\n".repeat(10); 2]);
@@ -68,11 +80,11 @@ fn heart_beats_are_a_quarter_early_and_silence_times_out() {
 fn directions_are_negotiated_independently() {
     for setup in Setup::all() {
         let mut pair = setup.heart_beats(beats(0, 1000), beats(1000, 1000)).connected();
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert_eq!(pair.up.take_written(), "", "a client that cannot is not expected to");
-        assert_eq!(pair.down.take_written().len(), 4800);
+        assert_eq!(pair.down.take_written().len(), beats_in_long_time());
         pair.up.fall_silent();
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert_eq!(pair.broker.events(), NOTHING);
         pair.down.fall_silent();
         pair.run_for(ms(2500));
@@ -92,12 +104,12 @@ fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {
         pair.turn();
         pair.up.take_written();
         pair.down.take_written();
-        pair.now += HOUR;
+        pair.now += long_time();
         pair.turn();
         assert_eq!(pair.app.events(), ["MESSAGE #0 \"up\"", "MESSAGE #0 \"down\""]);
         assert_eq!(pair.up.take_written(), "\n");
         assert!(pair.down.take_written().ends_with("up again\0"), "which is as good as a beat");
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert_eq!(pair.app.events(), ["MESSAGE #0 \"up again\""]);
     }
 }
@@ -108,20 +120,24 @@ fn nobody_beats_before_connected_nor_the_client_after_disconnect() {
     for setup in Setup::all() {
         let mut setup = beating(setup, 1000);
         let mut patient = Limits::CLIENT;
-        (patient.connect_timeout, patient.disconnect_timeout) = (HOUR + HOUR, HOUR + HOUR);
+        (patient.connect_timeout, patient.disconnect_timeout) = (2 * long_time(), 2 * long_time());
         setup.client = setup.client.limits(patient);
         let mut pair = setup.start();
         pair.broker.answers = Answers::Later;
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert!(pair.up.take_written().ends_with("heart-beat:1000,1000\n\n\0"));
         assert_eq!(pair.down.take_written(), "");
         pair.broker.confirm(&mut pair.server);
         pair.drive();
         pair.down.take_written();
         pair.client.disconnect(pair.now).unwrap();
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert_eq!(pair.up.take_written(), "DISCONNECT\nreceipt:1\n\n\0");
-        assert_eq!(pair.down.take_written().len(), 4800, "the server has not said its last");
+        assert_eq!(
+            pair.down.take_written().len(),
+            beats_in_long_time(),
+            "the server has not said its last"
+        );
         pair.broker.confirm(&mut pair.server);
         pair.drive();
         let version = pair.setup.version;
@@ -129,7 +145,7 @@ fn nobody_beats_before_connected_nor_the_client_after_disconnect() {
         assert_eq!(pair.broker.events()[..2], told);
         assert_eq!(pair.app.events()[1..], ["CLOSED Disconnected"]);
         assert_eq!(pair.down.take_written(), "RECEIPT\nreceipt-id:1\n\n\0");
-        pair.run_for(HOUR);
+        pair.run_for(long_time());
         assert_eq!([pair.up.take_written(), pair.down.take_written()], [""; 2]);
     }
 }
