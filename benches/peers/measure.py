@@ -142,40 +142,29 @@ def line(result):
 
 
 def table(jobs):
-    """The table; ratios are to the lower bound for whole frames, and to this crate."""
-    head = "| job | contestant | ns | ÷ bound | ÷ ours | instructions | ÷ bound | ÷ ours | allocations |"
-    lines = [head, "|---|---|--:|--:|--:|--:|--:|--:|--:|"]
+    """The table; ratios are to this crate."""
+    head = "| job | contestant | instructions | ÷ ours | ns | ÷ ours | allocations |"
+    lines = [head, "|---|---|--:|--:|--:|--:|--:|"]
     reasons = {}
     for job, result in jobs.items():
         setting, contestant = job.rsplit("/", 1)
         if "reason" in result:
             note = reasons.setdefault(result["reason"], len(reasons) + 1)
-            cells = [f"— ({note})"] + 6 * ["—"]
+            cells = [f"— ({note})"] + 4 * ["—"]
         else:
             cells = []
-            for unit in ("nanoseconds", "instructions"):
+            for unit in ("instructions", "nanoseconds"):
                 value = result[unit]
-                cells += [
-                    number(value),
-                    ratio(value, bound(jobs, setting, unit)),
-                    ratio(value, ours(jobs, setting, unit)),
-                ]
+                cells += [number(value), ratio(value, ours(jobs, setting, unit))]
             cells.append(number(result["allocations"]))
         lines.append(f"| `{setting}` | {contestant} | {' | '.join(cells)} |")
     lines += [""] + [f"({note}) {reason}  " for reason, note in reasons.items()]
     return "\n".join(lines)
 
 
-def bound(jobs, setting, unit):
-    """The lower bound, which exists for whole frames only."""
-    way, corpus = setting.split("/")[:2]
-    whole = f"{way}/{corpus}/whole/" if way == "decode" else f"{way}/{corpus}/"
-    return jobs.get(whole + "lower-bound", {}).get(unit)
-
-
 def ours(jobs, setting, unit):
     """This crate: decoding to an owned frame, encoding an existing frame."""
-    name = "ours-owned" if setting.startswith("decode/") else "ours-borrowed"
+    name = "ours-borrowed" if setting.startswith("encode/") else "ours-owned"
     return jobs.get(f"{setting}/{name}", {}).get(unit)
 
 

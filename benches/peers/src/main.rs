@@ -2,6 +2,7 @@
 //!
 //! A job is `decode/CORPUS/READ/CONTESTANT` or `encode/CORPUS/CONTESTANT`; COUNT is of batches: 64
 //! frames, or one of 1 MiB. What is printed is of one round; the time is that of the fastest.
+//! `headers/CORPUS/READ/CONTESTANT` decodes, and then reads the value of every header by its name.
 //! Without arguments it prints every job. `benches/peers/measure.py` runs them all.
 
 mod corpora;
@@ -63,6 +64,10 @@ fn jobs() -> Vec<String> {
             jobs.extend(contestants.map(|(name, _)| format!("decode/{corpus}/{read}/{name}")));
         }
     }
+    for corpus in ["small", "escaped"] {
+        let contestants = decode::CONTESTANTS.iter().filter(|(name, _)| !is_yardstick(name));
+        jobs.extend(contestants.map(|(name, _)| format!("headers/{corpus}/whole/{name}")));
+    }
     for corpus in ENCODED {
         let contestants = encode::CONTESTANTS.iter();
         jobs.extend(contestants.map(|(name, _)| format!("encode/{corpus}/{name}")));
@@ -74,7 +79,7 @@ fn run(job: &str, count: usize, rounds: usize) -> Result<Outcome, String> {
     let parts: Vec<_> = job.split('/').collect();
     let unknown = || format!("no such job: {job}");
     match parts[..] {
-        ["decode", corpus, read, contestant] => {
+        [way @ ("decode" | "headers"), corpus, read, contestant] => {
             let corpus = DECODED.into_iter().find(|name| *name == corpus).ok_or_else(unknown)?;
             let (_, read) =
                 decode::READS.into_iter().find(|(name, _)| *name == read).ok_or_else(unknown)?;
@@ -84,7 +89,8 @@ fn run(job: &str, count: usize, rounds: usize) -> Result<Outcome, String> {
             let corpus = Corpus::named(corpus);
             let mut decoder = enter(&corpus, read)?;
             decoding(&mut *decoder, &corpus, read, is_yardstick(name))?;
-            best(rounds, || decode_batches(&mut *decoder, &corpus, read, count))
+            let headers = if way == "headers" { &corpus.headers[..] } else { &[] };
+            best(rounds, || decode_batches(&mut *decoder, &corpus, read, headers, count))
         }
         ["encode", corpus, contestant] => {
             let corpus = ENCODED.into_iter().find(|name| *name == corpus).ok_or_else(unknown)?;
@@ -143,10 +149,11 @@ fn decode_batches(
     decoder: &mut dyn decode::Decode,
     corpus: &Corpus,
     read: Read,
+    headers: &[(String, String)],
     count: usize,
 ) -> Result<Outcome, String> {
     let stream = corpus.unit.repeat(corpus.batch);
-    let mut tally = Tally::default();
+    let mut tally = Tally::reading(headers);
     let (allocations, start) = (counting::allocations(), Instant::now());
     decode::run(decoder, &stream, read.len(corpus), count, &mut tally)?;
     let nanoseconds = start.elapsed().as_nanos();

@@ -22,6 +22,8 @@ pub(crate) struct Tally {
     pub(crate) frames: usize,
     pub(crate) body_bytes: usize,
     expected: Option<Vec<(String, String)>>,
+    /// The headers that are read from every frame.
+    names: Vec<String>,
     /// Whether the headers of a frame were compared.
     pub(crate) compared: bool,
     /// What came otherwise than it was sent.
@@ -33,6 +35,10 @@ impl Tally {
         Self { expected: Some(headers), ..Self::default() }
     }
 
+    pub(crate) fn reading(headers: &[(String, String)]) -> Self {
+        Self { names: headers.iter().map(|(name, _)| name.clone()).collect(), ..Self::default() }
+    }
+
     /// Counts what was handed out, unless it is a heart-beat.
     pub(crate) fn frame(&mut self, seen: &impl Seen) {
         if !seen.is_frame() {
@@ -41,6 +47,9 @@ impl Tally {
         if let Some(expected) = self.expected.take() {
             self.compared = true;
             self.compare(&expected, seen);
+        }
+        for name in &self.names {
+            black_box(seen.header(name).as_deref());
         }
         self.skip(seen.body_len());
         black_box(seen);

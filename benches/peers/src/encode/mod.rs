@@ -17,8 +17,7 @@ pub(crate) trait Encode {
 /// Makes a contestant for a frame.
 type Enter = fn(&Outgoing) -> Result<Box<dyn Encode>, &'static str>;
 
-pub(crate) const CONTESTANTS: [(&str, Enter); 14] = [
-    ("lower-bound", yardsticks::pieces),
+pub(crate) const CONTESTANTS: [(&str, Enter); 13] = [
     ("memcpy", yardsticks::memcpy),
     ("ours-borrowed", ours::borrowed),
     ("ours-parts", ours::parts),

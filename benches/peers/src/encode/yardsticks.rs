@@ -1,4 +1,4 @@
-//! What writing costs when nothing is checked: the whole copied at once, or piece by piece.
+//! What writing costs when nothing is checked: the whole copied at once.
 
 use bytes::{BufMut, BytesMut};
 use core::hint::black_box;
@@ -24,42 +24,6 @@ pub(super) fn memcpy(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static st
 impl Encode for Memcpy {
     fn encode(&mut self, out: &mut BytesMut) -> Result<(), String> {
         out.put_slice(black_box(&self.0));
-        Ok(())
-    }
-}
-
-/// Values that are escaped already, and a length that is known.
-struct Pieces {
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
-}
-
-pub(super) fn pieces(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
-    let escape = |value: &str| {
-        let value = value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
-        value.replace(':', "\\c")
-    };
-    let pairs = outgoing.headers.iter();
-    let mut headers: Vec<_> = pairs.map(|(name, value)| (name.clone(), escape(value))).collect();
-    headers.push(("content-length".to_owned(), outgoing.body.len().to_string()));
-    Ok(Box::new(Pieces { headers, body: outgoing.body.clone() }))
-}
-
-impl Encode for Pieces {
-    fn encode(&mut self, out: &mut BytesMut) -> Result<(), String> {
-        let pairs = black_box(&self.headers);
-        let head = pairs.iter().map(|(name, value)| name.len() + value.len() + 2);
-        out.reserve(head.sum::<usize>() + self.body.len() + 8);
-        out.put_slice(b"SEND\n");
-        for (name, value) in pairs {
-            out.put_slice(name.as_bytes());
-            out.put_u8(b':');
-            out.put_slice(value.as_bytes());
-            out.put_u8(b'\n');
-        }
-        out.put_u8(b'\n');
-        out.put_slice(&self.body);
-        out.put_u8(0);
         Ok(())
     }
 }

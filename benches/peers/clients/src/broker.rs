@@ -1,0 +1,74 @@
+//! A broker that does as little as it can, so that the client is what is measured.
+
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+use cpu_time::ThreadTime;
+use memchr::memmem::Finder;
+use tokio::sync::oneshot;
+
+use crate::loops::{BODY, Loop, QUEUE, WINDOW};
+
+/// Serves one connection on a new thread.
+///
+/// Returns the address, and a channel that reports the thread's CPU time once `count` messages
+/// have been received, acknowledged, or delivered in `auto` mode.
+pub(crate) fn start(kind: Loop, count: usize) -> (String, oneshot::Receiver<Duration>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (done, receiver) = oneshot::channel();
+    std::thread::spawn(move || {
+        let (mut socket, _) = listener.accept()?;
+        let start = ThreadTime::now();
+        serve(&socket, kind, count)?;
+        let _ = done.send(start.elapsed());
+        // Closing first would make the client reconnect.
+        io::copy(&mut socket, &mut io::sink())
+    });
+    (address, receiver)
+}
+
+fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    let mut input = BufReader::with_capacity(64 << 10, socket);
+    let mut output = BufWriter::with_capacity(64 << 10, socket);
+    let (receipt, id) = (Finder::new("\nreceipt:"), Finder::new("\nid:"));
+    let (mut frame, mut message_start) = (Vec::new(), String::new());
+    let (mut completed, mut delivered, mut credit) = (0, 0, 0);
+    while completed < count {
+        if !input.buffer().contains(&0) {
+            output.flush()?;
+        }
+        frame.clear();
+        input.read_until(0, &mut frame)?;
+        match frame.trim_ascii_start().split(|&byte| byte == b'\n').next().unwrap() {
+            b"CONNECT" => output.write_all(b"CONNECTED\nversion:1.2\nheart-beat:0,0\n\n\0")?,
+            b"SEND" => completed += 1,
+            b"ACK" => (completed, credit) = (completed + 1, credit + 1),
+            b"SUBSCRIBE" => {
+                let (id, len) = (header(&frame, &id).unwrap(), BODY.len());
+                message_start = format!(
+                    "MESSAGE\nsubscription:{id}\ndestination:{QUEUE}\ncontent-length:{len}\n"
+                );
+                (completed, credit) = if kind == Loop::Ack { (0, WINDOW) } else { (count, count) };
+            }
+            other => panic!("unexpected frame or end of stream: \"{}\"", other.escape_ascii()),
+        }
+        if let Some(id) = header(&frame, &receipt) {
+            write!(output, "RECEIPT\nreceipt-id:{id}\n\n\0")?;
+        }
+        while delivered < credit.min(count) {
+            write!(output, "{message_start}message-id:{delivered}\nack:{delivered}\n\n")?;
+            output.write_all(&BODY)?;
+            output.write_all(b"\0")?;
+            delivered += 1;
+        }
+    }
+    output.flush()
+}
+
+fn header<'a>(frame: &'a [u8], name: &Finder<'_>) -> Option<&'a str> {
+    let value = &frame[name.find(frame)? + name.needle().len()..];
+    std::str::from_utf8(&value[..memchr::memchr(b'\n', value)?]).ok()
+}
