@@ -3,6 +3,7 @@
 use core::fmt;
 use core::future::Future;
 use core::marker;
+use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::io;
 use std::sync::Arc;
 
@@ -12,9 +13,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{broadcast, oneshot, watch};
 
 use crate::address::Address;
-use crate::command::{Action, Claim, Command, Shared};
+use crate::command::{Action, Command};
 use crate::config::Config;
-use crate::driver;
+use crate::driver::{self, Claim, Shared};
 use crate::error::{ConnectError, Error};
 use crate::events::{ConnectionEvent, State};
 use crate::request::Request;
@@ -30,9 +31,10 @@ use crate::transaction::Transaction;
 ///
 /// Call [`Client::disconnect`] before `main` returns. The end of the runtime stops the task at once, and what
 /// the task has not written is lost.
-#[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+    /// How many losses `flush` no longer reports to this clone.
+    known_losses: AtomicU64,
 }
 
 impl Config {
@@ -45,7 +47,7 @@ impl Config {
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (first, connected) = oneshot::channel();
         // If this future is dropped, so is the handle, and the driver leaves.
-        let client = Client { shared: driver::spawn(self, Some(first)) };
+        let client = Client::new(driver::spawn(self, Some(first)));
         connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
         Ok(client)
     }
@@ -82,11 +84,15 @@ impl Config {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn connect_in_background(self) -> Client {
-        Client { shared: driver::spawn(self, None) }
+        Client::new(driver::spawn(self, None))
     }
 }
 
 impl Client {
+    fn new(shared: Arc<Shared>) -> Self {
+        Self { known_losses: shared.reported_losses.load(Relaxed).into(), shared }
+    }
+
     /// Connects to the broker at a URL: `stomp://user:passcode@host:61613/vhost`. [`Config`] has more choices.
     ///
     /// # Errors
@@ -150,7 +156,14 @@ impl Client {
     /// [`Error::ConnectionLost`]: since the last flush, a session has ended before it could write an
     /// acknowledgement or a message without a receipt. Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
-        Ok(self.shared.call(Action::Flush { until: None }).await?)
+        let flush = Action::Flush { known_losses: self.known_losses.load(Relaxed), until: None };
+        let result = self.shared.call(flush).await.map_err(Error::from);
+        if result == Err(Error::ConnectionLost) {
+            let losses = self.shared.signals.losses.load(Relaxed);
+            self.known_losses.fetch_max(losses, Relaxed);
+            self.shared.reported_losses.fetch_max(losses, Relaxed);
+        }
+        result
     }
 
     /// Whether the client is connected, since when, and its last error.
@@ -194,6 +207,12 @@ impl Client {
     pub async fn disconnect(&self) {
         self.shared.command(Command::Disconnect);
         self.shared.commands.closed().await;
+    }
+}
+
+impl Clone for Client {
+    fn clone(&self) -> Self {
+        Self::new(Arc::clone(&self.shared))
     }
 }
 

@@ -1,35 +1,40 @@
-//! What the handles ask of the driver.
+//! The commands that handles send to the connection task.
 
-use core::sync::atomic::{AtomicU64, Ordering};
-use core::time::Duration;
+use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use stomp_proto::client::AckToken;
 use stomp_proto::codec::ContentLength;
-use stomp_proto::{AckMode, Stats};
-use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
+use stomp_proto::{AckMode, RequestError, Stats, UsageError};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::error::{Error, SendError};
-use crate::events::{ConnectionEvent, State};
 use crate::inbox::{Delivery, Inbox};
+use crate::unacked::{Ticket, Verdict};
 
-/// Names a call, a subscription or a transaction. Keys grow from 1, so they are also the order of the calls.
+/// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
 pub(crate) type Headers = Vec<(String, String)>;
-type Answer = oneshot::Receiver<Result<(), SendError>>;
+/// The wrapper keeps the auto traits of `Subscribe`. Only the task calls the function, and a panic
+/// ends the task.
+type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> Headers + Send + Sync>>;
 
-/// The driver takes commands in every state, so their channel needs no bound.
+/// How the task refuses an acknowledgement that cannot take effect. See [`ack_error`].
+pub(crate) const STALE: RequestError = RequestError::Usage(UsageError::UnknownSubscription);
+
+/// The task takes commands in every state, so their channel needs no bound.
 pub(crate) enum Command {
     Call(Call),
-    /// An [`Action::Subscribe`], and where its messages go. The subscription has the key of the call.
+    /// An [`Action::Subscribe`] and the inbox for its messages. The subscription has the key of the
+    /// call.
     Subscribe(Call, Arc<Inbox>),
-    /// An [`Action::Send`], and where its reply goes.
-    Ask(Call, oneshot::Sender<Result<Delivery, Error>>),
-    /// A subscription takes no more messages. The call unsubscribes, if the ack mode allows that now.
+    /// An [`Action::Send`] and the channel for its reply.
+    Request(Call, oneshot::Sender<Result<Delivery, Error>>),
+    /// A subscription accepts no more messages. The call unsubscribes, if the ack mode allows it yet.
     Drain(Key, Call),
-    /// The future or the handle that had this key was dropped.
+    /// The future or handle with this key was dropped.
     Release(Key),
     Stats(oneshot::Sender<Stats>),
     Disconnect,
@@ -39,27 +44,23 @@ pub(crate) struct Call {
     pub(crate) key: Key,
     pub(crate) action: Action,
     pub(crate) deadline: Option<Instant>,
-    pub(crate) reply: oneshot::Sender<Result<(), SendError>>,
+    /// `None` for a call that the client makes by itself.
+    pub(crate) reply: Option<oneshot::Sender<Result<(), SendError>>>,
 }
 
 pub(crate) enum Action {
     Send {
         message: Outgoing,
-        has_receipt: bool,
         expires: Option<Instant>,
-        /// Dropped when the message is queued, or has failed.
+        /// Dropped when the message is queued or has failed.
         queued: Option<oneshot::Sender<()>>,
     },
-    Subscribe(Arc<Interest>),
+    Subscribe(Arc<SubscribeOptions>),
     Unsubscribe {
         subscription: Key,
         headers: Headers,
     },
-    Settle {
-        settle: Settle,
-        token: AckToken,
-        transaction: Option<Key>,
-    },
+    Settle(Settlement),
     Begin {
         transaction: Key,
     },
@@ -67,152 +68,127 @@ pub(crate) enum Action {
         message: Outgoing,
         transaction: Key,
     },
+    SettleInTransaction {
+        settlement: Settlement,
+        transaction: Key,
+        /// Whether the frame is held back until COMMIT.
+        is_held: bool,
+    },
     Commit {
         transaction: Key,
     },
     Flush {
-        /// How many bytes of the session must be written. The driver sets it when earlier calls have ended.
+        /// How many losses were already reported to the caller.
+        known_losses: u64,
+        /// How many bytes of the session must be written. Set once all earlier calls have ended.
         until: Option<u64>,
     },
 }
 
-pub(crate) enum Settle {
-    Ack,
-    Nack(Headers),
+/// The contents of an ACK or NACK.
+pub(crate) struct Settlement {
+    pub(crate) verdict: Verdict,
+    pub(crate) headers: Headers,
+    pub(crate) token: AckToken,
+    pub(crate) ticket: Arc<Ticket>,
 }
 
-/// What a SEND has.
+/// The contents of a SEND.
 pub(crate) struct Outgoing {
     pub(crate) destination: String,
     pub(crate) headers: Headers,
     pub(crate) body: Bytes,
     pub(crate) content_length: ContentLength,
+    pub(crate) has_receipt: bool,
 }
 
-/// What a SUBSCRIBE has.
-pub(crate) struct Interest {
+/// What each SUBSCRIBE of a subscription is built from.
+#[derive(Default)]
+pub(crate) struct SubscribeOptions {
     pub(crate) destination: String,
     pub(crate) id: Option<String>,
     pub(crate) ack_mode: AckMode,
+    pub(crate) prefetch: Option<u16>,
     pub(crate) headers: Headers,
-}
-
-/// What all handles of a client share. When it is dropped, the channel closes and the driver leaves.
-pub(crate) struct Shared {
-    pub(crate) commands: mpsc::UnboundedSender<Command>,
-    pub(crate) events: broadcast::Sender<ConnectionEvent>,
-    pub(crate) state: watch::Receiver<State>,
-    /// Readers of subscriptions tell a driver that has stopped reading to look again.
-    pub(crate) readers: Arc<Notify>,
-    pub(crate) timeout: Option<Duration>,
-    pub(crate) last_key: AtomicU64,
-}
-
-/// Owns what the driver keeps under a key, and releases it when dropped. It is made before the call that
-/// creates that thing, so a call that is given up at any point leaves nothing behind.
-pub(crate) struct Claim {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) key: Key,
-}
-
-/// A caller that waits. If it is dropped before `finish`, the driver learns that the call was given up.
-pub(crate) struct Waiting<'a> {
-    shared: &'a Shared,
-    key: Option<Key>,
-}
-
-impl Shared {
-    /// If the driver has ended, the command is dropped, and with it the sender of its answer.
-    pub(crate) fn command(&self, command: Command) {
-        drop(self.commands.send(command));
-    }
-
-    pub(crate) fn next_key(&self) -> Key {
-        self.last_key.fetch_add(1, Ordering::Relaxed) + 1
-    }
-
-    /// A call whose time counts from now.
-    pub(crate) fn prepare(&self, key: Key, action: Action) -> (Call, Answer) {
-        let (reply, answer) = oneshot::channel();
-        let deadline = self.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        (Call { key, action, deadline, reply }, answer)
-    }
-
-    /// Nothing may be awaited before this: at any `await` tokio can let a later call go first.
-    pub(crate) fn submit(&self, action: Action) -> (Waiting<'_>, Answer) {
-        let key = self.next_key();
-        let (call, answer) = self.prepare(key, action);
-        self.command(Command::Call(call));
-        (Waiting { shared: self, key: Some(key) }, answer)
-    }
-
-    pub(crate) async fn call(&self, action: Action) -> Result<(), SendError> {
-        let (waiting, answer) = self.submit(action);
-        let result = answer.await.unwrap_or(Err(SendError::Closed));
-        waiting.finish();
-        result
-    }
-}
-
-impl Claim {
-    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), key: shared.next_key() }
-    }
-}
-
-impl Drop for Claim {
-    fn drop(&mut self) {
-        self.shared.command(Command::Release(self.key));
-    }
-}
-
-impl Waiting<'_> {
-    pub(crate) fn finish(mut self) {
-        self.key = None;
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        if let Some(key) = self.key {
-            self.shared.command(Command::Release(key));
-        }
-    }
+    pub(crate) header_source: Option<HeaderSource>,
+    pub(crate) has_receipt: bool,
 }
 
 impl Call {
-    pub(crate) fn answer(self, result: Result<(), SendError>) {
-        // The caller may have stopped waiting.
-        drop(self.reply.send(result));
+    /// Creates a call without a caller or a deadline.
+    pub(crate) fn internal(key: Key, action: Action) -> Self {
+        Self { key, action, deadline: None, reply: None }
+    }
+
+    /// Returns whether a caller still waits for the result.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.reply.as_ref().is_some_and(|reply| !reply.is_closed())
+    }
+
+    /// Returns whether this is a SUBSCRIBE that the client sends by itself.
+    pub(crate) fn is_resubscribe(&self) -> bool {
+        self.reply.is_none() && matches!(self.action, Action::Subscribe(_))
+    }
+
+    pub(crate) fn expires(&self) -> Option<Instant> {
+        if let Action::Send { expires, .. } = self.action { expires } else { None }
     }
 }
 
 impl Action {
-    /// Whether it is about something that ends with its session, so that no later session can carry it out.
+    /// Returns whether only the current session can execute it.
     pub(crate) fn ends_with_session(&self) -> bool {
         match self {
             Self::Send { .. } | Self::Subscribe(_) | Self::Begin { .. } | Self::Flush { .. } => {
                 false
             }
             Self::Unsubscribe { .. }
-            | Self::Settle { .. }
+            | Self::Settle(_)
             | Self::SendInTransaction { .. }
+            | Self::SettleInTransaction { .. }
             | Self::Commit { .. } => true,
+        }
+    }
+
+    /// Returns whether the caller waits only until the frame is queued.
+    pub(crate) fn returns_when_queued(&self) -> bool {
+        match self {
+            Self::Send { message, queued, .. } => !message.has_receipt || queued.is_some(),
+            Self::Settle(_)
+            | Self::Begin { .. }
+            | Self::SendInTransaction { .. }
+            | Self::SettleInTransaction { .. } => true,
+            Self::Subscribe(_)
+            | Self::Unsubscribe { .. }
+            | Self::Commit { .. }
+            | Self::Flush { .. } => false,
+        }
+    }
+}
+
+impl Settlement {
+    /// Returns a copy that does not keep the read buffer in memory.
+    pub(crate) fn to_compact(&self) -> Self {
+        Self {
+            verdict: self.verdict,
+            headers: self.headers.clone(),
+            token: self.token.to_compact(),
+            ticket: Arc::clone(&self.ticket),
         }
     }
 }
 
 impl Outgoing {
-    pub(crate) fn new(destination: String) -> Self {
+    pub(crate) fn new(destination: String, has_receipt: bool) -> Self {
         let content_length = ContentLength::Automatic;
-        Self { destination, headers: Vec::new(), body: Bytes::new(), content_length }
+        Self { destination, headers: Vec::new(), body: Bytes::new(), content_length, has_receipt }
     }
 }
 
-impl Interest {
-    pub(crate) fn new(destination: String) -> Self {
-        Self { destination, id: None, ack_mode: AckMode::Auto, headers: Vec::new() }
-    }
+/// Converts the error of an acknowledgement or a commit. `SendError` has no variant for
+/// [`Error::Stale`], because a message cannot fail that way.
+pub(crate) fn ack_error(error: SendError) -> Error {
+    if error == SendError::Refused(STALE) { Error::Stale } else { error.into() }
 }
 
 pub(crate) fn owned(headers: &[(&str, &str)]) -> Headers {

@@ -1,117 +1,135 @@
-//! The messages that wait for the reader of one subscription.
+//! The buffer between the connection task and the reader of one subscription.
 //!
-//! It is no channel of tokio, because the driver has to know whether the reader waits, and has to put messages
-//! beyond the capacity.
+//! A tokio channel would not do: the task has to know whether the reader is waiting, and has to
+//! *park* messages beyond the capacity while it reads on for other calls.
 
-use core::future::poll_fn;
+use core::future::Future;
+use core::pin::pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use stomp_proto::Frame;
 use stomp_proto::client::AckToken;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::error::EndReason;
+use crate::signals::Signals;
+use crate::unacked::{Ticket, Unacked};
 
-pub(crate) const MAX_PARKED_LEN: usize = 64 << 20;
-/// A reader that takes no message for so long counts as stopped, not as slow.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// A reader lets other tasks run after so many messages, and an empty inbox keeps room for as many.
+/// A reader that takes no message for this long counts as stopped rather than slow.
+const READER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A reader yields after this many messages, and an empty inbox keeps capacity for as many.
 const BATCH: usize = 128;
 
 pub(crate) struct Delivery {
     pub(crate) frame: Frame,
-    pub(crate) token: Option<AckToken>,
-    /// The number of the session in which it came.
-    pub(crate) session: u64,
+    /// `None` if the message needs no acknowledgement.
+    pub(crate) ack: Option<(AckToken, Arc<Ticket>)>,
+}
+
+/// How much an inbox holds.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Bounds {
+    pub(crate) capacity: usize,
+    pub(crate) max_parked_len: usize,
+    /// Whether the task reads on while the broker keeps to the prefetch. This matters after a
+    /// reconnect, when stale messages occupy the capacity.
+    pub(crate) follows_prefetch: bool,
+    /// Whether other readers wait for this one even if it has stopped.
+    pub(crate) blocks_readers: bool,
 }
 
 pub(crate) struct Inbox {
-    capacity: usize,
-    max_parked_len: usize,
+    pub(crate) unacked: Arc<Unacked>,
+    bounds: Bounds,
     state: Mutex<State>,
 }
 
 struct State {
-    /// Those beyond the capacity are parked.
     deliveries: VecDeque<Delivery>,
     parked_len: usize,
     /// When the reader last took a message while others were parked, or when parking began.
     progress: Instant,
-    taken_in_a_row: usize,
+    taken_since_yield: usize,
     reader: Option<Waker>,
     end: Option<EndReason>,
 }
 
-/// What an inbox wants of the driver.
+/// How full an inbox is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Level {
-    /// Its reader waits for a message.
+    /// Its reader is waiting for a message.
     Awaited,
-    HasRoom,
+    HasCapacity,
     Full,
-    /// It has used half of its limit. Until this time its reader counts as slow, and other readers wait for it.
-    NearLimit(Instant),
+    /// Half of `max_parked_len` is used. Other readers wait until this time, or without a limit.
+    NearLimit(Option<Instant>),
 }
 
 impl Delivery {
-    /// About how many bytes it holds once it is compact.
+    /// Returns roughly how many bytes it holds once it is compact.
     pub(crate) fn len(&self) -> usize {
         let headers = self.frame.headers().iter();
         let head: usize = headers.map(|it| it.name().len() + it.raw_value().len() + 2).sum();
         size_of::<Self>() + head + self.frame.body().len()
     }
 
-    /// A copy that does not keep the read buffer in memory.
-    pub(crate) fn to_compact(&self) -> Self {
-        let token = self.token.as_ref().map(AckToken::to_compact);
-        Self { frame: self.frame.to_compact(), token, session: self.session }
+    /// Copies its bytes, so that it does not keep the read buffer in memory.
+    pub(crate) fn into_compact(self) -> Self {
+        let ack = self.ack.map(|(token, ticket)| (token.to_compact(), ticket));
+        Self { frame: self.frame.to_compact(), ack }
     }
 }
 
 impl Inbox {
-    pub(crate) fn new(capacity: usize, max_parked_len: usize) -> Self {
+    pub(crate) fn new(bounds: Bounds, unacked: Unacked) -> Self {
         let state = State {
             deliveries: VecDeque::new(),
             parked_len: 0,
             progress: Instant::now(),
-            taken_in_a_row: 0,
+            taken_since_yield: 0,
             reader: None,
             end: None,
         };
-        Self { capacity, max_parked_len, state: Mutex::new(state) }
+        Self { unacked: Arc::new(unacked), bounds, state: Mutex::new(state) }
     }
 
-    /// Returns whether the inbox is full now, or why it has to end. It keeps the message in both cases.
-    pub(crate) fn put(&self, mut delivery: Delivery) -> Result<bool, EndReason> {
+    /// Stores a message. Returns whether the inbox is now full, or why the subscription has to end.
+    pub(crate) fn put(&self, mut delivery: Delivery, can_pause: bool) -> Result<bool, EndReason> {
+        let Bounds { capacity, max_parked_len, blocks_readers, .. } = self.bounds;
         let mut state = self.lock();
         if state.end.is_some() {
             return Ok(false);
         }
-        if state.deliveries.len() >= self.capacity {
+        if state.deliveries.len() >= capacity {
             if state.parked_len == 0 {
                 state.progress = Instant::now();
             }
-            delivery = delivery.to_compact();
+            delivery = delivery.into_compact();
             state.parked_len += delivery.len();
         }
         state.deliveries.push_back(delivery);
-        if state.parked_len > self.max_parked_len {
-            return Err(EndReason::Overflow { max_parked_len: self.max_parked_len });
+        if state.parked_len > max_parked_len && !(blocks_readers && can_pause) {
+            return Err(EndReason::Overflow { max_parked_len });
         }
-        let is_full = state.deliveries.len() >= self.capacity;
+        let is_full = state.deliveries.len() >= capacity;
         wake_reader(state);
         Ok(is_full)
     }
 
-    /// The first reason stays.
+    /// Stops accepting messages. The first reason is kept.
     pub(crate) fn end(&self, reason: EndReason) {
         let mut state = self.lock();
         state.end.get_or_insert(reason);
         wake_reader(state);
+    }
+
+    /// Drops the messages of a reader that is gone.
+    pub(crate) fn close(&self) {
+        self.end(EndReason::Closed);
+        self.lock().deliveries = VecDeque::new();
     }
 
     pub(crate) fn end_reason(&self) -> Option<EndReason> {
@@ -119,60 +137,75 @@ impl Inbox {
     }
 
     pub(crate) fn level(&self) -> Level {
+        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers } = self.bounds;
         let state = self.lock();
         if state.reader.is_some() {
             Level::Awaited
-        } else if state.end.is_some() || state.deliveries.len() < self.capacity {
-            Level::HasRoom
-        } else if state.parked_len > self.max_parked_len / 2 {
-            Level::NearLimit(state.progress + PATIENCE)
+        } else if state.end.is_some() || state.deliveries.len() < capacity {
+            Level::HasCapacity
+        } else if state.parked_len > max_parked_len / 2 {
+            Level::NearLimit((!blocks_readers).then(|| state.progress + READER_TIMEOUT))
+        } else if follows_prefetch && self.unacked.is_within_prefetch() {
+            Level::HasCapacity
         } else {
             Level::Full
         }
     }
 
-    /// Like `poll_take`, but a reader that gives up no longer counts as waiting.
-    pub(crate) async fn take(&self, driver: &Notify) -> Option<Delivery> {
-        struct Reader<'a>(&'a Inbox);
+    /// Like `poll_take`, but a cancelled reader no longer counts as waiting.
+    pub(crate) async fn take(&self, signals: &Signals) -> Option<Delivery> {
+        struct Reader<'a>(Option<&'a Inbox>);
         impl Drop for Reader<'_> {
             fn drop(&mut self) {
-                self.0.lock().reader = None;
+                if let Some(inbox) = self.0 {
+                    inbox.lock().reader = None;
+                }
             }
         }
-        let _reader = Reader(self);
-        poll_fn(|context| self.poll_take(context, driver)).await
+        let mut reader = Reader(Some(self));
+        let delivery = core::future::poll_fn(|context| self.poll_take(context, signals)).await;
+        reader.0.take();
+        delivery
     }
 
-    /// Tells the `driver` whenever it may have to read on.
+    /// Takes the next message, and wakes the task if it may have to resume reading.
     pub(crate) fn poll_take(
         &self,
         context: &mut Context<'_>,
-        driver: &Notify,
+        signals: &Signals,
     ) -> Poll<Option<Delivery>> {
         let mut state = self.lock();
-        // On a runtime with one thread, a reader with a long backlog would stop the heart-beats.
-        if state.taken_in_a_row == BATCH {
-            state.taken_in_a_row = 0;
+        // A reader with a backlog never has to wait, so it could stop the heart-beats.
+        if state.taken_since_yield > 0 && signals.is_task_late() {
+            state.taken_since_yield = 0;
+            signals.work.notify_one();
+            // Unlike a plain wake, `yield_now` lets the runtime poll its sockets and timers first.
+            if pin!(tokio::task::yield_now()).poll(context).is_pending() {
+                return Poll::Pending;
+            }
+        }
+        if state.taken_since_yield == BATCH {
+            state.taken_since_yield = 0;
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if let Some(unparked) = state.deliveries.get(self.capacity) {
+        if let Some(unparked) = state.deliveries.get(self.bounds.capacity) {
             state.parked_len -= unparked.len();
             state.progress = Instant::now();
         }
-        if state.deliveries.len() >= self.capacity {
-            driver.notify_one();
+        if state.deliveries.len() >= self.bounds.capacity {
+            signals.readers.notify_one();
         }
         let delivery = state.deliveries.pop_front();
         if state.deliveries.is_empty() {
             state.deliveries.shrink_to(BATCH);
         }
         if delivery.is_some() || state.end.is_some() {
-            state.taken_in_a_row += 1;
+            state.taken_since_yield += 1;
             return Poll::Ready(delivery);
         }
-        (state.reader, state.taken_in_a_row) = (Some(context.waker().clone()), 0);
-        driver.notify_one();
+        (state.reader, state.taken_since_yield) = (Some(context.waker().clone()), 0);
+        signals.readers.notify_one();
         Poll::Pending
     }
 

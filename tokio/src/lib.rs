@@ -19,6 +19,8 @@ pub mod transport;
 // What the handles and the driver share.
 mod command;
 mod inbox;
+mod signals;
+mod unacked;
 
 // The task that owns the connection.
 mod driver;

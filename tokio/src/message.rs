@@ -7,10 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stomp_proto::Headers;
 
-use crate::command::{Action, Key, Settle, Shared, owned};
+use crate::command::{Action, Settlement, ack_error, owned};
+use crate::driver::Shared;
 use crate::error::Error;
 use crate::inbox::Delivery;
 use crate::send::Send;
+use crate::unacked::Verdict;
 
 /// A message of a subscription.
 ///
@@ -56,9 +58,9 @@ impl Message {
     /// message again, so a worker can skip it.
     #[must_use]
     pub fn is_stale(&self) -> bool {
+        let Some((_, ticket)) = &self.delivery.ack else { return false };
         let state = self.shared.state.borrow();
-        let is_current = state.is_connected() && state.sessions == self.delivery.session;
-        self.delivery.token.is_some() && !is_current
+        !state.is_connected() || state.sessions != ticket.session || ticket.is_stale()
     }
 
     /// The reply to a [request](crate::Client::request): a message to its `reply-to`, with its
@@ -80,7 +82,7 @@ impl Message {
     ///
     /// [`Error::ConnectionLost`]: the session of the message has ended, and the broker delivers it again.
     pub async fn ack(&self) -> Result<(), Error> {
-        self.settle(&self.shared, Settle::Ack, None).await
+        self.settle(&self.shared, Verdict::Ack, &[], Action::Settle).await
     }
 
     /// Tells the broker that the message was not consumed. Otherwise like [`Message::ack`].
@@ -102,18 +104,32 @@ impl Message {
     ///
     /// Those of [`Message::ack`].
     pub async fn nack_with(&self, headers: &[(&str, &str)]) -> Result<(), Error> {
-        self.settle(&self.shared, Settle::Nack(owned(headers)), None).await
+        self.settle(&self.shared, Verdict::Nack, headers, Action::Settle).await
     }
 
-    /// `shared` is the client of the transaction. It refuses the message of another client.
+    /// Acknowledges through `client`, which must be the one that received the message.
     pub(crate) async fn settle(
         &self,
-        shared: &Shared,
-        settle: Settle,
-        transaction: Option<Key>,
+        client: &Arc<Shared>,
+        verdict: Verdict,
+        headers: &[(&str, &str)],
+        action: impl FnOnce(Settlement) -> Action,
     ) -> Result<(), Error> {
-        let Some(token) = self.delivery.token.clone() else { return Ok(()) };
-        Ok(shared.call(Action::Settle { settle, token, transaction }).await?)
+        let Some((token, ticket)) = self.delivery.ack.clone() else { return Ok(()) };
+        if !Arc::ptr_eq(client, &self.shared) {
+            return Err(Error::ConnectionLost);
+        }
+        let settlement = Settlement { verdict, headers: owned(headers), token, ticket };
+        client.call(action(settlement)).await.map_err(ack_error)
+    }
+
+    /// Queues the ACK without waiting. Afterwards the message behaves as in `auto` mode.
+    pub(crate) fn ack_in_background(&mut self) {
+        let is_stale = self.is_stale();
+        if let Some((token, ticket)) = self.delivery.ack.take_if(|_| !is_stale) {
+            let ack = Settlement { verdict: Verdict::Ack, headers: Vec::new(), token, ticket };
+            self.shared.post(Action::Settle(ack));
+        }
     }
 }
 

@@ -11,7 +11,8 @@ use stomp_proto::codec::ContentLength;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::command::{Action, Claim, Command, Outgoing, Shared};
+use crate::command::{Action, Command, Outgoing};
+use crate::driver::{Claim, Shared};
 use crate::error::Error;
 use crate::message::Message;
 
@@ -32,7 +33,7 @@ pub struct Request<'a> {
 
 impl<'a> Request<'a> {
     pub(crate) fn new(shared: &'a Arc<Shared>, destination: String, body: Bytes) -> Self {
-        let message = Outgoing { body, ..Outgoing::new(destination) };
+        let message = Outgoing { body, ..Outgoing::new(destination, shared.uses_receipts) };
         Self { shared, message, timeout: Duration::from_secs(30) }
     }
 
@@ -56,15 +57,22 @@ impl<'a> Request<'a> {
         self
     }
 
+    /// Sets whether the request asks the broker for a receipt, like
+    /// [`Send::receipt`](crate::Send::receipt). The reply is awaited either way.
+    pub fn receipt(mut self, has_receipt: bool) -> Self {
+        self.message.has_receipt = has_receipt;
+        self
+    }
+
     async fn ask(self) -> Result<Message, Error> {
         let Self { shared, message, timeout } = self;
         let claim = Claim::new(shared);
         let expires = Instant::now().checked_add(timeout);
-        let action = Action::Send { message, has_receipt: true, expires, queued: None };
+        let action = Action::Send { message, expires, queued: None };
         // If sending fails, that error comes in place of the reply.
         let (call, _) = shared.prepare(claim.key, action);
         let (reply, replied) = oneshot::channel();
-        shared.command(Command::Ask(call, reply));
+        shared.command(Command::Request(call, reply));
         let reply = tokio::time::timeout(timeout, replied).await.map_err(|_| Error::TimedOut)?;
         Ok(Message::new(reply.unwrap_or(Err(Error::Closed))?, Arc::clone(shared)))
     }

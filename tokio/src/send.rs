@@ -11,7 +11,8 @@ use stomp_proto::codec::ContentLength;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::command::{Action, Outgoing, Shared};
+use crate::command::{Action, Outgoing};
+use crate::driver::Shared;
 use crate::error::SendError;
 
 /// A message that is not sent yet: the result of [`Client::send`](crate::Client::send). Await it.
@@ -28,7 +29,6 @@ use crate::error::SendError;
 pub struct Send<'a> {
     shared: &'a Shared,
     message: Outgoing,
-    has_receipt: bool,
     lifetime: Option<Duration>,
 }
 
@@ -39,7 +39,7 @@ pub struct Receipt(oneshot::Receiver<Result<(), SendError>>);
 
 impl<'a> Send<'a> {
     pub(crate) fn new(shared: &'a Shared, destination: String) -> Self {
-        Self { shared, message: Outgoing::new(destination), has_receipt: true, lifetime: None }
+        Self { shared, message: Outgoing::new(destination, shared.uses_receipts), lifetime: None }
     }
 
     /// Adds a header.
@@ -65,8 +65,17 @@ impl<'a> Send<'a> {
     /// before it was written.
     ///
     /// **Call [`disconnect`](crate::Client::disconnect) before the program ends**, or queued messages are lost.
-    pub fn no_receipt(mut self) -> Self {
-        self.has_receipt = false;
+    pub fn no_receipt(self) -> Self {
+        self.receipt(false)
+    }
+
+    /// Sets whether this message asks for a receipt. The default is
+    /// [`Config::receipts`](crate::Config::receipts).
+    ///
+    /// Spring's broker relay, for example, confirms messages to `/queue` but not to `/app`. See
+    /// [`no_receipt`](Self::no_receipt) for what `Ok` means without one.
+    pub fn receipt(mut self, has_receipt: bool) -> Self {
+        self.message.has_receipt = has_receipt;
         self
     }
 
@@ -95,15 +104,15 @@ impl<'a> Send<'a> {
     pub async fn start(self) -> Receipt {
         let (queued, is_queued) = oneshot::channel();
         let shared = self.shared;
-        let (waiting, answer) = shared.submit(self.into_action(Some(queued)));
+        let (guard, answer) = shared.submit(self.into_action(Some(queued)));
         let _: Result<(), _> = is_queued.await;
-        waiting.finish();
+        guard.disarm();
         Receipt(answer)
     }
 
     fn into_action(self, queued: Option<oneshot::Sender<()>>) -> Action {
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
-        Action::Send { message: self.message, has_receipt: self.has_receipt, expires, queued }
+        Action::Send { message: self.message, expires, queued }
     }
 }
 

@@ -7,9 +7,11 @@ use core::pin::Pin;
 use bytes::Bytes;
 use stomp_proto::codec::ContentLength;
 
-use crate::command::{Action, Claim, Outgoing, Settle, owned};
+use crate::command::{Action, Outgoing, ack_error};
+use crate::driver::Claim;
 use crate::error::Error;
 use crate::message::Message;
+use crate::unacked::Verdict;
 
 /// An open transaction: the result of [`Client::begin`](crate::Client::begin).
 ///
@@ -17,16 +19,32 @@ use crate::message::Message;
 /// It ends with its session: after the connection was lost every call is [`Error::ConnectionLost`].
 pub struct Transaction {
     claim: Claim,
+    holds_acks: bool,
 }
 
 impl Transaction {
     pub(crate) fn new(claim: Claim) -> Self {
-        Self { claim }
+        Self { claim, holds_acks: false }
+    }
+
+    /// Keeps later acknowledgements in the client, and writes them just before COMMIT.
+    ///
+    /// Use this with Artemis, which applies an ACK at once, so that an abort would lose the
+    /// message. A connection that fails between those ACKs and COMMIT can still lose it.
+    ///
+    /// Held messages count against the [prefetch](crate::Subscribe::prefetch), so a transaction
+    /// that waits for more messages than that stalls. An invalid NACK header is reported by
+    /// [`commit`](Self::commit).
+    #[must_use = "dropping the transaction aborts it"]
+    pub fn hold_acks(mut self) -> Self {
+        self.holds_acks = true;
+        self
     }
 
     /// A message for a destination, in the transaction. Await it to send it; done when it is queued.
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
-        TransactionSend { transaction: self, message: Outgoing::new(destination.into()) }
+        let message = Outgoing::new(destination.into(), self.claim.shared.uses_receipts);
+        TransactionSend { transaction: self, message }
     }
 
     /// Acknowledges a message in the transaction.
@@ -35,7 +53,7 @@ impl Transaction {
     ///
     /// [`Error::ConnectionLost`]: the session of the message or of the transaction has ended.
     pub async fn ack(&self, message: &Message) -> Result<(), Error> {
-        message.settle(&self.claim.shared, Settle::Ack, Some(self.claim.key)).await
+        self.settle(message, Verdict::Ack, &[]).await
     }
 
     /// Refuses a message in the transaction.
@@ -57,7 +75,7 @@ impl Transaction {
         message: &Message,
         headers: &[(&str, &str)],
     ) -> Result<(), Error> {
-        message.settle(&self.claim.shared, Settle::Nack(owned(headers)), Some(self.claim.key)).await
+        self.settle(message, Verdict::Nack, headers).await
     }
 
     /// Commits the transaction. Done when the broker has confirmed it.
@@ -69,7 +87,19 @@ impl Transaction {
     /// [`Error::Rejected`]. After [`Error::ConnectionLost`] and [`Error::TimedOut`] it is not known whether it
     /// took effect.
     pub async fn commit(self) -> Result<(), Error> {
-        Ok(self.claim.shared.call(Action::Commit { transaction: self.claim.key }).await?)
+        let commit = Action::Commit { transaction: self.claim.key };
+        self.claim.shared.call(commit).await.map_err(ack_error)
+    }
+
+    async fn settle(
+        &self,
+        message: &Message,
+        verdict: Verdict,
+        headers: &[(&str, &str)],
+    ) -> Result<(), Error> {
+        let (transaction, is_held) = (self.claim.key, self.holds_acks);
+        let action = |settlement| Action::SettleInTransaction { settlement, transaction, is_held };
+        message.settle(&self.claim.shared, verdict, headers, action).await
     }
 }
 
@@ -96,6 +126,13 @@ impl TransactionSend<'_> {
     /// Sets the body.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.message.body = body.into();
+        self
+    }
+
+    /// Sets whether this message asks for a receipt, for which [`Transaction::commit`] then waits.
+    /// The default is [`Config::receipts`](crate::Config::receipts).
+    pub fn receipt(mut self, has_receipt: bool) -> Self {
+        self.message.has_receipt = has_receipt;
         self
     }
 

@@ -1,60 +1,71 @@
-//! The subscriptions: which reader gets a message, whether the driver reads on, and who is gone.
+//! The subscriptions of a client: routing messages, pausing the reads, and unsubscribing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stomp_proto::client::{Message, SubscriptionHandle};
+use stomp_proto::client::{Message, ReceiptId, SubscriptionHandle};
+use stomp_proto::{Frame, UsageError};
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::command::{Interest, Key};
+use crate::command::{Key, SubscribeOptions};
 use crate::error::EndReason;
 use crate::inbox::{Delivery, Inbox, Level};
+use crate::unacked::{Phase, Scope, Unacked};
 
 pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
-/// How many bytes of replies wait for the application to subscribe to their temporary queue.
+/// How many bytes of replies are kept until the application subscribes to their temporary queue.
 const MAX_EARLY_LEN: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct Inboxes {
     entries: BTreeMap<Key, Entry>,
     by_handle: BTreeMap<SubscriptionHandle, Key>,
-    /// Those that were full at the last look.
+    /// The inboxes that were full when last checked.
     full: BTreeSet<Key>,
-    /// Subscriptions that the session has and nobody wants. It must end them, or not renew them.
-    pub(super) unwanted: VecDeque<SubscriptionHandle>,
+    /// Dropped subscriptions that stay active until their messages are settled.
+    lingering: BTreeSet<Key>,
+    /// Ended subscriptions whose UNSUBSCRIBE is not queued yet.
+    pub(super) unwanted: VecDeque<(SubscriptionHandle, Arc<Unacked>)>,
     early_replies: VecDeque<Delivery>,
     early_len: usize,
     last_id: u64,
 }
 
 pub(super) struct Entry {
-    pub(super) interest: Arc<Interest>,
+    pub(super) options: Arc<SubscribeOptions>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) route: Route,
+    /// The `id` of its first SUBSCRIBE. Later sessions reuse it, because it can name a durable queue.
+    id: Option<String>,
+    /// The receipt of its SUBSCRIBE, until the first message arrives.
+    receipt: Option<ReceiptId>,
 }
 
-/// How the messages of a subscription are recognised. The text is their `subscription` header.
+/// How the messages of a subscription arrive in the current session.
+#[derive(Clone, Copy)]
 pub(super) enum Route {
     /// SUBSCRIBE is not queued.
     None,
-    Live(SubscriptionHandle, String),
-    /// UNSUBSCRIBE is queued, and messages are still under way.
-    Ending(String),
-    /// The broker sends to this temporary queue without a SUBSCRIBE, and uses the destination as its id.
+    Live(SubscriptionHandle),
+    /// UNSUBSCRIBE is queued, and messages may still be in flight.
+    Ending,
+    /// The broker delivers to this temporary queue without a SUBSCRIBE, with the destination as its id.
     TempQueue,
 }
 
-/// Whether the driver takes the next frame, if no call waits for the broker.
+/// Whether the task takes the next frame, provided that no call is waiting for the broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
     On,
     Paused { until: Option<Instant> },
 }
 
+// Subscribing and unsubscribing.
 impl Inboxes {
-    pub(super) fn add(&mut self, key: Key, interest: Arc<Interest>, inbox: Arc<Inbox>) {
-        self.entries.insert(key, Entry { interest, inbox, route: Route::None });
+    pub(super) fn add(&mut self, key: Key, options: Arc<SubscribeOptions>, inbox: Arc<Inbox>) {
+        let entry = Entry { options, inbox, route: Route::None, id: None, receipt: None };
+        self.entries.insert(key, entry);
     }
 
     pub(super) fn get(&self, key: Key) -> Option<&Entry> {
@@ -65,130 +76,203 @@ impl Inboxes {
         self.entries.keys().copied().collect()
     }
 
-    pub(super) fn key_of(&self, handle: SubscriptionHandle) -> Option<Key> {
-        self.by_handle.get(&handle).copied()
-    }
-
-    pub(super) fn key_of_id(&self, id: &str) -> Option<Key> {
-        let found = self.entries.iter().find(|(_, entry)| match &entry.route {
-            Route::None => false,
-            Route::Live(_, own) | Route::Ending(own) => own == id,
-            Route::TempQueue => entry.interest.destination == id,
+    fn key_of_id(&self, id: &str) -> Option<Key> {
+        let found = self.entries.iter().find(|(_, entry)| match entry.route {
+            Route::TempQueue => entry.options.destination == id,
+            _ => entry.id.as_deref() == Some(id),
         });
         found.map(|(key, _)| *key)
     }
 
-    /// The next number that the application has not chosen as an id.
-    pub(super) fn free_id(&self) -> (u64, String) {
+    /// Returns the `id` for the next SUBSCRIBE of a subscription.
+    pub(super) fn id_for(&self, key: Key) -> Result<String, UsageError> {
+        let entry = self.get(key).ok_or(UsageError::Stale)?;
+        let has_id =
+            |other: &Entry| other.id == entry.options.id && !matches!(other.route, Route::Ending);
+        match (&entry.id, &entry.options.id) {
+            (None, Some(_)) if self.entries.values().any(has_id) => {
+                Err(UsageError::DuplicateSubscription)
+            }
+            (Some(id), _) | (None, Some(id)) => Ok(id.clone()),
+            (None, None) => Ok(self.free_number().to_string()),
+        }
+    }
+
+    /// Returns the next number that the application has not chosen as an id.
+    fn free_number(&self) -> u64 {
         let mut number = self.last_id + 1;
         while self.key_of_id(&number.to_string()).is_some() {
             number += 1;
         }
-        (number, number.to_string())
+        number
     }
 
-    /// SUBSCRIBE is queued. `number` is that of `free_id`.
+    /// Records that SUBSCRIBE is queued.
     pub(super) fn subscribed(
         &mut self,
         key: Key,
         handle: SubscriptionHandle,
-        number: u64,
         id: String,
+        receipt: Option<ReceiptId>,
+        scope: Scope,
     ) {
-        self.last_id = number;
-        self.set_route(key, Route::Live(handle, id));
+        if self.get(key).is_some_and(|entry| entry.id.is_none()) {
+            self.last_id = self.free_number();
+        }
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        (entry.route, entry.id, entry.receipt) = (Route::Live(handle), Some(id), receipt);
+        entry.inbox.unacked.set_scope(scope);
         self.by_handle.insert(handle, key);
     }
 
-    /// Opens the route of a temporary queue, and delivers the replies that came before.
-    pub(super) fn listen(&mut self, key: Key, destination: &str) {
-        self.set_route(key, Route::TempQueue);
+    /// Opens the route of a temporary queue, and delivers the replies that arrived early.
+    pub(super) fn listen(&mut self, key: Key, destination: &str) -> Result<(), UsageError> {
+        if self.key_of_id(destination).is_some_and(|other| other != key) {
+            return Err(UsageError::DuplicateSubscription);
+        }
+        self.entries.get_mut(&key).ok_or(UsageError::Stale)?.route = Route::TempQueue;
         for reply in core::mem::take(&mut self.early_replies) {
             if reply.frame.header("subscription").as_deref() == Some(destination) {
                 self.early_len -= reply.len();
-                self.deliver(key, reply);
+                self.deliver(key, reply, true);
             } else {
                 self.early_replies.push_back(reply);
             }
         }
+        Ok(())
     }
 
-    /// Returns the handle of the earlier route.
-    pub(super) fn set_route(&mut self, key: Key, route: Route) -> Option<SubscriptionHandle> {
-        let earlier = core::mem::replace(&mut self.entries.get_mut(&key)?.route, route);
-        let Route::Live(handle, _) = earlier else { return None };
-        self.by_handle.remove(&handle);
-        Some(handle)
+    /// Records that a call has queued UNSUBSCRIBE.
+    pub(super) fn unsubscribed(&mut self, key: Key) {
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        entry.inbox.unacked.enter(Phase::Unsubscribed);
+        if let Route::Live(handle) = core::mem::replace(&mut entry.route, Route::Ending) {
+            self.by_handle.remove(&handle);
+        }
     }
 
-    /// Takes a subscription out of the session. Its inbox stays.
-    pub(super) fn detach(&mut self, key: Key) {
-        let handle = self.set_route(key, Route::None);
-        self.unwanted.extend(handle);
+    /// Handles a dropped subscription. `end_settled` ends it.
+    pub(super) fn release(&mut self, key: Key) {
+        if let Some(entry) = self.entries.get(&key) {
+            entry.inbox.close();
+            self.lingering.insert(key);
+        }
+    }
+
+    /// Ends the dropped subscriptions that have no acknowledgement to wait for.
+    pub(super) fn end_settled(&mut self) {
+        if self.lingering.is_empty() {
+            return;
+        }
+        for key in core::mem::take(&mut self.lingering) {
+            if self.get(key).is_some_and(|entry| entry.inbox.unacked.delays_unsubscribe()) {
+                self.lingering.insert(key);
+            } else {
+                self.end(key, EndReason::Closed);
+            }
+        }
     }
 
     pub(super) fn end(&mut self, key: Key, reason: EndReason) {
-        self.detach(key);
         self.full.remove(&key);
-        let Some(entry) = self.entries.remove(&key) else { return };
+        let Some(Entry { options, inbox, route, .. }) = self.entries.remove(&key) else { return };
+        if let Route::Live(handle) = route {
+            self.by_handle.remove(&handle);
+            self.unwanted.push_back((handle, Arc::clone(&inbox.unacked)));
+        }
         if !matches!(reason, EndReason::Closed | EndReason::Drained) {
-            warn!(destination = entry.interest.destination, %reason, "subscription ended");
+            warn!(destination = options.destination, %reason, "subscription ended");
         }
-        entry.inbox.end(reason);
+        inbox.unacked.enter(Phase::Abandoned);
+        inbox.end(reason);
     }
 
-    pub(super) fn receiver_of(&self, message: &Message) -> Option<Key> {
-        match message.subscription() {
-            Some(handle) => self.key_of(handle),
+    /// Detaches all subscriptions from a session that has ended. Returns their handles in it.
+    pub(super) fn end_session(&mut self) -> Vec<SubscriptionHandle> {
+        self.entries.retain(|_, entry| {
+            (entry.route, entry.receipt) = (Route::None, None);
+            entry.inbox.unacked.end_session();
+            entry.inbox.end_reason().is_none()
+        });
+        let unwanted = self.unwanted.drain(..).map(|(handle, _)| handle);
+        core::mem::take(&mut self.by_handle).into_keys().chain(unwanted).collect()
+    }
+}
+
+// Messages.
+impl Inboxes {
+    /// Finds the subscription of a message and enters the message in its table. For its first message
+    /// in a session, also returns the receipt of its SUBSCRIBE.
+    pub(super) fn route(
+        &mut self,
+        message: Message,
+        session: u64,
+    ) -> Option<(Key, Delivery, Option<ReceiptId>)> {
+        let key = match message.subscription() {
+            Some(handle) => self.by_handle.get(&handle).copied(),
             None => self.key_of_id(&message.headers().get("subscription")?),
-        }
+        };
+        let Some(key) = key else {
+            self.keep_if_reply(message.into_frame());
+            return None;
+        };
+        let entry = self.entries.get_mut(&key)?;
+        let ack = message.token().map(|token| (token, entry.inbox.unacked.add(session)));
+        Some((key, Delivery { frame: message.into_frame(), ack }, entry.receipt.take()))
     }
 
-    pub(super) fn deliver(&mut self, key: Key, delivery: Delivery) {
-        match self.entries.get(&key).map(|entry| entry.inbox.put(delivery)) {
+    pub(super) fn deliver(&mut self, key: Key, delivery: Delivery, can_pause: bool) {
+        match self.entries.get(&key).map(|entry| entry.inbox.put(delivery, can_pause)) {
             Some(Ok(true)) => drop(self.full.insert(key)),
             Some(Err(overflow)) => self.end(key, overflow),
             Some(Ok(false)) | None => {}
         }
     }
 
-    /// A message without a receiver is of a subscription that has ended, or a reply that has come early.
-    pub(super) fn keep_if_reply(&mut self, delivery: &Delivery) {
-        if !delivery.frame.header("subscription").is_some_and(|id| id.starts_with(TEMP_QUEUE)) {
+    /// A message without a subscription belongs to one that has ended, or is an early reply.
+    fn keep_if_reply(&mut self, frame: Frame) {
+        if !frame.header("subscription").is_some_and(|id| id.starts_with(TEMP_QUEUE)) {
             return;
         }
         while self.early_len > MAX_EARLY_LEN {
             let Some(oldest) = self.early_replies.pop_front() else { break };
             self.early_len -= oldest.len();
-            warn!("dropped a reply: nobody subscribes to its temporary queue");
+            warn!("dropped a reply, because its temporary queue has no subscription");
         }
-        let reply = delivery.to_compact();
+        let reply = Delivery { frame, ack: None }.into_compact();
         self.early_len += reply.len();
         self.early_replies.push_back(reply);
     }
 
+    /// Reading pauses while an inbox is full, unless another reader is waiting and there is space to
+    /// park messages.
     pub(super) fn reading(&mut self, now: Instant) -> Reading {
-        let mut until = None;
+        if self.full.is_empty() {
+            return Reading::On;
+        }
+        let (mut until, mut is_blocked) = (None, false);
         self.full.retain(|key| match self.entries.get(key).map(|entry| entry.inbox.level()) {
             Some(Level::Full) => true,
             Some(Level::NearLimit(time)) => {
-                until = until.max(Some(time).filter(|time| now < *time));
+                is_blocked |= time.is_none_or(|time| now < time);
+                until = until.max(time.filter(|time| now < *time));
                 true
             }
-            Some(Level::Awaited | Level::HasRoom) | None => false,
+            Some(Level::Awaited | Level::HasCapacity) | None => false,
         });
         let is_awaited = || self.entries.values().any(|it| it.inbox.level() == Level::Awaited);
-        if self.full.is_empty() || (until.is_none() && is_awaited()) {
+        if self.full.is_empty() || (!is_blocked && is_awaited()) {
             return Reading::On;
         }
         Reading::Paused { until }
     }
 }
 
-/// The client ends, or its runtime does.
+/// Runs when the client closes or its runtime shuts down.
 impl Drop for Inboxes {
     fn drop(&mut self) {
         for entry in self.entries.values() {
+            entry.inbox.unacked.enter(Phase::Unsubscribed);
             entry.inbox.end(EndReason::Closed);
         }
     }

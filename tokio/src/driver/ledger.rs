@@ -1,7 +1,8 @@
-//! The calls that have no result yet, in their order. It needs neither a socket nor a clock.
+//! The calls that have no result yet, in order. The ledger needs neither a socket nor a clock.
 //!
-//! A call goes through up to three stages. A message beyond `max_pending` is *held*. A call that needs only a
-//! session with room is *ready*. A call whose frame is queued and whose receipt has not come is *pending*.
+//! A call passes through up to three stages. A message beyond `max_pending` is *held*. A call that
+//! only needs a session with capacity is *ready*. A call whose frame is queued and whose receipt has
+//! not arrived is *pending*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +10,12 @@ use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 use tokio::time::Instant;
 
-use super::fate::{Ending, Fate, Kind, Open, judge};
+use super::outcome::{Ending, Kind, Outcome, Pending, decide};
+use super::transactions::{Transactions, parse_receipt};
 use crate::command::{Action, Call, Key};
 use crate::config::Resend;
 use crate::error::SendError;
+use crate::profile::Server;
 
 /// The connection was lost. For calls other than `send` it becomes `Error::ConnectionLost`.
 pub(super) const LOST: SendError = SendError::Unknown { received: false };
@@ -23,23 +26,23 @@ pub(super) struct Ledger {
     held: BTreeSet<Key>,
     ready: BTreeSet<Key>,
     pending: BTreeMap<ReceiptId, Key>,
-    /// When to look at a call again: its deadline, and when it expires.
+    /// The deadline and the expiry of each call.
     alarms: BTreeSet<(Instant, Key)>,
     /// How many more messages can be ready or pending.
-    places: usize,
+    free_slots: usize,
+    /// How many of the entries are resubscribes, for which no caller waits.
+    resubscribes: usize,
     resend: Resend,
     confirms_subscribe: bool,
-    /// Whether a session has ended with unwritten frames, and no flush has reported it.
-    has_lost_frames: bool,
     marks: Marks,
 }
 
-/// Positions in the bytes that this session has queued.
+/// Positions in the bytes that the current session has queued.
 #[derive(Default)]
 struct Marks {
-    /// The end of the last frame whose caller was told that it is queued.
+    /// The end of the last frame whose call returned `Ok` without a receipt.
     promised: u64,
-    /// The end of the last frame that no pending call stands for. An ERROR can be about such a frame.
+    /// The end of the last frame that has no pending call. An ERROR can be about such a frame.
     untracked: u64,
     /// The end of the last frame that the broker has confirmed.
     confirmed: u64,
@@ -48,78 +51,110 @@ struct Marks {
 
 struct Entry {
     call: Call,
-    /// While it is pending: its receipt, and where its frame ends.
-    frame: Option<(ReceiptId, u64)>,
-    /// How far it has come in earlier sessions.
+    frame: Option<PendingFrame>,
+    /// How far it got in earlier sessions.
     sent: Sent,
-    strikes: u8,
+    suspicions: u8,
 }
 
+#[derive(Clone, Copy)]
+struct PendingFrame {
+    receipt: ReceiptId,
+    end: u64,
+    /// [`Marks::untracked`] when the frame was queued.
+    untracked: u64,
+}
+
+// Queries.
 impl Ledger {
     pub(super) fn new(max_pending: usize, resend: Resend) -> Self {
         let mut ledger = Self::default();
-        (ledger.places, ledger.resend) = (max_pending, resend);
+        (ledger.free_slots, ledger.resend) = (max_pending, resend);
         ledger
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+    /// Returns whether every call of the application has its result.
+    pub(super) fn is_idle(&self) -> bool {
+        self.entries.len() == self.resubscribes
     }
 
     pub(super) fn contains(&self, key: Key) -> bool {
         self.entries.contains_key(&key)
     }
 
-    pub(super) fn has_pending(&self) -> bool {
-        !self.pending.is_empty()
-    }
-
     pub(super) fn has_unqueued(&self) -> bool {
         !self.ready.is_empty() || !self.held.is_empty()
     }
 
+    pub(super) fn has_unflushed(&self) -> bool {
+        self.marks.promised > self.marks.flushed
+    }
+
+    /// Returns whether a new call would be the next one to be queued.
+    pub(super) fn is_next(&self, action: &Action) -> bool {
+        match action {
+            Action::Flush { .. } => false,
+            Action::Send { .. } if self.free_slots == 0 => false,
+            _ => self.ready.is_empty(),
+        }
+    }
+
+    pub(super) fn ready(&self) -> impl Iterator<Item = &Call> {
+        self.ready.iter().filter_map(|key| Some(&self.entries.get(key)?.call))
+    }
+
+    pub(super) fn pending(&self) -> impl Iterator<Item = &Call> {
+        self.pending.values().filter_map(|key| Some(&self.entries.get(key)?.call))
+    }
+
+    pub(super) fn next_alarm(&self) -> Option<Instant> {
+        self.alarms.first().map(|(time, _)| *time)
+    }
+}
+
+// The stages of a call.
+impl Ledger {
+    /// Adds a call whose frame is not queued.
     pub(super) fn add(&mut self, call: Call) {
-        let key = call.key;
         match call.action {
             Action::Flush { .. } => {}
-            Action::Send { .. } if self.places == 0 => drop(self.held.insert(key)),
-            Action::Send { .. } => {
-                self.places -= 1;
-                self.ready.insert(key);
-            }
-            _ => drop(self.ready.insert(key)),
+            Action::Send { .. } if self.free_slots == 0 => drop(self.held.insert(call.key)),
+            _ => drop(self.ready.insert(call.key)),
         }
-        self.alarms.extend(alarms(&call));
-        let entry = Entry { call, frame: None, sent: Sent::NotWritten, strikes: 0 };
-        self.entries.insert(key, Box::new(entry));
+        self.insert(Entry::new(call));
     }
 
-    pub(super) fn next_ready(&self) -> Option<&Call> {
-        Some(&self.entries.get(self.ready.first()?)?.call)
+    /// Adds a call whose frame is queued up to the position `end`.
+    pub(super) fn add_pending(&mut self, call: Call, receipt: ReceiptId, end: u64) {
+        self.pending.insert(receipt, call.key);
+        let mut entry = Entry::new(call);
+        entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
+        self.insert(entry);
     }
 
-    /// The frame of a call is queued, up to the position `end`. Without a receipt the call is done.
-    pub(super) fn queued(
-        &mut self,
-        key: Key,
-        receipt: Option<ReceiptId>,
-        end: u64,
-    ) -> Option<Call> {
-        let Some(receipt) = receipt else {
-            (self.marks.promised, self.marks.untracked) = (end, end);
-            return self.remove(key);
-        };
-        let entry = self.entries.get_mut(&key)?;
-        entry.frame = Some((receipt, end));
-        if let Action::Send { queued, .. } = &mut entry.call.action {
-            *queued = None;
+    fn insert(&mut self, entry: Box<Entry>) {
+        if matches!(entry.call.action, Action::Send { .. }) {
+            self.free_slots = self.free_slots.saturating_sub(1);
         }
+        self.resubscribes += usize::from(entry.call.is_resubscribe());
+        self.alarms.extend(alarms(&entry.call));
+        self.entries.insert(entry.call.key, entry);
+    }
+
+    /// Records that the frame of a ready call is queued up to the position `end`.
+    pub(super) fn set_pending(&mut self, key: Key, receipt: ReceiptId, end: u64) {
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
         self.ready.remove(&key);
         self.pending.insert(receipt, key);
-        None
     }
 
-    /// The driver has queued a frame of its own.
+    /// Records a frame whose call returns `Ok` without a receipt.
+    pub(super) fn promised(&mut self, end: u64) {
+        (self.marks.promised, self.marks.untracked) = (end, end);
+    }
+
+    /// Records a frame that the client has queued by itself.
     pub(super) fn queued_untracked(&mut self, end: u64) {
         self.marks.untracked = end;
     }
@@ -128,49 +163,61 @@ impl Ledger {
         self.marks.flushed = end;
     }
 
-    /// The call that a receipt confirms; `None` if it has timed out or was given up.
-    pub(super) fn confirm(&mut self, receipt: ReceiptId) -> Option<Call> {
+    /// Removes the call that a receipt confirms, if it is still here and `is_complete` agrees.
+    pub(super) fn confirm(
+        &mut self,
+        receipt: ReceiptId,
+        is_complete: impl FnOnce(&Action) -> bool,
+    ) -> Option<Call> {
         let key = self.pending.remove(&receipt)?;
-        let entry = self.entries.get_mut(&key)?;
-        let (_, end) = entry.frame.take()?;
-        self.marks.confirmed = self.marks.confirmed.max(end);
+        let mut entry = self.entries.remove(&key)?;
+        if !is_complete(&entry.call.action) {
+            self.pending.insert(receipt, key);
+            self.entries.insert(key, entry);
+            return None;
+        }
+        self.marks.confirmed = self.marks.confirmed.max(entry.frame.take()?.end);
         self.confirms_subscribe |= matches!(entry.call.action, Action::Subscribe(_));
-        self.remove(key)
+        self.release(&entry.call, false);
+        Some(entry.call)
     }
 
     pub(super) fn remove(&mut self, key: Key) -> Option<Call> {
         let Entry { call, frame, .. } = *self.entries.remove(&key)?;
-        for alarm in alarms(&call) {
-            self.alarms.remove(&alarm);
-        }
-        if let Some((receipt, end)) = frame {
+        if let Some(PendingFrame { receipt, end, .. }) = frame {
             self.pending.remove(&receipt);
             self.marks.untracked = self.marks.untracked.max(end);
         }
         self.ready.remove(&key);
-        if matches!(call.action, Action::Send { .. }) && !self.held.remove(&key) {
-            match self.held.pop_first() {
-                Some(next) => drop(self.ready.insert(next)),
-                None => self.places += 1,
-            }
-        }
+        let was_held = self.held.remove(&key);
+        self.release(&call, was_held);
         Some(call)
     }
 
-    /// The caller has stopped waiting. A message within `max_pending` and an acknowledgement are still sent.
-    pub(super) fn give_up(&mut self, key: Key) {
+    /// Frees the alarms and the slot of a removed call.
+    fn release(&mut self, call: &Call, was_held: bool) {
+        for alarm in alarms(call) {
+            self.alarms.remove(&alarm);
+        }
+        self.resubscribes -= usize::from(call.is_resubscribe());
+        if matches!(call.action, Action::Send { .. }) && !was_held {
+            match self.held.pop_first() {
+                Some(next) => drop(self.ready.insert(next)),
+                None => self.free_slots += 1,
+            }
+        }
+    }
+
+    /// Cancels a call. A message within `max_pending` and an acknowledgement are still sent.
+    pub(super) fn cancel(&mut self, key: Key) {
         match self.entries.get(&key).map(|entry| &entry.call.action) {
             Some(Action::Send { .. }) if !self.held.contains(&key) => {}
-            Some(Action::Settle { .. }) | None => {}
+            Some(Action::Settle(_) | Action::SettleInTransaction { .. }) | None => {}
             Some(_) => drop(self.remove(key)),
         }
     }
 
-    pub(super) fn next_alarm(&self) -> Option<Instant> {
-        self.alarms.first().map(|(time, _)| *time)
-    }
-
-    /// Takes out a call whose time is over.
+    /// Removes a call that has timed out or expired.
     pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, SendError)> {
         while self.next_alarm()? <= now {
             let (time, key) = self.alarms.pop_first()?;
@@ -187,67 +234,117 @@ impl Ledger {
         None
     }
 
-    /// Answers each flush that is the oldest call, if the frames before it are written.
-    pub(super) fn answer_flushes(&mut self) {
-        let result = if self.has_lost_frames { Err(LOST) } else { Ok(()) };
-        while let Some((&key, entry)) = self.entries.iter_mut().next() {
-            let Action::Flush { until } = &mut entry.call.action else { return };
-            if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
-                return;
-            }
-            let Some(call) = self.remove(key) else { return };
-            call.answer(result.clone());
-            self.has_lost_frames = false;
+    /// Removes the oldest call if it is a flush that has its result.
+    pub(super) fn next_flush(&mut self, losses: u64) -> Option<(Call, Result<(), SendError>)> {
+        let (&key, entry) = self.entries.iter_mut().find(|(_, it)| !it.call.is_resubscribe())?;
+        let Action::Flush { known_losses, until } = &mut entry.call.action else { return None };
+        let result = if losses > *known_losses { Err(LOST) } else { Ok(()) };
+        if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
+            return None;
         }
+        Some((self.remove(key)?, result))
     }
+}
 
-    /// A session has ended. Returns the calls that fail with it. The others are ready for the next session.
+// The end of a session.
+impl Ledger {
+    /// Returns the calls that fail with the session. The other calls of the application are ready for
+    /// the next one. Resubscribes are dropped, because the next session plans its own.
     pub(super) fn end_session(
         &mut self,
         error: Option<&Frame>,
         unconfirmed: impl Iterator<Item = Unconfirmed>,
+        server: &Server,
+        transactions: &Transactions,
     ) -> Vec<(Call, SendError)> {
-        let (pending, marks) =
-            (core::mem::take(&mut self.pending), core::mem::take(&mut self.marks));
-        self.has_lost_frames |= marks.promised > marks.flushed;
         let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
-        // The session does not list the request that the ERROR has named.
+        // The protocol does not list a request that an ERROR or a RECEIPT has named.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
-        let open = |(&receipt, key)| Some(self.entries.get(key)?.open(receipt, sent(receipt)));
-        let ending = Ending {
-            error,
-            has_other_frames: marks.untracked > marks.confirmed,
-            confirms_subscribe: self.confirms_subscribe,
-            resend: self.resend,
-        };
-        let fates = judge(&pending.iter().filter_map(open).collect::<Vec<_>>(), ending);
+        let outcomes = self.outcomes(error, sent, server, transactions);
+        (self.pending, self.marks) = Default::default();
 
-        let is_lost =
-            |key: &&Key| self.entries.get(key).is_some_and(|it| it.call.action.ends_with_session());
-        let mut failed: Vec<_> =
-            self.ready.iter().filter(is_lost).map(|key| (*key, LOST)).collect();
-        for ((receipt, key), fate) in pending.into_iter().zip(fates) {
+        let lost = self.ready().filter(|call| call.action.ends_with_session());
+        let mut failed: Vec<_> = lost.map(|call| (call.key, LOST)).collect();
+        for (key, outcome) in outcomes {
             let Some(entry) = self.entries.get_mut(&key) else { continue };
-            entry.frame = None;
+            let Some(PendingFrame { receipt, .. }) = entry.frame.take() else { continue };
             if entry.sent != Sent::Received && sent(receipt) != Sent::NotWritten {
                 entry.sent = sent(receipt);
             }
-            match fate {
-                Fate::Rejected => failed.push((key, error.map_or(LOST, rejection))),
-                Fate::Unknown => failed.push((key, entry.unless_written(LOST))),
-                Fate::Again | Fate::AgainWithStrike => {
-                    entry.strikes += u8::from(fate == Fate::AgainWithStrike);
+            match outcome {
+                Outcome::Rejected => failed.push((key, error.map_or(LOST, SendError::rejected))),
+                Outcome::Unknown => failed.push((key, entry.unless_written(LOST))),
+                Outcome::RetryAsSuspect if entry.call.is_resubscribe() => failed.push((key, LOST)),
+                Outcome::Retry | Outcome::RetryAsSuspect => {
+                    entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
                     // It may have expired while it was pending.
                     self.alarms.extend(alarms(&entry.call));
                     self.ready.insert(key);
                 }
             }
         }
+        let resubscribes = self.ready().filter(|call| call.is_resubscribe());
+        for key in resubscribes.map(|call| call.key).collect::<Vec<_>>() {
+            self.remove(key);
+        }
         failed.into_iter().filter_map(|(key, error)| Some((self.remove(key)?, error))).collect()
+    }
+
+    /// Decides the outcome of each pending call.
+    fn outcomes(
+        &self,
+        error: Option<&Frame>,
+        sent: impl Fn(ReceiptId) -> Sent,
+        server: &Server,
+        transactions: &Transactions,
+    ) -> BTreeMap<Key, Outcome> {
+        let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
+        let (mut keys, mut requests) = (Vec::new(), Vec::new());
+        for (&receipt, &key) in &self.pending {
+            let Some(entry) = self.entries.get(&key) else { continue };
+            let (sent, suspicions) = (sent(receipt), entry.suspicions);
+            let mut add = |kind, destination, receipt| {
+                keys.push(key);
+                requests.push(Pending { kind, destination, receipt, sent, suspicions });
+            };
+            let receipt = receipt.to_string();
+            match &entry.call.action {
+                Action::Send { message, .. } => add(Kind::Send, &*message.destination, receipt),
+                Action::Subscribe(options) => add(Kind::Subscribe, &options.destination, receipt),
+                // An ERROR about one of the transaction's messages rejects the commit.
+                &Action::Commit { transaction } => {
+                    let is_named = parse_receipt(&named).is_some_and(|it| it.0 == transaction);
+                    add(Kind::SessionBound, "", if is_named { named.to_string() } else { receipt });
+                    for destination in transactions.destinations(transaction) {
+                        add(Kind::SessionBound, destination, String::new());
+                    }
+                }
+                _ => add(Kind::SessionBound, "", receipt),
+            }
+        }
+        // A broker answers SUBSCRIBE before it reads on, so later frames cannot have caused the ERROR.
+        let oldest = keys.first().and_then(|key| self.entries.get(key));
+        let resubscribe = oldest.filter(|it| self.confirms_subscribe && it.call.is_resubscribe());
+        let untracked =
+            resubscribe.and_then(|it| it.frame).map_or(self.marks.untracked, |it| it.untracked);
+        let ending = Ending {
+            error,
+            server,
+            has_other_frames: untracked > self.marks.confirmed,
+            confirms_subscribe: self.confirms_subscribe,
+            resend: self.resend,
+        };
+        let mut outcomes = BTreeMap::new();
+        for (key, outcome) in keys.into_iter().zip(decide(&requests, ending)) {
+            if outcomes.get(&key) != Some(&Outcome::Rejected) {
+                outcomes.insert(key, outcome);
+            }
+        }
+        outcomes
     }
 }
 
-/// The client ends, or its runtime does.
+/// Runs when the client closes or its runtime shuts down.
 impl Drop for Ledger {
     fn drop(&mut self) {
         for entry in core::mem::take(&mut self.entries).into_values() {
@@ -256,36 +353,39 @@ impl Drop for Ledger {
                 Action::Send { .. } => entry.unless_written(SendError::Closed),
                 _ => SendError::Closed,
             };
-            entry.call.answer(Err(error));
+            if let Some(reply) = entry.call.reply {
+                drop(reply.send(Err(error)));
+            }
         }
     }
 }
 
 impl Entry {
-    /// An error that says "was not sent" is true only if no session has written the message.
+    #[expect(
+        clippy::unnecessary_box_returns,
+        reason = "the map moves its values, so they are boxed"
+    )]
+    fn new(call: Call) -> Box<Self> {
+        Box::new(Self { call, frame: None, sent: Sent::NotWritten, suspicions: 0 })
+    }
+
+    fn set_pending(&mut self, frame: PendingFrame) {
+        self.frame = Some(frame);
+        if let Action::Send { queued, .. } = &mut self.call.action {
+            *queued = None;
+        }
+    }
+
+    /// An error that means "not sent" is true only if no session has written the message.
     fn unless_written(&self, error: SendError) -> SendError {
         match self.sent {
             Sent::NotWritten => error,
             sent => SendError::Unknown { received: sent == Sent::Received },
         }
     }
-
-    fn open(&self, receipt: ReceiptId, sent: Sent) -> Open<'_> {
-        let (kind, destination) = match &self.call.action {
-            Action::Send { message, .. } => (Kind::Send, &*message.destination),
-            Action::Subscribe(interest) => (Kind::Subscribe, &*interest.destination),
-            _ => (Kind::OfThisSession, ""),
-        };
-        Open { kind, destination, receipt: receipt.to_string(), sent, strikes: self.strikes }
-    }
 }
 
-fn alarms(call: &Call) -> impl Iterator<Item = (Instant, Key)> {
-    let expires = if let Action::Send { expires, .. } = call.action { expires } else { None };
-    call.deadline.into_iter().chain(expires).map(|time| (time, call.key))
-}
-
-pub(super) fn rejection(error: &Frame) -> SendError {
-    let message = error.header("message").unwrap_or_default().into_owned();
-    SendError::Rejected { message, explanation: String::from_utf8_lossy(error.body()).into_owned() }
+/// Returns the times at which a call times out or expires.
+pub(super) fn alarms(call: &Call) -> impl Iterator<Item = (Instant, Key)> {
+    call.deadline.into_iter().chain(call.expires()).map(|time| (time, call.key))
 }

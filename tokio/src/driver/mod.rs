@@ -1,21 +1,27 @@
 //! The task that drives a client: it connects, runs sessions, and waits between attempts.
 
-// | question                                              | file      |
-// |-------------------------------------------------------|-----------|
-// | When does the client try again, or give up?           | this one  |
-// | What does the task wait for?                          | pump      |
-// | What does a command or a frame of the broker do?      | session   |
-// | Which frame does a call become?                       | requests  |
-// | Which calls have no result, and in which order?       | ledger    |
-// | What became of a request when its session ended?      | fate      |
-// | Who gets a message, and when does reading stop?       | inboxes   |
-// | Which request does a reply belong to?                 | replies   |
-// | What does the application learn about the connection? | reporter  |
-// | How are TCP, TLS and WebSocket opened?                | transport |
+// | question                                              | file         |
+// |-------------------------------------------------------|--------------|
+// | When does the client try again, or give up?           | this one     |
+// | How does a handle make a call?                        | shared       |
+// | What does the task wait for?                          | pump         |
+// | When does a caller encode its own frame?              | engine       |
+// | What does a command or a frame of the broker do?      | session      |
+// | Which frame does a call become?                       | requests     |
+// | Which calls have no result, and in which order?       | ledger       |
+// | Is an ACK written, and when is a commit complete?     | transactions |
+// | What became of a request when its session ended?      | outcome      |
+// | Who gets a message, and when does reading stop?       | inboxes      |
+// | When is a refused subscription tried again?           | resubscribe  |
+// | Which request does a reply belong to?                 | replies      |
+// | What does the application learn about the connection? | reporter     |
+// | How is a request of the sans-IO client built?         | frames       |
+// | How are TCP, TLS and WebSocket opened?                | transport    |
 //
 // Each file imports only from files below it in this table.
 
-mod fate;
+mod engine;
+mod frames;
 mod inboxes;
 mod ledger;
 mod outcome;
@@ -23,29 +29,34 @@ mod pump;
 mod replies;
 mod reporter;
 mod requests;
+mod resubscribe;
 mod session;
+mod shared;
+mod transactions;
 mod transport;
 
 use core::future::poll_fn;
 use core::sync::atomic::AtomicU64;
 use core::time::Duration;
 use std::io::ErrorKind;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use stomp_proto::CloseReason;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
+use self::engine::Engine;
 use self::pump::Pump;
 use self::reporter::{First, Reporter};
 use self::session::Session;
+pub(crate) use self::shared::{Claim, Shared};
 use self::transport::Candidates;
 use crate::address::Address;
-use crate::command::Shared;
 use crate::config::Config;
 use crate::error::{ConnectError, explain};
 use crate::profile::{ErrorClass, Server};
+use crate::signals::Signals;
 use crate::transport::Transport;
 
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
@@ -54,17 +65,22 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Spawns the task, and returns the state that it shares with the handles.
 pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
     let (commands, receiver) = mpsc::unbounded_channel();
-    let (reporter, readers) = (Reporter::new(first), Arc::new(Notify::new()));
+    let (reporter, signals) = (Reporter::new(first), Arc::new(Signals::new()));
+    let (events, state) = (reporter.events.clone(), reporter.state.subscribe());
+    let session = Session::new(&config, reporter, Arc::clone(&signals));
+    let engine = Arc::new(Mutex::new(Engine::new(session, receiver)));
     let shared = Shared {
         commands,
-        events: reporter.events.clone(),
-        state: reporter.state.subscribe(),
-        readers: Arc::clone(&readers),
+        events,
+        state,
+        signals: Arc::clone(&signals),
+        uses_receipts: config.uses_receipts(),
+        reported_losses: AtomicU64::new(0),
+        engine: Arc::downgrade(&engine),
         timeout: config.receipt_timeout,
         last_key: AtomicU64::new(0),
     };
-    let pump = Pump::new(Session::new(&config, reporter), receiver, readers);
-    tokio::spawn(run(pump, config));
+    tokio::spawn(run(Pump::new(engine, signals), config));
     Arc::new(shared)
 }
 
@@ -74,9 +90,9 @@ async fn run(mut pump: Pump, config: Config) {
     let (mut failed, mut waits) = (0_u32, 0_u32);
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
-        pump.session.reporter.address = address.to_string();
+        pump.lock().session.reporter.address = address.to_string();
         let result = attempt(&mut pump, &config, address, &mut Candidates::default()).await;
-        if pump.session.is_leaving() {
+        if pump.is_leaving() {
             return;
         }
         failed = if result.is_ok() { 0 } else { failed.saturating_add(1) };
@@ -89,7 +105,7 @@ async fn run(mut pump: Pump, config: Config) {
             Err(error) => {
                 let keeps_waiting =
                     config.waits_for_broker && !gives_up && is_transient(&error, &config.server);
-                let reporter = &mut pump.session.reporter;
+                let reporter = &mut pump.lock().session.reporter;
                 if let Some(first) = reporter.first.take_if(|_| has_tried_all && !keeps_waiting) {
                     return drop(first.send(Err(error)));
                 }
@@ -140,7 +156,7 @@ async fn attempt(
         // Repeating a refused login at each node could lock the account.
         let is_refused = matches!(error, ConnectError::Refused(CloseReason::Error { .. }))
             && !is_transient(&error, &config.server);
-        if is_refused || candidates.untried() == Some(0) || pump.session.is_leaving() {
+        if is_refused || candidates.untried() == Some(0) || pump.is_leaving() {
             return Err(error);
         }
         debug!(%error, "trying the next IP address");
@@ -163,25 +179,26 @@ async fn run_connection(
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
     let (session, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
     let start = Instant::now();
-    pump.session.begin(session, start).map_err(ConnectError::Config)?;
+    pump.lock().session.begin(session, start).map_err(ConnectError::Config)?;
 
     let (reason, io) = pump.run(&mut transport).await;
-    let result = match (&pump.session.live, reason, io) {
-        (Some(live), reason, io) => {
-            let was_useful = live.was_useful || start.elapsed() >= config.backoff.longest;
+    let was_useful = pump.lock().session.live.as_ref().map(|live| live.was_useful);
+    let result = match (was_useful, reason, io) {
+        (Some(was_useful), reason, io) => {
+            let was_useful = was_useful || start.elapsed() >= config.backoff.longest;
             // Update the state first, so that a caller who gets an error finds its cause there.
             if reason != CloseReason::Disconnected {
-                pump.session.reporter.session_failed(&reason, io);
+                pump.lock().session.reporter.session_failed(&reason, io);
             }
-            pump.session.end(&reason);
-            Ok(Ended { was_useful })
+            let has_rejection = pump.lock().session.end(&reason, Instant::now());
+            Ok(Ended { was_useful: was_useful || has_rejection })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
         (None, CloseReason::Lost, Some(io)) => Err(ConnectError::Io(explain(address, io))),
         (None, reason, _) => Err(ConnectError::Refused(reason)),
     };
     let close = timeout(CLOSE_TIMEOUT, poll_fn(|context| transport.poll_close(context)));
-    if pump.session.is_leaving() {
+    if pump.is_leaving() {
         drop(close.await);
     } else {
         pump.during(close).await;

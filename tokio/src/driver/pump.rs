@@ -1,181 +1,205 @@
-//! The loops that wait. They move bytes and commands to the session, and decide nothing.
+//! The loops of the connection task. They wait and do I/O, and leave all decisions to the session.
 
 use core::future::{Future, poll_fn};
 use core::pin::{Pin, pin};
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, Waker};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use stomp_proto::{CloseReason, Io};
-use tokio::sync::{Notify, mpsc};
+use stomp_proto::CloseReason;
+use stomp_proto::driver::{Link, Step};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep_until};
-use tracing::debug;
 
+use super::engine::{Engine, Guard, lock};
+use super::frames::queued_len;
 use super::inboxes::Reading;
-use super::session::Session;
-use crate::command::Command;
-use crate::transport::{Received, Transport};
+use super::session::{Session, TransportState};
+use super::transport::Connection;
+use crate::signals::Signals;
 
-/// How many commands are taken before one write. The limit keeps busy senders from stopping the reads.
-const COMMANDS_A_TURN: usize = 1024;
-/// After so many turns other tasks run, even if a stream of the caller is always ready.
-const TURNS_A_YIELD: u32 = 128;
+/// After this many turns other tasks run, even if the transport is always ready.
+const TURNS_PER_YIELD: u32 = 32;
 
 pub(super) struct Pump {
-    pub(super) session: Session,
-    /// Dropped after the session, because `disconnect` returns when this channel closes.
-    commands: mpsc::UnboundedReceiver<Command>,
-    has_handles: bool,
-    readers: Arc<Notify>,
+    engine: Arc<Mutex<Engine>>,
+    signals: Arc<Signals>,
     timer: Pin<Box<Sleep>>,
+    /// How many turns the task has taken since it last waited.
     turns: u32,
 }
 
-/// A connection, and what the pump remembers of it.
+/// A connection while it is in use.
 struct Wire<'a> {
-    transport: &'a mut (dyn Transport + Send),
-    /// Whether the transport may hold bytes that it has accepted, as TLS does.
-    is_unflushed: bool,
-    error: Option<io::Error>,
+    engine: Arc<Mutex<Engine>>,
+    link: Link<&'a mut Connection>,
+}
+
+/// What the task does after a turn.
+enum Next {
+    Continue,
+    Yield,
+    Wait(Option<Instant>),
+    Close(CloseReason),
 }
 
 impl Pump {
-    pub(super) fn new(
-        session: Session,
-        commands: mpsc::UnboundedReceiver<Command>,
-        readers: Arc<Notify>,
-    ) -> Self {
-        let timer = Box::pin(sleep_until(Instant::now()));
-        Self { session, commands, has_handles: true, readers, timer, turns: 0 }
+    pub(super) fn new(engine: Arc<Mutex<Engine>>, signals: Arc<Signals>) -> Self {
+        Self { engine, signals, timer: Box::pin(sleep_until(Instant::now())), turns: 0 }
     }
 
-    /// Serves commands between two connections, until the future is done. `None`: the application leaves.
+    pub(super) fn lock(&self) -> Guard<'_> {
+        lock(&self.engine)
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.lock().session.is_leaving()
+    }
+
+    /// Serves commands between two connections until `future` is ready. Returns `None` if the
+    /// application disconnects first.
     pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
         loop {
-            self.session.advance(Instant::now());
-            if self.session.is_leaving() {
+            self.lock().turn(Instant::now());
+            self.answer_calls();
+            if self.is_leaving() {
                 return None;
             }
-            if let Some(output) = self.wait(None, |_, context| future.as_mut().poll(context)).await
-            {
+            if let Poll::Ready(output) = poll_fn(|it| Poll::Ready(future.as_mut().poll(it))).await {
                 return Some(output);
             }
+            self.wait(None).await;
+            self.count_turn().await;
         }
     }
 
-    /// Runs a connection whose CONNECT is queued, until it is over.
+    /// Runs a connection whose CONNECT is queued until it is over.
     pub(super) async fn run(
         &mut self,
-        transport: &mut (dyn Transport + Send),
+        connection: &mut Connection,
     ) -> (CloseReason, Option<io::Error>) {
-        let mut wire = Wire { transport, is_unflushed: false, error: None };
+        let mut wire = Wire { engine: Arc::clone(&self.engine), link: Link::new(connection) };
+        let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         loop {
-            let now = Instant::now();
-            self.session.advance(now);
-            // After the last event a client has nothing to write, and does not wait for the broker to close.
-            if let Some(reason) = &self.session.close_reason {
-                return (reason.clone(), wire.error);
+            match poll_fn(|context| Poll::Ready(wire.turn(context))).await {
+                Next::Close(reason) => return (reason, wire.link.take_error()),
+                Next::Yield => yield_now().await,
+                Next::Continue => self.answer_calls(),
+                Next::Wait(deadline) => {
+                    self.answer_calls();
+                    self.wait(deadline).await;
+                }
             }
-            let (read, write, deadline) =
-                match self.session.protocol.as_mut().map(|it| it.poll_io(now)) {
-                    Some(Io::Wait { read, write, deadline }) => (read, write, deadline),
-                    Some(Io::CloseWrite | Io::Finished) | None => (false, false, Some(now)),
-                };
-            // The protocol has an event that no frame has caused: its end.
-            self.session.is_ending |= deadline.is_some_and(|deadline| deadline <= now);
-            self.wait(deadline, |session, context| wire.poll(session, read, write, context)).await;
+            self.count_turn().await;
+            // A write holds the lock, so it would interrupt a burst on another thread.
+            let mut batch = 0;
+            while has_threads && core::mem::replace(&mut batch, self.open_batch()) < batch {
+                yield_now().await;
+            }
         }
     }
 
-    /// Waits until something happens, and takes all commands that have come.
-    async fn wait<T>(
-        &mut self,
-        deadline: Option<Instant>,
-        mut work: impl FnMut(&mut Session, &mut Context<'_>) -> Poll<T>,
-    ) -> Option<T> {
-        self.turns = (self.turns + 1) % TURNS_A_YIELD;
-        if self.turns == 0 {
-            tokio::task::yield_now().await;
+    fn open_batch(&self) -> u32 {
+        self.lock().open_batch()
+    }
+
+    /// Wakes the callers after the lock is released, because their next call may need it.
+    fn answer_calls(&self) {
+        let answers = core::mem::take(&mut self.lock().session.answers);
+        drop(answers);
+    }
+
+    async fn count_turn(&mut self) {
+        self.turns += 1;
+        if self.turns == TURNS_PER_YIELD {
+            self.turns = 0;
+            self.signals.set_due(Some(Instant::now()));
+            yield_now().await;
         }
-        let deadline = deadline.into_iter().chain(self.session.deadline()).min();
+    }
+
+    /// Waits for a command, a reader, a deadline, or anything else that holds the task's waker.
+    async fn wait(&mut self, deadline: Option<Instant>) {
+        let (deadline, is_paused) = {
+            let session = &self.lock().session;
+            (deadline.into_iter().chain(session.deadline()).min(), session.reading != Reading::On)
+        };
+        self.signals.set_due(deadline);
         if let Some(deadline) = deadline.filter(|deadline| *deadline != self.timer.deadline()) {
             self.timer.as_mut().reset(deadline);
         }
-        let is_paused = self.session.reading != Reading::On;
-        let mut output = None;
+        let mut has_waited = false;
+        let woken = poll_fn(|_| {
+            self.turns = 0;
+            if core::mem::replace(&mut has_waited, true) { Poll::Ready(()) } else { Poll::Pending }
+        });
         tokio::select! {
-            // The socket is first, so it is read once more when the timer fires.
             biased;
-            done = poll_fn(|context| work(&mut self.session, context)) => output = Some(done),
-            command = self.commands.recv(), if self.has_handles => self.take(command, Instant::now()),
-            () = self.readers.notified(), if is_paused => {}
+            () = self.signals.work.notified() => {}
+            () = poll_fn(|context| lock(&self.engine).poll_command(context)) => {}
+            () = self.signals.readers.notified(), if is_paused => {}
             () = &mut self.timer, if deadline.is_some() => {}
+            () = woken => {}
         }
-        let now = Instant::now();
-        for _ in 0..COMMANDS_A_TURN {
-            match self.commands.try_recv() {
-                Err(mpsc::error::TryRecvError::Empty) => break,
-                _ if !self.has_handles => break,
-                command => self.take(command.ok(), now),
-            }
-        }
-        output
     }
+}
 
-    /// `None`: the last handle was dropped.
-    fn take(&mut self, command: Option<Command>, now: Instant) {
-        self.has_handles = command.is_some();
-        self.session.command(command.unwrap_or(Command::Disconnect), now);
+impl Drop for Pump {
+    fn drop(&mut self) {
+        self.signals.set_due(None);
     }
 }
 
 impl Wire<'_> {
-    /// Writes and reads once, so that neither can starve the other. Ready if one of them has moved.
-    fn poll(
-        &mut self,
-        session: &mut Session,
-        read: bool,
-        write: bool,
-        context: &mut Context<'_>,
-    ) -> Poll<()> {
-        let Some(protocol) = &mut session.protocol else { return Poll::Pending };
-        let (mut moved, mut result) = (Poll::Pending, Ok(()));
-        if write && !self.is_unflushed {
-            if let Poll::Ready(written) = self.transport.poll_write(context, protocol.outbox()) {
-                self.is_unflushed = written.is_ok();
-                (moved, result) = (Poll::Ready(()), written);
-            }
+    /// Takes commands and events, then reads and writes.
+    fn turn(&mut self, context: &mut Context<'_>) -> Next {
+        let is_disconnecting =
+            |session: &Session| session.live.as_ref().is_some_and(|it| it.is_disconnect_queued);
+        let (mut engine, now) = (lock(&self.engine), Instant::now());
+        let was_disconnecting = is_disconnecting(&engine.session);
+        engine.turn(now);
+        let session = &mut engine.session;
+        // After its last event a client has nothing to write, and need not wait for the broker to close.
+        if let Some(reason) = &session.close_reason {
+            return Next::Close(reason.clone());
         }
-        if self.is_unflushed {
-            if let Poll::Ready(flushed) = self.transport.poll_flush(context) {
-                self.is_unflushed = false;
-                moved = Poll::Ready(());
-                result = flushed.map(|()| session.ledger.flushed(protocol.stats().bytes_written));
-            }
+        // Tokio caches readiness. An EOF that it has not seen yet would pass for the answer.
+        if is_disconnecting(session) && !was_disconnecting {
+            return Next::Yield;
         }
-        if let Err(error) = result {
-            debug!(%error, "cannot write");
-            self.error.get_or_insert(error);
-            // The broker may have said why before it closed, so reading goes on.
-            protocol.handle_write_failed();
-            session.is_ending = true;
+        let Some(protocol) = &mut session.protocol else { return Next::Close(CloseReason::Lost) };
+        if session.live.is_some() {
+            self.link.transport_mut().keep_alive(context, protocol, &session.server);
         }
-        if !read {
-            return moved;
+        let step = self.link.step(context, protocol, now);
+        let flushed = self.link.flushed();
+        let state = if self.link.is_ending() {
+            TransportState::Ending
+        } else if flushed < queued_len(protocol) {
+            TransportState::Blocked
+        } else {
+            TransportState::Writable
+        };
+        match (step, session.written(flushed, state)) {
+            (Step::Wait { deadline }, false) => Next::Wait(deadline),
+            _ => Next::Continue,
         }
-        match self.transport.poll_read(context, protocol.buffers().0) {
-            Poll::Pending => return moved,
-            Poll::Ready(Ok(Received::Data | Received::Partial)) => return Poll::Ready(()),
-            Poll::Ready(Ok(Received::Eof)) => protocol.handle_eof(),
-            Poll::Ready(Err(error)) => {
-                debug!(%error, "cannot read");
-                // An alert of TLS says more than the broken pipe before it.
-                self.error = Some(error);
-                protocol.handle_lost();
-            }
+    }
+}
+
+/// When the runtime shuts down, writes the tail of a burst if that needs no waiting.
+impl Drop for Wire<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            return;
         }
-        session.is_ending = true;
-        Poll::Ready(())
+        let session = &mut lock(&self.engine).session;
+        let Some(protocol) = &mut session.protocol else { return };
+        if session.close_reason.is_none() && !protocol.outbox().is_empty() {
+            let context = &mut Context::from_waker(Waker::noop());
+            let _: Step<_> = self.link.step(context, protocol, Instant::now());
+        }
     }
 }

@@ -10,12 +10,12 @@ use crate::command::{Key, Outgoing};
 use crate::error::Error;
 use crate::inbox::Delivery;
 
-/// The key of the subscription to the reply queue. It is the lowest, so SUBSCRIBE goes before every request.
+/// The key of the subscription to the reply queue. It is the lowest, so its SUBSCRIBE precedes every request.
 pub(super) const REPLY_QUEUE: Key = 0;
 
 pub(super) struct Replies {
     pub(super) queue: String,
-    /// The start of each `correlation-id`. A lasting queue can hold replies to an earlier process.
+    /// The start of each `correlation-id`. A durable queue can hold replies to an earlier process.
     prefix: String,
     waiting: BTreeMap<Key, oneshot::Sender<Result<Delivery, Error>>>,
 }
@@ -31,8 +31,8 @@ impl Replies {
         self.waiting.is_empty()
     }
 
-    /// Adds the headers that lead the reply back.
-    pub(super) fn address(&self, key: Key, message: &mut Outgoing) -> Result<(), UsageError> {
+    /// Adds `reply-to` and `correlation-id` to a request.
+    pub(super) fn add_headers(&self, key: Key, message: &mut Outgoing) -> Result<(), UsageError> {
         let id = format!("{}{key}", self.prefix);
         for (name, value) in [("reply-to", self.queue.clone()), ("correlation-id", id)] {
             if message.headers.iter().any(|header| header.0 == name) {

@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use stomp_proto::CloseReason;
 use stomp_proto::client::Connected;
-use stomp_proto::{CloseReason, Version};
 use tokio::sync::{broadcast, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -49,17 +49,12 @@ impl Reporter {
     ) {
         // A compact copy does not keep the read buffer alive.
         let frame = connected.as_frame().to_compact();
-        self.state
-            .send_modify(|state| (state.profile, state.connected_frame) = (profile, Some(frame)));
-        self.connected(connected.version(), sessions);
-    }
-
-    pub(super) fn connected(&mut self, version: Version, sessions: u64) {
-        let address = self.address.clone();
+        let (address, version) = (self.address.clone(), connected.version());
         debug!(broker = address, %version, "connected");
         self.state.send_modify(|state| {
             state.status = Status::Connected { address: address.clone(), version };
             (state.since, state.sessions) = (Instant::now(), sessions);
+            (state.profile, state.connected_frame) = (profile, Some(frame));
         });
         drop(self.events.send(ConnectionEvent::Connected { address, version }));
         if let Some(first) = self.first.take() {

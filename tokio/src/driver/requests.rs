@@ -1,117 +1,150 @@
-//! Turns a call into a frame of the session.
+//! Turns a call into frames of the session.
 
-use std::collections::BTreeMap;
+use stomp_proto::client::{SubscribeRequest, UnsubscribeRequest};
+use stomp_proto::{AckMode, Command, Frame, RequestError, UsageError};
 
-use stomp_proto::client::{
-    AckRequest, EndTransaction, ReceiptId, SendRequest, SubscribeRequest, Transaction,
-    UnsubscribeRequest,
-};
-use stomp_proto::{RequestError, UsageError};
-use tokio::time::Instant;
-
+use super::frames::{Protocol, Queued, send_request, with_headers};
 use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
-use crate::command::{Action, Call, Headers, Interest, Key, Outgoing, Settle};
+use super::transactions::Transactions;
+use crate::command::{Action, Call, Headers, Key, SubscribeOptions};
+use crate::profile::Server;
+use crate::unacked::Scope;
 
-/// The sans-IO client.
-pub(super) type Protocol = stomp_proto::Client<Instant>;
-
-/// The parts of a session that a call changes.
+/// The parts of a session that a call needs.
 pub(super) struct Requests<'a> {
     pub(super) protocol: &'a mut Protocol,
     pub(super) inboxes: &'a mut Inboxes,
-    pub(super) transactions: &'a mut BTreeMap<Key, Transaction>,
-    /// Whether the broker opens a temporary queue by itself, and refuses a SUBSCRIBE to it.
-    pub(super) opens_temp_queues: bool,
+    pub(super) transactions: &'a mut Transactions,
+    pub(super) server: &'a Server,
+    pub(super) uses_receipts: bool,
+    /// The number of the session.
+    pub(super) session: u64,
 }
-
-type Queued = Result<Option<ReceiptId>, RequestError>;
 
 impl Requests<'_> {
-    /// Returns the receipt that the call waits for. What has ended with its session is [`UsageError::Stale`].
-    pub(super) fn queue(&mut self, call: &Call) -> Queued {
-        let transaction_of = |key| self.transactions.get(key).ok_or(UsageError::Stale);
+    /// Queues the frames of a call. Anything from an earlier session is [`UsageError::Stale`].
+    pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, RequestError> {
+        let Self { protocol, transactions, .. } = self;
         match &call.action {
-            Action::Subscribe(interest) => return self.subscribe(call.key, interest),
+            Action::Send { message, .. } if message.has_receipt => {
+                let receipt = protocol.next_receipt();
+                protocol.send(&send_request(message).receipt(receipt))?;
+                Ok(Queued::Pending(receipt))
+            }
+            Action::Send { message, .. } => {
+                protocol.send(&send_request(message)).map(|()| Queued::Frame)
+            }
+            Action::Subscribe(options) => self.subscribe(call.key, options),
             Action::Unsubscribe { subscription, headers } => {
-                return self.unsubscribe(*subscription, headers);
+                self.unsubscribe(*subscription, headers)
             }
-            Action::Commit { transaction } => return self.commit(*transaction),
-            Action::Send { message, has_receipt: true, .. } => {
-                let receipt = self.protocol.next_receipt();
-                self.protocol.send(&send_request(message).receipt(receipt))?;
-                return Ok(Some(receipt));
+            Action::Settle(settlement) | Action::SettleInTransaction { settlement, .. }
+                if settlement.ticket.session != self.session =>
+            {
+                Err(UsageError::Stale.into())
             }
-            Action::Send { message, .. } => self.protocol.send(&send_request(message))?,
+            Action::Settle(settlement) => transactions.settle(protocol, call.key, settlement),
+            Action::Begin { transaction } => transactions.begin(protocol, *transaction),
             Action::SendInTransaction { message, transaction } => {
-                self.protocol
-                    .send(&send_request(message).transaction(transaction_of(transaction)?))?;
+                transactions.send(protocol, *transaction, message)
             }
-            Action::Settle { settle, token, transaction } => {
-                let mut request = AckRequest::new(token);
-                if let Some(key) = transaction {
-                    request = request.transaction(transaction_of(key)?);
+            Action::SettleInTransaction { settlement, transaction, is_held } => {
+                transactions.settle_in(protocol, *transaction, settlement, *is_held)
+            }
+            Action::Commit { transaction } => {
+                transactions.commit(protocol, *transaction, self.uses_receipts)
+            }
+            Action::Flush { .. } => Ok(Queued::Nothing),
+        }
+    }
+
+    fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, RequestError> {
+        let SubscribeOptions { destination, ack_mode, has_receipt, .. } = options;
+        if self.server.opens_temp_queues() && destination.starts_with(TEMP_QUEUE) {
+            self.inboxes.listen(key, destination)?;
+            return Ok(Queued::Nothing);
+        }
+        let (id, headers) = (self.inboxes.id_for(key)?, self.subscribe_headers(options));
+        let receipt = has_receipt.then(|| self.protocol.next_receipt());
+        let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(*ack_mode);
+        if let Some(receipt) = receipt {
+            request = request.receipt(receipt);
+        }
+        let handle =
+            self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
+        let ack_is_cumulative = *ack_mode == AckMode::Client;
+        let nack_is_cumulative = ack_is_cumulative && self.server.nack_is_cumulative();
+        let scope = Scope { ack_is_cumulative, nack_is_cumulative };
+        self.inboxes.subscribed(key, handle, id, receipt, scope);
+        Ok(receipt.into())
+    }
+
+    /// Computed headers take precedence over fixed ones, and both over those for the prefetch.
+    fn subscribe_headers(&self, options: &SubscribeOptions) -> Headers {
+        let has = |headers: &Headers, name: &str| headers.iter().any(|(it, _)| it == name);
+        let computed = options.header_source.as_ref().map(|source| source.0()).unwrap_or_default();
+        let mut headers = options.headers.clone();
+        headers.retain(|(name, _)| !has(&computed, name));
+        headers.extend(computed);
+        if let Some(count) = options.prefetch {
+            for (name, value) in self.server.prefetch_headers(count, options.ack_mode) {
+                if !has(&headers, name) {
+                    headers.push((name.to_owned(), value));
                 }
-                match settle {
-                    Settle::Ack => self.protocol.ack(request)?,
-                    Settle::Nack(headers) => {
-                        self.protocol.nack(with(headers, request, AckRequest::header))?;
-                    }
+            }
+        }
+        headers
+    }
+
+    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, RequestError> {
+        let entry = self.inboxes.get(key).ok_or(UsageError::Stale)?;
+        let (route, has_receipt) = (entry.route, entry.options.has_receipt);
+        let needs_two_frames = self.server.needs_plain_unsubscribe_first(headers);
+        match route {
+            Route::Live(handle) if needs_two_frames => {
+                self.protocol.unsubscribe(handle)?;
+                self.inboxes.unsubscribed(key);
+                self.delete_durable(key, headers, has_receipt)
+            }
+            Route::Ending if needs_two_frames => self.delete_durable(key, headers, has_receipt),
+            Route::Live(handle) => {
+                let receipt = has_receipt.then(|| self.protocol.next_receipt());
+                let mut request = UnsubscribeRequest::new(handle);
+                if let Some(receipt) = receipt {
+                    request = request.receipt(receipt);
                 }
+                self.protocol.unsubscribe(with_headers(
+                    request,
+                    headers,
+                    UnsubscribeRequest::header,
+                ))?;
+                self.inboxes.unsubscribed(key);
+                Ok(receipt.into())
             }
-            Action::Begin { transaction } => {
-                self.transactions.insert(*transaction, self.protocol.begin()?);
-            }
-            Action::Flush { .. } => {}
+            // The broker would never see the headers.
+            Route::None | Route::Ending if !headers.is_empty() => Err(UsageError::Stale.into()),
+            Route::None | Route::Ending | Route::TempQueue => Ok(Queued::Nothing),
         }
-        Ok(None)
     }
 
-    fn subscribe(&mut self, key: Key, interest: &Interest) -> Queued {
-        let Interest { destination, id, ack_mode, headers } = interest;
-        if self.opens_temp_queues && destination.starts_with(TEMP_QUEUE) {
-            if self.inboxes.key_of_id(destination).is_some() {
-                return Err(UsageError::DuplicateSubscription.into());
-            }
-            self.inboxes.listen(key, destination);
-            return Ok(None);
+    /// Queues a second UNSUBSCRIBE, whose headers name a durable subscription that is now inactive.
+    fn delete_durable(
+        &mut self,
+        key: Key,
+        headers: &Headers,
+        has_receipt: bool,
+    ) -> Result<Queued, RequestError> {
+        // The protocol reserves numeric ids for the subscriptions that it tracks.
+        let id = format!("ended-{}", self.inboxes.id_for(key)?);
+        let receipt = has_receipt.then(|| self.protocol.next_receipt());
+        let mut frame = Frame::builder(Command::Unsubscribe).header("id", &id);
+        if let Some(receipt) = receipt {
+            frame = frame.header("receipt", &receipt.to_string());
         }
-        let (number, free_id) = self.inboxes.free_id();
-        let (id, receipt) = (id.clone().unwrap_or(free_id), self.protocol.next_receipt());
-        let request =
-            SubscribeRequest::new(destination).id(&id).ack_mode(*ack_mode).receipt(receipt);
-        let handle = self.protocol.subscribe(&with(headers, request, SubscribeRequest::header))?;
-        self.inboxes.subscribed(key, handle, number, id);
-        Ok(Some(receipt))
-    }
-
-    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Queued {
-        let route = &self.inboxes.get(key).ok_or(UsageError::Stale)?.route;
-        let Route::Live(handle, id) = route else { return Ok(None) };
-        let receipt = self.protocol.next_receipt();
-        let request = UnsubscribeRequest::new(*handle).receipt(receipt);
-        self.protocol.unsubscribe(with(headers, request, UnsubscribeRequest::header))?;
-        self.inboxes.set_route(key, Route::Ending(id.clone()));
-        Ok(Some(receipt))
-    }
-
-    fn commit(&mut self, key: Key) -> Queued {
-        let transaction = self.transactions.remove(&key).ok_or(UsageError::Stale)?;
-        let receipt = self.protocol.next_receipt();
-        if let Err(refused) =
-            self.protocol.commit(EndTransaction::new(transaction).receipt(receipt))
-        {
-            self.transactions.insert(key, refused.value);
-            return Err(refused.error);
+        for (name, value) in headers {
+            frame = frame.header(name, value);
         }
-        Ok(Some(receipt))
+        self.protocol.send_frame(&frame.build())?;
+        Ok(receipt.into())
     }
-}
-
-fn send_request(message: &Outgoing) -> SendRequest<'_> {
-    let request = SendRequest::new(&message.destination).body(message.body.clone());
-    with(&message.headers, request, SendRequest::header).content_length(message.content_length)
-}
-
-fn with<'a, R>(headers: &'a Headers, request: R, add: impl Fn(R, &'a str, &'a str) -> R) -> R {
-    headers.iter().fold(request, |request, (name, value)| add(request, name, value))
 }

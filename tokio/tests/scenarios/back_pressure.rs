@@ -1,7 +1,7 @@
 //! A full subscription stops the reading, and no other call.
 
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, SendError};
+use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
 use tokio::time::sleep;
 
 use crate::peer::{Peer, config, give_up, secs, settle, soon, start};
@@ -127,4 +127,61 @@ async fn prefetch_leaves_the_backlog_with_the_broker() {
     jobs.next().await.unwrap().ack().await.unwrap();
     settle().await;
     assert_eq!(broker.waiting("/queue/jobs"), JOBS - 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_reads_the_whole_prefetch_in_each_session() {
+    let (broker, client) = backlog().await;
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(200);
+    let _jobs = jobs.await.unwrap();
+    for _ in 0..2 {
+        sleep(secs(1)).await;
+        assert_eq!(client.stats().await.unwrap().frames_received, 2 + 200);
+        broker.cut();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn explicit_stop_reading_keeps_the_subscription_of_a_paused_reader() {
+    for limit in [0, 50_000] {
+        let (_broker, client) = backlog().await;
+        let mut other = client.subscribe("/queue/other").await.unwrap();
+        tokio::spawn(async move { other.next().await });
+        let jobs = client.subscribe("/queue/jobs").overflow(Overflow::StopReading);
+        let mut jobs = jobs.max_parked_len(limit).await.unwrap();
+        sleep(secs(600)).await;
+        for number in 0..JOBS {
+            assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flush() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let full = connection.grant(client.subscribe("/a").capacity(1).max_parked_len(0)).await;
+    let _other = connection.grant(client.subscribe("/b")).await;
+    drop(connection);
+    let mut connection = peer.accept().await;
+    connection.confirm().await;
+    soon(client.flush()).await.unwrap();
+    connection.deliver("1", "a").await;
+    connection.deliver("1", "b").await;
+    settle().await;
+    assert_eq!(full.end_reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_does_not_wait_for_a_full_subscription_or_an_absent_broker() {
+    for is_absent in [false, true] {
+        let (broker, client) = backlog().await;
+        let _full = client.subscribe("/queue/jobs").capacity(1).await.unwrap();
+        if is_absent {
+            broker.stop();
+            broker.cut();
+        }
+        settle().await;
+        soon(client.disconnect()).await;
+        assert_eq!(client.state().last_error.is_some(), is_absent);
+    }
 }

@@ -7,8 +7,9 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{ContentLength, Error, Resend, SendError};
+use tokio::time::{Instant, sleep};
 
-use crate::peer::{config, give_up, header, settle, soon, start};
+use crate::peer::{config, give_up, header, secs, settle, soon, start};
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
 
@@ -151,4 +152,62 @@ async fn a_begin_that_is_given_up_is_aborted() {
     assert!(client.begin().now_or_never().is_none());
     assert_eq!(connection.frame().await, "BEGIN\ntransaction:1\n\n");
     assert_eq!(connection.frame().await, "ABORT\ntransaction:1\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn flush_reports_a_loss_to_each_clone() {
+    let (client, _peer, connection) = start(config()).await;
+    let other = client.clone();
+    client.send("/a").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
+    drop(connection);
+    settle().await;
+    assert_eq!(client.clone().flush().await, Err(Error::ConnectionLost));
+    assert_eq!(client.clone().flush().await, Ok(()), "it was reported before this clone existed");
+    for clone in [other, client] {
+        assert_eq!(
+            [clone.flush().await, clone.flush().await],
+            [Err(Error::ConnectionLost), Ok(())]
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_expires_while_the_broker_is_not_reading() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let send = |to, lifetime| client.send(to).expires(secs(lifetime)).no_receipt();
+    send("/large", 1).body(vec![b'x'; 5000]).await.unwrap();
+    assert_eq!(send("/expired", 5).await, Err(SendError::Expired));
+    assert_eq!(send("/expired", 5).receipt(true).await, Err(SendError::Expired));
+    give_up(send("/in-time", 5)).await;
+    for destination in [Some("/large"), Some("/in-time"), None] {
+        assert_eq!(header(&connection.frame().await, "destination"), destination);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_waits_for_pending_receipts_within_its_timeout() {
+    for (delay, result) in [(20, Ok(())), (55, Err(SendError::Unknown { received: true }))] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let (receipt, start) = (client.send("/a").start().await, Instant::now());
+        tokio::join!(client.disconnect(), async {
+            connection.frame().await;
+            sleep(secs(delay - 2)).await;
+            assert_eq!(connection.frame().await, "");
+            sleep(secs(1)).await;
+            if result.is_ok() {
+                connection.write("RECEIPT\nreceipt-id:1\n\n\0").await;
+            }
+            assert!(connection.confirm().await.starts_with("DISCONNECT"));
+        });
+        assert_eq!((receipt.await, start.elapsed()), (result, secs(delay)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelled_send_does_not_delay_disconnect_from_a_server_without_receipts() {
+    let (client, _peer, mut connection) = start(config()).await;
+    give_up(client.send("/a")).await;
+    connection.frame().await;
+    let ((), frame) = tokio::join!(soon(client.disconnect()), connection.confirm());
+    assert!(frame.starts_with("DISCONNECT"));
 }

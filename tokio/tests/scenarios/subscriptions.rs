@@ -2,7 +2,9 @@
 
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, EndReason, Error};
+use tokio::time::sleep;
 
+use crate::logs::warnings;
 use crate::peer::{config, give_up, header, secs, settle, soon, start};
 
 #[tokio::test(start_paused = true)]
@@ -146,4 +148,23 @@ async fn drain_in_a_client_mode_lets_the_acks_go_before_unsubscribe() {
     drop(jobs);
     assert_eq!(connection.frame().await, "ACK\nid:before\n\n");
     assert_eq!(connection.frame().await, "UNSUBSCRIBE\nid:1\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once() {
+    warnings();
+    let (client, _peer, mut connection) = start(config()).await;
+    let (jobs, ()) = tokio::join!(soon(client.subscribe("/a")), async {
+        connection.frame().await;
+        connection.deliver("1", "a").await;
+    });
+    assert_eq!(jobs.unwrap().next().await.unwrap().body(), "a");
+    sleep(secs(60)).await;
+    for is_logged in [true, false] {
+        let _receipt = client.send("/a").start().await;
+        sleep(secs(4)).await;
+        assert_eq!(warnings(), "");
+        sleep(secs(2)).await;
+        assert_eq!(warnings().contains("Config::"), is_logged);
+    }
 }

@@ -1,0 +1,168 @@
+//! The session and its command queue, under the lock that the task shares with callers in a burst.
+//!
+//! A call normally travels through the queue, and returns after the task has tried to write its
+//! frame. So an ACK reaches the broker even if the worker then blocks the thread, at the price of a
+//! task switch and a system call per frame. In a *burst* of calls the caller encodes its frame
+//! itself and returns at once, and the task writes many frames together. Both ways run the same code
+//! of the session, so they have the same results.
+
+use core::cell::Cell;
+use core::ops::{Deref, DerefMut};
+use core::task::{Context, Poll};
+use core::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+
+use tokio::sync::mpsc::{UnboundedReceiver, error::TryRecvError};
+use tokio::time::Instant;
+
+use super::session::Session;
+use crate::command::{Call, Command};
+
+/// How many commands are taken before a write. The limit keeps busy senders from starving the reads.
+const COMMANDS_PER_TURN: usize = 1024;
+/// How many calls in quick succession start a burst.
+const CALLS_BEFORE_BURST: u32 = 16;
+/// A pause of this length ends a burst. Within a burst, callers wait for the task at least this often.
+const BURST_INTERVAL: Duration = Duration::from_millis(1);
+/// Within a burst, callers also wait for the task after this many calls.
+const MAX_BATCH: u32 = 256;
+
+thread_local! {
+    /// Code of the application, such as a log subscriber, can run under the lock and call the client.
+    static HOLDS_LOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(super) struct Engine {
+    pub(super) session: Session,
+    /// Dropped after the session, because `disconnect` returns when this channel closes.
+    commands: UnboundedReceiver<Command>,
+    has_handles: bool,
+    burst: Burst,
+}
+
+struct Burst {
+    last_call: Instant,
+    calls_in_a_row: u32,
+    /// When a caller last waited for the task, and how many calls have not waited since then.
+    last_wait: Instant,
+    calls_since_wait: u32,
+    /// How many calls were executed since the task's last turn.
+    unwritten: u32,
+}
+
+pub(super) struct Guard<'a>(MutexGuard<'a, Engine>);
+
+pub(super) fn lock(engine: &Mutex<Engine>) -> Guard<'_> {
+    HOLDS_LOCK.set(true);
+    Guard(engine.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Executes a call on the caller's thread if it is part of a burst. Otherwise returns it.
+pub(super) fn execute_in_burst(engine: &Weak<Mutex<Engine>>, call: Call) -> Option<Call> {
+    if !call.action.returns_when_queued() || HOLDS_LOCK.get() {
+        return Some(call);
+    }
+    let (engine, now) = (engine.upgrade()?, Instant::now());
+    let engine = &mut *lock(&engine);
+    if !engine.burst.admits(now) || engine.has_commands() {
+        return Some(call);
+    }
+    engine.session.command(Command::Call(call), now);
+    engine.session.answers.clear();
+    engine.burst.unwritten += 1;
+    if engine.burst.unwritten == 1 {
+        engine.session.signals.request_write(now);
+    }
+    None
+}
+
+impl Burst {
+    /// Counts a call, and returns whether it may skip waiting for the task.
+    fn admits(&mut self, now: Instant) -> bool {
+        let follows = now - core::mem::replace(&mut self.last_call, now) < BURST_INTERVAL;
+        self.calls_in_a_row = if follows { self.calls_in_a_row.saturating_add(1) } else { 1 };
+        self.calls_since_wait += 1;
+        let admits = self.calls_in_a_row > CALLS_BEFORE_BURST
+            && self.calls_since_wait < MAX_BATCH
+            && now - self.last_wait < BURST_INTERVAL;
+        if !admits {
+            (self.last_wait, self.calls_since_wait) = (now, 0);
+        }
+        admits
+    }
+}
+
+impl Engine {
+    pub(super) fn new(session: Session, commands: UnboundedReceiver<Command>) -> Self {
+        let now = Instant::now();
+        let burst = Burst {
+            last_call: now,
+            calls_in_a_row: 0,
+            last_wait: now,
+            calls_since_wait: 0,
+            unwritten: 0,
+        };
+        Self { session, commands, has_handles: true, burst }
+    }
+
+    /// Takes the commands that have arrived, and does everything that needs no I/O.
+    pub(super) fn turn(&mut self, now: Instant) {
+        self.burst.unwritten = 0;
+        for _ in 0..COMMANDS_PER_TURN {
+            match self.commands.try_recv() {
+                Err(TryRecvError::Empty) => break,
+                _ if !self.has_handles => break,
+                command => self.take(command.ok(), now),
+            }
+        }
+        self.session.advance(now);
+    }
+
+    /// Waits for a command and takes it.
+    pub(super) fn poll_command(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if !self.has_handles {
+            return Poll::Pending;
+        }
+        self.commands.poll_recv(context).map(|command| self.take(command, Instant::now()))
+    }
+
+    /// Returns the size of the batch that a burst is filling, or 0 if a caller waits for the task.
+    pub(super) fn open_batch(&self) -> u32 {
+        if self.has_commands() || !self.session.answers.is_empty() {
+            0
+        } else {
+            self.burst.unwritten
+        }
+    }
+
+    #[expect(clippy::len_zero, reason = "`is_empty` misses commands after one that is being sent")]
+    fn has_commands(&self) -> bool {
+        self.commands.len() > 0
+    }
+
+    /// `None` means that the last handle was dropped.
+    fn take(&mut self, command: Option<Command>, now: Instant) {
+        self.has_handles = command.is_some();
+        self.session.command(command.unwrap_or(Command::Disconnect), now);
+    }
+}
+
+impl Deref for Guard<'_> {
+    type Target = Engine;
+
+    fn deref(&self) -> &Engine {
+        &self.0
+    }
+}
+
+impl DerefMut for Guard<'_> {
+    fn deref_mut(&mut self) -> &mut Engine {
+        &mut self.0
+    }
+}
+
+impl Drop for Guard<'_> {
+    fn drop(&mut self) {
+        HOLDS_LOCK.set(false);
+    }
+}

@@ -1,0 +1,44 @@
+//! Building blocks for the requests of the sans-IO client.
+
+use bytes::Buf;
+use stomp_proto::client::{ReceiptId, SendRequest};
+use tokio::time::Instant;
+
+use crate::command::{Headers, Outgoing};
+
+/// The sans-IO client.
+pub(super) type Protocol = stomp_proto::Client<Instant>;
+
+/// What a call has added to the outbox.
+pub(super) enum Queued {
+    Nothing,
+    /// A frame whose call is now complete.
+    Frame,
+    /// A frame whose call waits for this receipt.
+    Pending(ReceiptId),
+}
+
+impl From<Option<ReceiptId>> for Queued {
+    fn from(receipt: Option<ReceiptId>) -> Self {
+        receipt.map_or(Self::Frame, Self::Pending)
+    }
+}
+
+/// Returns how many bytes the session has queued since it began.
+pub(super) fn queued_len(protocol: &mut Protocol) -> u64 {
+    protocol.stats().bytes_written + protocol.outbox().remaining() as u64
+}
+
+pub(super) fn send_request(message: &Outgoing) -> SendRequest<'_> {
+    let request = SendRequest::new(&message.destination).body(message.body.clone());
+    with_headers(request, &message.headers, SendRequest::header)
+        .content_length(message.content_length)
+}
+
+pub(super) fn with_headers<'a, R>(
+    request: R,
+    headers: &'a Headers,
+    add: impl Fn(R, &'a str, &'a str) -> R,
+) -> R {
+    headers.iter().fold(request, |request, (name, value)| add(request, name, value))
+}

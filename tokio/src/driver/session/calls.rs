@@ -1,0 +1,284 @@
+//! Executes the application's commands, and gives each call its result.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use bytes::Buf;
+use stomp_proto::client::ReceiptId;
+use stomp_proto::{AckMode, LimitKind, RequestError, UsageError};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::{FirstReceipt, Session, TransportState};
+use crate::command::{Action, Call, Command, Key, SubscribeOptions};
+use crate::driver::frames::{Protocol, Queued, queued_len};
+use crate::driver::ledger::{LOST, alarms};
+use crate::driver::replies::REPLY_QUEUE;
+use crate::driver::requests::Requests;
+use crate::error::{EndReason, Error, SendError};
+use crate::inbox::{Bounds, Inbox};
+use crate::unacked::{Phase, Unacked};
+
+/// A frame cannot be withdrawn from the outbox. So a message that can expire is queued only after at
+/// most this many bytes, which the next write is likely to take.
+const MAX_LEN_BEFORE_EXPIRING: usize = 16 << 10;
+/// A first receipt that takes longer is logged.
+const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The result of a call. The caller gets it when this is dropped.
+pub(in crate::driver) struct Answer {
+    reply: Option<oneshot::Sender<Result<(), SendError>>>,
+    error: Option<SendError>,
+    _queued: Option<oneshot::Sender<()>>,
+}
+
+/// The result of trying to queue the frame of a call.
+enum Attempt {
+    /// The call has to wait for a session or for capacity.
+    Blocked,
+    /// The frame ends at this position, and the call waits for the receipt.
+    Pending(ReceiptId, u64),
+    Done(Result<(), SendError>),
+}
+
+impl Session {
+    /// Takes a command, in any state.
+    pub(in crate::driver) fn command(&mut self, command: Command, now: Instant) {
+        match command {
+            Command::Stats(reply) => {
+                let stats = self.protocol.as_ref().map(Protocol::stats);
+                let _: Result<(), _> = reply.send(stats.unwrap_or_default());
+            }
+            Command::Release(key) => self.release(key, now),
+            // Dropping a call answers it with `Closed`.
+            _ if self.is_leaving() => {}
+            Command::Disconnect => self.leaving = Some(now),
+            Command::Call(call) => self.accept(call, now),
+            Command::Subscribe(call, inbox) => {
+                let Action::Subscribe(options) = &call.action else { return };
+                // A subscription that is already cancelled would only swallow messages.
+                if call.is_awaited() {
+                    self.inboxes.add(call.key, Arc::clone(options), inbox);
+                    self.ledger.add(call);
+                }
+            }
+            Command::Request(mut call, reply) => {
+                let Action::Send { message, .. } = &mut call.action else { return };
+                if let Err(error) = self.replies.add_headers(call.key, message) {
+                    return drop(reply.send(Err(Error::Refused(error.into()))));
+                }
+                if self.inboxes.get(REPLY_QUEUE).is_none() {
+                    self.subscribe_to_replies(now);
+                }
+                self.replies.add(call.key, reply);
+                self.accept(call, now);
+            }
+            Command::Drain(key, unsubscribe) => match self.inboxes.get(key) {
+                Some(entry) if entry.options.ack_mode != AckMode::Auto && self.live.is_some() => {
+                    entry.inbox.end(EndReason::Drained);
+                }
+                Some(_) => self.accept(unsubscribe, now),
+                None => {}
+            },
+        }
+    }
+
+    fn subscribe_to_replies(&mut self, now: Instant) {
+        let (destination, has_receipt) = (self.replies.queue.clone(), self.uses_receipts);
+        let unacked = Unacked::new(destination.clone(), None, Arc::clone(&self.signals));
+        let options = SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() };
+        // The inbox stays empty, because each reply goes to its request.
+        let inbox = Inbox::new(Bounds::default(), unacked);
+        self.inboxes.add(REPLY_QUEUE, Arc::new(options), Arc::new(inbox));
+        if self.live.is_some() {
+            self.resubscribes.plan(REPLY_QUEUE, now);
+            self.resubscribe(now);
+        }
+    }
+
+    fn accept(&mut self, call: Call, now: Instant) {
+        if self.live.is_none() && call.action.ends_with_session() {
+            return self.finish(call, Err(LOST));
+        }
+        if !self.ledger.is_next(&call.action) {
+            return self.ledger.add(call);
+        }
+        match self.try_queue(Some(&call), now) {
+            Attempt::Blocked => self.ledger.add(call),
+            Attempt::Pending(receipt, end) => self.ledger.add_pending(call, receipt, end),
+            Attempt::Done(result) => self.finish(call, result),
+        }
+    }
+
+    /// Undoes whatever has this key.
+    fn release(&mut self, key: Key, now: Instant) {
+        self.queue_ready(now);
+        self.ledger.cancel(key);
+        self.inboxes.release(key);
+        self.resubscribes.forget(key);
+        self.replies.remove(key);
+        if let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) {
+            if let Some(acks) = live.transactions.release(protocol, key) {
+                self.ledger.queued_untracked(queued_len(protocol));
+                for call in acks {
+                    self.accept(call, now);
+                }
+            }
+        }
+        self.unsubscribe_unwanted();
+    }
+
+    /// Queues the frames of the ready calls in order, while the session has capacity.
+    pub(super) fn queue_ready(&mut self, now: Instant) {
+        self.unsubscribe_unwanted();
+        loop {
+            let Some(call) = self.ledger.ready().next() else { break };
+            let key = call.key;
+            // It may reuse the id of a dropped subscription.
+            if matches!(call.action, Action::Subscribe(_)) {
+                self.unsubscribe_unwanted();
+            }
+            match self.try_queue(None, now) {
+                Attempt::Blocked => break,
+                Attempt::Pending(receipt, end) => self.ledger.set_pending(key, receipt, end),
+                Attempt::Done(result) => {
+                    if let Some(call) = self.ledger.remove(key) {
+                        self.finish(call, result);
+                    }
+                }
+            }
+        }
+        self.unsubscribe_unwanted();
+    }
+
+    /// Tries to queue the frame of a `new` call, or else of the first ready one.
+    fn try_queue(&mut self, new: Option<&Call>, now: Instant) -> Attempt {
+        let call = new.or_else(|| self.ledger.ready().next());
+        let (Some(protocol), Some(live), Some(call)) = (&mut self.protocol, &mut self.live, call)
+        else {
+            return Attempt::Blocked;
+        };
+        let is_congested = self.transport != TransportState::Writable
+            || protocol.outbox().remaining() > MAX_LEN_BEFORE_EXPIRING;
+        // An overdue call must not be sent. `advance` removes it.
+        if alarms(call).any(|(time, _)| time <= now) || (is_congested && call.expires().is_some()) {
+            return Attempt::Blocked;
+        }
+        let mut requests = Requests {
+            protocol,
+            inboxes: &mut self.inboxes,
+            transactions: &mut live.transactions,
+            server: &self.server,
+            uses_receipts: self.uses_receipts,
+            session: self.count,
+        };
+        match requests.queue(call) {
+            Ok(Queued::Nothing) => Attempt::Done(Ok(())),
+            // The next session repeats a lost SUBSCRIBE, so `flush` need not report it.
+            Ok(Queued::Frame) if call.is_resubscribe() => {
+                self.ledger.queued_untracked(queued_len(protocol));
+                Attempt::Done(Ok(()))
+            }
+            Ok(Queued::Frame) => {
+                self.ledger.promised(queued_len(protocol));
+                Attempt::Done(Ok(()))
+            }
+            Ok(Queued::Pending(receipt)) => {
+                if self.first_receipt == FirstReceipt::NotRequested {
+                    self.first_receipt = FirstReceipt::Expected(now + FIRST_RECEIPT_TIMEOUT);
+                }
+                Attempt::Pending(receipt, queued_len(protocol))
+            }
+            Err(RequestError::NotConnected | RequestError::Ended) => Attempt::Blocked,
+            Err(RequestError::Full(limit)) if limit.kind == LimitKind::OutboxBytes => {
+                Attempt::Blocked
+            }
+            Err(RequestError::Full(limit))
+                if limit.kind == LimitKind::PendingReceipts && limit.max > 0 =>
+            {
+                // Only a new session frees the receipts of calls that have timed out.
+                if self.ledger.pending().next().is_none() {
+                    warn!(%limit, "reconnecting, because the broker has left too many receipts pending");
+                    protocol.handle_lost();
+                }
+                Attempt::Blocked
+            }
+            Err(RequestError::Usage(UsageError::Stale)) => Attempt::Done(Err(LOST)),
+            Err(error) => Attempt::Done(Err(SendError::Refused(error))),
+        }
+    }
+
+    /// Queues UNSUBSCRIBE for the subscriptions that have ended, each after its acknowledgements.
+    fn unsubscribe_unwanted(&mut self) {
+        self.inboxes.end_settled();
+        let Some(protocol) = &mut self.protocol else { return };
+        while let Some((handle, unacked)) = self.inboxes.unwanted.front() {
+            let is_its_ack = |call: &Call| match &call.action {
+                Action::Settle(settlement) => settlement.ticket.belongs_to(unacked),
+                _ => false,
+            };
+            let must_wait = !protocol.has_room() || self.ledger.ready().any(is_its_ack);
+            if must_wait || protocol.unsubscribe(*handle).is_err() {
+                return;
+            }
+            unacked.enter(Phase::Unsubscribed);
+            self.ledger.queued_untracked(queued_len(protocol));
+            self.inboxes.unwanted.pop_front();
+        }
+    }
+
+    /// Gives a call its result.
+    pub(super) fn finish(&mut self, call: Call, result: Result<(), SendError>) {
+        let Call { key, action, reply, .. } = call;
+        let mut started = None;
+        match action {
+            Action::Send { queued, .. } => {
+                started = queued;
+                if let Err(error) = &result {
+                    self.replies.answer(key, Err(error.clone().into()));
+                }
+            }
+            Action::Subscribe(_) => {
+                self.resubscribes.forget(key);
+                match &result {
+                    Ok(()) => {}
+                    // The caller gets the error instead of a subscription.
+                    Err(_) if reply.is_some() => self.inboxes.end(key, EndReason::Closed),
+                    Err(error) => self.fail_subscription(key, error.clone()),
+                }
+            }
+            Action::Unsubscribe { subscription, .. } => {
+                // It may have a resubscribe in the ledger.
+                self.ledger.remove(subscription);
+                self.inboxes.end(subscription, EndReason::Drained);
+            }
+            _ => {}
+        }
+        if reply.is_some() {
+            self.answers.push(Answer { reply, error: result.err(), _queued: started });
+        }
+    }
+
+    fn fail_subscription(&mut self, key: Key, error: SendError) {
+        if key == REPLY_QUEUE {
+            self.replies.fail(&error.clone().into(), |_| true);
+        }
+        let reason = match error {
+            SendError::Rejected { message, explanation } => {
+                EndReason::Rejected { message, explanation }
+            }
+            _ => EndReason::NotRenewed,
+        };
+        self.inboxes.end(key, reason);
+    }
+}
+
+impl Drop for Answer {
+    fn drop(&mut self) {
+        if let Some(reply) = self.reply.take() {
+            // The caller may have stopped waiting.
+            drop(reply.send(self.error.take().map_or(Ok(()), Err)));
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Handles the broker's frames.
+
+use std::sync::Arc;
+
+use stomp_proto::client::{Connected, Event, Message, ReceiptId};
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::{FirstReceipt, Live, Session, TransportState};
+use crate::command::{Action, Call};
+use crate::driver::inboxes::Reading;
+use crate::driver::replies::REPLY_QUEUE;
+
+impl Session {
+    /// Takes events until there are none, or until an inbox is full and no call waits for the broker.
+    pub(super) fn take_events(&mut self, now: Instant) {
+        while self.close_reason.is_none() {
+            let is_idle = self.ledger.is_idle() && self.replies.is_empty() && !self.is_leaving();
+            let is_open = self.live.is_some() && self.transport != TransportState::Ending;
+            self.reading = if is_idle && is_open { self.inboxes.reading(now) } else { Reading::On };
+            let Some(protocol) = self.protocol.as_mut().filter(|_| self.reading == Reading::On)
+            else {
+                return;
+            };
+            let event = protocol.poll_event(now);
+            while let Some(notice) = protocol.poll_notice() {
+                debug!(?notice, "the session continues");
+            }
+            match event {
+                Some(Event::Connected(connected)) => self.connected(&connected, now),
+                Some(Event::Message(message)) => self.deliver(message, is_idle),
+                Some(Event::Receipt(receipt)) => {
+                    self.first_receipt = FirstReceipt::Received;
+                    self.confirm(receipt);
+                }
+                Some(Event::UnknownReceipt(id)) => {
+                    let commit =
+                        self.live.as_mut().and_then(|it| it.transactions.confirm_send(&id));
+                    if let Some(receipt) = commit {
+                        self.confirm(receipt);
+                    }
+                }
+                // The ledger keeps the deadlines, because they count from the call.
+                Some(Event::ReceiptOverdue(_)) => {}
+                Some(Event::Closed(reason)) => self.close_reason = Some(reason),
+                None => return,
+            }
+        }
+    }
+
+    fn connected(&mut self, connected: &Connected, now: Instant) {
+        self.server.identify(connected.as_frame());
+        self.live = Some(Live::default());
+        self.count += 1;
+        for key in self.inboxes.keys() {
+            // A subscription that was never confirmed still has its own call.
+            if !self.ledger.contains(key) {
+                self.resubscribes.plan(key, now);
+            }
+        }
+        // A message can follow CONNECTED in the same read, so the routes must exist by then.
+        self.resubscribe(now);
+        self.queue_ready(now);
+        self.reporter.session_started(connected, self.server.profile(), self.count);
+    }
+
+    /// Starts the resubscribes that are due. Their keys are old, so they precede later calls.
+    pub(super) fn resubscribe(&mut self, now: Instant) {
+        while let Some(key) = self.resubscribes.next_due(now) {
+            let Some(entry) = self.inboxes.get(key) else { continue };
+            if entry.inbox.end_reason().is_none() && !self.is_leaving() {
+                self.ledger.add(Call::internal(key, Action::Subscribe(Arc::clone(&entry.options))));
+            }
+        }
+    }
+
+    fn confirm(&mut self, receipt: ReceiptId) {
+        let Some(live) = &mut self.live else { return };
+        let call = self.ledger.confirm(receipt, |action| match action {
+            Action::Commit { transaction } => {
+                live.transactions.confirm_commit(*transaction, receipt)
+            }
+            _ => true,
+        });
+        live.was_useful |= !call.as_ref().is_some_and(Call::is_resubscribe);
+        if let Some(call) = call {
+            self.finish(call, Ok(()));
+        }
+    }
+
+    fn deliver(&mut self, message: Message, is_idle: bool) {
+        if let Some(live) = &mut self.live {
+            live.was_useful = true;
+        }
+        let Some((key, delivery, receipt)) = self.inboxes.route(message, self.count) else {
+            return;
+        };
+        // A message proves that its SUBSCRIBE took effect, even if no receipt ever arrives.
+        if let Some(receipt) = receipt {
+            self.confirm(receipt);
+            self.cancel_receipt_warning();
+        }
+        if key == REPLY_QUEUE {
+            self.replies.deliver(delivery);
+        } else {
+            self.inboxes.deliver(key, delivery, is_idle);
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The state of a client across its sessions. Nothing here waits or does I/O.
+//!
+//! This file starts and ends sessions. `calls` executes the application's commands, and `events`
+//! handles the broker's frames.
+
+mod calls;
+mod events;
+
+use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
+use std::sync::Arc;
+
+use stomp_proto::client::SubscriptionHandle;
+use stomp_proto::{ClientConfig, CloseReason, RequestError};
+use tokio::time::Instant;
+use tracing::warn;
+
+use self::calls::Answer;
+use super::frames::Protocol;
+use super::inboxes::{Inboxes, Reading};
+use super::ledger::Ledger;
+use super::replies::Replies;
+use super::reporter::Reporter;
+use super::resubscribe::Resubscribes;
+use super::transactions::Transactions;
+use crate::command::{Call, Command};
+use crate::config::Config;
+use crate::error::{Error, SendError};
+use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
+use crate::signals::Signals;
+
+pub(super) struct Session {
+    /// Dropped first, so that a caller who gets `Closed` finds it in the state too.
+    pub(super) reporter: Reporter,
+    /// Set from the first connection on.
+    pub(super) protocol: Option<Protocol>,
+    pub(super) server: Server,
+    pub(super) signals: Arc<Signals>,
+    /// Results that their callers get after the next write.
+    pub(super) answers: Vec<Answer>,
+    /// Set from CONNECTED until `end`.
+    pub(super) live: Option<Live>,
+    /// Set when the current connection is over.
+    pub(super) close_reason: Option<CloseReason>,
+    pub(super) reading: Reading,
+    transport: TransportState,
+    ledger: Ledger,
+    inboxes: Inboxes,
+    replies: Replies,
+    resubscribes: Resubscribes,
+    /// The subscriptions of the last session, which the protocol would repeat by itself.
+    old_handles: Vec<SubscriptionHandle>,
+    uses_receipts: bool,
+    first_receipt: FirstReceipt,
+    /// How many sessions have begun.
+    count: u64,
+    /// When the application asked to disconnect.
+    leaving: Option<Instant>,
+    disconnect_timeout: Duration,
+    /// The part of `disconnect_timeout` that may be spent on pending receipts.
+    receipts_timeout: Duration,
+}
+
+/// The state that ends with a session.
+#[derive(Default)]
+pub(super) struct Live {
+    transactions: Transactions,
+    /// Whether a message or the receipt of a call has arrived.
+    pub(super) was_useful: bool,
+    /// Whether `disconnect` has stopped waiting for pending receipts.
+    abandons_receipts: bool,
+    pub(super) is_disconnect_queued: bool,
+}
+
+/// The state of the transport after the last write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TransportState {
+    Writable,
+    /// It did not take everything.
+    Blocked,
+    /// The frames that have arrived must be taken now, even if an inbox is full.
+    Ending,
+}
+
+/// Some servers send no receipts at all, which looks like a hang unless the log explains it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FirstReceipt {
+    NotRequested,
+    Expected(Instant),
+    Late,
+    Received,
+}
+
+impl Session {
+    pub(super) fn new(config: &Config, reporter: Reporter, signals: Arc<Signals>) -> Self {
+        let for_disconnect = config.limits.disconnect_timeout;
+        let total = config.limits.max_disconnect_timeout.max(for_disconnect);
+        Self {
+            reporter,
+            protocol: None,
+            server: config.server.clone(),
+            signals,
+            answers: Vec::new(),
+            live: None,
+            close_reason: None,
+            reading: Reading::On,
+            transport: TransportState::Writable,
+            ledger: Ledger::new(config.max_pending, config.resend),
+            inboxes: Inboxes::default(),
+            replies: Replies::new(config.reply_queue.clone()),
+            resubscribes: Resubscribes::new(config.backoff.clone(), config.resubscribe_timeout),
+            old_handles: Vec::new(),
+            uses_receipts: config.uses_receipts(),
+            first_receipt: FirstReceipt::NotRequested,
+            count: 0,
+            leaving: None,
+            disconnect_timeout: total,
+            receipts_timeout: total.saturating_sub(for_disconnect).max(total / 2),
+        }
+    }
+
+    /// Queues CONNECT for a new connection.
+    pub(super) fn begin(&mut self, config: ClientConfig, now: Instant) -> Result<(), RequestError> {
+        match &mut self.protocol {
+            Some(protocol) => {
+                protocol.reconnect(config, now)?;
+                // The headers of SUBSCRIBE depend on the server and on the attempt.
+                self.old_handles.drain(..).try_for_each(|handle| protocol.unsubscribe(handle))?;
+            }
+            None => self.protocol = Some(Protocol::new(config, now)?),
+        }
+        (self.close_reason, self.transport) = (None, TransportState::Writable);
+        Ok(())
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.leaving.is_some()
+    }
+
+    /// Records the result of a write. Returns whether the state of the transport has changed.
+    pub(super) fn written(&mut self, flushed: u64, state: TransportState) -> bool {
+        self.ledger.flushed(flushed);
+        core::mem::replace(&mut self.transport, state) != state
+    }
+
+    /// Returns when `advance` has something to do even if nothing else happens.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let pause = if let Reading::Paused { until } = self.reading { until } else { None };
+        let warning =
+            if let FirstReceipt::Expected(at) = self.first_receipt { Some(at) } else { None };
+        let disconnect = self.live.as_ref().zip(self.leaving).and_then(|(live, since)| {
+            let is_last = live.abandons_receipts;
+            since.checked_add(if is_last { self.disconnect_timeout } else { self.receipts_timeout })
+        });
+        [self.ledger.next_alarm(), self.resubscribes.deadline(), pause, warning, disconnect]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Does everything that can be done now. Receipts that have arrived count before deadlines.
+    pub(super) fn advance(&mut self, now: Instant) {
+        // An ACK that fits into the outbox does not wait for the broker, so it must not prevent a pause.
+        self.queue_ready(now);
+        self.take_events(now);
+        while let Some((call, error)) = self.ledger.next_overdue(now) {
+            self.finish(call, Err(error));
+        }
+        if matches!(self.first_receipt, FirstReceipt::Expected(time) if time <= now) {
+            self.first_receipt = FirstReceipt::Late;
+            warn!("{SLOW_RECEIPT_HINT}");
+        }
+        self.resubscribe(now);
+        self.queue_ready(now);
+        while let Some((call, result)) = self.ledger.next_flush(self.signals.losses.load(Relaxed)) {
+            self.finish(call, result);
+        }
+        if let Some(since) = self.leaving.filter(|_| self.close_reason.is_none()) {
+            self.close_reason = self.disconnect(now - since, now);
+        }
+    }
+
+    /// Queues DISCONNECT once the earlier calls are done. Returns a reason to close at once.
+    fn disconnect(&mut self, elapsed: Duration, now: Instant) -> Option<CloseReason> {
+        // DISCONNECT would abort these transactions too, but without the ACKs that wait for that.
+        while let Some(key) = self.live.as_ref().and_then(|live| live.transactions.deferring()) {
+            if self.ledger.has_unqueued() {
+                break;
+            }
+            self.command(Command::Release(key), now);
+        }
+        let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) else {
+            return Some(CloseReason::Disconnected);
+        };
+        if elapsed >= self.disconnect_timeout {
+            return Some(CloseReason::TimedOut);
+        }
+        live.abandons_receipts = elapsed >= self.receipts_timeout;
+        // RabbitMQ drops the pending receipts when it reads DISCONNECT. But a cancelled call must not
+        // cause a delay with a server that may never send one.
+        let sends_receipts = self.first_receipt == FirstReceipt::Received;
+        let needs_receipt =
+            |call: &Call| call.is_awaited() || (sends_receipts && call.reply.is_some());
+        let waits = !live.abandons_receipts && self.ledger.pending().any(needs_receipt);
+        if !waits && !self.ledger.has_unqueued() {
+            live.is_disconnect_queued |= protocol.disconnect(now).is_ok();
+        }
+        None
+    }
+
+    /// Decides the outcome of the calls and subscriptions of a session that has ended. Returns whether
+    /// the broker rejected one of them.
+    pub(super) fn end(&mut self, reason: &CloseReason, now: Instant) -> bool {
+        let (Some(protocol), Some(live)) = (&self.protocol, self.live.take()) else { return false };
+        let frame =
+            if let CloseReason::Error { frame, .. } = reason { Some(&**frame) } else { None };
+        let has_loss = self.ledger.has_unflushed() || live.transactions.deferring().is_some();
+        self.signals.losses.fetch_add(has_loss.into(), Relaxed);
+        self.old_handles = self.inboxes.end_session();
+        self.resubscribes.end_session();
+        let failed = self.ledger.end_session(
+            frame,
+            protocol.unconfirmed(),
+            &self.server,
+            &live.transactions,
+        );
+        self.cancel_receipt_warning();
+
+        let is_permanent = frame.is_some_and(|it| self.server.classify(it) == ErrorClass::Refusal);
+        let mut has_rejection = false;
+        for (call, error) in failed {
+            let is_rejected = matches!(error, SendError::Rejected { .. });
+            has_rejection |= is_rejected;
+            let may_pass = call.is_resubscribe() && !(is_rejected && is_permanent);
+            if may_pass && self.resubscribes.refused(call.key, now) {
+                let destination = self.inboxes.get(call.key).map(|it| &*it.options.destination);
+                warn!(destination, %reason, "cannot resubscribe; trying again later");
+            } else {
+                self.finish(call, Err(error));
+            }
+        }
+        self.replies.fail(&Error::ConnectionLost, |key| !self.ledger.contains(key));
+        self.answers.clear();
+        has_rejection
+    }
+
+    fn cancel_receipt_warning(&mut self) {
+        let is_expected = matches!(self.first_receipt, FirstReceipt::Expected(_));
+        if is_expected && self.ledger.pending().next().is_none() {
+            self.first_receipt = FirstReceipt::NotRequested;
+        }
+    }
+}

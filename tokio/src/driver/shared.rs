@@ -1,0 +1,117 @@
+//! How the handles reach the connection task.
+
+use core::sync::atomic::{AtomicU64, Ordering};
+use core::time::Duration;
+use std::sync::{Arc, Mutex, Weak};
+
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use super::engine::{self, Engine};
+use crate::command::{Action, Call, Command, Key};
+use crate::error::SendError;
+use crate::events::{ConnectionEvent, State};
+use crate::signals::Signals;
+
+type Answer = oneshot::Receiver<Result<(), SendError>>;
+
+/// What all handles of a client share. Dropping it closes the channel, and the task disconnects.
+pub(crate) struct Shared {
+    pub(crate) commands: mpsc::UnboundedSender<Command>,
+    pub(crate) events: broadcast::Sender<ConnectionEvent>,
+    pub(crate) state: watch::Receiver<State>,
+    pub(crate) signals: Arc<Signals>,
+    pub(crate) uses_receipts: bool,
+    /// How many [losses](Signals::losses) `flush` has reported to any clone of the client.
+    pub(crate) reported_losses: AtomicU64,
+    pub(super) engine: Weak<Mutex<Engine>>,
+    pub(super) timeout: Option<Duration>,
+    pub(super) last_key: AtomicU64,
+}
+
+/// Owns what the task keeps under a key, and releases it when dropped. It is created before the call
+/// that uses the key, so the call can be cancelled at any point.
+pub(crate) struct Claim {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) key: Key,
+}
+
+/// Cancels a call if it is dropped before [`CancelGuard::disarm`].
+pub(crate) struct CancelGuard<'a> {
+    shared: &'a Shared,
+    key: Option<Key>,
+}
+
+impl Shared {
+    /// Sends a command. If the task has ended, the command is dropped, which its caller sees as
+    /// `Closed`.
+    pub(crate) fn command(&self, command: Command) {
+        drop(self.commands.send(command));
+    }
+
+    pub(crate) fn next_key(&self) -> Key {
+        self.last_key.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Creates a call whose timeout starts now.
+    pub(crate) fn prepare(&self, key: Key, action: Action) -> (Call, Answer) {
+        let (reply, answer) = oneshot::channel();
+        let deadline = self.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        (Call { key, action, deadline, reply: Some(reply) }, answer)
+    }
+
+    /// Starts a call. Nothing may be awaited before this, or a later call could overtake it.
+    pub(crate) fn submit(&self, action: Action) -> (CancelGuard<'_>, Answer) {
+        let key = self.next_key();
+        let (call, answer) = self.prepare(key, action);
+        if let Some(call) = engine::execute_in_burst(&self.engine, call) {
+            self.command(Command::Call(call));
+        }
+        (CancelGuard { shared: self, key: Some(key) }, answer)
+    }
+
+    /// Starts a call whose result nobody needs.
+    pub(crate) fn post(&self, action: Action) {
+        self.signals.request_write(Instant::now());
+        self.command(Command::Call(Call::internal(self.next_key(), action)));
+    }
+
+    pub(crate) async fn call(&self, action: Action) -> Result<(), SendError> {
+        let (guard, answer) = self.submit(action);
+        let result = if self.commands.is_closed() {
+            // Only tokio's budget makes a loop of calls on a closed client yield.
+            answer.await
+        } else {
+            // Within the budget, a task with 1,000 answers would poll all of them to take 128.
+            tokio::task::unconstrained(answer).await
+        };
+        guard.disarm();
+        result.unwrap_or(Err(SendError::Closed))
+    }
+}
+
+impl Claim {
+    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
+        Self { shared: Arc::clone(shared), key: shared.next_key() }
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.shared.command(Command::Release(self.key));
+    }
+}
+
+impl CancelGuard<'_> {
+    pub(crate) fn disarm(mut self) {
+        self.key = None;
+    }
+}
+
+impl Drop for CancelGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(key) = self.key {
+            self.shared.command(Command::Release(key));
+        }
+    }
+}

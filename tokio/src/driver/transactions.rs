@@ -1,0 +1,224 @@
+//! Acknowledgements and the transactions of one session.
+//!
+//! RabbitMQ's receipt for COMMIT only means that it has read the frame. The receipts of the
+//! transaction's SENDs follow it, and they confirm that the messages are stored. So a commit waits
+//! for all of them. They are tracked here and not by the protocol, because none arrives before
+//! COMMIT or after ABORT, so they must not count against a limit.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use stomp_proto::client::{self, AckRequest, EndTransaction, ReceiptId};
+use stomp_proto::{RequestError, UsageError};
+
+use super::frames::{Protocol, Queued, send_request, with_headers};
+use crate::command::{Action, Call, Key, Outgoing, STALE, Settlement};
+use crate::unacked::{Enlisted, Status, Ticket, Verdict};
+
+/// A transaction stays here until its handle is dropped.
+#[derive(Default)]
+pub(super) struct Transactions(BTreeMap<Key, Transaction>);
+
+#[derive(Default)]
+struct Transaction {
+    /// `None` once COMMIT is queued.
+    handle: Option<client::Transaction>,
+    /// How many SENDs have asked for a receipt, and the numbers of those that have none yet.
+    sends: u64,
+    unconfirmed: BTreeSet<u64>,
+    /// An ERROR that quotes one of these rejects the commit.
+    destinations: BTreeSet<String>,
+    /// The receipt of COMMIT, if it has arrived before those of the SENDs.
+    early_receipt: Option<ReceiptId>,
+    acks: Vec<(Arc<Ticket>, Verdict)>,
+    /// The frames of `acks` that are written just before COMMIT.
+    held: VecDeque<Settlement>,
+    /// Acknowledgements of the same messages outside of the transaction. They would be repeated ones
+    /// unless it is aborted.
+    after_abort: Vec<Call>,
+}
+
+impl Transactions {
+    pub(super) fn begin(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+    ) -> Result<Queued, RequestError> {
+        self.0
+            .insert(key, Transaction { handle: Some(protocol.begin()?), ..Transaction::default() });
+        Ok(Queued::Frame)
+    }
+
+    pub(super) fn send(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+        message: &Outgoing,
+    ) -> Result<Queued, RequestError> {
+        let transaction = self.get(key)?;
+        let request = send_request(message).transaction(transaction.handle()?);
+        if !message.has_receipt {
+            return protocol.send(&request).map(|()| Queued::Frame);
+        }
+        let number = transaction.sends + 1;
+        protocol.send(&request.untracked_receipt(&format!("tx-{key}-{number}")))?;
+        transaction.sends = number;
+        transaction.unconfirmed.insert(number);
+        if !transaction.destinations.contains(&message.destination) {
+            transaction.destinations.insert(message.destination.clone());
+        }
+        Ok(Queued::Frame)
+    }
+
+    /// Executes an acknowledgement outside of any transaction.
+    pub(super) fn settle(
+        &mut self,
+        protocol: &mut Protocol,
+        call: Key,
+        settlement: &Settlement,
+    ) -> Result<Queued, RequestError> {
+        match settlement.ticket.status() {
+            Status::Unsettled => {
+                write(protocol, settlement, None)?;
+                settlement.ticket.settle(settlement.verdict);
+                Ok(Queued::Frame)
+            }
+            Status::InTransaction(key, _) => {
+                let call = Call::internal(call, Action::Settle(settlement.to_compact()));
+                self.get(key)?.after_abort.push(call);
+                Ok(Queued::Nothing)
+            }
+            Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
+            Status::Settled(_) | Status::Unsubscribed => Err(STALE),
+        }
+    }
+
+    pub(super) fn settle_in(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+        settlement: &Settlement,
+        is_held: bool,
+    ) -> Result<Queued, RequestError> {
+        let (transaction, verdict) = (self.get(key)?, settlement.verdict);
+        let status = settlement.ticket.status();
+        if status == Status::Settled(verdict) || status == Status::InTransaction(key, verdict) {
+            return Ok(Queued::Nothing);
+        }
+        if status != Status::Unsettled || (!is_held && settlement.ticket.covers_held(verdict)) {
+            return Err(STALE);
+        }
+        let queued = if is_held {
+            transaction.held.push_back(settlement.to_compact());
+            Queued::Nothing
+        } else {
+            write(protocol, settlement, Some(transaction.handle()?))?;
+            Queued::Frame
+        };
+        settlement.ticket.enlist(Enlisted { transaction: key, verdict, is_held });
+        transaction.acks.push((Arc::clone(&settlement.ticket), verdict));
+        Ok(queued)
+    }
+
+    /// Queues the held acknowledgements and COMMIT. If the outbox fills up, the next call continues.
+    pub(super) fn commit(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+        uses_receipts: bool,
+    ) -> Result<Queued, RequestError> {
+        let transaction = self.get(key)?;
+        // RabbitMQ would publish the SENDs and then refuse such an acknowledgement.
+        let mut statuses = transaction.acks.iter().map(|(ticket, _)| ticket.status());
+        if statuses.any(|status| !matches!(status, Status::InTransaction(..))) {
+            return Err(STALE);
+        }
+        while let Some(settlement) = transaction.held.front() {
+            write(protocol, settlement, Some(transaction.handle()?))?;
+            transaction.held.pop_front();
+        }
+        let receipt = (uses_receipts || transaction.sends > 0).then(|| protocol.next_receipt());
+        let mut request = EndTransaction::new(transaction.handle.take().ok_or(UsageError::Stale)?);
+        if let Some(receipt) = receipt {
+            request = request.receipt(receipt);
+        }
+        if let Err(refused) = protocol.commit(request) {
+            transaction.handle = Some(refused.value);
+            return Err(refused.error);
+        }
+        for (ticket, verdict) in transaction.acks.drain(..) {
+            ticket.settle(verdict);
+            ticket.delist();
+        }
+        transaction.after_abort.clear();
+        Ok(receipt.into())
+    }
+
+    /// Forgets a transaction. If it is still open, queues ABORT and returns the calls that waited for
+    /// that.
+    pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<Vec<Call>> {
+        let transaction = self.0.remove(&key)?;
+        for (ticket, _) in &transaction.acks {
+            ticket.delist();
+        }
+        // ABORT is refused only when the session is ending, which aborts the transaction too.
+        protocol.abort(transaction.handle?).ok()?;
+        Some(transaction.after_abort)
+    }
+
+    /// Records the receipt of COMMIT. Returns whether the commit is complete.
+    pub(super) fn confirm_commit(&mut self, key: Key, receipt: ReceiptId) -> bool {
+        let Ok(transaction) = self.get(key) else { return false };
+        transaction.early_receipt = Some(receipt);
+        transaction.unconfirmed.is_empty()
+    }
+
+    /// Records the receipt of a SEND. If that completes a commit, returns the receipt of COMMIT.
+    pub(super) fn confirm_send(&mut self, receipt: &str) -> Option<ReceiptId> {
+        let (key, number) = parse_receipt(receipt)?;
+        let transaction = self.0.get_mut(&key)?;
+        transaction.unconfirmed.remove(&number);
+        transaction.early_receipt.filter(|_| transaction.unconfirmed.is_empty())
+    }
+
+    /// Returns a transaction for whose abort an acknowledgement is waiting.
+    pub(super) fn deferring(&self) -> Option<Key> {
+        self.0.iter().find(|(_, it)| !it.after_abort.is_empty()).map(|(key, _)| *key)
+    }
+
+    pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
+        self.0.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
+    }
+
+    fn get(&mut self, key: Key) -> Result<&mut Transaction, UsageError> {
+        self.0.get_mut(&key).ok_or(UsageError::Stale)
+    }
+}
+
+impl Transaction {
+    fn handle(&self) -> Result<&client::Transaction, UsageError> {
+        self.handle.as_ref().ok_or(UsageError::Stale)
+    }
+}
+
+/// Returns the transaction and the number of the SEND that asked for this receipt.
+pub(super) fn parse_receipt(receipt: &str) -> Option<(Key, u64)> {
+    let (key, number) = receipt.strip_prefix("tx-")?.split_once('-')?;
+    Some((key.parse().ok()?, number.parse().ok()?))
+}
+
+fn write(
+    protocol: &mut Protocol,
+    settlement: &Settlement,
+    transaction: Option<&client::Transaction>,
+) -> Result<(), RequestError> {
+    let request = AckRequest::new(&settlement.token);
+    let mut request = with_headers(request, &settlement.headers, AckRequest::header);
+    if let Some(transaction) = transaction {
+        request = request.transaction(transaction);
+    }
+    match settlement.verdict {
+        Verdict::Ack => protocol.ack(request),
+        Verdict::Nack => protocol.nack(request),
+    }
+}

@@ -1,0 +1,236 @@
+//! Which acknowledgements are written, and when a subscription unsubscribes.
+
+use futures_util::{FutureExt, StreamExt};
+use stomp_tokio::proto::Limits;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, Client, Error, Message, Subscription};
+use tokio::time::sleep;
+
+use crate::logs::warnings;
+use crate::peer::{Connection, Peer, config, header, secs, settle, soon, start};
+
+/// Subscribes, and takes three messages with the ids `a`, `b` and `c`.
+pub(crate) async fn three_jobs(
+    client: &Client,
+    connection: &mut Connection,
+    mode: AckMode,
+) -> (Subscription, [Message; 3]) {
+    let mut jobs = connection.grant(client.subscribe("/a").ack_mode(mode)).await;
+    for id in ["a", "b", "c"] {
+        connection.deliver("1", id).await;
+    }
+    let messages = [jobs.next().await, jobs.next().await, jobs.next().await];
+    (jobs, messages.map(Option::unwrap))
+}
+
+/// Confirms frames until none arrives, and lists the command and the `id` of each.
+pub(crate) async fn written(connection: &mut Connection) -> String {
+    let mut frames = Vec::new();
+    loop {
+        let frame = connection.confirm().await;
+        let Some(command) = frame.lines().next() else { return frames.join(" ") };
+        frames.push(header(&frame, "id").map_or(command.into(), |id| format!("{command}:{id}")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_or_covered_ack_writes_nothing() {
+    for (mode, frames) in
+        [(AckMode::Client, "ACK:b ACK:c"), (AckMode::ClientIndividual, "ACK:b ACK:a ACK:c")]
+    {
+        let (client, _peer, mut connection) = start(config()).await;
+        let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, mode).await;
+        for job in [&b, &b, &a, &c, &a] {
+            assert_eq!((job.ack().await, job.is_stale()), (Ok(()), false));
+        }
+        assert_eq!(a.nack().await, Err(Error::Stale));
+        assert_eq!(written(&mut connection).await, frames);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nack_covers_earlier_messages_except_on_activemq() {
+    for (server, result, frames) in
+        [("RabbitMQ/4", Err(Error::Stale), "NACK:b"), ("ActiveMQ/5", Ok(()), "NACK:b ACK:a")]
+    {
+        let (config, mut peer) = Peer::behind(config());
+        let client = config.connect_in_background();
+        let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
+        let mut connection = peer.answer(&connected).await;
+        let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        assert_eq!([b.nack().await, b.nack().await], [Ok(()), Ok(())]);
+        assert_eq!(b.ack().await, Err(Error::Stale));
+        assert_eq!((a.is_stale(), a.ack().await), (result.is_err(), result));
+        assert_eq!(written(&mut connection).await, frames);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_nack_leaves_the_message_unsettled() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    assert!(matches!(a.nack_with(&[("id", "b")]).await, Err(Error::Refused(_))));
+    a.ack().await.unwrap();
+    assert_eq!(written(&mut connection).await, "ACK:a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_fails_however_the_subscription_has_ended() {
+    for end in ["drop", "unsubscribe", "overflow"] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let jobs = client.subscribe("/a").ack_mode(AckMode::Client).capacity(1).max_parked_len(0);
+        let mut jobs = connection.grant(jobs).await;
+        for id in ["a", "b", "c"] {
+            connection.deliver("1", id).await;
+        }
+        let job = jobs.next().await.unwrap();
+        match end {
+            "drop" => drop(jobs),
+            "unsubscribe" => tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap(),
+            _ => tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap(),
+        }
+        assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
+        assert!(!written(&mut connection).await.contains("ACK"), "{end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn drained_subscription_unsubscribes_when_its_last_message_is_settled_or_dropped() {
+    for is_settled in [true, false] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let (mut jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        connection.deliver("1", "never taken").await;
+        settle().await;
+        jobs.drain();
+        drop(jobs);
+        b.ack().await.unwrap();
+        assert_eq!((&*written(&mut connection).await, c.is_stale()), ("ACK:b", false));
+        if is_settled {
+            c.ack().await.unwrap();
+            assert_eq!(written(&mut connection).await, "ACK:c UNSUBSCRIBE:1");
+        } else {
+            drop(c);
+            assert_eq!(written(&mut connection).await, "UNSUBSCRIBE:1");
+        }
+        assert_eq!((a.is_stale(), a.ack().await), (false, Ok(())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn drained_subscription_is_not_resubscribed() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let (mut jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    jobs.drain();
+    drop((jobs, connection));
+    assert_eq!(written(&mut peer.accept().await).await, "");
+    assert_eq!((a.is_stale(), a.ack().await), (true, Err(Error::ConnectionLost)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unsubscribe_does_not_overtake_an_ack_that_waits_for_the_outbox() {
+    let limits = Limits { max_outbox_len: 100, ..Limits::CLIENT };
+    let (client, _peer, mut connection) = start(config().limits(limits)).await;
+    let (jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    client.send("/b").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
+    assert_eq!(a.ack().now_or_never(), None);
+    drop((a, jobs));
+    settle().await;
+    assert_eq!(written(&mut connection).await, "SEND ACK:a UNSUBSCRIBE:1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_on_take_leaves_every_other_message_with_the_broker() {
+    let broker = Broker::strict();
+    (0..500).for_each(|_| broker.put("/queue/a", "job"));
+    let client = broker.config().connect().await.unwrap();
+    let mut jobs = client.subscribe("/queue/a").ack_on_take().await.unwrap();
+    jobs.next().await.unwrap().ack().await.unwrap();
+    sleep(secs(60)).await;
+    assert_eq!(broker.unacknowledged("/queue/a"), 64);
+    assert_eq!(jobs.take(199).count().await, 199);
+    client.disconnect().await;
+    settle().await;
+    assert_eq!((broker.waiting("/queue/a"), client.state().last_error.is_none()), (300, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_on_take_marks_only_unacknowledged_messages_as_stale() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let mut jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+    connection.deliver("1", "a").await;
+    connection.deliver("1", "b").await;
+    let taken = jobs.next().await.unwrap();
+    assert_eq!(written(&mut connection).await, "ACK:a");
+    drop(connection);
+    let mut connection = peer.accept().await;
+    assert!(!taken.is_stale() && jobs.next().await.unwrap().is_stale());
+    assert_eq!(written(&mut connection).await, "SUBSCRIBE:1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropped_messages_that_use_up_the_prefetch_are_logged_once() {
+    for mode in [AckMode::Client, AckMode::ClientIndividual] {
+        let broker = Broker::strict();
+        (0..20).for_each(|_| broker.put("/queue/a", "job"));
+        let client = broker.config().connect().await.unwrap();
+        let mut jobs = client.subscribe("/queue/a").ack_mode(mode).prefetch(3).await.unwrap();
+        warnings();
+        for expected in [1, 0] {
+            drop(jobs.next().await);
+            jobs.next().await.unwrap().ack().await.unwrap();
+            // A cumulative ACK has covered the dropped message.
+            for _ in 0..if mode == AckMode::Client { 3 } else { 2 } {
+                assert_eq!(warnings(), "");
+                drop(soon(jobs.next()).await);
+            }
+            assert_eq!(warnings().matches("used up the prefetch").count(), expected);
+            broker.cut();
+        }
+    }
+}
+
+/// The strict broker ends the session after any repeated, covered or late acknowledgement.
+#[tokio::test(start_paused = true)]
+async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message() {
+    const JOBS: usize = 8;
+    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 5000 } else { 200 };
+    for seed in 0..seeds {
+        let (mut random, broker) = (fastrand::Rng::with_seed(seed), Broker::strict());
+        let mode = if random.bool() { AckMode::Client } else { AckMode::ClientIndividual };
+        (0..JOBS).for_each(|_| broker.put("/queue/a", "job"));
+        let client = broker.config().connect().await.unwrap();
+        let mut jobs = client.subscribe("/queue/a").ack_mode(mode).await.unwrap();
+        let messages: Vec<_> = jobs.by_ref().take(JOBS).collect().await;
+        let (mut jobs, mut open, mut acked) = (Some(jobs), Vec::new(), Vec::new());
+        let holds_all = random.bool();
+        for _ in 0..25 {
+            let (job, at) = (random.usize(..JOBS), random.usize(..open.len().max(1)));
+            match random.u8(..24) {
+                0 => jobs = None,
+                1 => jobs.iter_mut().for_each(Subscription::drain),
+                2..6 => acked.extend(messages[job].ack().await.map(|()| job)),
+                6..8 if !holds_all => open.push((client.begin().await.unwrap(), Vec::new())),
+                6..10 => open.push((client.begin().await.unwrap().hold_acks(), Vec::new())),
+                _ if open.is_empty() => {}
+                10..12 => drop(open.remove(at)),
+                12..16 => {
+                    let (transaction, acks) = open.remove(at);
+                    acked.extend(transaction.commit().await.map_or(Vec::new(), |()| acks));
+                }
+                _ => {
+                    let (transaction, acks) = &mut open[at];
+                    acks.extend(transaction.ack(&messages[job]).await.map(|()| job));
+                }
+            }
+        }
+        client.disconnect().await;
+        settle().await;
+        assert!(client.state().last_error.is_none(), "seed {seed}: {:?}", client.state());
+        let covers = |ack: usize, job| ack == job || (mode == AckMode::Client && ack > job);
+        let left = (0..JOBS).filter(|job| !acked.iter().any(|ack| covers(*ack, *job)));
+        let (waiting, left) = (broker.waiting("/queue/a"), left.count());
+        // Brokers differ on whether a cumulative ACK covers what another open transaction has acknowledged.
+        let may_keep_more = mode == AckMode::Client && !holds_all;
+        assert!(waiting == left || (may_keep_more && waiting > left), "seed {seed}");
+    }
+}

@@ -1,0 +1,197 @@
+//! Calls in a burst share their writes, and have the same results as single calls.
+
+use core::future::ready;
+use core::pin::{Pin, pin};
+use core::task::{Context, Poll};
+use core::time::Duration;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use futures_util::FutureExt;
+use stomp_tokio::proto::Limits;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, Client, Error, HeartBeat, SendError};
+use tokio::io::{AsyncWrite, DuplexStream, WriteHalf};
+use tokio::runtime::Builder;
+
+use crate::peer::{Peer, config, secs, settle};
+
+/// The bytes of each write of a client.
+#[derive(Clone, Default)]
+struct Writes(Arc<Mutex<Vec<String>>>);
+
+struct Recorder(WriteHalf<DuplexStream>, Writes);
+
+impl Writes {
+    fn take(&self) -> Vec<String> {
+        core::mem::take(&mut self.0.lock().unwrap())
+    }
+}
+
+impl AsyncWrite for Recorder {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let len = core::task::ready!(Pin::new(&mut self.0).poll_write(context, bytes))?;
+        self.1.0.lock().unwrap().push(String::from_utf8_lossy(&bytes[..len]).into());
+        Poll::Ready(Ok(len))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+/// Connects to a broker that has this many messages in `/queue/jobs`.
+async fn recorded(jobs: usize) -> (Client, Writes) {
+    let (broker, writes) = (Broker::strict(), Writes::default());
+    (0..jobs).for_each(|_| broker.put("/queue/jobs", "job"));
+    let config = broker.config().heart_beat(HeartBeat { outgoing: 1000, incoming: 0 });
+    let log = writes.clone();
+    let connect = config.connect_with(move |_| {
+        let (reader, writer) = tokio::io::split(broker.open());
+        ready(Ok(tokio::io::join(reader, Recorder(writer, log.clone()))))
+    });
+    (connect.await.unwrap(), writes)
+}
+
+/// Lets time pass without yielding, as blocking work does.
+fn block_for(duration: Duration) {
+    pin!(tokio::time::advance(duration)).now_or_never();
+}
+
+async fn burst(client: &Client) {
+    for _ in 0..40 {
+        client.send("/topic/a").no_receipt().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bursts_share_writes_and_their_tail_needs_no_flush() {
+    for call in ["ack", "no_receipt", "start"] {
+        let (client, writes) = recorded(1000).await;
+        let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).await.unwrap();
+        writes.take();
+        for _ in 0..1000 {
+            match call {
+                "ack" => jobs.next().await.unwrap().ack().await.unwrap(),
+                "no_receipt" => client.send("/topic/a").no_receipt().await.unwrap(),
+                _ => drop(client.send("/topic/a").start().await),
+            }
+        }
+        settle().await;
+        let writes = writes.take();
+        assert_eq!(writes.concat().matches('\0').count(), 1000, "{call}");
+        assert!(writes.len() < 60, "{call}: {} writes", writes.len());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_outside_a_burst_is_written_before_it_returns() {
+    let (client, writes) = recorded(300).await;
+    let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).await.unwrap();
+    burst(&client).await;
+    for _ in 0..30 {
+        block_for(Duration::from_millis(2));
+        for _ in 0..10 {
+            jobs.next().await.unwrap().ack().await.unwrap();
+            assert_eq!(writes.take().concat().matches("ACK\n").count(), 1);
+        }
+    }
+}
+
+#[test]
+fn tail_of_a_burst_is_written_when_the_runtime_shuts_down() {
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    // The broker has to outlive the client's runtime.
+    let (config, mut peer) = Peer::behind(config());
+    let mut connection = runtime.block_on(async {
+        let (client, connection) = tokio::join!(config.connect(), peer.accept());
+        burst(&client.unwrap()).await;
+        connection
+    });
+    drop(runtime);
+    Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+        for _ in 0..40 {
+            assert!(connection.frame().await.starts_with("SEND"));
+        }
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_reader_does_not_stop_heart_beats_or_acks() {
+    for acks in [false, true] {
+        let (client, writes) = recorded(60).await;
+        let jobs = client.subscribe("/queue/jobs");
+        let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
+        settle().await;
+        for _ in 0..5 {
+            writes.take();
+            for _ in 0..if acks { 2 } else { 12 } {
+                jobs.next().await.unwrap();
+                block_for(Duration::from_millis(100));
+            }
+            assert!(!writes.take().is_empty(), "acks: {acks}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_in_a_burst_fail_like_single_calls() {
+    let broker = Broker::strict();
+    let limits = Limits { max_outbox_len: 10_000, ..Limits::CLIENT };
+    let client = broker.config().limits(limits).receipt_timeout(secs(9)).connect().await.unwrap();
+    let send = || client.send("/topic/a").body(vec![b'x'; 1000]).no_receipt();
+    let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::Client).await.unwrap();
+    broker.put("/queue/a", "job");
+    let job = jobs.next().await.unwrap();
+    broker.cut();
+    settle().await;
+
+    burst(&client).await;
+    assert_eq!(job.ack().await, Err(Error::ConnectionLost));
+    assert!(matches!(send().header("a", "\0").await, Err(SendError::Refused(_))));
+    assert_eq!(send().expires(Duration::ZERO).await, Err(SendError::Expired));
+    broker.pause();
+    let mut last = Ok(());
+    for _ in 0..30 {
+        last = send().await;
+    }
+    assert_eq!(last, Err(SendError::TimedOut));
+    broker.start();
+    burst(&client).await;
+    assert_eq!(client.disconnect().now_or_never(), None);
+    assert_eq!(send().await, Err(SendError::Closed));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn bursts_of_several_threads_keep_their_order() {
+    let broker = Broker::strict();
+    let client = broker.config().max_pending(20).connect().await.unwrap();
+    let tasks = ["/topic/a", "/topic/b", "/topic/c"].map(|topic| {
+        let client = client.clone();
+        tokio::spawn(async move {
+            for number in 0..1000 {
+                let send = client.send(topic).body(number.to_string());
+                match number % 50 {
+                    7 => drop(send.start().await),
+                    49 => send.await.unwrap(),
+                    _ => send.no_receipt().await.unwrap(),
+                }
+            }
+            topic
+        })
+    });
+    for task in tasks {
+        let (topic, mut frames) = (task.await.unwrap(), broker.received());
+        frames.retain(|frame| frame.header("destination").unwrap() == topic);
+        let bodies = frames.iter().map(|frame| frame.body().clone());
+        assert!(bodies.eq((0..1000).map(|number| number.to_string())), "{topic}");
+    }
+}

@@ -1,0 +1,44 @@
+//! Records the warnings that the client logs, separately for each test's thread.
+
+use core::cell::RefCell;
+use core::fmt::{Debug, Write};
+
+use tracing::field::Field;
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Event, Level, Metadata, Subscriber};
+
+thread_local! {
+    static WARNINGS: RefCell<String> = RefCell::default();
+}
+
+/// Returns the warnings of this thread since the last call. Call it once to start recording.
+pub(crate) fn warnings() -> String {
+    // `tracing` caches for all threads whether an event is enabled, so the subscriber is global.
+    static INSTALL: std::sync::Once = std::sync::Once::new();
+    INSTALL.call_once(|| tracing::subscriber::set_global_default(Recorder).unwrap());
+    tracing::callsite::rebuild_interest_cache();
+    WARNINGS.take()
+}
+
+struct Recorder;
+
+impl Subscriber for Recorder {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() <= Level::WARN
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            WARNINGS.with_borrow_mut(|log| writeln!(log, "{field}={value:?}").unwrap());
+        });
+    }
+
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+    fn enter(&self, _: &Id) {}
+    fn exit(&self, _: &Id) {}
+}

@@ -1,0 +1,149 @@
+//! What a commit waits for, and what becomes of the acknowledgements in a transaction.
+
+use core::pin::pin;
+
+use stomp_tokio::proto::Limits;
+use stomp_tokio::{AckMode, Client, Error, Transaction};
+
+use crate::acknowledgements::{three_jobs, written};
+use crate::peer::{Connection, config, give_up, header, secs, soon, start};
+
+const MODE: AckMode = AckMode::ClientIndividual;
+
+/// Begins a transaction with `count` messages. Returns it with the receipts that they ask for.
+async fn unconfirmed(
+    client: &Client,
+    connection: &mut Connection,
+    count: usize,
+) -> (Transaction, Vec<String>) {
+    let (transaction, mut receipts) = (client.begin().await.unwrap(), Vec::new());
+    assert!(connection.frame().await.starts_with("BEGIN"));
+    for _ in 0..count {
+        soon(transaction.send("/exchange/results")).await.unwrap();
+        receipts.push(header(&connection.frame().await, "receipt").unwrap().to_owned());
+    }
+    (transaction, receipts)
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_waits_for_every_receipt_in_any_order_and_beyond_the_limits() {
+    for commit_at in [0, 2, 5] {
+        let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
+        let (client, _peer, mut connection) = start(config().max_pending(1).limits(limits)).await;
+        let (transaction, mut receipts) = unconfirmed(&client, &mut connection, 5).await;
+        let mut commit = pin!(transaction.commit());
+        give_up(&mut commit).await;
+        receipts.insert(commit_at, header(&connection.frame().await, "receipt").unwrap().into());
+        for receipt in receipts {
+            give_up(&mut commit).await;
+            connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0").repeat(2)).await;
+        }
+        assert_eq!(soon(commit).await, Ok(()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_fails_if_only_commit_is_confirmed() {
+    let rejected = Error::Rejected { message: "no".to_owned() };
+    for (frame, error) in [
+        ("ERROR\nmessage:no\n\nno exchange 'results'\0", rejected.clone()),
+        ("ERROR\nmessage:no\nreceipt-id:SEND\n\n\0", rejected),
+        ("ERROR\nmessage:broker is shutting down\n\n\0", Error::ConnectionLost),
+        ("", Error::TimedOut),
+    ] {
+        let (client, _peer, mut connection) = start(config().receipt_timeout(secs(9))).await;
+        let (transaction, receipts) = unconfirmed(&client, &mut connection, 2).await;
+        let (result, ()) = tokio::join!(transaction.commit(), async {
+            connection.confirm().await;
+            connection.write(&frame.replace("SEND", &receipts[1])).await;
+        });
+        assert_eq!(result, Err(error), "{frame}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_waits_for_the_receipts_of_an_aborted_transaction() {
+    let (client, _peer, mut connection) = start(config()).await;
+    drop(unconfirmed(&client, &mut connection, 2).await);
+    soon(client.flush()).await.unwrap();
+    let ((), frames) = tokio::join!(soon(client.disconnect()), written(&mut connection));
+    assert_eq!(frames, "ABORT DISCONNECT");
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_does_not_wait_for_a_message_without_a_receipt() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (transaction, _) = unconfirmed(&client, &mut connection, 0).await;
+    transaction.send("/app/a").receipt(false).await.unwrap();
+    assert_eq!(header(&connection.frame().await, "receipt"), None);
+    assert_eq!(tokio::join!(soon(transaction.commit()), connection.confirm()).0, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn acks_count_only_if_their_transaction_commits() {
+    for (commits, frames) in
+        [(true, "BEGIN ACK:b COMMIT"), (false, "BEGIN ACK:b ABORT ACK:a ACK:b")]
+    {
+        let (client, _peer, mut connection) = start(config()).await;
+        let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let work = async {
+            let transaction = client.begin().await?;
+            for job in [&b, &b, &a] {
+                transaction.ack(job).await?;
+            }
+            a.ack().await?;
+            if commits {
+                transaction.commit().await?
+            } else {
+                drop(transaction)
+            }
+            b.ack().await
+        };
+        assert_eq!(tokio::join!(work, written(&mut connection)), (Ok(()), frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn held_acks_are_written_only_with_commit() {
+    let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };
+    let (client, _peer, mut connection) = start(config().limits(limits)).await;
+    let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, MODE).await;
+    client.begin().await.unwrap().hold_acks().ack(&a).await.unwrap();
+    let transaction = client.begin().await.unwrap().hold_acks();
+    transaction.ack(&a).await.unwrap();
+    transaction.nack(&b).await.unwrap();
+    assert_eq!(written(&mut connection).await, "BEGIN ABORT BEGIN");
+    let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+    assert_eq!(outcome, (Ok(()), "ACK:a NACK:b COMMIT".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_precedes_a_dropped_subscription_and_fails_after_unsubscribe() {
+    for (result, frames) in [
+        (Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
+        (Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
+    ] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let (jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+        let work = async {
+            let transaction = client.begin().await?;
+            transaction.ack(&a).await?;
+            if result.is_ok() {
+                drop(jobs)
+            } else {
+                jobs.unsubscribe().await?
+            }
+            transaction.commit().await
+        };
+        assert_eq!(tokio::join!(work, written(&mut connection)), (result.clone(), frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn transaction_refuses_a_message_of_another_client() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (other, _other_peer, _other_connection) = start(config()).await;
+    let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+    let transaction = other.begin().await.unwrap().hold_acks();
+    assert_eq!(transaction.ack(&a).await, Err(Error::ConnectionLost));
+}
