@@ -23,14 +23,14 @@ use crate::send::Send;
 use crate::subscription::Subscribe;
 use crate::transaction::Transaction;
 
-/// A STOMP client. Clones share one connection, which a task drives.
+/// An async STOMP client. Clones share one connection, which a background task drives.
 ///
-/// The client reconnects when the connection is lost, and its subscriptions continue. It disconnects when
+/// The client reconnects and resubscribes when the connection is lost. It disconnects when
 /// [`Client::disconnect`] is called, or when the last of its clones, subscriptions, messages and
-/// transactions is dropped. Then the task ends.
+/// transactions is dropped.
 ///
-/// Call [`Client::disconnect`] before `main` returns. The end of the runtime stops the task at once, and what
-/// the task has not written is lost.
+/// Call [`Client::disconnect`] before `main` returns. Shutting down the runtime stops the task at
+/// once, and unwritten frames can be lost.
 pub struct Client {
     shared: Arc<Shared>,
     /// How many losses `flush` no longer reports to this clone.
@@ -38,21 +38,22 @@ pub struct Client {
 }
 
 impl Config {
-    /// Connects, and spawns the task that drives the connection.
+    /// Connects, and spawns the task that drives the connection and reconnects it.
     ///
     /// # Errors
     ///
-    /// The first attempt with each address has failed, and the client does not
-    /// [wait for the broker](Config::wait_for_broker). Later the client reconnects by itself.
+    /// Fails once each address has failed, unless the client [waits for the
+    /// broker](Config::wait_for_broker).
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (first, connected) = oneshot::channel();
-        // If this future is dropped, so is the handle, and the driver leaves.
+        // If this future is dropped, so is the handle, and the task ends.
         let client = Client::new(driver::spawn(self, Some(first)));
         connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
         Ok(client)
     }
 
-    /// Connects over any `AsyncRead + AsyncWrite`: [`Config::connector`], then [`Config::connect`].
+    /// Connects over any `AsyncRead + AsyncWrite`. This is short for [`Config::connector`] followed
+    /// by [`Config::connect`].
     ///
     /// ```no_run
     /// # #[cfg(unix)]
@@ -66,7 +67,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// Those of [`Config::connect`].
+    /// See [`Config::connect`].
     pub async fn connect_with<F, R, S>(self, open: F) -> Result<Client, ConnectError>
     where
         F: Fn(Address) -> R + marker::Send + Sync + 'static,
@@ -76,12 +77,14 @@ impl Config {
         self.connector(open).connect().await
     }
 
-    /// Returns a client at once. Its calls wait for the first session as they wait after a lost one.
-    /// [`Client::state`] says why there is no session, also after a refused login.
+    /// Returns a client immediately, and connects in the background.
+    ///
+    /// Calls wait for the first session as they do during a reconnect. [`Client::state`] reports
+    /// why there is none, including a refused login.
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     #[must_use]
     pub fn connect_in_background(self) -> Client {
         Client::new(driver::spawn(self, None))
@@ -93,18 +96,19 @@ impl Client {
         Self { known_losses: shared.reported_losses.load(Relaxed).into(), shared }
     }
 
-    /// Connects to the broker at a URL: `stomp://user:passcode@host:61613/vhost`. [`Config`] has more choices.
+    /// Connects to a URL such as `stomp://user:passcode@host:61613/vhost`, with the defaults of
+    /// [`Config::new`].
     ///
     /// # Errors
     ///
-    /// The URL is none, or the broker cannot be reached or refuses the login.
+    /// Fails if the URL is invalid, or if the broker cannot be reached or refuses the login.
     pub async fn connect(
         url: &str,
     ) -> Result<Self, Box<dyn core::error::Error + marker::Send + Sync>> {
         Ok(Config::new(url.parse()?).connect().await?)
     }
 
-    /// A message for a destination. Await it to send it.
+    /// Starts a message to a destination. Await the builder to send it.
     ///
     /// ```no_run
     /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {
@@ -116,7 +120,7 @@ impl Client {
         Send::new(&self.shared, destination.into())
     }
 
-    /// A subscription to a destination. Await it to subscribe.
+    /// Starts a subscription to a destination. Await the builder to subscribe.
     ///
     /// ```no_run
     /// use stomp_tokio::AckMode;
@@ -132,29 +136,40 @@ impl Client {
         Subscribe::new(&self.shared, destination.into())
     }
 
-    /// A message that expects a reply. Await it to send it and to get the reply.
+    /// Starts a message that expects a reply. Await the builder to send it and receive the reply.
     pub fn request(&self, destination: impl Into<String>, body: impl Into<Bytes>) -> Request<'_> {
         Request::new(&self.shared, destination.into(), body.into())
     }
 
-    /// Begins a transaction. It is aborted when it is dropped, or when this future is dropped.
+    /// Begins a transaction. Dropping the transaction, or this future, aborts it.
     ///
     /// # Errors
     ///
-    /// [`Error::Closed`], [`Error::Refused`] and [`Error::TimedOut`].
+    /// [`Error::Closed`] if the client has disconnected, and [`Error::TimedOut`] if BEGIN cannot be
+    /// queued within the [`receipt_timeout`](Config::receipt_timeout).
     pub async fn begin(&self) -> Result<Transaction, Error> {
         let claim = Claim::new(&self.shared);
         self.shared.call(Action::Begin { transaction: claim.key }).await?;
         Ok(Transaction::new(claim))
     }
 
-    /// Waits until all earlier calls have their results, and until all that they have queued is written to the
-    /// connection. Only a receipt proves that the broker has it.
+    /// Waits until all earlier calls have their results and their frames are written to the
+    /// connection. Only a receipt proves that the broker has them.
+    ///
+    /// Calls that do not wait for a receipt, such as [`ack`](crate::Message::ack),
+    /// [`no_receipt`](Send::no_receipt) and [`start`](Send::start), normally return after the
+    /// client has tried to write their frame. After 16 such calls less than 1 ms apart, they return
+    /// earlier, so that many frames share a write. The tail of such a *burst* is written as soon as
+    /// the connection task runs. Call `flush` if you are about to block its thread.
     ///
     /// # Errors
     ///
-    /// [`Error::ConnectionLost`]: since the last flush, a session has ended before it could write an
-    /// acknowledgement or a message without a receipt. Also [`Error::TimedOut`] and [`Error::Closed`].
+    /// [`Error::ConnectionLost`] if a session ended before it had written an acknowledgement or a
+    /// message without a receipt, whichever clone queued it. Each clone of the client gets this
+    /// error once, so give each task that flushes its own clone. A new clone does not get a loss
+    /// that was already reported.
+    ///
+    /// Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
         let flush = Action::Flush { known_losses: self.known_losses.load(Relaxed), until: None };
         let result = self.shared.call(flush).await.map_err(Error::from);
@@ -166,14 +181,16 @@ impl Client {
         result
     }
 
-    /// Whether the client is connected, since when, and its last error.
+    /// Returns whether the client is connected, since when, and its last error.
     #[must_use]
     pub fn state(&self) -> State {
         self.shared.state.borrow().clone()
     }
 
-    /// The state and its changes: `client.watch().wait_for(State::is_connected).await`. Do not hold a borrowed
-    /// state across an `await`, because that blocks the task of the client.
+    /// Returns a receiver for changes of the state, as in
+    /// `client.watch().wait_for(State::is_connected).await`.
+    ///
+    /// Do not hold a borrowed state across an `await`, because that blocks the connection task.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<State> {
         let mut state = self.shared.state.clone();
@@ -181,29 +198,34 @@ impl Client {
         state
     }
 
-    /// What happens to the connection from now on. A receiver that is slow misses the oldest events.
+    /// Returns a receiver for future connection events. A slow receiver misses the oldest ones.
     #[must_use]
     pub fn events(&self) -> broadcast::Receiver<ConnectionEvent> {
         self.shared.events.subscribe()
     }
 
-    /// What the current session has counted. Between two sessions: the last session or attempt.
+    /// Returns the counters of the current session, or of the last session or attempt while
+    /// reconnecting.
     ///
     /// # Errors
     ///
-    /// [`Error::Closed`].
+    /// [`Error::Closed`] if the client has disconnected.
     pub async fn stats(&self) -> Result<Stats, Error> {
         let (reply, answer) = oneshot::channel();
         self.shared.command(Command::Stats(reply));
         answer.await.map_err(|_| Error::Closed)
     }
 
-    /// Disconnects: what was sent before is written, and the broker confirms that it has received
-    /// everything. Later requests are refused. Subscriptions hand out what has come, and end.
+    /// Disconnects gracefully, and waits until the connection task has ended.
     ///
-    /// Returns when the connection has ended and the task is gone. Without a session that is at once. The broker
-    /// has [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s) from the call. If it
-    /// does not confirm, [`State::last_error`] says so.
+    /// The client writes the frames of earlier calls, waits for their receipts, and then sends
+    /// DISCONNECT. Later calls fail with `Closed`, and open transactions are aborted. Subscriptions
+    /// return their buffered messages and end. Without a session, it returns at once.
+    ///
+    /// All this takes at most
+    /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the
+    /// last [`disconnect_timeout`](stomp_proto::Limits::disconnect_timeout) (5 s) are reserved for
+    /// DISCONNECT. If the broker does not confirm it, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
         self.shared.command(Command::Disconnect);
         self.shared.commands.closed().await;

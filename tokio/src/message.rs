@@ -14,11 +14,12 @@ use crate::inbox::Delivery;
 use crate::send::Send;
 use crate::unacked::Verdict;
 
-/// A message of a subscription.
+/// A message received from a [`Subscription`](crate::Subscription), or the reply to a request.
 ///
-/// In the modes `client` and `client-individual` it is acknowledged with [`Message::ack`] or
-/// [`Message::nack`]. A message that is dropped is not acknowledged: the broker delivers it again after the
-/// session.
+/// In `client` and `client-individual` mode, settle it with [`Message::ack`] or [`Message::nack`].
+/// A dropped message stays unacknowledged: it counts against the
+/// [prefetch](crate::Subscribe::prefetch) until the session ends, and then the broker delivers it
+/// again. The client logs a warning if dropped messages use up the prefetch.
 pub struct Message {
     delivery: Delivery,
     shared: Arc<Shared>,
@@ -29,33 +30,38 @@ impl Message {
         Self { delivery, shared }
     }
 
-    /// The body. It shares the read buffer (16 KiB or more) and keeps it in memory. To keep a small body for
-    /// long, copy it with [`Bytes::copy_from_slice`].
+    /// Returns the body.
+    ///
+    /// It shares the read buffer (16 KiB or more) and keeps that in memory. To store a small body
+    /// for long, copy it with [`Bytes::copy_from_slice`].
     #[must_use]
     pub fn body(&self) -> &Bytes {
         self.delivery.frame.body()
     }
 
-    /// The destination.
+    /// Returns the `destination` header, or an empty string if there is none.
     #[must_use]
     pub fn destination(&self) -> Cow<'_, str> {
         self.header("destination").unwrap_or_default()
     }
 
-    /// The value of the first header of that name.
+    /// Returns the value of the first header with this name.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<Cow<'_, str>> {
         self.delivery.frame.headers().get(name)
     }
 
-    /// All headers.
+    /// Returns all headers in the order in which they arrived.
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
         self.delivery.frame.headers()
     }
 
-    /// Whether the message needs an acknowledgement, and its session has ended. A queue delivers such a
-    /// message again, so a worker can skip it.
+    /// Returns whether the message can no longer be acknowledged.
+    ///
+    /// This happens when its session ends, when its subscription ends before it is acknowledged,
+    /// and when a NACK covers it. A queue delivers an unacknowledged message again, so a worker can
+    /// skip a stale one. In `auto` mode the result is always `false`.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         let Some((_, ticket)) = &self.delivery.ack else { return false };
@@ -63,8 +69,8 @@ impl Message {
         !state.is_connected() || state.sessions != ticket.session || ticket.is_stale()
     }
 
-    /// The reply to a [request](crate::Client::request): a message to its `reply-to`, with its
-    /// `correlation-id`. `None` if it has no `reply-to`.
+    /// Starts the reply to a [request](crate::Client::request): a message to its `reply-to`
+    /// destination with its `correlation-id`. Returns `None` if there is no `reply-to` header.
     #[must_use]
     pub fn reply(&self) -> Option<Send<'_>> {
         let reply = Send::new(&self.shared, self.header("reply-to")?.into_owned());
@@ -74,35 +80,53 @@ impl Message {
         })
     }
 
-    /// Acknowledges the message; in the mode `client` all earlier ones of the subscription too. Done when the
-    /// ACK is queued, so call [`disconnect`](crate::Client::disconnect) before the program ends.
-    /// In the mode `auto` it does nothing.
+    /// Acknowledges the message, and in `client` mode all earlier ones of its subscription.
+    ///
+    /// `Ok` means that the ACK is queued. If the connection fails before the broker has processed
+    /// it, the message is delivered again. Call [`flush`](crate::Client::flush) after a burst of
+    /// ACKs if you then block the thread, and [`disconnect`](crate::Client::disconnect) before the
+    /// program exits.
+    ///
+    /// Nothing is written in `auto` mode, or if the message is already acknowledged. If an open
+    /// transaction settles the message, this call takes effect only when that transaction is
+    /// aborted.
     ///
     /// # Errors
     ///
-    /// [`Error::ConnectionLost`]: the session of the message has ended, and the broker delivers it again.
+    /// * [`Error::ConnectionLost`] if the session of the message has ended.
+    /// * [`Error::Stale`] if its subscription has ended, or if it was settled the opposite way.
+    /// * [`Error::TimedOut`] if the outbox stays full for the
+    ///   [`receipt_timeout`](crate::Config::receipt_timeout).
+    /// * [`Error::Closed`] if the client has disconnected.
     pub async fn ack(&self) -> Result<(), Error> {
         self.settle(&self.shared, Verdict::Ack, &[], Action::Settle).await
     }
 
-    /// Tells the broker that the message was not consumed. Otherwise like [`Message::ack`].
+    /// Reports to the broker that the message was not consumed. Otherwise it works like
+    /// [`Message::ack`].
     ///
-    /// RabbitMQ delivers it again at once, so a message that always fails comes back for ever. Use
-    /// [`Message::nack_with`] to get rid of it.
+    /// * RabbitMQ redelivers the message at once, so one that always fails returns for ever.
+    ///   Discard it with [`Message::nack_with`].
+    /// * ActiveMQ moves a persistent message to its dead-letter queue, and discards any other. In
+    ///   `client` mode, earlier messages are not affected.
+    /// * Artemis discards the message.
+    /// * Spring's simple broker ignores ACK and NACK, and never redelivers.
     ///
     /// # Errors
     ///
-    /// Those of [`Message::ack`].
+    /// See [`Message::ack`].
     pub async fn nack(&self) -> Result<(), Error> {
         self.nack_with(&[]).await
     }
 
-    /// [`Message::nack`] with headers. After `&[("requeue", "false")]` RabbitMQ drops the message, or moves it
-    /// to the dead-letter exchange of its queue.
+    /// Sends a [NACK](Message::nack) with additional headers.
+    ///
+    /// With `&[("requeue", "false")]`, RabbitMQ discards the message or moves it to the queue's
+    /// dead-letter exchange.
     ///
     /// # Errors
     ///
-    /// Those of [`Message::ack`].
+    /// [`Error::Refused`] if a header is invalid. See [`Message::ack`] for the others.
     pub async fn nack_with(&self, headers: &[(&str, &str)]) -> Result<(), Error> {
         self.settle(&self.shared, Verdict::Nack, headers, Action::Settle).await
     }

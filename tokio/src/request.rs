@@ -16,14 +16,16 @@ use crate::driver::{Claim, Shared};
 use crate::error::Error;
 use crate::message::Message;
 
-/// A request that is not sent yet: the result of [`Client::request`](crate::Client::request). Await it.
+/// A builder for a message that expects a reply, returned by
+/// [`Client::request`](crate::Client::request). Await it to send it and receive the reply.
 ///
-/// The client adds the headers `reply-to` and `correlation-id`. The service has to copy the `correlation-id`
-/// into its reply, as [`Message::reply`] does. All requests of a client share one
-/// [reply queue](crate::Config::reply_queue).
+/// The client adds the `reply-to` and `correlation-id` headers. The service must copy
+/// `correlation-id` into its reply, as [`Message::reply`] does and Spring's `@SendToUser` does not.
+/// All requests of a client share one [reply queue](crate::Config::reply_queue), which you have to
+/// set for Spring and Artemis.
 ///
-/// A temporary queue ends with its session. So a request that was sent fails at once with
-/// [`Error::ConnectionLost`] when the session ends.
+/// A temporary queue ends with its session, so a request that was sent fails with
+/// [`Error::ConnectionLost`] as soon as the session ends.
 #[must_use = "a request is sent when it is awaited"]
 pub struct Request<'a> {
     shared: &'a Arc<Shared>,
@@ -43,15 +45,20 @@ impl<'a> Request<'a> {
         self
     }
 
-    /// Whether the client writes `content-length`. With [`ContentLength::Omit`] ActiveMQ and Artemis make a
-    /// JMS `TextMessage`, and a body with a NUL is refused.
+    /// Sets whether the `content-length` header is written. The default is
+    /// [`ContentLength::Automatic`].
+    ///
+    /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
+    /// that contains a NUL is refused.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.message.content_length = content_length;
         self
     }
 
-    /// The time for the reply, from the call. After it the result is [`Error::TimedOut`], and a request that
-    /// still waits in the client is never sent. Default: 30 s.
+    /// Sets how long to wait for the reply, counted from the call. The default is 30 s.
+    ///
+    /// Afterwards the result is [`Error::TimedOut`], and a request that is still waiting in the
+    /// client is never sent.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -64,7 +71,7 @@ impl<'a> Request<'a> {
         self
     }
 
-    async fn ask(self) -> Result<Message, Error> {
+    async fn send(self) -> Result<Message, Error> {
         let Self { shared, message, timeout } = self;
         let claim = Claim::new(shared);
         let expires = Instant::now().checked_add(timeout);
@@ -83,7 +90,7 @@ impl<'a> IntoFuture for Request<'a> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.ask())
+        Box::pin(self.send())
     }
 }
 

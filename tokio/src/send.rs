@@ -15,16 +15,19 @@ use crate::command::{Action, Outgoing};
 use crate::driver::Shared;
 use crate::error::SendError;
 
-/// A message that is not sent yet: the result of [`Client::send`](crate::Client::send). Await it.
+/// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
 ///
-/// It is done when the broker has confirmed the message. Messages of several tasks, or of futures that are
-/// awaited together, do not wait for each other; at most
-/// [`max_pending`](crate::Config::max_pending) are sent and not confirmed at a time.
+/// The result is `Ok` once the broker has confirmed the message, unless [receipts are
+/// off](Self::no_receipt). Concurrent sends do not wait for each other; up to
+/// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
 ///
-/// The client writes messages in the order in which their futures are first polled, also after a reconnect.
+/// Messages are written in the order in which their futures are first polled, also after a
+/// reconnect. Spring may still process them out of order.
 ///
-/// If the future is dropped while `max_pending` other messages are ahead of it, nothing is sent. Dropped
-/// later, the message is still sent, and its result is lost. To withdraw a message, use [`Send::expires`].
+/// # Cancellation
+///
+/// If the future is dropped while `max_pending` other messages are ahead of it, nothing is sent. If
+/// it is dropped later, the message is still sent. To withdraw a message, use [`Send::expires`].
 #[must_use = "a message is sent when it is awaited"]
 pub struct Send<'a> {
     shared: &'a Shared,
@@ -32,9 +35,11 @@ pub struct Send<'a> {
     lifetime: Option<Duration>,
 }
 
-/// The result of a message that is under way: the result of [`Send::start`]. Await it at any time, or drop it.
+/// A future for the outcome of a message in flight, returned by [`Send::start`].
+///
+/// Dropping it does not cancel the message.
 #[derive(Debug)]
-#[must_use = "only the receipt says what became of the message"]
+#[must_use = "only the receipt reports the outcome of the message"]
 pub struct Receipt(oneshot::Receiver<Result<(), SendError>>);
 
 impl<'a> Send<'a> {
@@ -48,23 +53,30 @@ impl<'a> Send<'a> {
         self
     }
 
-    /// Sets the body.
+    /// Sets the body, which is empty by default.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.message.body = body.into();
         self
     }
 
-    /// Whether the client writes `content-length`. With [`ContentLength::Omit`] ActiveMQ and Artemis make a
-    /// JMS `TextMessage`, and a body with a NUL is refused.
+    /// Sets whether the `content-length` header is written. The default is
+    /// [`ContentLength::Automatic`].
+    ///
+    /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
+    /// that contains a NUL is refused.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.message.content_length = content_length;
         self
     }
 
-    /// Asks for no receipt: the future is done when the message is queued. It is lost if the connection is lost
-    /// before it was written.
+    /// Sends the message without asking for a receipt.
     ///
-    /// **Call [`disconnect`](crate::Client::disconnect) before the program ends**, or queued messages are lost.
+    /// `Ok` then only means that the message is queued in the client. If the connection fails or
+    /// the broker refuses it, the message is lost: the call never returns `Rejected`, and
+    /// [`Resend::AtLeastOnce`](crate::Resend::AtLeastOnce) does not apply.
+    ///
+    /// Call [`flush`](crate::Client::flush) after a burst of such messages if you then block the
+    /// thread, and **[`disconnect`](crate::Client::disconnect) before the program exits**.
     pub fn no_receipt(self) -> Self {
         self.receipt(false)
     }
@@ -79,18 +91,26 @@ impl<'a> Send<'a> {
         self
     }
 
-    /// Withdraws the message if it still waits in the client after this time: for a connection, or for room.
-    /// This holds for a dropped future too. The result is [`SendError::Expired`], or [`SendError::Unknown`] if an
-    /// earlier session has written the message.
+    /// Withdraws the message if it is still waiting in the client after this time. By default it
+    /// never expires.
     ///
-    /// It does not limit how long the broker keeps the message. Brokers have headers for that.
+    /// A message waits while there is no connection, while `max_pending` is reached, and while the
+    /// broker is not reading. Later calls wait with it, to keep their order. The result is
+    /// [`SendError::Expired`], or [`SendError::Unknown`] if an earlier session wrote the message.
+    /// It also expires if the future was dropped.
+    ///
+    /// What was already encoded when the connection blocked cannot be withdrawn: the contents of
+    /// the socket's buffers, and at most 16 KiB plus one message. To limit how long the broker
+    /// keeps a message, use the broker's own header.
     pub fn expires(mut self, after: Duration) -> Self {
         self.lifetime = Some(after);
         self
     }
 
-    /// Sends now, and lets you await the receipt later. Done when the message is queued in a session, or when
-    /// it has failed. So it waits while [`max_pending`](crate::Config::max_pending) messages are not confirmed.
+    /// Sends the message and returns a future for its receipt, so that many can be in flight.
+    ///
+    /// It returns once the message is queued in a session or has failed, so it waits while
+    /// [`max_pending`](crate::Config::max_pending) messages are unconfirmed.
     ///
     /// ```
     /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {

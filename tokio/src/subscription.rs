@@ -20,10 +20,11 @@ use crate::unacked::{Phase, Unacked};
 const DEFAULT_CAPACITY: u16 = 64;
 const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
 
-/// A subscription that is not made yet: the result of [`Client::subscribe`](crate::Client::subscribe). Await
-/// it.
+/// A builder for a subscription, returned by [`Client::subscribe`](crate::Client::subscribe). Await
+/// it to subscribe.
 ///
-/// It is done when the broker has confirmed it. If the future is dropped or fails, the client unsubscribes.
+/// It completes when the broker's receipt or the first message arrives, unless [receipts are
+/// off](Self::receipt). If the future fails or is dropped, the client unsubscribes.
 #[must_use = "a subscription is made when it is awaited"]
 pub struct Subscribe<'a> {
     shared: &'a Arc<Shared>,
@@ -34,25 +35,30 @@ pub struct Subscribe<'a> {
     acks_on_take: bool,
 }
 
-/// What happens when the messages of a subscription are not taken as fast as they come.
+/// Selects what happens when the messages of a subscription arrive faster than they are taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Overflow {
-    /// The client reads no more until there is room, and still sends heart-beats.
+    /// The client stops reading the connection until there is capacity, and keeps sending
+    /// heart-beats.
     ///
-    /// But no other call waits for this subscription. While a call waits for a receipt, or for a message of
-    /// another subscription, the client reads on. It parks what has no room, up to
-    /// [`max_parked_len`](Subscribe::max_parked_len).
+    /// While a call waits for the broker or another subscription waits for a message, it reads on
+    /// and parks the excess, up to [`max_parked_len`](Subscribe::max_parked_len).
+    ///
+    /// RabbitMQ closes a connection that is not read for about 30 s. A
+    /// [`prefetch`](Subscribe::prefetch) avoids the pause.
     #[default]
     StopReading,
-    /// They are kept in memory, however many there are.
+    /// The client buffers all messages in memory, without a limit.
     Buffer,
 }
 
-/// The messages of a subscription: a [`Stream`] that continues when the client reconnects.
+/// A [`Stream`] of the messages of a destination, which continues when the client reconnects.
 ///
-/// When it is dropped, the client unsubscribes and drops the messages that wait in it. In the mode `auto` they
-/// are lost. In the other modes the broker keeps them, but RabbitMQ and `stomp-broker` deliver them again only
-/// after the session has ended. To stop without that, use [`Subscription::drain`].
+/// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
+/// discards the buffered messages. In `auto` mode they are lost. In the other modes all
+/// unacknowledged messages become [stale](Message::is_stale), including those that you still hold.
+/// The broker keeps them, but RabbitMQ and `stomp-broker` redeliver them only after the session has
+/// ended. To finish them instead, call [`Subscription::drain`] first.
 pub struct Subscription {
     inbox: Arc<Inbox>,
     claim: Claim,
@@ -73,26 +79,34 @@ impl<'a> Subscribe<'a> {
         }
     }
 
-    /// The `id` header. Default: a number that counts from 1 in each client.
+    /// Sets the `id` header. The default is a number that counts from 1 in each client.
     ///
-    /// Give each durable subscription an id of its own. RabbitMQ names the queue after topic and id, so two
-    /// applications with the same id get half of the messages each.
+    /// Give each durable subscription its own id. RabbitMQ names the queue after the topic and the
+    /// id, so two applications with the same id each get half of the messages.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.options.id = Some(id.into());
         self
     }
 
-    /// Asks the broker to deliver at most so many unacknowledged messages; at least 1. It sets
-    /// `prefetch-count` (RabbitMQ) and `activemq.prefetchSize`, and has no effect in the mode `auto`.
+    /// Limits how many unacknowledged messages the broker delivers. 0 counts as 1.
     ///
-    /// Default: the broker decides, and RabbitMQ sends the whole queue. A worker that acknowledges only each
-    /// hundredth message needs at least 100.
+    /// By default the broker decides, and RabbitMQ sends the whole queue. A worker that
+    /// acknowledges only every hundredth message needs at least 100. The client buffers this many
+    /// messages without pausing the connection, unless you set the [`capacity`](Self::capacity).
+    ///
+    /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect in
+    /// `auto` mode or with Spring's simple broker, and is approximate on Artemis, which counts
+    /// bytes.
     pub fn prefetch(mut self, count: u16) -> Self {
         self.options.prefetch = Some(count.max(1));
         self
     }
 
-    /// How the messages are acknowledged. Default: [`AckMode::Auto`].
+    /// Sets how messages are acknowledged. The default is [`AckMode::Auto`].
+    ///
+    /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
+    /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s. Prefer
+    /// [`ack_on_take`](Self::ack_on_take) unless you can afford that.
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
         (self.options.ack_mode, self.acks_on_take) = (ack_mode, false);
         self
@@ -155,26 +169,35 @@ impl<'a> Subscribe<'a> {
         self
     }
 
-    /// How many messages wait to be taken. Default: 64; at least 1.
+    /// Sets how many messages are buffered before the [`overflow`](Self::overflow) policy applies.
+    /// 0 counts as 1.
+    ///
+    /// The default is 64, or the [`prefetch`](Self::prefetch) if that is larger and the mode is not
+    /// `auto`.
     pub fn capacity(mut self, capacity: usize) -> Self {
         self.capacity = Some(capacity.max(1));
         self
     }
 
-    /// What happens when there are more.
+    /// Sets what happens when the [`capacity`](Self::capacity) is reached.
+    ///
+    /// The default is [`Overflow::StopReading`]. Setting it explicitly also makes other
+    /// subscriptions wait for this one however long its reader pauses. Then only a call that waits
+    /// for the broker can make it exceed [`max_parked_len`](Self::max_parked_len).
     pub fn overflow(mut self, overflow: Overflow) -> Self {
         self.overflow = Some(overflow);
         self
     }
 
-    /// How many bytes of messages can wait beyond the [`capacity`](Self::capacity), because the client has to
-    /// read on for other calls. Default: 64 MiB.
+    /// Sets how many bytes of messages are buffered beyond the [`capacity`](Self::capacity) while
+    /// the client has to read on for other calls. The default is 64 MiB.
     ///
-    /// If more come, the client unsubscribes. The subscription hands out what it has, and ends with
-    /// [`EndReason::Overflow`]. In the mode `auto` the messages that were under way are lost.
+    /// If more arrive, the client unsubscribes. The subscription returns what it has and ends with
+    /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
+    /// the buffered ones are [stale](Message::is_stale).
     ///
-    /// From half of this limit on, messages of other subscriptions come only as fast as this one is read. That
-    /// saves a slow reader, as long as it takes a message every 5 s.
+    /// Above half of this limit, other subscriptions receive messages only as fast as this one is
+    /// read. That protects a slow reader as long as it takes a message every 5 s.
     pub fn max_parked_len(mut self, bytes: usize) -> Self {
         self.max_parked_len = bytes;
         self
@@ -215,24 +238,31 @@ impl<'a> IntoFuture for Subscribe<'a> {
 }
 
 impl Subscription {
-    /// The next message; `None` when the subscription has ended, and [`Subscription::end_reason`] says why.
-    /// No message is lost if the future is dropped.
+    /// Waits for the next message. Returns `None` once the subscription has ended; see
+    /// [`Subscription::end_reason`].
+    ///
+    /// This method is cancel-safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message> {
         let delivery = self.inbox.take(&self.claim.shared.signals).await?;
         Some(self.message(delivery))
     }
 
-    /// Why no more messages come; `None` while they do. Messages that came before the end may still wait.
+    /// Returns why the subscription has ended, or `None` while it is active. Earlier messages may
+    /// still be buffered.
     #[must_use]
     pub fn end_reason(&self) -> Option<EndReason> {
         self.inbox.end_reason()
     }
 
-    /// Takes no more messages. [`next`](Self::next) hands out those that have come, and then gives `None`.
+    /// Stops accepting messages. [`next`](Self::next) returns the buffered ones, and then `None`.
     ///
-    /// In the mode `auto` the client unsubscribes now, and hands out all that comes until the broker confirms.
-    /// In the other modes it unsubscribes when the subscription is dropped, because brokers refuse an ACK after
-    /// UNSUBSCRIBE. Messages that come meanwhile stay unacknowledged, so the broker keeps them.
+    /// In `auto` mode the client unsubscribes now, and accepts what arrives until the broker
+    /// confirms. **RabbitMQ destroys the messages that it was about to send**, about 200 of a busy
+    /// queue. [`Subscribe::ack_on_take`] avoids that.
+    ///
+    /// In the other modes brokers refuse an ACK after UNSUBSCRIBE. So the client unsubscribes once
+    /// the subscription is dropped and every message taken from it is settled or dropped. Messages
+    /// that arrive meanwhile stay unacknowledged, and the broker keeps them.
     pub fn drain(&mut self) {
         if core::mem::replace(&mut self.is_draining, true) {
             return;
@@ -244,22 +274,26 @@ impl Subscription {
         shared.command(Command::Drain(*key, Call { reply: None, ..call }));
     }
 
-    /// Unsubscribes as dropping does, and waits until the broker has confirmed it.
+    /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages are discarded,
+    /// and unacknowledged ones become [stale](Message::is_stale).
     ///
     /// # Errors
     ///
-    /// [`Error::ConnectionLost`] if there is no session or if the subscription had ended, [`Error::Rejected`]
-    /// and [`Error::TimedOut`]. The subscription ends in each case.
+    /// [`Error::ConnectionLost`] if there is no session or the subscription had already ended,
+    /// [`Error::Rejected`] or [`Error::TimedOut`]. The subscription ends in every case.
     pub async fn unsubscribe(self) -> Result<(), Error> {
         self.unsubscribe_with(&[]).await
     }
 
-    /// [`Subscription::unsubscribe`] with headers. After `&[("durable", "true")]` RabbitMQ deletes the queue of
-    /// a durable subscription.
+    /// [Unsubscribes](Subscription::unsubscribe) with additional headers, for example to delete a
+    /// durable subscription.
+    ///
+    /// For that, pass `&[("durable", "true")]` to RabbitMQ, or `&[("activemq.subscriptionName",
+    /// name)]` to ActiveMQ.
     ///
     /// # Errors
     ///
-    /// Those of [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
+    /// See [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
     pub async fn unsubscribe_with(self, headers: &[(&str, &str)]) -> Result<(), Error> {
         let action = Action::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
         Ok(self.claim.shared.call(action).await?)

@@ -13,10 +13,29 @@ use crate::error::Error;
 use crate::message::Message;
 use crate::unacked::Verdict;
 
-/// An open transaction: the result of [`Client::begin`](crate::Client::begin).
+/// An open transaction, returned by [`Client::begin`](crate::Client::begin). Dropping it aborts it.
 ///
-/// What it contains takes effect with [`Transaction::commit`], all or nothing. Dropped without it, it is aborted.
-/// It ends with its session: after the connection was lost every call is [`Error::ConnectionLost`].
+/// The broker defers its messages and acknowledgements until [`Transaction::commit`]. It ends with
+/// its session: afterwards every call returns [`Error::ConnectionLost`].
+///
+/// ```no_run
+/// # use stomp_tokio::{Client, Error, Message};
+/// # async fn work(client: Client, job: Message) -> Result<(), Error> {
+/// let transaction = client.begin().await?;
+/// transaction.send("/queue/results").header("persistent", "true").body("done").await?;
+/// transaction.ack(&job).await?;
+/// transaction.commit().await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Atomicity depends on the broker
+///
+/// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction, such
+///   as the ACK of a job without its result. If that must not happen, acknowledge the job after the
+///   commit has succeeded.
+/// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].
+/// * Spring's simple broker ignores transactions, and delivers aborted messages.
 pub struct Transaction {
     claim: Claim,
     holds_acks: bool,
@@ -41,35 +60,43 @@ impl Transaction {
         self
     }
 
-    /// A message for a destination, in the transaction. Await it to send it; done when it is queued.
+    /// Starts a message in the transaction. Awaiting it queues the frame; [`commit`](Self::commit)
+    /// reports the outcome.
+    ///
+    /// These messages do not count against [`max_pending`](crate::Config::max_pending).
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
         let message = Outgoing::new(destination.into(), self.claim.shared.uses_receipts);
         TransactionSend { transaction: self, message }
     }
 
-    /// Acknowledges a message in the transaction.
+    /// Acknowledges a message as part of the transaction.
+    ///
+    /// After an abort the message is unacknowledged again, except on Artemis without
+    /// [`hold_acks`](Self::hold_acks).
     ///
     /// # Errors
     ///
-    /// [`Error::ConnectionLost`]: the session of the message or of the transaction has ended.
+    /// Those of [`Message::ack`]. Also [`Error::ConnectionLost`] if the transaction's session has
+    /// ended or another client received the message, and [`Error::Stale`] if another open
+    /// transaction settles it.
     pub async fn ack(&self, message: &Message) -> Result<(), Error> {
         self.settle(message, Verdict::Ack, &[]).await
     }
 
-    /// Refuses a message in the transaction.
+    /// Sends a [NACK](Message::nack) as part of the transaction.
     ///
     /// # Errors
     ///
-    /// Those of [`Transaction::ack`].
+    /// See [`Transaction::ack`].
     pub async fn nack(&self, message: &Message) -> Result<(), Error> {
         self.nack_with(message, &[]).await
     }
 
-    /// [`Transaction::nack`] with headers, like [`Message::nack_with`].
+    /// Sends a [NACK with headers](Message::nack_with) as part of the transaction.
     ///
     /// # Errors
     ///
-    /// Those of [`Transaction::ack`].
+    /// [`Error::Refused`] if a header is invalid. See [`Transaction::ack`] for the others.
     pub async fn nack_with(
         &self,
         message: &Message,
@@ -78,14 +105,20 @@ impl Transaction {
         self.settle(message, Verdict::Nack, headers).await
     }
 
-    /// Commits the transaction. Done when the broker has confirmed it.
+    /// Commits the transaction, and waits until the broker has confirmed COMMIT and every message
+    /// in it.
     ///
-    /// If the future is dropped, the transaction may be committed all the same.
+    /// If [receipts are off](crate::Config::receipts), `Ok` only means that COMMIT is queued. If
+    /// the future is dropped, the transaction may still be committed.
     ///
     /// # Errors
     ///
-    /// [`Error::Rejected`]. After [`Error::ConnectionLost`] and [`Error::TimedOut`] it is not known whether it
-    /// took effect.
+    /// * [`Error::Rejected`] if the broker refused COMMIT or one of the messages. It may have
+    ///   [applied the rest](Self#atomicity-depends-on-the-broker).
+    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown.
+    /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect, because the
+    ///   client has unsubscribed or a later cumulative ACK has covered it. The transaction is
+    ///   aborted.
     pub async fn commit(self) -> Result<(), Error> {
         let commit = Action::Commit { transaction: self.claim.key };
         self.claim.shared.call(commit).await.map_err(ack_error)
@@ -109,7 +142,8 @@ impl fmt::Debug for Transaction {
     }
 }
 
-/// A message of a transaction that is not sent yet: the result of [`Transaction::send`]. Await it.
+/// A builder for a message in a transaction, returned by [`Transaction::send`]. Await it to queue
+/// the message.
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
@@ -123,7 +157,7 @@ impl TransactionSend<'_> {
         self
     }
 
-    /// Sets the body.
+    /// Sets the body, which is empty by default.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.message.body = body.into();
         self
@@ -136,8 +170,11 @@ impl TransactionSend<'_> {
         self
     }
 
-    /// Whether the client writes `content-length`. With [`ContentLength::Omit`] ActiveMQ and Artemis make a
-    /// JMS `TextMessage`, and a body with a NUL is refused.
+    /// Sets whether the `content-length` header is written. The default is
+    /// [`ContentLength::Automatic`].
+    ///
+    /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
+    /// that contains a NUL is refused.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.message.content_length = content_length;
         self
