@@ -68,8 +68,8 @@ fn large_messages_cross_in_both_directions_through_small_sockets() {
         pair.turn();
         assert!(pair.up.waiting() == 5000 && pair.down.waiting() == 5000, "both at once");
         pair.drive();
-        assert_eq!(pair.broker.events(), ["SEND /up 1048576 bytes"]);
-        assert_eq!(pair.app.events(), ["MESSAGE #0 1048576 bytes"]);
+        assert_eq!(pair.broker.events(), [format!("SEND /up {} bytes", up.len())]);
+        assert_eq!(pair.app.events(), [format!("MESSAGE #0 {} bytes", down.len())]);
         assert!(pair.app.messages[0].body() == &down);
         assert!(pair.up.record().ends_with(&[&up[..], b"\0"].concat()));
     }
