@@ -62,6 +62,10 @@ impl ErrorFrame {
             ProtocolError::UnknownDelivery
             | ProtocolError::AckByMessageId(_)
             | ProtocolError::WrongSubscription(_) => "unknown ack id".into(),
+            ProtocolError::LimitExceeded(limit) => {
+                format!("more than {} {}", limit.max, limit.kind.unit_and_setting().0)
+            }
+            ProtocolError::UnexpectedBody(command) => format!("body on {command}"),
             error => format!("{error}"),
         };
         Some(Self { message, explanation: error.to_string(), ..Self::default() })
@@ -76,7 +80,7 @@ impl ErrorFrame {
     pub(super) fn about(command: Command, number: u64, error: &ProtocolError) -> Option<Self> {
         let mut frame = Self::of(error)?;
         if matches!(error, ProtocolError::UnknownDelivery | ProtocolError::UnknownTransaction) {
-            frame.explanation = format!("{command} (frame {number} of the connection) {error}");
+            frame.explanation = format!("{command} (frame {number} of the connection): {error}");
         }
         Some(frame)
     }
@@ -84,7 +88,7 @@ impl ErrorFrame {
     /// The client did not send a whole CONNECT in time.
     pub(super) fn connect_timeout(after: Duration) -> Self {
         let after = after.as_millis();
-        Self::new("connect timeout", format!("no whole CONNECT within {after} ms"))
+        Self::new("connect timeout", format!("no complete CONNECT frame arrived within {after} ms"))
     }
 
     /// The client sent nothing for `after`, although a heart-beat in each `interval` was agreed.

@@ -117,7 +117,9 @@ impl fmt::Display for ForeignProtocol {
                 return f.write_str("stream starts with a PROXY protocol header, not with STOMP");
             }
             Self::WebSocket => {
-                return f.write_str("peer sends WebSocket frames in a stream that is no WebSocket");
+                return f.write_str(
+                    "peer sends WebSocket frames over a transport that does not decode them",
+                );
             }
             Self::SockJs => {
                 return f.write_str("stream starts with a SockJS frame, not with STOMP");

@@ -9,7 +9,7 @@ use stomp_proto::{
 };
 
 #[test]
-fn what_a_peer_did_wrong_is_said_in_a_fragment() {
+fn protocol_errors_have_messages_and_sources() {
     use ForeignProtocol::{ArtemisCore, Http, Kafka, ProxyProtocol, RabbitMqStream, Socks};
     use ProtocolError::{Foreign, NoCommonVersion, SubprotocolMismatch, UnexpectedFrame};
     let (offered, available) = (VersionSet::EMPTY, VersionSet::ALL);
@@ -24,11 +24,11 @@ fn what_a_peer_did_wrong_is_said_in_a_fragment() {
         (UnexpectedFrame(Command::Nack), "unexpected NACK"),
         (
             NoCommonVersion { offered, available, subprotocol: None },
-            "CONNECT offers no STOMP version that is known here; this server speaks 1.0,1.1,1.2",
+            "CONNECT offers no known STOMP version; this server speaks 1.0,1.1,1.2",
         ),
         (
             SubprotocolMismatch { subprotocol: Version::V1_2, version: Version::V1_1 },
-            "broker chose 1.1 after the subprotocol of 1.2",
+            "broker chose 1.1, but the WebSocket subprotocol is 1.2",
         ),
     ] {
         assert_eq!(error.to_string(), words);
@@ -48,24 +48,39 @@ fn what_a_peer_did_wrong_is_said_in_a_fragment() {
 }
 
 #[test]
-fn what_a_caller_did_wrong_is_said_in_a_fragment() {
+fn usage_errors_have_messages_and_sources() {
     for (error, words) in [
-        (UsageError::OwnedHeader("id".into()), "header \"id\" is written by the session"),
+        (
+            UsageError::OwnedHeader("id".into()),
+            "header \"id\" is reserved: the session writes it itself",
+        ),
         (
             UsageError::ReservedNumber("receipt"),
-            "number in header \"receipt\" is reserved for the session",
+            "numeric id in header \"receipt\" is reserved for the session",
         ),
-        (UsageError::MissingDestination, "request without a destination"),
-        (UsageError::MissingHost, "STOMP 1.1 and later need a host"),
-        (UsageError::NoVersion, "no version to offer"),
-        (UsageError::Stale, "token of another session"),
-        (UsageError::DuplicateSubscription, "subscription id is in use"),
-        (UsageError::DuplicateReceipt, "receipt is owed already"),
-        (UsageError::DuplicateMessageId, "message-id is open in this subscription"),
-        (UsageError::DuplicateAckId, "acknowledgement id is open"),
-        (UsageError::UnknownSubscription, "no such subscription"),
-        (UsageError::HeadersNotCarried(2), "2 headers that this version cannot carry"),
-        (UsageError::WrongCommand(Command::Message), "MESSAGE is not sent by this end"),
+        (UsageError::MissingDestination, "request has no destination"),
+        (UsageError::MissingHost, "STOMP 1.1 and later require a host (ClientConfig::new)"),
+        (
+            UsageError::NoVersion,
+            "no STOMP version is left to offer (ClientConfig::versions and subprotocol)",
+        ),
+        (UsageError::Stale, "token, handle or id belongs to another session"),
+        (
+            UsageError::DuplicateSubscription,
+            "duplicate subscription id: an active subscription already uses it",
+        ),
+        (UsageError::DuplicateReceipt, "duplicate receipt id: a pending request already uses it"),
+        (
+            UsageError::DuplicateMessageId,
+            "duplicate message-id: the subscription has an unacknowledged message with it",
+        ),
+        (UsageError::DuplicateAckId, "duplicate ack id: an unacknowledged message already uses it"),
+        (UsageError::UnknownSubscription, "subscription has ended or is not confirmed yet"),
+        (
+            UsageError::HeadersNotCarried(2),
+            "2 header(s) cannot be represented (Dialect::unrepresentable_header)",
+        ),
+        (UsageError::WrongCommand(Command::Message), "MESSAGE cannot be sent with send_frame"),
     ] {
         assert_eq!(error.to_string(), words);
         assert!(error.source().is_none());
@@ -79,21 +94,42 @@ fn what_a_caller_did_wrong_is_said_in_a_fragment() {
 }
 
 #[test]
-fn a_state_that_accepts_no_request_is_said_in_a_fragment() {
+fn request_errors_name_the_state() {
     assert_eq!(RequestError::NotConnected.to_string(), "session is not connected");
     assert_eq!(RequestError::Ended.to_string(), "session has ended");
 }
 
 #[test]
-fn a_bound_is_named_with_its_number() {
+fn limit_errors_name_the_value_and_the_setting() {
     for (what, words) in [
-        (LimitKind::Subscriptions, "more than 9 subscriptions"),
-        (LimitKind::Unacknowledged, "more than 9 open deliveries"),
-        (LimitKind::Transactions, "more than 9 open transactions"),
-        (LimitKind::TransactionFrames, "more than 9 frames in a transaction"),
-        (LimitKind::TransactionBytes, "more than 9 bytes in transactions"),
-        (LimitKind::PendingReceipts, "more than 9 receipts owed"),
-        (LimitKind::OutboxBytes, "more than 9 bytes to be written"),
+        (
+            LimitKind::Subscriptions,
+            "limit exceeded: more than 9 subscriptions (Limits::max_subscriptions)",
+        ),
+        (
+            LimitKind::Unacknowledged,
+            "limit exceeded: more than 9 unacknowledged messages (Limits::max_unacknowledged)",
+        ),
+        (
+            LimitKind::Transactions,
+            "limit exceeded: more than 9 open transactions (Limits::max_transactions)",
+        ),
+        (
+            LimitKind::TransactionFrames,
+            "limit exceeded: more than 9 frames in a transaction (Limits::max_transaction_frames)",
+        ),
+        (
+            LimitKind::TransactionBytes,
+            "limit exceeded: more than 9 bytes in transactions (Limits::max_transaction_len)",
+        ),
+        (
+            LimitKind::PendingReceipts,
+            "limit exceeded: more than 9 pending receipts (Limits::max_pending_receipts)",
+        ),
+        (
+            LimitKind::OutboxBytes,
+            "outbox is full: more than 9 unwritten bytes (Limits::max_outbox_len)",
+        ),
     ] {
         let limit = LimitExceeded { kind: what, max: 9 };
         assert_eq!(limit.to_string(), words);

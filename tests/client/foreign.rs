@@ -21,7 +21,7 @@ const SERVERS: &[(&str, &[&[u8]])] = &[
         &[b"o\n", b"oa[\"CONNECTED\\n\"]", b"a[\"CONNECTED\\n\"]", b"c[3000,\"Go away!\"]"],
     ),
     (
-        "peer sends WebSocket frames in a stream that is no WebSocket",
+        "peer sends WebSocket frames over a transport that does not decode them",
         &[b"\x88\x02\x03\xea", b"\x81\x05hello"],
     ),
     ("stream is encoded in UTF-16, and STOMP in UTF-8", &[b"\xff\xfeC\0O\0", b"\0C\0O\0N"]),

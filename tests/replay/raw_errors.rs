@@ -15,7 +15,7 @@ fn answer(probe: &str, version: &str) -> String {
     let command = probe.split('_').next().unwrap_or_default();
     let missing = |name| error(&format!("missing {name}"), &format!("{command} without {name}"));
     let numbered =
-        |message, fault| error(message, &format!("{command} (frame 2 of the connection) {fault}"));
+        |message, fault| error(message, &format!("{command} (frame 2 of the connection): {fault}"));
     let malformed = |body: &str| error("malformed frame", body);
     let line = |fault| malformed(&format!("header line {fault}"));
     match (probe, version) {
@@ -25,23 +25,21 @@ fn answer(probe: &str, version: &str) -> String {
         ("SEND_no_destination" | "SUBSCRIBE_no_destination", _) => missing("destination"),
         ("SUBSCRIBE_no_id", "11" | "12") => error("invalid subscription", "id header required"),
         // 1.0 does not know NACK, but the dialect lets it pass.
-        ("ACK_unknown" | "NACK_unknown", _) => numbered(
-            "unknown ack id",
-            "acknowledges no open delivery: never made, or settled already",
-        ),
+        ("ACK_unknown" | "NACK_unknown", _) => {
+            numbered("unknown ack id", "the message was never delivered or is already acknowledged")
+        }
         ("COMMIT_unknown" | "SEND_unknown_transaction", _) => {
-            numbered("no such transaction", "names a transaction that is not open")
+            numbered("no such transaction", "the transaction was never begun or has already ended")
         }
         ("UNSUBSCRIBE_unknown_id", _) => {
-            error("no such subscription", "UNSUBSCRIBE names no open subscription")
+            error("no such subscription", "UNSUBSCRIBE refers to an unknown subscription")
         }
         ("BEGIN_twice", _) => {
-            second("transaction was begun already", "BEGIN of a transaction that is open already")
+            second("transaction was begun already", "BEGIN reuses the id of an open transaction")
         }
-        ("SUBSCRIBE_same_id_twice", _) => second(
-            "subscription id is in use",
-            "SUBSCRIBE with the id of a subscription that has not ended",
-        ),
+        ("SUBSCRIBE_same_id_twice", _) => {
+            second("subscription id is in use", "SUBSCRIBE reuses the id of an active subscription")
+        }
         ("SUBSCRIBE_bad_ack_mode", _) => error(
             "invalid ack",
             "header line 3 (ack) of SUBSCRIBE is none of auto, client and client-individual",
@@ -51,10 +49,11 @@ fn answer(probe: &str, version: &str) -> String {
             error("unknown command", "unknown command at byte 1 of its line")
         }
         ("server_command_MESSAGE", _) => {
-            error("unexpected MESSAGE", "MESSAGE is a command of servers")
+            error("unexpected MESSAGE", "MESSAGE can only be sent by a server")
         }
         ("CONNECT_again", _) => {
-            "ERROR: already connected [CONNECT in a session that is connected already]".into()
+            "ERROR: already connected [CONNECT was sent in a session that is already connected]"
+                .into()
         }
         ("NUL_in_header", _) => {
             line("2 has a NUL at byte 4, before the end of the head").replace(" e1", "")
@@ -114,13 +113,15 @@ fn client_refuses_to_send_detectably_invalid_frames() {
             ("CR_in_the_middle_of_a_header_value", minor @ ("0" | "1")) => {
                 &format!("header \"x\" of SEND cannot be written on STOMP 1.{minor}")
             }
-            ("SUBSCRIBE_no_destination", _) => "request without a destination",
-            ("SUBSCRIBE_same_id_twice", _) => "subscription id is in use",
+            ("SUBSCRIBE_no_destination", _) => "request has no destination",
+            ("SUBSCRIBE_same_id_twice", _) => {
+                "duplicate subscription id: an active subscription already uses it"
+            }
             // The blank behind the number is no padding.
             ("content-length_with_spaces", "0") => {
                 "content-length does not match the 3 bytes of the body"
             }
-            ("server_command_MESSAGE", _) => "MESSAGE is not sent by this end",
+            ("server_command_MESSAGE", _) => "MESSAGE cannot be sent with send_frame",
             _ => "",
         };
         assert_eq!(errors.join(", "), expected, "{}", recording.name());

@@ -7,21 +7,28 @@ use crate::prelude::*;
 
 /// How the recorded ActiveMQ refused a login.
 const WRONG_PASSCODE: &str =
-    "failed by the application: \"User name [system] or password is invalid.\"";
-const NO_LOGIN: &str = "failed by the application: \"User name [null] or password is invalid.\"";
+    "session closed by the application: \"User name [system] or password is invalid.\"";
+const NO_LOGIN: &str =
+    "session closed by the application: \"User name [null] or password is invalid.\"";
 
 /// Recordings that a server ends before the client does, and the last words of the reason.
 const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
     // It acknowledges what is no message: `ACK\nmessage-id:\n\n\0`. ActiveMQ answers ERROR, too.
-    ("perl-net-stomp-1.1-activemq 1", "no open delivery: never made, or settled already"),
+    ("perl-net-stomp-1.1-activemq 1", "the message was never delivered or is already acknowledged"),
     // Requirement C-016: the recorded broker refused the login.
     ("raw-auth-bad-activemq_auth_42211 1", WRONG_PASSCODE),
     ("raw-auth-bad-activemq_auth_42212 1", WRONG_PASSCODE),
     ("raw-auth-none-activemq_auth_42211 1", NO_LOGIN),
     ("raw-auth-none-activemq_auth_42212 1", NO_LOGIN),
     // They promise heart-beats and send none. So did the recorded brokers end it.
-    ("raw-heartbeat-silent-client-1.2-activemq 1", "peer fell silent"),
-    ("raw-heartbeat-silent-client-1.2-rabbitmq 1", "peer fell silent"),
+    (
+        "raw-heartbeat-silent-client-1.2-activemq 1",
+        "heart-beat timeout: the peer sent nothing within the agreed interval",
+    ),
+    (
+        "raw-heartbeat-silent-client-1.2-rabbitmq 1",
+        "heart-beat timeout: the peer sent nothing within the agreed interval",
+    ),
     // `BOGUS\n\n\0`
     ("raw-ws-session-1.2-activemq 1", "at byte 2 of its line (stream offset 520)"),
     ("raw-ws-session-1.2-rabbitmq 1", "at byte 2 of its line (stream offset 509)"),

@@ -278,7 +278,7 @@ fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error
 #[test]
 fn dialect_controls_ack_with_wrong_subscription() {
     let row = row([false, true, false], ACCEPT, |it| &mut it.ack_with_wrong_subscription);
-    let why = "message-id of ACK is of an open delivery, but not of the subscription that it names";
+    let why = "ACK refers to a message of a different subscription";
     for lines in ["subscription:1\nmessage-id:ID\n", "subscription:none\nmessage-id:ID\n"] {
         assert_misnamed(&row, V1_1, lines, "WrongSubscription", why);
     }
@@ -288,8 +288,7 @@ fn dialect_controls_ack_with_wrong_subscription() {
 #[test]
 fn dialect_controls_ack_by_message_id() {
     let row = row([false, true, false], ACCEPT, |it| &mut it.ack_by_message_id);
-    let why = "id of ACK is the message-id of an open delivery, but has to be what the ack header \
-        of its MESSAGE says";
+    let why = "ACK must use the ack header of the MESSAGE as its id, not the message-id";
     assert_misnamed(&row, V1_2, "id:ID\nmessage-id:ID\nsubscription:0\n", "AckByMessageId", why);
 }
 

@@ -13,7 +13,7 @@ fn explanation(mut broker: ServerEnd, bytes: impl AsRef<[u8]>, message: &str) ->
 
 /// requirements F-009 to F-016, F-027, B-002, B-007, B-009, B-011, ER-011
 #[test]
-fn decode() {
+fn decode_errors_report_their_position() {
     let connected = "CONNECT\naccept-version:1.2\nhost:h\n\n\0".len();
     let assert_says = |bytes: &[u8], at: usize, message, text: &str| {
         let body = explanation(ServerEnd::connected(V1_2), bytes, message);
@@ -121,19 +121,19 @@ fn a_malformed_frame_is_answered_with_the_receipt_that_it_asked_for() {
 /// The case: frame before CONNECT, or a second CONNECT
 /// requirements C-028, C-029, C-038, F-020
 #[test]
-fn commands_out_of_place() {
+fn unexpected_commands_are_rejected() {
     for command in [Command::Connected, Command::Message, Command::Receipt, Command::Error] {
         let (frame, error) =
             (format!("{command}\nreceipt:r\n\n\0"), format!("ServerCommand({command:?})"));
         let body =
             ServerEnd::connected(V1_1).refuses(frame, &error, &format!("unexpected {command}"));
-        assert_eq!(body, format!("{command} is a command of servers"));
+        assert_eq!(body, format!("{command} can only be sent by a server"));
     }
     for command in [Command::Connect, Command::Stomp] {
         let frame = format!("{command}\naccept-version:1.2\nhost:h\n\n\0");
         let error = format!("AlreadyConnected({command:?})");
         let body = ServerEnd::connected(V1_2).refuses(frame, &error, "already connected");
-        assert_eq!(body, format!("{command} in a session that is connected already"));
+        assert_eq!(body, format!("{command} was sent in a session that is already connected"));
     }
     // The server does not wait for the rest of the frame.
     for bytes in [SEND, "SEND\nreceipt:r\n\nx\0", "SEND\nreceipt:r\n", "SEND\n", "SEND\r\nid:"] {
@@ -235,7 +235,7 @@ fn limit_exceeded() {
             50,
         ),
     ];
-    // A frame of that command for each of the transactions behind it.
+    // A frame of that command for each of the transactions after it.
     let frames = |text: &str| {
         let (command, names) = text.split_once(' ').unwrap();
         let frame =
@@ -250,19 +250,28 @@ fn limit_exceeded() {
         );
         broker.written();
         let limit = LimitExceeded { kind, max };
-        broker.refuses(frames(beyond), &format!("LimitExceeded({limit:?})"), &limit.to_string());
+        // Clients match on the `message` header, so it has the released wording.
+        let unit = match kind {
+            Subscriptions => "subscriptions",
+            Transactions => "open transactions",
+            TransactionFrames => "frames in a transaction",
+            _ => "bytes in transactions",
+        };
+        let message = format!("more than {max} {unit}");
+        broker.refuses(frames(beyond), &format!("LimitExceeded({limit:?})"), &message);
     }
 }
 
 /// What ends because time ran out is told so as well.
 /// requirement HB-009 to HB-011
 #[test]
-fn time_that_ran_out() {
+fn timeouts_are_explained() {
     for bytes in ["", "CONNECT\nhost:h\n"] {
         let mut broker = ServerEnd::default();
         assert_eq!(broker.hears(bytes), NOTHING);
         broker.assert_due(10_000, "CLOSED TimedOut []");
-        let error = explained("", "connect timeout", "no whole CONNECT within 10000 ms");
+        let error =
+            explained("", "connect timeout", "no complete CONNECT frame arrived within 10000 ms");
         assert_eq!(broker.written(), [error]);
     }
     let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,0", "0,800");
@@ -276,7 +285,7 @@ fn time_that_ran_out() {
 
 /// requirements ER-003, H-014
 #[test]
-fn headers_of_the_application() {
+fn application_headers_are_added_to_an_error() {
     let failure = ErrorResponse::new("gone")
         .header("subscription", "a:b")
         .header("message", "no")
@@ -323,7 +332,7 @@ fn an_error_names_one_of_many_frames_by_its_number_without_counting_heart_beats(
     broker.feed(messages[0].ack());
     broker.feed("\n\nNACK\nid:nope\n\n\0NACK\nid:neither\n\n\0");
     assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Protocol(UnknownDelivery) []"]);
-    let body = format!("NACK (frame 4 of the connection) {}", broker.wrong);
+    let body = format!("NACK (frame 4 of the connection): {}", broker.wrong);
     assert_eq!(broker.written(), [explained("", "unknown ack id", &body)]);
 }
 

@@ -86,7 +86,7 @@ fn an_error_about_a_subprotocol_names_what_this_connection_can_speak_and_why() {
         (V1_0, "v10.stomp", "accept-version:1.2\n", "STOMP 1.2"),
         (V1_2, "v12.stomp", "accept-version:1.0,1.1\n", "STOMP 1.0,1.1"),
         (V1_1, "v11.stomp", "", "STOMP 1.0"),
-        (V1_2, "v12.stomp", "accept-version:3.0\n", "no STOMP version that is known here"),
+        (V1_2, "v12.stomp", "accept-version:3.0\n", "no known STOMP version"),
     ] {
         let why = format!("{name} was agreed, so this connection can only speak {version}");
         let body = format!("CONNECT offers {offer}; subprotocol {why}");
@@ -207,7 +207,8 @@ fn connect_may_have_a_body_only_on_1_0() {
             let frame = format!("{command}\naccept-version:{version}\nhost:h\n\nbody\0");
             let (error, text) =
                 (format!("UnexpectedBody({command:?})"), format!("body on {command}"));
-            assert_eq!(ServerEnd::default().refuses(frame, &error, &text), text);
+            let body = ServerEnd::default().refuses(frame, &error, &text);
+            assert_eq!(body, format!("{command} must not have a body"));
         }
     }
     let frame = frame_of(ConnectEscapes::Literal, "CONNECT\nlogin: u\n\nbody\0");

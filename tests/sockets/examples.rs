@@ -175,7 +175,10 @@ fn a_session_that_fails_is_one_line() {
         socket.write_all(CONNECTED.as_bytes())?;
         Ok(io::copy(&mut socket, &mut io::sink()))
     });
-    assert_eq!(ending, failed(1, "peer fell silent"));
+    assert_eq!(
+        ending,
+        failed(1, "heart-beat timeout: the peer sent nothing within the agreed interval")
+    );
 }
 
 #[test]

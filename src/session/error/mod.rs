@@ -64,8 +64,12 @@ impl fmt::Display for CloseReason {
             Self::Disconnected => f.write_str("disconnected"),
             Self::Eof => f.write_str("peer closed the connection"),
             Self::Lost => f.write_str("connection was lost"),
-            Self::TimedOut => f.write_str("peer did not answer in time"),
-            Self::PeerSilent => f.write_str("peer fell silent"),
+            Self::TimedOut => f.write_str(
+                "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
+            ),
+            Self::PeerSilent => {
+                f.write_str("heart-beat timeout: the peer sent nothing within the agreed interval")
+            }
             Self::Protocol(error) => write!(f, "protocol error: {error}"),
             Self::Error { frame, .. } => {
                 let (message, why) = (frame.header(name::MESSAGE), explanation(frame));
@@ -78,7 +82,7 @@ impl fmt::Display for CloseReason {
                 }
                 write!(f, ": {why:?}")
             }
-            Self::Failed { message } => write!(f, "failed by the application: {message:?}"),
+            Self::Failed { message } => write!(f, "session closed by the application: {message:?}"),
         }
     }
 }
@@ -197,9 +201,9 @@ impl fmt::Display for ProtocolError {
             Self::UnexpectedFrame(command) => write!(f, "unexpected {command}"),
             Self::NotConnected(command) => write!(f, "{command} before CONNECT"),
             Self::AlreadyConnected(command) => {
-                write!(f, "{command} in a session that is connected already")
+                write!(f, "{command} was sent in a session that is already connected")
             }
-            Self::ServerCommand(command) => write!(f, "{command} is a command of servers"),
+            Self::ServerCommand(command) => write!(f, "{command} can only be sent by a server"),
             Self::NotInVersion { what, since, version } => {
                 write!(f, "{what} needs STOMP {since}; this connection speaks {version}")
             }
@@ -213,7 +217,7 @@ impl fmt::Display for ProtocolError {
                     _ => f.write_str("invalid"),
                 }
             }
-            Self::UnexpectedBody(command) => write!(f, "body on {command}"),
+            Self::UnexpectedBody(command) => write!(f, "{command} must not have a body"),
             Self::NoCommonVersion { offered, available, subprotocol } => {
                 no_common_version(*offered, *available, *subprotocol, f)
             }
@@ -221,29 +225,28 @@ impl fmt::Display for ProtocolError {
                 write!(f, "broker chose version {version:?}, which was not offered")
             }
             Self::SubprotocolMismatch { subprotocol, version } => {
-                write!(f, "broker chose {version} after the subprotocol of {subprotocol}")
+                write!(f, "broker chose {version}, but the WebSocket subprotocol is {subprotocol}")
             }
             Self::DuplicateSubscription => {
-                f.write_str("SUBSCRIBE with the id of a subscription that has not ended")
+                f.write_str("SUBSCRIBE reuses the id of an active subscription")
             }
-            Self::UnknownSubscription => f.write_str("UNSUBSCRIBE names no open subscription"),
-            Self::DuplicateTransaction => {
-                f.write_str("BEGIN of a transaction that is open already")
+            Self::UnknownSubscription => {
+                f.write_str("UNSUBSCRIBE refers to an unknown subscription")
             }
-            Self::UnknownTransaction => f.write_str("names a transaction that is not open"),
+            Self::DuplicateTransaction => f.write_str("BEGIN reuses the id of an open transaction"),
+            Self::UnknownTransaction => {
+                f.write_str("the transaction was never begun or has already ended")
+            }
             Self::UnknownDelivery => {
-                f.write_str("acknowledges no open delivery: never made, or settled already")
+                f.write_str("the message was never delivered or is already acknowledged")
             }
             Self::AckByMessageId(command) => write!(
                 f,
-                "id of {command} is the message-id of an open delivery, but has to be what the ack \
-                 header of its MESSAGE says"
+                "{command} must use the ack header of the MESSAGE as its id, not the message-id"
             ),
-            Self::WrongSubscription(command) => write!(
-                f,
-                "message-id of {command} is of an open delivery, but not of the subscription that it \
-                 names"
-            ),
+            Self::WrongSubscription(command) => {
+                write!(f, "{command} refers to a message of a different subscription")
+            }
             Self::LimitExceeded(limit) => limit.fmt(f),
         }
     }
@@ -258,7 +261,7 @@ fn no_common_version(
     f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
     if offered.is_empty() {
-        f.write_str("CONNECT offers no STOMP version that is known here")?;
+        f.write_str("CONNECT offers no known STOMP version")?;
     } else {
         write!(f, "CONNECT offers STOMP {offered}")?;
     }
@@ -298,7 +301,7 @@ mod tests {
     #[test]
     fn names_the_error_of_the_application_on_one_line() {
         let message = SharedStr::new("Bad\u{2028}CONNECT\n");
-        let says = r#"failed by the application: "Bad\u{2028}CONNECT\n""#;
+        let says = r#"session closed by the application: "Bad\u{2028}CONNECT\n""#;
         assert_eq!(CloseReason::Failed { message }.to_string(), says);
         assert!(CloseReason::Lost.source().is_none());
     }

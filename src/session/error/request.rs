@@ -57,23 +57,42 @@ impl fmt::Display for UsageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Encode(error) => error.fmt(f),
-            Self::OwnedHeader(name) => write!(f, "header {name:?} is written by the session"),
+            Self::OwnedHeader(name) => {
+                write!(f, "header {name:?} is reserved: the session writes it itself")
+            }
             Self::ReservedNumber(name) => {
-                write!(f, "number in header {name:?} is reserved for the session")
+                write!(f, "numeric id in header {name:?} is reserved for the session")
             }
-            Self::MissingDestination => f.write_str("request without a destination"),
-            Self::MissingHost => f.write_str("STOMP 1.1 and later need a host"),
-            Self::NoVersion => f.write_str("no version to offer"),
-            Self::Stale => f.write_str("token of another session"),
-            Self::DuplicateSubscription => f.write_str("subscription id is in use"),
-            Self::DuplicateReceipt => f.write_str("receipt is owed already"),
-            Self::DuplicateMessageId => f.write_str("message-id is open in this subscription"),
-            Self::DuplicateAckId => f.write_str("acknowledgement id is open"),
-            Self::UnknownSubscription => f.write_str("no such subscription"),
+            Self::MissingDestination => f.write_str("request has no destination"),
+            Self::MissingHost => {
+                f.write_str("STOMP 1.1 and later require a host (ClientConfig::new)")
+            }
+            Self::NoVersion => f.write_str(
+                "no STOMP version is left to offer (ClientConfig::versions and subprotocol)",
+            ),
+            Self::Stale => f.write_str("token, handle or id belongs to another session"),
+            Self::DuplicateSubscription => {
+                f.write_str("duplicate subscription id: an active subscription already uses it")
+            }
+            Self::DuplicateReceipt => {
+                f.write_str("duplicate receipt id: a pending request already uses it")
+            }
+            Self::DuplicateMessageId => f.write_str(
+                "duplicate message-id: the subscription has an unacknowledged message with it",
+            ),
+            Self::DuplicateAckId => {
+                f.write_str("duplicate ack id: an unacknowledged message already uses it")
+            }
+            Self::UnknownSubscription => {
+                f.write_str("subscription has ended or is not confirmed yet")
+            }
             Self::HeadersNotCarried(count) => {
-                write!(f, "{count} headers that this version cannot carry")
+                write!(
+                    f,
+                    "{count} header(s) cannot be represented (Dialect::unrepresentable_header)"
+                )
             }
-            Self::WrongCommand(command) => write!(f, "{command} is not sent by this end"),
+            Self::WrongCommand(command) => write!(f, "{command} cannot be sent with send_frame"),
         }
     }
 }
@@ -216,6 +235,22 @@ pub enum LimitKind {
     OutboxBytes,
 }
 
+impl LimitKind {
+    /// Returns what the limit counts, and its field in `Limits`. A server puts the former into the
+    /// `message` header of ERROR, which must stay stable.
+    pub(crate) fn unit_and_setting(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Subscriptions => ("subscriptions", "max_subscriptions"),
+            Self::Unacknowledged => ("unacknowledged messages", "max_unacknowledged"),
+            Self::Transactions => ("open transactions", "max_transactions"),
+            Self::TransactionFrames => ("frames in a transaction", "max_transaction_frames"),
+            Self::TransactionBytes => ("bytes in transactions", "max_transaction_len"),
+            Self::PendingReceipts => ("pending receipts", "max_pending_receipts"),
+            Self::OutboxBytes => ("unwritten bytes", "max_outbox_len"),
+        }
+    }
+}
+
 impl LimitExceeded {
     /// Refuses a `count` above `max`.
     #[inline]
@@ -228,15 +263,9 @@ impl core::error::Error for LimitExceeded {}
 
 impl fmt::Display for LimitExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.kind {
-            LimitKind::Subscriptions => "subscriptions",
-            LimitKind::Unacknowledged => "open deliveries",
-            LimitKind::Transactions => "open transactions",
-            LimitKind::TransactionFrames => "frames in a transaction",
-            LimitKind::TransactionBytes => "bytes in transactions",
-            LimitKind::PendingReceipts => "receipts owed",
-            LimitKind::OutboxBytes => "bytes to be written",
-        };
-        write!(f, "more than {} {what}", self.max)
+        let (unit, setting) = self.kind.unit_and_setting();
+        let subject =
+            if self.kind == LimitKind::OutboxBytes { "outbox is full" } else { "limit exceeded" };
+        write!(f, "{subject}: more than {} {unit} (Limits::{setting})", self.max)
     }
 }

@@ -118,8 +118,10 @@ pub fn assert_reason(reason: &str, point: Point, how: Leave, case: &str) {
         Leave::Close => &[EOF, LOST],
         Leave::Reset => &[LOST],
         Leave::HalfClose => &[EOF],
-        Leave::Silence if point < Point::Connected => &["peer did not answer in time"],
-        Leave::Silence => &["peer fell silent"],
+        Leave::Silence if point < Point::Connected => {
+            &["peer timed out (see connect_timeout, disconnect_timeout or write_timeout)"]
+        }
+        Leave::Silence => &["heart-beat timeout: the peer sent nothing within the agreed interval"],
     };
     assert!(reasons.iter().any(|it| reason.starts_with(it)), "{case}: {reason}");
 }
