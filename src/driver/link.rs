@@ -15,6 +15,9 @@ const READ_BATCH_LEN: usize = 4 << 10;
 /// Bounds a step if the peer sends an endless stream of pings or empty messages.
 const MAX_READS: usize = 64;
 
+/// Enough to fill an inbox of the default size with the smallest messages.
+const MAX_READS_BEFORE_DISCONNECT: usize = 4096;
+
 /// The I/O half of a [`Driver`](super::Driver), for code that keeps the session elsewhere.
 ///
 /// A link owns the transport and borrows the session for each [`step`](Self::step), so the session
@@ -160,10 +163,13 @@ impl<T: Transport> Link<T> {
     fn read<S: Session>(&mut self, cx: &mut Context<'_>, session: &mut S) -> bool {
         // An EOF after DISCONNECT counts as the broker's answer. One that is already waiting must
         // therefore be found before DISCONNECT is written.
-        let seeks_eof = S::driver_hooks(session).is_disconnect_queued();
-        let batch_end = session.buffers().0.len() + READ_BATCH_LEN;
-        for reads in 0..MAX_READS {
-            let has_batch = session.buffers().0.len() >= batch_end && !seeks_eof;
+        let (batch_end, max_reads) = if S::driver_hooks(session).is_disconnect_queued() {
+            (usize::MAX, MAX_READS_BEFORE_DISCONNECT)
+        } else {
+            (session.buffers().0.len() + READ_BATCH_LEN, MAX_READS)
+        };
+        for reads in 0..max_reads {
+            let has_batch = session.buffers().0.len() >= batch_end;
             if has_batch || !S::driver_hooks(session).accepts_input() {
                 return reads > 0;
             }

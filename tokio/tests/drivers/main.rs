@@ -1,0 +1,58 @@
+//! Runs one set of tests against every driver of stomp-proto and stomp-tokio, on loopback sockets.
+
+#![cfg(test)]
+
+mod cases;
+mod faults;
+mod kinds;
+mod virtual_time;
+
+macro_rules! test_drivers {
+    ($($module:ident: $kind:ty),*) => {$(
+        mod $module {
+            test_drivers!(@cases $kind:
+                awkward_streams_carry_a_session,
+                both_ends_flood,
+                slow_handler_does_not_delay_output,
+                backlog_does_not_starve_work,
+                eof_and_errors_end_the_session_at_any_point,
+                error_frame_is_read_after_a_failed_write,
+                waiting_eof_does_not_confirm_disconnect,
+                waiting_input_is_read_before_a_timeout,
+                silent_peer_times_out
+            );
+        }
+    )*};
+    (@cases $kind:ty: $($case:ident),*) => {$(
+        #[test]
+        fn $case() {
+            crate::cases::with_time_limit(crate::cases::$case::<$kind>);
+        }
+    )*};
+}
+
+test_drivers!(
+    poll: crate::kinds::Polling,
+    blocking: crate::kinds::Blocking,
+    blocking_tls: crate::kinds::BlockingTls,
+    tokio_stream: crate::kinds::TokioStream<false>,
+    tokio_stream_cancelled: crate::kinds::TokioStream<true>,
+    tungstenite: crate::kinds::TokioWebSocket<false>,
+    any_websocket_cancelled: crate::kinds::TokioWebSocket<true>
+);
+
+/// Without `TCP_NOTSENT_LOWAT` the kernel takes megabytes at once and then nothing for a long time,
+/// so the server sees no progress from a slow reader.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn tcp_constructor_sets_the_socket_options() {
+    use stomp_proto::{Server, ServerConfig};
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let server = Server::<_, ()>::new(ServerConfig::new(), tokio::time::Instant::now());
+    let mut driver = stomp_tokio::Driver::tcp(server, socket).unwrap();
+    let socket = socket2::SockRef::from(driver.transport().get_ref());
+    assert!(socket.tcp_nodelay().unwrap());
+    assert_eq!(socket.tcp_notsent_lowat().unwrap(), 16 << 10);
+}

@@ -1,0 +1,169 @@
+//! Timing and batching rules that all drivers share, tested on a scripted transport.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::driver::{Driver, Link, Received, Step, Transport};
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, Outbox};
+
+const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n\n\0";
+
+#[derive(Default)]
+struct Script {
+    reads: VecDeque<io::Result<Received>>,
+    /// The results of the next writes. Later ones accept everything.
+    write_results: VecDeque<io::Result<usize>>,
+    writes: Vec<Vec<u8>>,
+    blocks_flush: bool,
+    is_closed: bool,
+}
+
+impl Transport for Script {
+    fn poll_read(&mut self, _: &mut Context<'_>, _: &mut BytesMut) -> Poll<io::Result<Received>> {
+        self.reads.pop_front().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    fn poll_write(&mut self, _: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
+        outbox.poll_write_with(|slices| {
+            Poll::Ready(self.write_results.pop_front().unwrap_or_else(|| {
+                self.writes.push(slices.iter().flat_map(|it| it.to_vec()).collect());
+                Ok(self.writes.last().unwrap().len())
+            }))
+        })
+    }
+
+    fn poll_flush(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.blocks_flush { Poll::Pending } else { Poll::Ready(Ok(())) }
+    }
+
+    fn poll_close(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.is_closed = true;
+        Poll::Ready(Ok(()))
+    }
+}
+
+type TestDriver = Driver<Client<Duration>, Script>;
+
+fn cx() -> Context<'static> {
+    Context::from_waker(Waker::noop())
+}
+
+fn poll(driver: &mut TestDriver, ms: u64) -> Poll<Option<Event>> {
+    driver.poll_event(&mut cx(), Duration::from_millis(ms))
+}
+
+fn closed(reason: CloseReason) -> Poll<Option<Event>> {
+    Poll::Ready(Some(Event::Closed(reason)))
+}
+
+fn connected(server_heart_beat: &str) -> TestDriver {
+    let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(1)));
+    let mut driver = Driver::new(Client::new(config, Duration::ZERO).unwrap(), Script::default());
+    let frame = format!("CONNECTED\nversion:1.2\nheart-beat:{server_heart_beat}\n\n\0");
+    driver.session().receive(frame.as_bytes());
+    assert!(matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Connected(_)))));
+    driver.transport().writes.clear();
+    driver
+}
+
+#[test]
+fn heart_beats_are_sent_during_a_backlog() {
+    let mut driver = connected("0,1000");
+    driver.session().receive(MESSAGE.repeat(10).as_bytes());
+    (1..=10).for_each(|job| assert!(poll(&mut driver, job * 800).is_ready()));
+    assert_eq!(driver.transport().writes, [b"\n"; 10]);
+}
+
+#[test]
+fn quick_handlers_share_one_vectored_write() {
+    let mut driver = connected("0,0");
+    driver.session().receive(MESSAGE.repeat(10).as_bytes());
+    while poll(&mut driver, 0).is_ready() {
+        driver.session().send(&SendRequest::new("/q").body(vec![1; 1100])).unwrap();
+    }
+    assert!(matches!(&driver.transport().writes[..], [all] if all.len() > 11_000));
+}
+
+#[test]
+fn large_replies_to_small_messages_do_not_fill_the_outbox() {
+    let mut driver = connected("0,0");
+    let reply = SendRequest::new("/q").body(vec![1; 100_000]);
+    driver.session().receive(MESSAGE.repeat(5).as_bytes());
+    while poll(&mut driver, 0).is_ready() {
+        driver.session().send(&reply).unwrap();
+    }
+    assert!(driver.session().stats().max_outbox_len < 101_000);
+}
+
+#[test]
+fn partial_message_restarts_the_heart_beat_timeout_but_a_ping_does_not() {
+    for (received, timeout) in [(Received::Partial, 4500), (Received::Data, 2500)] {
+        let mut driver = connected("1000,0");
+        driver.transport().reads.push_back(Ok(received));
+        assert!(poll(&mut driver, 2000).is_pending());
+        assert_eq!(driver.deadline(), Some(Duration::from_millis(timeout)));
+        assert_eq!(poll(&mut driver, timeout), closed(CloseReason::PeerSilent));
+    }
+}
+
+#[test]
+fn last_flush_is_awaited_until_the_close_timeout() {
+    for (completes, ms) in [(true, 1000), (false, 5000)] {
+        let mut driver = connected("0,0");
+        driver.transport().blocks_flush = true;
+        driver.transport().reads.push_back(Ok(Received::Eof));
+        driver.session().send(&SendRequest::new("/q")).unwrap();
+        assert_eq!(poll(&mut driver, 0), closed(CloseReason::Eof));
+        assert!(poll(&mut driver, 0).is_pending());
+        assert_eq!(driver.deadline(), Some(Duration::from_secs(5)));
+        driver.transport().blocks_flush = !completes;
+        assert_eq!(poll(&mut driver, ms), Poll::Ready(None));
+        assert_eq!(driver.transport().is_closed, completes);
+    }
+}
+
+#[test]
+fn flush_fails_when_the_peer_times_out() {
+    let mut driver = connected("1000,0");
+    driver.transport().blocks_flush = true;
+    driver.session().send(&SendRequest::new("/q")).unwrap();
+    assert!(driver.poll_flush(&mut cx(), Duration::ZERO).is_pending());
+    let result = driver.poll_flush(&mut cx(), Duration::from_millis(2500));
+    assert_eq!(result.map_err(|it| it.kind()), Poll::Ready(Err(ErrorKind::TimedOut)));
+}
+
+#[test]
+fn interruptions_are_retried_and_the_most_specific_error_is_kept() {
+    let mut driver = connected("0,0");
+    driver.transport().reads.push_back(Err(ErrorKind::Interrupted.into()));
+    driver.transport().write_results = [Err(ErrorKind::Interrupted.into()), Ok(0)].into();
+    driver.session().send(&SendRequest::new("/q")).unwrap();
+    assert!(poll(&mut driver, 0).is_pending());
+    assert_eq!(driver.error().unwrap().kind(), ErrorKind::WriteZero);
+    driver.transport().reads.push_back(Err(io::Error::new(ErrorKind::InvalidData, "TLS alert")));
+    assert_eq!(poll(&mut driver, 0), closed(CloseReason::Lost));
+    assert_eq!(driver.error().unwrap().to_string(), "TLS alert");
+}
+
+#[test]
+fn endless_pings_do_not_block_the_task() {
+    let mut driver = connected("0,0");
+    driver.transport().reads.extend((0..10_000).map(|_| Ok(Received::Data)));
+    assert!(poll(&mut driver, 0).is_pending());
+    assert!(!driver.transport().reads.is_empty());
+}
+
+#[test]
+fn link_counts_bytes_only_when_they_are_flushed() {
+    let mut client = Client::new(ClientConfig::new("/"), Duration::ZERO).unwrap();
+    let mut link = Link::new(Script { blocks_flush: true, ..Script::default() });
+    assert_eq!(link.step(&mut cx(), &mut client, Duration::ZERO), Step::Progress);
+    assert_eq!(link.flushed(), 0);
+    link.transport_mut().blocks_flush = false;
+    assert_eq!(link.step(&mut cx(), &mut client, Duration::ZERO), Step::Progress);
+    assert_eq!(link.flushed(), link.transport().writes[0].len() as u64);
+}
