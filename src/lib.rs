@@ -1,66 +1,101 @@
-//! Sans-IO STOMP 1.0, 1.1 and 1.2: the frame codec and the client and server sessions. They touch
-//! no socket, clock, thread or random number.
+//! A sans-IO implementation of STOMP 1.0, 1.1 and 1.2, for clients and servers.
 //!
-//! Bytes and requests go in; frames to write, events to act on and the next deadline come out. Any
-//! runtime can drive it: an async one, blocking `std`, a WebSocket library, a test with a virtual
-//! clock.
+//! The crate handles framing, version negotiation, heart-beats, receipts, acknowledgements and
+//! transactions. Its state machines use no socket, clock or thread, so they run on any runtime,
+//! in WebAssembly and without `std`.
+//!
+//! If you want an async client that connects and reconnects by itself, use
+//! [`stomp-tokio`](https://docs.rs/stomp-tokio), which is built on this crate.
+//!
+//! # Example
+//!
+//! This client sends one message to the broker at `address`, such as `"localhost:61613"`.
+//!
+//! ```
+//! # #[cfg(feature = "std")] {
+//! use std::net::TcpStream;
+//! use std::time::Instant;
+//!
+//! use stomp_proto::blocking::Driver;
+//! use stomp_proto::client::{Event, SendRequest};
+//! use stomp_proto::{Client, ClientConfig, CloseReason};
+//! # use stomp_proto::server::{self, ConnectResponse, Server, ServerConfig};
+//! # let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+//! # let address = listener.local_addr()?;
+//! # std::thread::spawn(move || {
+//! #     let server = Server::<_, ()>::new(ServerConfig::new(), Instant::now());
+//! #     let mut driver = Driver::new(server, listener.accept().unwrap().0).unwrap();
+//! #     while let Some(event) = driver.next_event() {
+//! #         match event {
+//! #             server::Event::Connect { responder, .. } => {
+//! #                 driver.session().accept(responder, &ConnectResponse::new("s")).unwrap()
+//! #             }
+//! #             server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
+//! #             _ => {}
+//! #         }
+//! #     }
+//! # });
+//!
+//! let socket = TcpStream::connect(address)?;
+//! let mut driver = Driver::new(Client::new(ClientConfig::new("/"), Instant::now())?, socket)?;
+//! while let Some(event) = driver.next_event() {
+//!     match event {
+//!         Event::Connected(_) => {
+//!             driver.session().send(&SendRequest::new("/queue/a").body("hello"))?;
+//!             driver.session().disconnect(Instant::now())?;
+//!         }
+//!         Event::Closed(reason) => assert_eq!(reason, CloseReason::Disconnected),
+//!         _ => {}
+//!     }
+//! }
+//! # }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! The **[guide]** continues with [TLS, tokio and other runtimes](guide::loops),
+//! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker).
+//!
+//! # Overview
+//!
+//! * [`Client`] and [`Server`] are the two ends of a connection. Both implement [`Session`].
+//! * A driver connects a session to the network: [`blocking::Driver`] for threads,
+//!   `stomp_tokio::Driver` for tokio, and [`driver::Driver`] for any other runtime.
+//! * [`Frame`] is a command with headers and a body. [`codec`] decodes and encodes frames without
+//!   a session.
 //!
 //! ```text
-//!    network                              session                               application
+//!  network                  session                    application
 //!
-//!   bytes ──▶ inbox ──▶ Decoder ──▶ Frame ──▶ state ──▶ poll_event() ──▶ Event
-//!                                             │  subscriptions, receipts,   │
-//!                                             │  deliveries, transactions   │ answers it with
-//!                                             ▼                             ▼
-//!   bytes ◀── outbox ◀──────── head writer ◀─┴──────────── send(), ack(), deliver(), confirm() …
-//!             (a Buf)
-//!                     poll_io(now) ──▶ read, write, until when; close our stream; finished
+//!   bytes ──▶ inbox  ──▶ ┌─────────┐ ──▶ poll_event() ──▶ Event
+//!                        │  state  │
+//!   bytes ◀── outbox ◀── └─────────┘ ◀── send(), ack(), deliver(), confirm(), …
+//!                             │
+//!                        poll_io(now): whether to read or write, and the next deadline
 //! ```
 //!
-//! **The [guide]** leads from nothing to something that works, for the author of [a client](guide::client),
-//! of [a broker](guide::broker), and [without `std`](guide::embedded).
+//! A request only queues a frame. Nothing is sent until a driver writes and flushes the outbox. To
+//! write a driver yourself, see the [rules for drivers](Io#rules-for-drivers).
 //!
-//! * [`Client`] and [`Server`] are the two ends. Both are driven through [`Session`].
-//! * [`codec`]: bytes to frames ([`codec::Decoder`] with an inbox of its own, [`codec::Scanner`] over
-//!   a buffer of yours) and back ([`codec::encode`]), under the rules of each version.
-//! * [`frame`]: what a frame is, and how to read one or make one.
-//! * [`websocket`]: the subprotocols `v10.stomp`, `v11.stomp` and `v12.stomp`.
-//! * [`destination`]: destinations as RabbitMQ reads them, turned into what a broker does.
-//! * `blocking`: the loop for a blocking TCP socket, ready to use, with the feature `std`.
-//! * [`testing`]: a client and a server in memory with a virtual clock, for tests of your own code.
+//! # Guarantees
 //!
-//! # The loop
+//! * No input and no order of calls causes a panic.
+//! * The error type shows who is at fault. A [`ProtocolError`] is caused by the peer and ends the
+//!   session. A [`UsageError`] is caused by the caller and changes nothing. [`RequestError`]
+//!   distinguishes it from a full outbox and an ended session.
+//! * Frames that arrived before an error are still delivered. `Closed` is the last event, and
+//!   occurs exactly once.
+//! * Memory is bounded by [`Limits`]. If you stop polling events, the driver stops reading.
 //!
-//! A driver asks [`Session::poll_io`] what to do, and does it: whichever end it drives, and on whatever
-//! runtime. Its answer is matched exhaustively, so that no end is forgotten. This one is for a blocking
-//! socket; [`guide::loops`] has the same loop on tokio and over WebSocket.
-//!
-#![cfg_attr(feature = "std", doc = "```")]
-#![cfg_attr(not(feature = "std"), doc = "```ignore")]
-#![doc = include_str!("guide/drive.rs")]
-//! ```
-//!
-//! # What holds
-//!
-//! * No input and no order of calls panics. Who erred is in the type: [`ProtocolError`] is the peer and
-//!   ends the session, [`UsageError`] is the caller and changes nothing. A full outbox and an ended
-//!   session are neither: [`RequestError`] tells all three apart.
-//! * What was accepted before an error is delivered. `Closed` comes exactly once, and nothing after it.
-//! * Not polling is back-pressure: soon [`Session::poll_io`] says not to read, and memory stays below
-//!   [`codec::Limits`].
-//!
-//! # What it does not do
-//!
-//! Open sockets, speak TLS or WebSocket, reconnect by itself, queue messages, persist anything, or
-//! choose names that must be unique beyond a connection.
+//! The crate does not open connections, implement TLS or WebSocket, reconnect by itself, store
+//! messages, or generate ids that are unique beyond one connection.
 //!
 //! # Features
 //!
-//! | feature | what it adds |
+//! | feature | effect |
 //! |---|---|
-//! | `std` (default) | The module `blocking`, `Outbox::write_to`, and `chunks_vectored` of an outbox; the search for the end of a body asks the CPU at run time what it can do. Without it the crate needs `core` and `alloc` only. |
-//! | `simd` | Heads are looked at sixteen bytes at a time instead of eight, by way of the crate `wide`: a small frame that comes whole takes fewer instructions. `docs/performance.md` in the repository has the counts. Nothing else changes. |
-//! | `portable-atomic` | Shared buffers on targets that have no compare-and-swap, such as `thumbv6m-none-eabi`: their counters come from the crate `portable-atomic`, which the embedder tells how. Of no use elsewhere. |
+//! | `std` (default) | Adds the `blocking` and `driver` modules, vectored writes, and run-time CPU detection for finding the end of a body. Without it the crate needs only `core` and `alloc`. |
+//! | `simd` | Scans headers 16 bytes at a time instead of 8, using the `wide` crate. See `docs/performance.md` in the repository for the effect. |
+//! | `portable-atomic` | Supports targets without compare-and-swap, such as `thumbv6m-none-eabi`. See the [guide](guide::embedded). |
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -79,7 +114,7 @@ pub mod destination;
 #[cfg(feature = "std")]
 pub mod driver;
 pub mod frame;
-// Pages and nothing else; so it is not compiled.
+// The guide contains only documentation.
 #[cfg(any(doc, doctest))]
 pub mod guide;
 pub mod server;
@@ -88,11 +123,14 @@ pub mod testing;
 mod version;
 pub mod websocket;
 
-/// The crate of the buffers in this API: [`bytes::Buf`] for an [`Outbox`], [`bytes::Bytes`] for a body.
+/// The `bytes` crate, whose [`Buf`](bytes::Buf) and [`Bytes`](bytes::Bytes) appear in this API.
 pub use bytes;
+#[doc(inline)]
 pub use client::{Client, ClientConfig};
 pub use codec::{Limits, MalformedHeader};
+#[doc(inline)]
 pub use frame::{AckMode, Command, Frame, FrameRef, Headers, Role, SharedStr};
+#[doc(inline)]
 pub use server::{Server, ServerConfig};
 pub use session::{
     CloseReason, ForeignProtocol, FramePiece, HeartBeat, HeartBeatIntervals, HeartBeatPolicy,

@@ -1,14 +1,17 @@
-//! The loop of the crate's documentation, at both ends of a connection: it returns however the peer
-//! leaves, and no file descriptor or thread is left.
+//! The blocking driver finishes however the peer leaves, and leaks no file descriptor or thread.
 //!
-//! It counts what the process has, so there is one test here.
+//! The counts are those of the whole process, so this file has only one test.
 
 #![cfg(test)]
-#![expect(clippy::std_instead_of_core, reason = "the loop is of a program")]
 
-use std::io::Write;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
 
+use stomp_proto::Session;
+use stomp_proto::blocking::Driver;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::{Client, ClientConfig, HeartBeat, Server, ServerConfig, client, server};
@@ -17,8 +20,6 @@ use stomp_test::peer::{
     sockets,
 };
 
-include!("../src/guide/drive.rs");
-
 const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,1000\n\n\0";
 
@@ -26,10 +27,13 @@ const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,10
 const LARGE: usize = 12 << 20;
 
 #[test]
-fn drive_returns_however_the_peer_leaves() {
+fn driver_finishes_however_the_peer_leaves() {
     let before = held();
     both_ends_end_cleanly();
-    the_error_is_told_although_the_write_fails();
+    // Other systems may discard unread input when the connection is reset.
+    if cfg!(target_os = "linux") {
+        error_frame_is_reported_after_a_failed_write();
+    }
     thread::scope(|scope| {
         for how in LEAVES {
             scope.spawn(move || client_is_left(Point::Connected, how, &vec![b'x'; LARGE]));
@@ -45,14 +49,25 @@ fn drive_returns_however_the_peer_leaves() {
     let begin = Instant::now();
     while held() != before {
         assert!(begin.elapsed() < LIMIT, "{:?} descriptors and threads, before {before:?}", held());
-        thread::sleep(MOMENT);
+        thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// The file descriptors and threads of this process.
-fn held() -> (usize, usize) {
+/// Counts the file descriptors and threads of this process, where `/proc` lists them.
+fn held() -> Option<(usize, usize)> {
     let count = |what| std::fs::read_dir(what).unwrap().count();
-    (count("/proc/self/fd"), count("/proc/self/task"))
+    cfg!(target_os = "linux").then(|| (count("/proc/self/fd"), count("/proc/self/task")))
+}
+
+fn drive<S: Session<Instant = Instant>>(
+    session: S,
+    socket: TcpStream,
+    mut handle: impl FnMut(&mut S, S::Event),
+) {
+    let mut driver = Driver::new(session, socket).unwrap();
+    while let Some(event) = driver.next_event() {
+        handle(driver.session(), event);
+    }
 }
 
 fn both_ends_end_cleanly() {
@@ -65,7 +80,7 @@ fn both_ends_end_cleanly() {
 }
 
 /// The broker refuses a frame that is too long, and closes while the client still writes it.
-fn the_error_is_told_although_the_write_fails() {
+fn error_frame_is_reported_after_a_failed_write() {
     let (near, mut far) = sockets();
     let client = thread::spawn(|| run_client(near, &vec![b'x'; LARGE]));
     far.set_nodelay(true).unwrap();
@@ -122,12 +137,12 @@ fn server_is_left(point: Point, how: Leave) {
     }
 }
 
-/// Sends `body`, and disconnects when that is confirmed; how the session has ended.
+/// Sends `body`, and disconnects when that is confirmed. Returns the close reason.
 fn run_client(socket: TcpStream, body: &[u8]) -> String {
     let config = ClientConfig::new("h").heart_beat(HEART_BEAT).limits(limits());
-    let mut client = Client::new(config, Instant::now()).unwrap();
+    let client = Client::new(config, Instant::now()).unwrap();
     let mut reason = None;
-    drive(&mut client, socket, |client, event| match event {
+    drive(client, socket, |client, event| match event {
         client::Event::Connected(_) => {
             let receipt = client.next_receipt();
             let request = client::SendRequest::new("/queue/a").body(body.to_vec());
@@ -142,12 +157,12 @@ fn run_client(socket: TcpStream, body: &[u8]) -> String {
     reason.expect("Closed")
 }
 
-/// Confirms everything; how the session has ended.
+/// Confirms everything. Returns the close reason.
 fn run_server(socket: TcpStream) -> String {
     let config = ServerConfig::new().limits(limits());
-    let mut server = Server::<Instant, ()>::new(config, Instant::now());
+    let server = Server::<Instant, ()>::new(config, Instant::now());
     let mut reason = None;
-    drive(&mut server, socket, |server, event| match event {
+    drive(server, socket, |server, event| match event {
         server::Event::Connect { responder, .. } => {
             server.accept(responder, &ConnectResponse::new("s").heart_beat(HEART_BEAT)).unwrap();
         }
@@ -160,7 +175,7 @@ fn run_server(socket: TcpStream) -> String {
     reason.expect("Closed")
 }
 
-/// Short ones, which a peer that never answers runs into.
+/// Short timeouts, for peers that never answer.
 fn limits() -> Limits {
     let mut limits = Limits::SERVER;
     limits.connect_timeout = Duration::from_secs(1);

@@ -2,44 +2,8 @@
 //!
 //! This is the only module that uses a socket, a clock or a thread. It needs the `std` feature.
 //!
-//! ```
-//! use std::net::TcpStream;
-//! use std::time::Instant;
-//!
-//! use stomp_proto::blocking::Driver;
-//! use stomp_proto::client::{Event, SendRequest};
-//! use stomp_proto::{Client, ClientConfig, CloseReason};
-//! # use stomp_proto::server::{self, ConnectResponse, Server, ServerConfig};
-//! # let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-//! # let address = listener.local_addr()?;
-//! # std::thread::spawn(move || {
-//! #     let server = Server::<_, ()>::new(ServerConfig::new(), Instant::now());
-//! #     let mut driver = Driver::new(server, listener.accept().unwrap().0).unwrap();
-//! #     while let Some(event) = driver.next_event() {
-//! #         match event {
-//! #             server::Event::Connect { responder, .. } => {
-//! #                 driver.session().accept(responder, &ConnectResponse::new("s")).unwrap()
-//! #             }
-//! #             server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
-//! #             _ => {}
-//! #         }
-//! #     }
-//! # });
-//!
-//! let socket = TcpStream::connect(address)?;
-//! let mut driver = Driver::new(Client::new(ClientConfig::new("/"), Instant::now())?, socket)?;
-//! while let Some(event) = driver.next_event() {
-//!     match event {
-//!         Event::Connected(_) => {
-//!             driver.session().send(&SendRequest::new("/queue/a").body("hello"))?;
-//!             driver.session().disconnect(Instant::now())?;
-//!         }
-//!         Event::Closed(reason) => assert_eq!(reason, CloseReason::Disconnected),
-//!         _ => {}
-//!     }
-//! }
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! The [crate documentation](crate#example) has a short example. The guide shows
+//! [TLS](crate::guide::loops#blocking-tls) and [sending from other threads](crate::guide::threads).
 
 mod layer;
 mod transport;

@@ -1,18 +1,18 @@
-//! The guide: programs that work, and what to do about errors.
+//! A guide with complete, tested programs.
 //!
-//! | you write | page |
+//! | topic | page |
 //! |---|---|
-//! | a client that sends, subscribes and acknowledges | [`client`] |
+//! | running a session on a socket: blocking, TLS, tokio, smol, WebAssembly | [`loops`] |
+//! | a WebSocket server on axum, and a WebSocket client | [`websocket`] |
+//! | sending from other threads or tasks | [`threads`] |
+//! | a client that sends, subscribes, acknowledges and reconnects | [`client`] |
 //! | a broker, or a gateway to one | [`broker`] |
-//! | a client or server without `std`, in a loop that polls, with little memory | [`embedded`] |
-//! | the loop between a session and a socket: blocking, tokio, WebSocket | [`loops`] |
-//! | a program in which other threads or tasks send | [`threads`] |
-//! | the code that handles errors | [`errors`] |
-//! | tests of your own code | [`testing`](crate::testing) |
+//! | small devices without `std` | [`embedded`] |
+//! | handling errors | [`errors`] |
+//! | testing your own code | [`testing`](crate::testing) |
 //!
-//! Each page can be read alone, and tests run its code. The first three pages open no socket: bytes go in
-//! and come out, so that you can see what is on the wire. [The loop](crate#the-loop) in the crate docs
-//! moves these bytes over a blocking socket.
+//! Each page can be read on its own. The `client`, `broker` and `embedded` pages pass bytes in and
+//! out by hand, so that you can see what is on the wire.
 
 #[doc = include_str!("client/before.md")]
 #[doc = "```"]
@@ -38,9 +38,17 @@ pub mod broker {}
 #[doc = include_str!("embedded/after.md")]
 pub mod embedded {}
 
+// The programs of these three pages need a peer and other crates, so they are not doc tests.
+// The tests of examples/programs run them, and check that the pages show the same code.
+#[cfg(not(doctest))]
 #[doc = include_str!("loops.md")]
 pub mod loops {}
 
+#[cfg(not(doctest))]
+#[doc = include_str!("websocket.md")]
+pub mod websocket {}
+
+#[cfg(not(doctest))]
 #[doc = include_str!("threads.md")]
 pub mod threads {}
 

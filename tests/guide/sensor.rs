@@ -106,6 +106,12 @@ fn sensor_ends_when_a_half_closed_broker_never_reads() {
     }
 }
 
+#[test]
+fn sensor_continues_when_the_broker_declines_heart_beats() {
+    let (mut sensor, mut network) = after(&["CONNECTED\nversion:1.2\n\n\0"], Reads::All);
+    assert!(sensor.turn(Millis(100_000), &mut network).is_some());
+}
+
 /// A sensor with a value to send, whose broker has said this.
 fn after(said: &[&str], reads: Reads) -> (Sensor, Network) {
     let mut sensor = Sensor::new(Millis(0)).unwrap();

@@ -35,7 +35,7 @@ impl Broker {
             Event::Connect { frame, responder } => {
                 if frame.passcode().as_deref() == Some("hush") {
                     let response = ConnectResponse::new(format!("session-{who}"));
-                    session.accept(responder, &response).expect("a name without a line end");
+                    session.accept(responder, &response).expect("a name without a line ending");
                 } else {
                     session.fail(responder, &ErrorResponse::new("access refused"));
                 }
@@ -56,12 +56,12 @@ impl Broker {
                 session.confirm(responder);
                 let ended = (who, frame.subscription());
                 self.queues.values_mut().for_each(|it| it.consumers.retain(|it| *it != ended));
-                self.take_back(open);
+                self.requeue(open);
             }
             Event::Ack { responder, .. } => session.confirm(responder),
             Event::Nack { deliveries, responder, .. } => {
                 session.confirm(responder);
-                self.take_back(deliveries);
+                self.requeue(deliveries);
             }
             Event::Commit { operations, responder, .. } => {
                 session.confirm(responder);
@@ -69,14 +69,14 @@ impl Broker {
                     match operation {
                         TransactionOperation::Send(frame) => self.publish(&frame),
                         TransactionOperation::Ack { .. } => {}
-                        TransactionOperation::Nack { deliveries, .. } => self.take_back(deliveries),
+                        TransactionOperation::Nack { deliveries, .. } => self.requeue(deliveries),
                     }
                 }
             }
             Event::Disconnect { responder, .. } => session.confirm(responder),
             Event::Closed { open, .. } => {
                 self.queues.values_mut().for_each(|it| it.consumers.retain(|it| it.0 != who));
-                self.take_back(open);
+                self.requeue(open);
             }
         }
     }
@@ -89,8 +89,8 @@ impl Broker {
         self.dispatch(&queue);
     }
 
-    /// Puts unacknowledged messages back in front of their queues, in their order.
-    fn take_back(&mut self, open: Vec<UnackedDelivery<Message>>) {
+    /// Puts unacknowledged messages back at the front of their queues, in order.
+    fn requeue(&mut self, open: Vec<UnackedDelivery<Message>>) {
         let mut queues = Vec::new();
         for UnackedDelivery { value, .. } in open.into_iter().rev() {
             queues.push(value.queue.clone());

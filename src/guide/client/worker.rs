@@ -7,7 +7,7 @@ use stomp_proto::{Client, ClientConfig, CloseReason, Io, RequestError};
 /// The application: it answers orders.
 #[derive(Default)]
 struct Worker {
-    /// The receipt that confirms all of the work.
+    /// The receipt of the last ACK.
     last: Option<ReceiptId>,
     end: Option<CloseReason>,
 }

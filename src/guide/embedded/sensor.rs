@@ -1,4 +1,4 @@
-// A sensor that is a client: `core` and `alloc`, a loop that polls, a clock of milliseconds.
+// A STOMP client for a sensor, using only `core` and `alloc`.
 
 use core::ops::Add;
 use core::time::Duration;
@@ -23,13 +23,13 @@ impl Add<Duration> for Millis {
     }
 }
 
-/// The network driver. No call waits.
+/// A non-blocking network interface.
 trait Wire {
-    /// How many bytes were read; `None`: the broker has closed its direction.
+    /// Returns the number of bytes read, or `None` at the end of the stream.
     fn read(&mut self, bytes: &mut [u8]) -> Option<usize>;
-    /// How many of the bytes were written.
+    /// Returns the number of bytes written.
     fn write(&mut self, bytes: &[u8]) -> usize;
-    /// Closes this direction.
+    /// Closes the sending direction.
     fn close_write(&mut self);
 }
 
@@ -55,8 +55,8 @@ impl Sensor {
         self.value = Some((value, self.client.next_receipt()));
     }
 
-    /// One turn of the main loop: handles events, reads, writes. It never waits. Returns the latest time
-    /// for the next turn; `None`: the session is finished, and `end` says why.
+    /// Handles events, reads and writes, without blocking. Returns the latest time for the next
+    /// call, or `None` if the session is finished.
     fn turn(&mut self, now: Millis, wire: &mut impl Wire) -> Option<Millis> {
         loop {
             while let Some(event) = self.client.poll_event(now) {
@@ -72,11 +72,12 @@ impl Sensor {
             self.send();
             match self.client.poll_io(now) {
                 Io::Wait { read, write, deadline } => {
-                    let has_written = write && self.write(wire);
                     let has_read = read && self.read(wire);
+                    let has_written = write && self.write(wire);
                     let is_due = deadline.is_some_and(|deadline| deadline <= now);
                     if !has_written && !has_read && !is_due {
-                        return deadline;
+                        // There is no deadline if the broker has declined heart-beats.
+                        return Some(deadline.unwrap_or(Millis(u64::MAX)));
                     }
                 }
                 Io::CloseWrite => wire.close_write(),
@@ -85,7 +86,7 @@ impl Sensor {
         }
     }
 
-    /// Sends the value. If the session is not connected yet or has no room, the value waits.
+    /// Sends the value, or keeps it if the session is not connected or its outbox is full.
     fn send(&mut self) {
         let Some((value, receipt)) = self.value else { return };
         let body = value.to_be_bytes().to_vec();
@@ -112,7 +113,7 @@ impl Sensor {
     }
 }
 
-/// What the broker can make the sensor hold.
+/// Bounds the memory that the broker can make the sensor use.
 fn limits() -> Limits {
     let mut limits = Limits::CLIENT;
     limits.max_head_len = 512;

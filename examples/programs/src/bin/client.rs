@@ -10,28 +10,28 @@ use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:61613".into());
     let socket = TcpStream::connect(address)?;
-    // Heart-beats detect a broker that is gone while there are no messages.
+    // Heart-beats detect a dead broker on an idle connection.
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
     let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
     while let Some(event) = driver.next_event() {
-        match handle(driver.session(), event) {
-            // The session has ended, and `Closed` is one of the next events.
-            Err(RequestError::Ended) => {}
-            handled => handled?,
-        }
+        handle(driver.session(), event)?;
     }
-    Ok(())
+    driver.error().map_or(Ok(()), |error| Err(error.to_string().into()))
 }
 
 fn handle(client: &mut Client, event: Event) -> Result<(), RequestError> {
-    match event {
+    let result = match event {
         Event::Connected(_) => {
             let receipt = client.next_receipt();
-            client.send(&SendRequest::new("/queue/a").body("hello").receipt(receipt))?;
+            client.send(&SendRequest::new("/queue/a").body("hello").receipt(receipt))
         }
-        Event::Receipt(_) => client.disconnect(Instant::now())?,
-        Event::Closed(reason) => println!("{reason}"),
-        Event::Message(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
-    }
-    Ok(())
+        Event::Receipt(_) => client.disconnect(Instant::now()),
+        Event::Closed(reason) => {
+            println!("{reason}");
+            Ok(())
+        }
+        _ => Ok(()),
+    };
+    // After `Ended`, the `Closed` event follows with the cause.
+    if result == Err(RequestError::Ended) { Ok(()) } else { result }
 }

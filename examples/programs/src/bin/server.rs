@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use stomp_proto::server::{ConnectResponse, ErrorResponse, Event};
-use stomp_proto::{HeartBeat, Io, Server, ServerConfig};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use stomp_proto::{HeartBeat, Server, ServerConfig};
+use stomp_tokio::Driver;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
@@ -16,7 +16,7 @@ async fn main() -> std::io::Result<()> {
     loop {
         match listener.accept().await {
             Ok((socket, _)) => drop(tokio::spawn(serve(socket))),
-            // For example too many open sockets: the next is accepted when one has ended.
+            // Usually the process is out of file descriptors, until a connection ends.
             Err(error) => {
                 eprintln!("cannot accept: {error}");
                 sleep(Duration::from_millis(100)).await;
@@ -25,48 +25,18 @@ async fn main() -> std::io::Result<()> {
     }
 }
 
-async fn serve(mut socket: TcpStream) {
-    let mut server = Server::<Instant, ()>::new(ServerConfig::new(), Instant::now());
-    loop {
-        while let Some(event) = server.poll_event(Instant::now()) {
-            handle(&mut server, event);
-        }
-        match server.poll_io(Instant::now()) {
-            Io::Wait { read, write, deadline } => {
-                let deadline = deadline.unwrap_or(Instant::now() + Duration::from_secs(3600));
-                let (mut reader, mut writer) = socket.split();
-                let (inbox, outbox) = server.buffers();
-                inbox.reserve(16 << 10);
-                tokio::select! {
-                    // The timer is last, so that what has come is read before the client is judged.
-                    biased;
-                    result = writer.write_buf(outbox), if write => {
-                        if result.is_err() {
-                            server.handle_write_failed();
-                        }
-                    }
-                    result = reader.read_buf(inbox), if read => match result {
-                        Ok(0) => server.handle_eof(),
-                        Ok(_) => {}
-                        Err(_) => server.handle_lost(),
-                    },
-                    () = sleep_until(deadline) => {}
-                }
-            }
-            Io::CloseWrite => {
-                if socket.shutdown().await.is_err() {
-                    server.handle_lost();
-                }
-            }
-            Io::Finished => return,
-        }
+async fn serve(socket: TcpStream) -> std::io::Result<()> {
+    let mut driver = Driver::tcp(Server::new(ServerConfig::new(), Instant::now()), socket)?;
+    while let Some(event) = driver.next_event().await {
+        handle(driver.session(), event);
     }
+    Ok(())
 }
 
 fn handle(server: &mut Server<Instant, ()>, event: Event<()>) {
     match event {
         Event::Connect { responder, .. } => {
-            // Heart-beats detect a client that is gone.
+            // Heart-beats detect a dead client.
             let heart_beat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
             let response = ConnectResponse::new("session-1").heart_beat(heart_beat);
             server.accept(responder, &response).expect("CONNECTED can carry these values");

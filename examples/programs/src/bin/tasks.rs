@@ -1,43 +1,31 @@
-//! An async task sends through a session that a blocking loop drives.
+//! A client on tokio that sends the requests of another task.
 
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::{Client, ClientConfig, RequestError};
+use stomp_proto::{Client, ClientConfig};
+use stomp_tokio::{Driver, Next};
+use tokio::{net::TcpStream, sync::mpsc, time::Instant};
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:61613".into());
-    let socket = TcpStream::connect(address)?;
-    let mut driver = Driver::new(Client::new(ClientConfig::new("/"), Instant::now())?, socket)?;
+    let socket = TcpStream::connect(address).await?;
+    let mut driver = Driver::tcp(Client::new(ClientConfig::new("/"), Instant::now())?, socket)?;
 
-    let (sender, mut requests) = tokio::sync::mpsc::channel(100);
-    let waker = driver.waker();
-    let runtime = tokio::runtime::Runtime::new()?;
-    runtime.spawn(async move {
+    let (sender, mut requests) = mpsc::channel(100);
+    tokio::spawn(async move {
         while sender.send(SendRequest::new("/topic/clock").body("tick")).await.is_ok() {
-            waker.wake();
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
 
-    let mut may_send = false;
-    while driver.complete_io() {
-        let client = driver.session();
-        while let Some(event) = client.poll_event(Instant::now()) {
-            match event {
-                Event::Connected(_) => may_send = true,
-                Event::Closed(reason) => println!("{reason}"),
-                _ => {}
-            }
-        }
-        while may_send && client.has_room() {
-            let Ok(request) = requests.try_recv() else { break };
-            match client.send(&request) {
-                Err(RequestError::Ended) => may_send = false,
-                queued => queued?,
-            }
+    while let Some(next) = driver.next_event_or(requests.recv()).await {
+        match next {
+            Next::Work(Some(request)) => driver.session().send(&request)?,
+            Next::Work(None) => driver.session().disconnect(Instant::now())?,
+            Next::Event(Event::Closed(reason)) => println!("{reason}"),
+            Next::Event(_) => {}
         }
     }
     Ok(())

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, RequestError};
+use stomp_proto::driver::Next;
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat};
 
 /// How many lines may wait in the channel, and how many for their receipts.
 const WINDOW: usize = 100;
@@ -24,7 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let waker = driver.waker();
     thread::spawn(move || {
         for line in io::stdin().lock().split(b'\n') {
-            // It waits while the channel is full, and fails when the loop has ended.
+            // `send` blocks while the channel is full, and fails when the loop has ended.
             if sender.send(line).is_err() {
                 break;
             }
@@ -34,35 +35,25 @@ fn main() -> Result<(), Box<dyn Error>> {
         waker.wake();
     });
 
-    let (mut sent, mut confirmed, mut may_send) = (0, 0, false);
-    let mut end = CloseReason::Lost;
-    while driver.complete_io() {
+    let (mut sent, mut confirmed, mut end) = (0, 0, CloseReason::Lost);
+    loop {
+        let next_line = || match (sent - confirmed < WINDOW).then(|| lines.try_recv())? {
+            Ok(line) => Some(Some(line)),
+            Err(TryRecvError::Disconnected) if confirmed == sent => Some(None),
+            Err(_) => None,
+        };
+        let Some(next) = driver.next_event_or(next_line) else { break };
         let client = driver.session();
-        while let Some(event) = client.poll_event(Instant::now()) {
-            match event {
-                Event::Connected(_) => may_send = true,
-                Event::Receipt(_) => confirmed += 1,
-                Event::Closed(reason) => end = reason,
-                Event::Message(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
+        match next {
+            Next::Work(Some(line)) => {
+                let receipt = client.next_receipt();
+                client.send(&SendRequest::new("/queue/lines").body(line?).receipt(receipt))?;
+                sent += 1;
             }
-        }
-        while may_send && client.has_room() && sent - confirmed < WINDOW {
-            let queued = match lines.try_recv() {
-                Ok(line) => {
-                    let receipt = client.next_receipt();
-                    let request = SendRequest::new("/queue/lines").body(line?).receipt(receipt);
-                    client.send(&request).map(|()| sent += 1)
-                }
-                Err(TryRecvError::Disconnected) if confirmed == sent => {
-                    may_send = false;
-                    client.disconnect(Instant::now())
-                }
-                Err(_) => break,
-            };
-            match queued {
-                Err(RequestError::Ended) => may_send = false,
-                queued => queued?,
-            }
+            Next::Work(None) => client.disconnect(Instant::now())?,
+            Next::Event(Event::Receipt(_)) => confirmed += 1,
+            Next::Event(Event::Closed(reason)) => end = reason,
+            Next::Event(_) => {}
         }
     }
     println!("{sent} sent, {confirmed} confirmed");

@@ -1,90 +1,92 @@
-//! The client on a blocking socket, against a broker that the test plays.
+//! The same client on three drivers, against a scripted broker.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
-use crate::process::{End, Program};
+use stomp_proto::CloseReason;
 use stomp_test::peer::{
-    CONNECTED, LEAVES, LIMIT, Leave, POINTS, Point, assert_ended, leave, play, read_frame,
+    CONNECTED, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
 };
 
-const EOF: &str = "peer closed the connection";
-/// The end of a stream in the middle of a frame.
-const CUT_OFF: &str = "protocol error: stream ended inside a frame";
-const LOST: &str = "connection was lost";
+use crate::process::{Program, ways_to_leave};
+
+const CLIENTS: [&str; 3] =
+    [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];
 
 #[test]
 fn client_disconnects_when_its_message_is_confirmed() {
-    let (program, mut socket) = start();
-    assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
-    socket.write_all(CONNECTED).unwrap();
-    assert!(read_frame(&mut socket).unwrap().ends_with("\n\nhello"));
-    let message = b"MESSAGE\nsubscription:9\nmessage-id:1\ndestination:/queue/a\n\nhi\0";
-    socket.write_all(message).unwrap();
-    socket.write_all(b"RECEIPT\nreceipt-id:1\n\n\0").unwrap();
-    assert_eq!(read_frame(&mut socket).unwrap(), "DISCONNECT\nreceipt:2\n\n");
-    socket.write_all(b"RECEIPT\nreceipt-id:2\n\n\0").unwrap();
-    let mut rest = Vec::new();
-    socket.read_to_end(&mut rest).unwrap();
-    // Heart-beats may stand between frames.
-    assert!(rest.iter().all(|byte| *byte == b'\n'));
-    drop(socket);
-    assert_says(&program.end(), &["disconnected"], "a clean end");
+    for path in CLIENTS {
+        let (program, mut socket) = start(path);
+        assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
+        socket.write_all(CONNECTED).unwrap();
+        assert!(read_frame(&mut socket).unwrap().ends_with("\n\nhello"));
+        let message = b"MESSAGE\nsubscription:9\nmessage-id:1\ndestination:/queue/a\n\nhi\0";
+        socket.write_all(message).unwrap();
+        socket.write_all(b"RECEIPT\nreceipt-id:1\n\n\0").unwrap();
+        assert_eq!(read_frame(&mut socket).unwrap(), "DISCONNECT\nreceipt:2\n\n");
+        socket.write_all(b"RECEIPT\nreceipt-id:2\n\n\0").unwrap();
+        assert_eq!(socket.read(&mut [0]).unwrap(), 0, "{path}");
+        drop(socket);
+        assert_eq!(close_reason(program), "disconnected", "{path}");
+    }
 }
 
+/// The broker keeps its socket open, so only the program's timer can end it.
 #[test]
 fn client_ends_when_the_broker_reports_an_error() {
-    let (program, mut socket) = start();
-    read_frame(&mut socket).unwrap();
-    socket.write_all(b"ERROR\nmessage:no\n\n\0").unwrap();
-    // The broker keeps its socket and does not read.
-    assert_says(&program.end(), &[r#"broker reported "no""#], "an ERROR");
-    assert_ended(&mut socket);
+    let running = CLIENTS.map(|path| {
+        let (program, mut socket) = start(path);
+        read_frame(&mut socket).unwrap();
+        socket.write_all(b"ERROR\nmessage:no\n\n\0").unwrap();
+        (program, socket)
+    });
+    for (program, mut socket) in running {
+        assert_eq!(close_reason(program), r#"broker reported "no""#);
+        assert_ended(&mut socket);
+    }
 }
 
 #[test]
 fn client_ends_whatever_its_broker_does() {
     thread::scope(|scope| {
-        for point in POINTS {
-            for how in LEAVES {
-                scope.spawn(move || run(point, how));
+        for path in CLIENTS {
+            for point in POINTS {
+                for how in ways_to_leave() {
+                    scope.spawn(move || run(path, point, how));
+                }
             }
         }
     });
 }
 
-fn run(point: Point, how: Leave) {
-    let (program, mut socket) = start();
+fn run(path: &str, point: Point, how: Leave) {
+    let (program, mut socket) = start(path);
+    if point == Point::Accepted {
+        // An earlier reset could make `connect` fail, before there is a session.
+        socket.peek(&mut [0]).unwrap();
+    }
     play(&mut socket, point).unwrap();
     let held = leave(socket, how).unwrap();
-    let reasons: &[&str] = match how {
-        Leave::Close | Leave::HalfClose if point == Point::MidFrame => &[CUT_OFF],
-        // A socket that is closed with input unread resets the connection.
-        Leave::Close => &[EOF, LOST],
-        Leave::Reset => &[LOST],
-        Leave::HalfClose => &[EOF],
-        Leave::Silence if point < Point::Connected => &["peer did not answer in time"],
-        Leave::Silence => &["peer fell silent"],
-    };
-    assert_says(&program.end(), reasons, &format!("{point:?}, {how:?}"));
+    assert_reason(&close_reason(program), point, how, &format!("{path}, {point:?}, {how:?}"));
     if let Some(mut socket) = held {
         assert_ended(&mut socket);
     }
 }
 
-/// The program printed what begins like one of these reasons, and nothing else.
-fn assert_says(end: &End, reasons: &[&str], case: &str) {
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""), "{case}");
-    let [reason] = &end.shown[..] else { panic!("{case}: {:?}", end.shown) };
-    assert!(reasons.iter().any(|it| reason.starts_with(it)), "{case}: {reason}");
+/// Returns the line that the program printed. A lost connection must also show its I/O error.
+fn close_reason(program: Program) -> String {
+    let end = program.end();
+    let [reason] = &end.stdout[..] else { panic!("{end:?}") };
+    let is_lost = *reason == CloseReason::Lost.to_string();
+    assert_eq!((end.status, !end.stderr.is_empty()), (Some(is_lost.into()), is_lost), "{end:?}");
+    reason.clone()
 }
 
-/// The program, and the socket that it has opened.
-fn start() -> (Program, TcpStream) {
+/// Starts a program and accepts its connection.
+fn start(path: &str) -> (Program, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let program = Program::start(env!("CARGO_BIN_EXE_client"), &address);
+    let program = Program::start(path, &listener.local_addr().unwrap().to_string());
     let (socket, _) = listener.accept().unwrap();
     socket.set_read_timeout(Some(LIMIT)).unwrap();
     (program, socket)

@@ -5,6 +5,6 @@ use crate::process::Program;
 #[test]
 fn the_codec_prints_the_frame() {
     let end = Program::start(env!("CARGO_BIN_EXE_codec"), "").end();
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
-    assert_eq!(end.shown, [r#"MESSAGE from Some("/queue/a")"#]);
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
+    assert_eq!(end.stdout, [r#"MESSAGE from Some("/queue/a")"#]);
 }

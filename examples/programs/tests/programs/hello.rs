@@ -5,11 +5,11 @@ use crate::process::Program;
 #[test]
 fn hello_prints_the_output_in_the_readme() {
     let end = Program::start(env!("CARGO_BIN_EXE_hello"), "").end();
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
-    let [connected, connect, send] = &end.shown[..] else { panic!("{:?}", end.shown) };
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
+    let [connected, connect, send] = &end.stdout[..] else { panic!("{:?}", end.stdout) };
     assert_eq!(connected, "connected with STOMP 1.2");
     assert!(connect.starts_with(r#"b"CONNECT\n"#), "{connect}");
     assert!(send.ends_with(r#"\n\nhello\0""#), "{send}");
     let readme = include_str!("../../../../README.md");
-    assert!(readme.contains(&format!("\n```text\n{}\n```\n", end.shown.join("\n"))));
+    assert!(readme.contains(&format!("\n```text\n{}\n```\n", end.stdout.join("\n"))));
 }

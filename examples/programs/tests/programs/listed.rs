@@ -5,15 +5,15 @@ use std::fs;
 use std::path::Path;
 
 /// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 3] = [
+const PAGES: [(&str, &[&str]); 4] = [
     ("README.md", &["hello"]),
-    ("src/guide/loops.md", &["client", "server", "websocket", "codec"]),
+    ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"]),
+    ("src/guide/websocket.md", &["chat", "websocket"]),
     ("src/guide/threads.md", &["threads", "tasks"]),
 ];
 
 /// The programs of the docs that deal with a connection, and the test that runs each of them.
-const OF_THE_DOCS: [(&str, &str); 4] = [
-    ("guide/drive.rs", "tests/drive.rs"),
+const OF_THE_DOCS: [(&str, &str); 3] = [
     ("guide/client/worker.rs", "tests/guide/worker.rs"),
     ("guide/broker/queues.rs", "tests/guide/queues.rs"),
     ("guide/embedded/sensor.rs", "tests/guide/sensor.rs"),
@@ -30,7 +30,8 @@ fn printed_programs_are_the_binaries() {
             let (title, program) = file.split_once("\n\n").unwrap();
             assert!(title.starts_with("//! "), "{name}");
             assert!(program == printed, "{name} differs from what {page} prints");
-            let test = read(&format!("examples/programs/tests/programs/{name}.rs"));
+            let suite = if ["smol", "by_hand"].contains(name) { "client" } else { name };
+            let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
             assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "nothing runs {name}");
             names.insert(format!("{name}.rs"));
         }
@@ -57,13 +58,11 @@ fn programs_of_the_docs_are_run_by_tests() {
     }
 }
 
-/// All other code of the guide is a `main` that makes calls one after the other, without a connection.
 #[test]
-fn other_code_of_the_guide_has_no_connection() {
-    for page in ["client.md", "broker.md", "errors.md", "embedded/before.md", "embedded/after.md"] {
-        for block in rust_blocks(&read(&format!("src/guide/{page}"))) {
-            assert_eq!(block.matches("fn ").count(), 1, "a program in {page} that no test runs");
-            assert!(block.contains("fn main()"), "{page}");
+fn no_block_of_the_guide_is_marked_as_untested() {
+    for page in included(&read("src/guide/mod.rs"), "src/guide/") {
+        for fence in read(&page).lines().filter(|line| line.starts_with("```")) {
+            assert!(!fence.contains("ignore") && !fence.contains("no_run"), "{page}: {fence}");
         }
     }
 }

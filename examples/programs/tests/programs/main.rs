@@ -1,12 +1,16 @@
-//! Runs the programs of the README and of the pages `loops` and `threads` of the guide.
+//! Runs the programs of the README and the guide.
 
 mod process;
 
+mod chat;
 mod client;
 mod codec;
 mod hello;
 mod listed;
+// It counts file descriptors and threads in /proc.
+#[cfg(target_os = "linux")]
 mod server;
 mod tasks;
 mod threads;
+mod tls;
 mod websocket;

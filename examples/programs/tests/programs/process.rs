@@ -1,18 +1,22 @@
-//! A program in a process of its own. It is killed, and the test fails, when it does not end in time.
+//! Runs a program as a child process, and fails the test if it does not exit in time.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use stomp_test::peer::LIMIT;
+use stomp_test::peer::{LEAVES, LIMIT, Leave};
+
+/// Silence takes 15 s with the programs' real timeouts, so only the full run includes it.
+pub(crate) fn ways_to_leave() -> impl Iterator<Item = Leave> {
+    LEAVES.into_iter().filter(|how| stomp_test::quick_or_full(*how != Leave::Silence, true))
+}
 
 pub(crate) struct Program {
     child: Child,
-    shown: Receiver<String>,
-    complaint: Receiver<String>,
+    stdout: Receiver<String>,
+    stderr: Receiver<String>,
 }
 
 /// How a program has ended.
@@ -20,8 +24,8 @@ pub(crate) struct Program {
 pub(crate) struct End {
     pub(crate) status: Option<i32>,
     /// The lines of its standard output.
-    pub(crate) shown: Vec<String>,
-    pub(crate) complaint: String,
+    pub(crate) stdout: Vec<String>,
+    pub(crate) stderr: String,
 }
 
 impl Program {
@@ -29,34 +33,35 @@ impl Program {
         Self::run(Command::new(path).arg(argument))
     }
 
-    /// It may have so many file descriptors and no more.
+    /// Starts a program with a limit on its file descriptors.
+    #[cfg(target_os = "linux")]
     pub(crate) fn start_with_descriptors(most: usize, path: &str, argument: &str) -> Self {
         let limited = format!(r#"ulimit -n {most} && exec "$0" "$1""#);
         Self::run(Command::new("sh").args(["-c", &limited, path, argument]))
     }
 
-    fn run(command: &mut Command) -> Self {
+    pub(crate) fn run(command: &mut Command) -> Self {
         let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let (stdout, stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
-        let (show, shown) = mpsc::channel();
-        // What nobody reads is thrown away, so that the program never waits for the test.
+        let (out_pipe, err_pipe) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+        let (sender, stdout) = mpsc::channel();
+        // The pipe is always drained, so that the program never waits for the test.
         thread::spawn(move || {
-            for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                let _ = show.send(line);
+            for line in BufReader::new(out_pipe).lines().map_while(Result::ok) {
+                let _ = sender.send(line);
             }
         });
-        let (complain, complaint) = mpsc::channel();
+        let (sender, stderr) = mpsc::channel();
         thread::spawn(move || {
             let mut text = String::new();
-            let _ = BufReader::new(stderr).read_to_string(&mut text);
-            let _ = complain.send(text);
+            let _ = BufReader::new(err_pipe).read_to_string(&mut text);
+            let _ = sender.send(text);
         });
-        Self { child, shown, complaint }
+        Self { child, stdout, stderr }
     }
 
     /// Its standard input.
@@ -66,7 +71,7 @@ impl Program {
 
     /// The next line of its output.
     pub(crate) fn line(&self) -> String {
-        self.shown.recv_timeout(LIMIT).expect("a line of output")
+        self.stdout.recv_timeout(LIMIT).expect("a line of output")
     }
 
     /// Waits until it ends by itself.
@@ -79,20 +84,21 @@ impl Program {
             assert!(begin.elapsed() < LIMIT, "the program does not end");
             thread::sleep(Duration::from_millis(20));
         };
-        let shown = self.shown.iter().collect();
-        End { status, shown, complaint: self.complaint.recv_timeout(LIMIT).unwrap() }
+        let stdout = self.stdout.iter().collect();
+        End { status, stdout, stderr: self.stderr.recv_timeout(LIMIT).unwrap() }
     }
 
-    /// What it has complained of when it is killed now.
-    pub(crate) fn complaint_when_killed(mut self) -> String {
+    #[cfg(target_os = "linux")]
+    pub(crate) fn kill_and_read_stderr(mut self) -> String {
         self.child.kill().unwrap();
-        self.complaint.recv_timeout(LIMIT).unwrap()
+        self.stderr.recv_timeout(LIMIT).unwrap()
     }
 
-    /// How many file descriptors and how many threads it has.
-    pub(crate) fn holds(&self) -> (usize, usize) {
+    /// Counts its file descriptors and threads.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn resources(&self) -> (usize, usize) {
         let count =
-            |what| fs::read_dir(format!("/proc/{}/{what}", self.child.id())).unwrap().count();
+            |what| std::fs::read_dir(format!("/proc/{}/{what}", self.child.id())).unwrap().count();
         (count("fd"), count("task"))
     }
 }

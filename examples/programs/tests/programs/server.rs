@@ -62,7 +62,7 @@ fn server_keeps_nothing_of_clients_that_left() {
             socket.write_all(b"BOGUS\n\n\0").unwrap();
             Some(socket)
         }),
-        ("leaves no room for the ERROR", 5, |socket| Some(no_room(socket))),
+        ("fills the socket before the ERROR", 5, |socket| Some(fill_and_fail(socket))),
         ("disconnects", 50, |socket| {
             let mut socket = disconnected(socket);
             assert_eq!(socket.read(&mut [0]).unwrap(), 0);
@@ -71,7 +71,9 @@ fn server_keeps_nothing_of_clients_that_left() {
         ("keeps its socket after DISCONNECT", 50, |socket| Some(disconnected(socket))),
     ];
     thread::scope(|scope| {
-        for (kind, count, client) in kinds {
+        // Silence takes 15 s with the program's real timeouts, so only the full run includes it.
+        let is_included = |kind: &str| stomp_test::quick_or_full(!kind.contains("silent"), true);
+        for (kind, count, client) in kinds.into_iter().filter(|it| is_included(it.0)) {
             scope.spawn(move || run(kind, count, client));
         }
     });
@@ -93,16 +95,16 @@ fn server_outlasts_too_many_clients() {
     // The system takes those in that the server does not accept yet.
     let many: Vec<_> = (0..2 * DESCRIPTORS).map(|_| connect()).collect();
     let begin = Instant::now();
-    while program.holds().0 < DESCRIPTORS {
-        assert!(begin.elapsed() < LIMIT, "{:?} descriptors and threads", program.holds());
+    while program.resources().0 < DESCRIPTORS {
+        assert!(begin.elapsed() < LIMIT, "{:?} descriptors and threads", program.resources());
         thread::sleep(Duration::from_millis(10));
     }
     let waiting = connect();
     drop(many);
     assert_eq!(disconnected(waiting).read(&mut [0]).unwrap(), 0);
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0);
-    let complaint = program.complaint_when_killed();
-    assert!(complaint.starts_with("cannot accept: "), "{complaint}");
+    let stderr = program.kill_and_read_stderr();
+    assert!(stderr.starts_with("cannot accept: "), "{stderr}");
 }
 
 /// A server of its own for each kind, so that it is known which of them left something.
@@ -115,7 +117,7 @@ fn run(kind: &str, count: usize, client: Client) {
         socket.set_read_timeout(Some(LIMIT)).unwrap();
         socket
     };
-    let before = program.holds();
+    let before = program.resources();
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0, "{kind}");
     let baseline = settle(&program, before);
     assert!(baseline <= before, "{kind}: {baseline:?} after one connection");
@@ -134,7 +136,7 @@ fn run(kind: &str, count: usize, client: Client) {
 fn settle(program: &Program, baseline: (usize, usize)) -> (usize, usize) {
     let begin = Instant::now();
     loop {
-        let holds = program.holds();
+        let holds = program.resources();
         let is_down = holds.0 <= baseline.0 && holds.1 <= baseline.1;
         if is_down || begin.elapsed() > DEADLINE {
             return holds;
@@ -175,8 +177,8 @@ fn reset(socket: TcpStream) {
     drop(socket);
 }
 
-/// Asks for more receipts than the sockets hold, reads none of them, and then errs.
-fn no_room(socket: TcpStream) -> TcpStream {
+/// Asks for more receipts than the sockets hold, reads none of them, and sends a malformed frame.
+fn fill_and_fail(socket: TcpStream) -> TcpStream {
     let mut socket = connected(socket);
     let receipt = "r".repeat(60 << 10);
     let frame = format!("SEND\ndestination:/queue/a\nreceipt:{receipt}\n\n\0");

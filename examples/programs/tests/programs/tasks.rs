@@ -1,4 +1,4 @@
-//! The client with an async task, against a broker that the test plays.
+//! The client with an async task, against a scripted broker.
 
 use std::io::{self, Write};
 use std::net::TcpListener;
@@ -28,6 +28,6 @@ fn a_task_wakes_a_loop_without_a_deadline_until_an_error_ends_both() {
     io::copy(&mut socket, &mut io::sink()).unwrap();
     drop(socket);
     let end = program.end();
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
-    assert_eq!(end.shown, [r#"broker reported "enough""#]);
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
+    assert_eq!(end.stdout, [r#"broker reported "enough""#]);
 }

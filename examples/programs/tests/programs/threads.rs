@@ -1,4 +1,4 @@
-//! The client with a second thread, against a broker that the test plays.
+//! The client with a second thread, against a scripted broker.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -41,8 +41,8 @@ fn an_error_ends_the_program_while_its_thread_waits_for_input() {
     socket.write_all(b"ERROR\nmessage:sold out\n\n\0").unwrap();
     drop(socket);
     let end = program.end();
-    assert_eq!(end.shown, ["1 sent, 0 confirmed"]);
-    assert!(end.status == Some(1) && end.complaint.contains("sold out"), "{end:?}");
+    assert_eq!(end.stdout, ["1 sent, 0 confirmed"]);
+    assert!(end.status == Some(1) && end.stderr.contains("sold out"), "{end:?}");
 }
 
 /// A session without heart-beats.
@@ -71,6 +71,6 @@ fn assert_disconnects(program: Program, mut socket: TcpStream, lines: u32) {
     confirm(&mut socket, lines + 1);
     drop(socket);
     let end = program.end();
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
-    assert_eq!(end.shown, [format!("{lines} sent, {lines} confirmed")]);
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
+    assert_eq!(end.stdout, [format!("{lines} sent, {lines} confirmed")]);
 }

@@ -1,14 +1,15 @@
-//! The client over WebSocket, against a broker that the test plays with `tungstenite`.
+//! The client over WebSocket, against a scripted broker.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
+use stomp_proto::CloseReason;
 use tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
-use crate::process::{End, Program};
+use crate::process::{End, Program, ways_to_leave};
 use stomp_test::peer::{LIMIT, Leave, assert_ended, leave};
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
@@ -48,8 +49,8 @@ fn websocket_client_answers_the_close_of_its_broker() {
     while !matches!(broker.read(), Ok(Message::Close(_))) {}
     // The broker keeps its socket: the program does not wait for it.
     let end = program.end();
-    assert_eq!(end.shown, [r#"b"news""#, r#"b"news""#, EOF]);
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""));
+    assert_eq!(end.stdout, [r#"b"news""#, r#"b"news""#, EOF]);
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
     assert_ended(broker.get_mut());
 }
 
@@ -61,7 +62,7 @@ fn websocket_client_closes_after_an_error() {
     assert!(matches!(broker.read(), Ok(Message::Close(_))));
     let _ = broker.flush();
     drop(broker);
-    assert_says(&program.end(), &[r#"broker reported "no""#], "an ERROR");
+    assert_prints(&program.end(), &[r#"broker reported "no""#], "an ERROR");
 }
 
 #[test]
@@ -70,9 +71,9 @@ fn websocket_client_reports_a_contradicting_version() {
     play(&mut broker, Point::ConnectRead);
     broker.send(Message::text("CONNECTED\nversion:1.2\n\n\0")).unwrap();
     let end = program.end();
-    assert_eq!((end.status, end.shown.len()), (Some(0), 1), "{end:?}");
+    assert_eq!((end.status, end.stdout.len()), (Some(0), 1), "{end:?}");
     assert!(
-        end.shown[0].starts_with("protocol error: ") && end.shown[0].contains("1.2"),
+        end.stdout[0].starts_with("protocol error: ") && end.stdout[0].contains("1.2"),
         "{end:?}"
     );
     assert_ended(broker.get_mut());
@@ -82,15 +83,15 @@ fn websocket_client_reports_a_contradicting_version() {
 /// answer without a subprotocol.
 #[test]
 fn websocket_client_refuses_a_wrong_subprotocol() {
-    for (answer, complaint) in [
+    for (answer, stderr) in [
         (Some("v13.stomp"), "InvalidSubProtocol"),
         (Some("mqtt"), "InvalidSubProtocol"),
         (None, "NoSubProtocol"),
     ] {
         let (program, mut broker) = upgrade(answer);
         let end = program.end();
-        assert_eq!((end.status, end.shown.len()), (Some(1), 0), "{answer:?}: {end:?}");
-        assert!(end.complaint.contains(complaint), "{answer:?}: {end:?}");
+        assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{answer:?}: {end:?}");
+        assert!(end.stderr.contains(stderr), "{answer:?}: {end:?}");
         assert_ended(broker.get_mut());
     }
 }
@@ -99,7 +100,7 @@ fn websocket_client_refuses_a_wrong_subprotocol() {
 fn websocket_client_ends_whatever_its_broker_does() {
     thread::scope(|scope| {
         for point in POINTS {
-            for how in [Leave::Close, Leave::Reset, Leave::HalfClose, Leave::Silence] {
+            for how in ways_to_leave() {
                 scope.spawn(move || run(point, how));
             }
         }
@@ -124,15 +125,15 @@ fn run(point: Point, how: Leave) {
     let end = program.end();
     match how {
         _ if point == Point::Accepted => {
-            assert_eq!((end.status, end.shown.len()), (Some(1), 0), "{case}: {end:?}");
-            assert!(!end.complaint.is_empty(), "{case}");
+            assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{case}: {end:?}");
+            assert!(!end.stderr.is_empty(), "{case}");
         }
         Leave::Silence if point < Point::Connected => {
-            assert_says(&end, &["peer did not answer in time"], &case);
+            assert_prints(&end, &[&CloseReason::TimedOut.to_string()], &case);
         }
-        Leave::Silence => assert_says(&end, &["peer fell silent"], &case),
+        Leave::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
         // A WebSocket that ends without Close was not ended by the broker.
-        Leave::Close | Leave::Reset | Leave::HalfClose => assert_says(&end, &[LOST], &case),
+        Leave::Close | Leave::Reset | Leave::HalfClose => assert_prints(&end, &[LOST], &case),
     }
     if let Some(mut socket) = held {
         assert_ended(&mut socket);
@@ -144,7 +145,10 @@ fn run_close_frame(point: Point) {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
     play(&mut broker, point);
     broker.close(None).unwrap();
-    assert_says(&program.end(), &[EOF], &format!("{point:?}, a Close frame"));
+    // If the Close arrives before CONNECT or SUBSCRIBE is written, that write fails.
+    let has_output = matches!(point, Point::Upgraded | Point::Connected);
+    let reasons: &[&str] = if has_output { &[EOF, LOST] } else { &[EOF] };
+    assert_prints(&program.end(), reasons, &format!("{point:?}, a Close frame"));
     assert_ended(broker.get_mut());
 }
 
@@ -177,9 +181,9 @@ fn read_frame(broker: &mut WebSocket<TcpStream>) -> String {
 }
 
 /// The program printed one of these reasons and nothing else.
-fn assert_says(end: &End, reasons: &[&str], case: &str) {
-    assert_eq!((end.status, end.complaint.as_str()), (Some(0), ""), "{case}");
-    let [reason] = &end.shown[..] else { panic!("{case}: {:?}", end.shown) };
+fn assert_prints(end: &End, reasons: &[&str], case: &str) {
+    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""), "{case}");
+    let [reason] = &end.stdout[..] else { panic!("{case}: {:?}", end.stdout) };
     assert!(reasons.contains(&reason.as_str()), "{case}: {reason}");
 }
 

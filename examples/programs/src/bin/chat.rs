@@ -1,0 +1,101 @@
+//! A chat server on axum, with login and topics.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use axum::extract::ws::{self, Message, WebSocketUpgrade};
+use axum::http::{StatusCode, header::CONTENT_TYPE};
+use axum::response::{Html, Response};
+use axum::{Router, extract::State, routing::get};
+use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
+use stomp_proto::{AckMode, HeartBeat, Server, ServerConfig, Version};
+use stomp_tokio::{Driver, Next, transport::WebSocket};
+use tokio::{net::TcpListener, sync::broadcast, time::Instant};
+
+const MAX_MESSAGE_LEN: usize = 64 << 10;
+
+#[derive(Clone)]
+struct Chat {
+    passcode: String,
+    /// Carries every post, with its topic, to every connection.
+    posts: broadcast::Sender<(String, Delivery)>,
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let address = std::env::args().nth(1).unwrap_or("localhost:8080".into());
+    let passcode = std::env::var("CHAT_PASSCODE").map_err(|_| "set CHAT_PASSCODE")?;
+    let stompjs = std::fs::read("node_modules/@stomp/stompjs/bundles/stomp.umd.js");
+    let stompjs = stompjs.map_err(|_| StatusCode::NOT_FOUND);
+    let app = Router::new()
+        .route("/", get(Html(include_str!("../chat.html"))))
+        .route("/stomp.js", get(([(CONTENT_TYPE, "text/javascript")], stompjs)))
+        .route("/ws", get(upgrade))
+        .with_state(Chat { passcode, posts: broadcast::Sender::new(1024) });
+    let listener = TcpListener::bind(address).await?;
+    println!("listening on http://{}", listener.local_addr()?);
+    let configure = |socket: &mut _| drop(stomp_tokio::transport::configure_tcp(socket));
+    Ok(axum::serve(axum::serve::ListenerExt::tap_io(listener, configure), app).await?)
+}
+
+async fn upgrade(State(chat): State<Chat>, request: WebSocketUpgrade) -> Response {
+    let request = request.protocols(["v12.stomp", "v11.stomp", "v10.stomp"]);
+    let request = request.max_message_size(MAX_MESSAGE_LEN).max_frame_size(MAX_MESSAGE_LEN);
+    request.on_upgrade(|socket| serve(chat, socket))
+}
+
+async fn serve(chat: Chat, socket: ws::WebSocket) {
+    let version = socket.protocol().and_then(|it| Version::from_subprotocol(it.to_str().ok()?));
+    let limits =
+        stomp_proto::Limits { max_body_len: MAX_MESSAGE_LEN, ..stomp_proto::Limits::SERVER };
+    let config = ServerConfig::new().subprotocol(version).limits(limits);
+    let transport = WebSocket::new(socket, |message: Message| {
+        matches!(message, Message::Text(_) | Message::Binary(_)).then(|| message.into_data())
+    });
+    let mut driver = Driver::with_transport(Server::new(config, Instant::now()), transport);
+    let (mut user, mut topics, mut posts) = (String::new(), HashMap::new(), chat.posts.subscribe());
+
+    while let Some(next) = driver.next_event_or(posts.recv()).await {
+        let server = driver.session();
+        match next {
+            Next::Event(Event::Connect { frame, responder }) => {
+                user = frame.login().unwrap_or_default().into_owned();
+                if user.is_empty() || frame.passcode().as_deref() != Some(&chat.passcode) {
+                    server.fail(responder, &ErrorResponse::new("wrong name or passcode"));
+                    continue;
+                }
+                let heart_beat = HeartBeat::every(Duration::from_secs(10));
+                let response = ConnectResponse::new("chat").heart_beat(heart_beat);
+                server.accept(responder, &response).expect("the response is valid");
+                posts = posts.resubscribe();
+            }
+            Next::Event(Event::Subscribe { frame, responder })
+                if frame.ack_mode() == AckMode::Auto =>
+            {
+                topics.insert(frame.subscription(), frame.destination().into_owned());
+                server.confirm(responder);
+            }
+            Next::Event(Event::Unsubscribe { frame, responder }) => {
+                topics.remove(&frame.subscription());
+                server.confirm(responder);
+            }
+            Next::Event(Event::Send { frame, responder }) => {
+                // The sender's headers are not forwarded, so nobody can forge `user`.
+                let post = Delivery::builder_with_body(frame.destination(), frame.body());
+                let post = post.header("user", &user).build();
+                drop(chat.posts.send((frame.destination().into_owned(), post)));
+                server.confirm(responder);
+            }
+            Next::Event(Event::Disconnect { responder, .. }) => server.confirm(responder),
+            Next::Event(Event::Closed { reason, .. }) => println!("{user:?} left: {reason}"),
+            Next::Event(_) => server.fail(None, &ErrorResponse::new("not supported")),
+            Next::Work(Ok((topic, post))) => {
+                let mut subscriptions = topics.iter().filter(|(_, name)| **name == topic);
+                if subscriptions.any(|(id, _)| server.deliver(*id, &post, ()).is_err()) {
+                    server.fail(None, &ErrorResponse::new("cannot deliver a post"));
+                }
+            }
+            Next::Work(Err(_)) => server.fail(None, &ErrorResponse::new("too far behind")),
+        }
+    }
+}

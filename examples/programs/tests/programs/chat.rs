@@ -1,0 +1,88 @@
+//! The axum chat server. `tests/interop/browser/chat.py` tests its page.
+
+use std::net::TcpStream;
+use std::process::Command;
+
+use stomp_test::peer::LIMIT;
+use tungstenite::{ClientRequestBuilder, Message, WebSocket};
+
+use crate::process::Program;
+
+struct User(WebSocket<TcpStream>);
+
+impl User {
+    fn open(address: &str) -> Self {
+        let socket = TcpStream::connect(address).unwrap();
+        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        let request = ClientRequestBuilder::new(format!("ws://{address}/ws").parse().unwrap());
+        let request = request.with_sub_protocol("v10.stomp").with_sub_protocol("v12.stomp");
+        Self(tungstenite::client(request, socket).unwrap().0)
+    }
+
+    fn join(address: &str, name: &str, topic: &str) -> Self {
+        let mut user = Self::open(address);
+        assert!(user.log_in(name, "hush").starts_with("CONNECTED\nversion:1.2\n"));
+        let reply = user.ask(&format!("SUBSCRIBE\nid:0\ndestination:{topic}\nreceipt:1\n\n\0"));
+        assert!(reply.starts_with("RECEIPT\n"));
+        user
+    }
+
+    fn log_in(&mut self, name: &str, passcode: &str) -> String {
+        self.ask(&format!(
+            "CONNECT\naccept-version:1.2\nhost:h\nlogin:{name}\npasscode:{passcode}\n\n\0"
+        ))
+    }
+
+    fn ask(&mut self, frame: &str) -> String {
+        self.0.send(frame.into()).unwrap();
+        self.read()
+    }
+
+    fn read(&mut self) -> String {
+        let Message::Text(text) = self.0.read().unwrap() else { panic!("not a text message") };
+        text.to_string()
+    }
+}
+
+fn start() -> (Program, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_chat"));
+    let program = Program::run(command.arg("127.0.0.1:0").env("CHAT_PASSCODE", "hush"));
+    let address = program.line().replace("listening on http://", "");
+    (program, address)
+}
+
+#[test]
+fn posts_reach_their_topic_under_the_real_name() {
+    let (_program, address) = start();
+    let [mut ann, mut bob, mut eve] = [("ann", "/tea"), ("bob", "/tea"), ("eve", "/coffee")]
+        .map(|(name, topic)| User::join(&address, name, topic));
+    for post in [ann.ask("SEND\ndestination:/tea\nuser:admin\n\nhi\0"), bob.read()] {
+        assert!(post.contains("\nuser:ann\n") && post.ends_with("\n\nhi\0"), "{post}");
+        assert!(!post.contains("admin"), "{post}");
+    }
+    assert!(eve.ask("SEND\ndestination:/coffee\n\nalone\0").ends_with("\n\nalone\0"));
+
+    assert!(bob.ask("UNSUBSCRIBE\nid:0\nreceipt:2\n\n\0").starts_with("RECEIPT\n"));
+    ann.ask("SEND\ndestination:/tea\n\nbye\0");
+    assert!(bob.ask("DISCONNECT\nreceipt:3\n\n\0").starts_with("RECEIPT\n"));
+    assert!(bob.0.read().unwrap().is_close());
+}
+
+#[test]
+fn ping_payload_is_not_stomp_input() {
+    let (_program, address) = start();
+    let mut user = User::open(&address);
+    user.0.send(Message::Ping("ping".into())).unwrap();
+    assert!(user.0.read().unwrap().is_pong());
+    assert!(user.log_in("ann", "hush").starts_with("CONNECTED\n"));
+}
+
+#[test]
+fn wrong_login_gets_an_error_and_a_close() {
+    let (_program, address) = start();
+    for (name, passcode) in [("ann", "guess"), ("", "hush")] {
+        let mut user = User::open(&address);
+        assert!(user.log_in(name, passcode).starts_with("ERROR\nmessage:wrong name or passcode\n"));
+        assert!(user.0.read().unwrap().is_close());
+    }
+}

@@ -1,0 +1,8 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+
+// There are no imports: the crate needs neither a clock nor randomness from its host.
+const { instance } = await WebAssembly.instantiate(readFileSync(process.argv[2]));
+// Two heart-beat intervals and the grace period.
+assert.equal(instance.exports.time_to_notice_silence(performance.now()), 2500);
+console.log('a session runs in WebAssembly');
