@@ -53,6 +53,7 @@ write_out! {
         missing_destination: Tolerance, missing_message_id: Tolerance,
         missing_subscription: Tolerance, invalid_heart_beat: Tolerance
     };
+    FramePiece { bytes: Bytes, is_text: bool, is_first: bool, is_last: bool };
     Unconfirmed { receipt: ReceiptId, command: Command, sent: Sent };
     DecoderConfig { limits: Limits, malformed_header: MalformedHeader };
     DecodeError { kind: DecodeErrorKind, offset: u64, position: Position };
@@ -245,4 +246,9 @@ match_in_full! {
         ConnectFailed { attempt: u32, error: Arc<ConnectError> }, Closed
     } or _;
     stomp_tokio::Overflow { StopReading, Buffer };
+    stomp_tokio::EndReason {
+        Closed, Drained, Overflow { max_parked_len: usize },
+        Rejected { message: String, explanation: String }, NotRenewed
+    } or _;
+    testing::PairEvent { Client(client::Event), Server(server::Event<()>) };
 }
