@@ -1,13 +1,12 @@
-//! What is decoded from any bytes is encoded to bytes that decode to the same, unless it is said why
-//! not.
+//! A decoded frame is encoded exactly if its version can represent it, and then decodes to the same frame.
 
 #![no_main]
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use stomp_proto::Version;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, EncodeError, Item, encode};
 use stomp_proto::frame::name;
+use stomp_proto::{Command, Version};
 use stomp_test::decoding::{self, Plain, Setup};
 
 fuzz_target!(|input: &[u8]| {
@@ -18,25 +17,47 @@ fuzz_target!(|input: &[u8]| {
     decoder.push(bytes);
     while let Ok(Some(item)) = decoder.next_item() {
         let Item::Frame(frame) = item else { continue };
+        let decoding::Item::Frame(mut plain) = frame.as_frame_ref().into() else { continue };
+        // Those are not written.
+        plain.malformed.clear();
+        let representable = is_representable(frame.command(), &plain, version);
         let mut out = BytesMut::new();
         match encode(frame.as_frame_ref(), version, ContentLength::Automatic, &mut out) {
             Ok(()) => {
-                let decoding::Item::Frame(mut plain) = frame.as_frame_ref().into() else {
-                    continue;
-                };
-                // Those are not written.
-                plain.malformed.clear();
+                assert!(representable && has_exact_length(&plain), "{version}: {frame:?}");
                 assert_eq!(decoded(version, &out), with_length(plain));
+                continue;
             }
-            Err(EncodeError::ContentLengthMismatch { .. }) => assert!(out.is_empty()),
-            Err(error) => {
-                // On 1.0 an undefined escape is a backslash, and a CR is data on 1.0 and 1.1.
-                assert!(version != Version::V1_2, "{error}: {frame:?}");
-                assert!(out.is_empty());
-            }
+            Err(EncodeError::ContentLengthMismatch { .. }) if !has_exact_length(&plain) => {}
+            Err(EncodeError::Unrepresentable { .. }) if !representable => {}
+            Err(error) => panic!("{version}: {error}: {frame:?}"),
         }
+        assert!(out.is_empty());
     }
 });
+
+/// Applies the rules that `encode` documents for header names and values.
+fn is_representable(command: Command, frame: &Plain, version: Version) -> bool {
+    let is_handshake = matches!(command, Command::Connect | Command::Stomp | Command::Connected);
+    let has_escapes = version != Version::V1_0 && !is_handshake;
+    let can_write = |character| match character {
+        '\0' => false,
+        '\n' => has_escapes,
+        '\r' => has_escapes && version == Version::V1_2,
+        _ => true,
+    };
+    frame.headers.iter().all(|(name, value)| {
+        name.chars().chain(value.chars()).all(can_write)
+            && (has_escapes || !name.contains(':'))
+            && !(version == Version::V1_0 && value.starts_with([' ', '\t']))
+    })
+}
+
+/// Returns whether every `content-length` is the length of the body, in digits only.
+fn has_exact_length(frame: &Plain) -> bool {
+    let mut lengths = frame.headers.iter().filter(|(name, _)| name == name::CONTENT_LENGTH);
+    lengths.all(|(_, value)| !value.starts_with('+') && value.parse() == Ok(frame.body.len()))
+}
 
 fn decoded(version: Version, bytes: &[u8]) -> Plain {
     let mut setup = Setup { version: Some(version), ..Setup::default() };
