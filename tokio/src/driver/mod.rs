@@ -64,10 +64,16 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Spawns the task, and returns the state that it shares with the handles.
 pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
+    let (shared, pump) = assemble(&config, first);
+    tokio::spawn(run(pump, config));
+    Arc::new(shared)
+}
+
+fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
     let (commands, receiver) = mpsc::unbounded_channel();
     let (reporter, signals) = (Reporter::new(first), Arc::new(Signals::new()));
     let (events, state) = (reporter.events.clone(), reporter.state.subscribe());
-    let session = Session::new(&config, reporter, Arc::clone(&signals));
+    let session = Session::new(config, reporter, Arc::clone(&signals));
     let engine = Arc::new(Mutex::new(Engine::new(session, receiver)));
     let shared = Shared {
         commands,
@@ -80,8 +86,7 @@ pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
         timeout: config.receipt_timeout,
         last_key: AtomicU64::new(0),
     };
-    tokio::spawn(run(Pump::new(engine, signals), config));
-    Arc::new(shared)
+    (shared, Pump::new(engine, signals))
 }
 
 async fn run(mut pump: Pump, config: Config) {
@@ -218,5 +223,52 @@ fn is_transient(error: &ConnectError, server: &Server) -> bool {
         }
         ConnectError::Refused(CloseReason::Protocol(_)) | ConnectError::Config(_) => false,
         _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::net::SocketAddr;
+
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Starts a node that answers each CONNECT with `response` and closes the connection.
+    async fn node(response: &'static str) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut socket, _)) = listener.accept().await {
+                drop(BufReader::new(&mut socket).read_until(0, &mut Vec::new()).await);
+                drop(socket.write_all(response.as_bytes()).await);
+            }
+        });
+        address
+    }
+
+    #[tokio::test]
+    async fn the_next_ip_address_is_tried_unless_the_login_was_refused() {
+        let (healthy, refusal) =
+            ("CONNECTED\nversion:1.2\n\n\0", "ERROR\nmessage:Bad CONNECT\n\n\0");
+        for (first, second, has_session, untried) in [
+            ("", healthy, true, 0),
+            ("HTTP/1.1 502 Bad Gateway\r\n\r\n", healthy, true, 0),
+            ("ERROR\nmessage:shutting down\n\n\0", healthy, true, 0),
+            ("", "", false, 0),
+            (refusal, refusal, false, 1),
+        ] {
+            let address: Address = "stomp://localhost".parse().unwrap();
+            let config = Config::new(address.clone());
+            let (_shared, mut pump) = assemble(&config, None);
+            let mut candidates = Candidates(Some(vec![node(first).await, node(second).await]));
+            let result = attempt(&mut pump, &config, &address, &mut candidates).await;
+            assert_eq!(
+                (result.is_ok(), candidates.untried()),
+                (has_session, Some(untried)),
+                "{first}"
+            );
+        }
     }
 }

@@ -110,7 +110,9 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         return Cause::Certainly(index);
     }
     if class == ErrorClass::Unrecognized {
-        return Cause::Unclear;
+        // An outage would hardly hit the same SUBSCRIBE twice, and it leaves nothing behind if one did.
+        let repeated = only(&|it| it.kind == Kind::Subscribe && it.suspicions > 0);
+        return repeated.filter(|index| *index == 0).map_or(Cause::Unclear, Cause::Probably);
     }
     if ending.has_other_frames {
         return Cause::AnyRequest;
@@ -169,6 +171,7 @@ mod tests {
         ("send:a", "identified", Some("no"), &[Unknown]),
         ("send:a send:b!", "identified resend", Some("no"), &[Suspect, Unknown]),
         ("sub:a", "identified confirms", Some("no"), &[Suspect]),
+        ("sub:a!", "identified", Some("no"), &[Rejected]),
         ("send:b", "identified names-b", Some("no"), &[Rejected]),
         ("send:a", "identified", Some("no queue 'a'"), &[Rejected]),
         ("send:a", "identified", Some("ACCESS_REFUSED - exchange 'amq.default'"), &[Rejected]),

@@ -3,7 +3,7 @@
 use stomp_proto::Frame;
 
 use self::ErrorClass::{Outage, Refusal, TemporaryRefusal};
-use self::Pattern::{Contains, Message};
+use self::Pattern::{Body, Contains, Message};
 
 /// Describes what an ERROR frame means for the pending requests.
 ///
@@ -23,7 +23,7 @@ pub enum ErrorClass {
     /// request can be the cause.
     Refusal,
     /// The ERROR may be an outage or a refusal. A request is rejected only if the ERROR has its `receipt-id`
-    /// or quotes its destination.
+    /// or quotes its destination, or if it is a SUBSCRIBE that fails this way twice. A resubscription is retried.
     Unrecognized,
 }
 
@@ -33,16 +33,20 @@ enum Pattern {
     Message(&'static str),
     /// A phrase in the `message` header or the first line of the body, outside single quotes.
     Contains(&'static str),
+    /// A phrase on any line of the body.
+    Body(&'static str),
 }
 
 /// The first match wins. The rules hold under every profile, because relays and gateways forward the errors
 /// of other products.
 const RULES: &[(Pattern, ErrorClass)] = &[
-    // RabbitMQ, and stomp-broker where it uses the same text.
+    // RabbitMQ, and stomp-broker where it uses the same text. "Processing error" is not listed, because
+    // RabbitMQ sends it both for an invalid header and for a connection that an operator closes.
     (Message("resource_locked"), TemporaryRefusal),
     (Contains("stopped by supervisor"), TemporaryRefusal),
     (Contains("is down or inaccessible"), TemporaryRefusal),
     (Contains("connection_forced"), Outage),
+    (Body("{server_initiated_close,320,"), Outage),
     (Contains("amqp connection died"), Outage),
     (Contains("server cancelled subscription"), Outage),
     // The consumer timeout is reported as `precondition_failed`, but no pending request causes it.
@@ -91,8 +95,9 @@ pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
     let rule = RULES.iter().find(|(pattern, _)| match pattern {
         Message(start) => text.starts_with(start),
         Contains(phrase) => text.contains(phrase),
+        Body(phrase) => String::from_utf8_lossy(error.body()).contains(phrase),
     });
-    rule.map(|(_, class)| *class)
+    rule.map(|(_, class)| *class).or_else(|| error.header("receipt-id").map(|_| Refusal))
 }
 
 /// Returns the destination, queue or exchange in a text such as "no exchange 'x' in vhost '/'".

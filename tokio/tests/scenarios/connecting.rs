@@ -155,3 +155,30 @@ async fn the_largest_value_of_a_setting_means_no_limit() {
     settle().await;
     assert_eq!(client.state().status, Status::Connecting);
 }
+
+#[tokio::test(start_paused = true)]
+async fn max_attempts_lasts_about_as_long_with_several_addresses() {
+    for (addresses, max) in [(1, 9), (3, 9), (2, 6), (5, 5)] {
+        let backoff = Backoff { max_attempts: Some(max), ..Backoff::default() };
+        let config = (1..addresses).fold(config(), |it, _| it.or("stomp://b".parse().unwrap()));
+        let (client, ..) = start(config.backoff(backoff)).await;
+        let start = Instant::now();
+        client.watch().wait_for(|state| state.status == Status::Closed).await.unwrap();
+        // The delays add up to 100 ms times 2^max, less up to half.
+        assert!(
+            (45 << max..101 << max).contains(&start.elapsed().as_millis()),
+            "{addresses} {max}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_messages_do_not_lengthen_the_back_off() {
+    let broker = Broker::new();
+    broker.refuse("/queue/forbidden");
+    let client = broker.config().connect().await.unwrap();
+    for _ in 0..12 {
+        let result = soon(client.send("/queue/forbidden")).await;
+        assert!(matches!(result, Err(SendError::Rejected { .. })));
+    }
+}

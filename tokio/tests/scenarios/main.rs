@@ -1,4 +1,4 @@
-//! What a user expects of the client, one story a test. They run on a paused clock and open no socket.
+//! Tests of the client's documented behaviour. They run on a paused clock and open no socket.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
@@ -6,11 +6,15 @@ mod acknowledgements;
 mod back_pressure;
 mod batching;
 mod connecting;
+mod errors;
 mod logs;
 mod outages;
 mod peer;
+mod profiles;
 mod requests;
+mod resubscribing;
 mod sending;
 mod subscriptions;
 mod transactions;
 mod transports;
+mod websocket;

@@ -4,7 +4,7 @@ use core::future::IntoFuture;
 
 use futures_util::FutureExt;
 use stomp_tokio::proto::Limits;
-use stomp_tokio::{AckMode, EndReason, Error, Resend, SendError, Status};
+use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendError, Status};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 
@@ -127,7 +127,8 @@ async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
     let start = Instant::now();
     let (sent, ()) = tokio::join!(client.send("/a").into_future(), client.disconnect());
     assert_eq!((sent, start.elapsed()), (Err(SendError::Closed), secs(60)));
-    assert!(client.state().last_error.unwrap().to_string().contains("in time"));
+    let failure = client.state().last_error.unwrap();
+    assert!(matches!(failure, Failure::Session { reason: CloseReason::TimedOut, .. }));
 }
 
 #[tokio::test(start_paused = true)]

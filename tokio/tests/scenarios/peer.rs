@@ -4,9 +4,13 @@ use core::future::{IntoFuture, ready};
 use core::time::Duration;
 
 use stomp_tokio::{Client, Config, Subscribe, Subscription};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
+
+pub(crate) const RABBITMQ: &str = "server:RabbitMQ/4.2.5\n";
+pub(crate) const ACTIVEMQ: &str = "server:ActiveMQ/5.17.2\n";
+pub(crate) const ARTEMIS: &str = "server:ActiveMQ-Artemis/2.44.0\n";
 
 /// When it is dropped, connections are refused.
 pub(crate) struct Peer(mpsc::UnboundedReceiver<DuplexStream>);
@@ -40,8 +44,13 @@ pub(crate) fn config() -> Config {
 }
 
 pub(crate) async fn start(config: Config) -> (Client, Peer, Connection) {
+    start_as(config, "").await
+}
+
+/// Starts a session whose CONNECTED has these additional header lines.
+pub(crate) async fn start_as(config: Config, headers: &str) -> (Client, Peer, Connection) {
     let (config, mut peer) = Peer::behind(config);
-    let (client, connection) = tokio::join!(config.connect(), peer.accept());
+    let (client, connection) = tokio::join!(config.connect(), peer.accept_as(headers));
     (client.unwrap(), peer, connection)
 }
 
@@ -73,7 +82,11 @@ impl Peer {
     }
 
     pub(crate) async fn accept(&mut self) -> Connection {
-        self.answer("CONNECTED\nversion:1.2\n\n\0").await
+        self.accept_as("").await
+    }
+
+    pub(crate) async fn accept_as(&mut self, headers: &str) -> Connection {
+        self.answer(&format!("CONNECTED\nversion:1.2\n{headers}\n\0")).await
     }
 }
 
@@ -87,6 +100,13 @@ impl Connection {
         let mut frame = Vec::new();
         drop(timeout(secs(1), self.stream.read_until(0, &mut frame)).await);
         String::from_utf8(frame).unwrap().trim_start().trim_end_matches('\0').to_owned()
+    }
+
+    /// Returns all bytes that arrive within a second, including heart-beats.
+    pub(crate) async fn unread(&mut self) -> String {
+        let mut bytes = Vec::new();
+        drop(timeout(secs(1), self.stream.read_to_end(&mut bytes)).await);
+        String::from_utf8(bytes).unwrap()
     }
 
     /// The next frame, which gets its receipt.

@@ -34,7 +34,7 @@ fn tls(wants_client_certificate: bool) -> (Arc<ClientConfig>, TlsAcceptor) {
 }
 
 /// Answers the handshake and CONNECT. Returns the socket, the HTTP request and CONNECT.
-async fn accept_websocket<S: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn accept_websocket<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     subprotocol: Option<&str>,
 ) -> Option<(WebSocketStream<S>, Request, String)> {
@@ -91,6 +91,9 @@ async fn a_handshake_that_fails_names_its_cause() {
         ("ws://a", "ERROR\n\n\0", "a:80: no WebSocket at this port"),
         ("ws://a", "", "no WebSocket at this port"),
         ("ws://a/?token=hush", "HTTP/1.1 401 No\r\n\r\n", "HTTP 401 Unauthorized"),
+        ("ws://a", "HTTP/1.1 200 OK\r\n\r\n", "append /websocket"),
+        ("ws://a", "HTTP/1.1 302 Found\r\nLocation: /login?token=hush\r\n\r\n", "to \"/login\""),
+        ("stomp+ssl://a", "ERROR\n\n\0", "a:61614: no TLS at this port"),
         ("ws://a", wrong_key, "does not fit"),
         ("ws://a", &endless, "max_connect_head_len"),
     ] {

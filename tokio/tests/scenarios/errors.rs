@@ -1,0 +1,148 @@
+//! Replays the ERROR frames of real servers, and checks what each does to a call.
+
+use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
+use tokio::time::{sleep, timeout};
+
+use crate::peer::{
+    Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+};
+
+const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
+
+#[derive(Debug)]
+struct Recorded {
+    class: &'static str,
+    profile: Profile,
+    situation: &'static str,
+    frame: String,
+}
+
+impl Recorded {
+    /// Returns the responses to CONNECT, or all the others. Outages are repeated for an unidentified server.
+    fn all(at_connect: bool) -> Vec<Self> {
+        let mut all = Vec::new();
+        for line in include_str!("../data/errors.tsv").lines().filter(|it| !it.starts_with('#')) {
+            let fields: Vec<_> = line.split('\t').collect();
+            let [class, server, situation, frame] = fields.try_into().unwrap();
+            let profiles = [
+                Profile::RabbitMq,
+                Profile::ActiveMq,
+                Profile::Artemis,
+                Profile::Spring,
+                Profile::StompBroker,
+            ];
+            let profile = profiles.into_iter().find(|it| format!("{it:?}") == server).unwrap();
+            let frame = frame.replace('␊', "\n").replace('␉', "\t") + "\0";
+            if class == "outage" {
+                all.push(Self {
+                    class,
+                    profile: Profile::Generic,
+                    situation,
+                    frame: frame.clone(),
+                });
+            }
+            all.push(Self { class, profile, situation, frame });
+        }
+        all.retain(|it| it.situation.starts_with("CONNECT") == at_connect);
+        assert!(all.len() > 3);
+        all
+    }
+
+    fn config(&self) -> Config {
+        config().profile(self.profile).receipts(true)
+    }
+
+    /// Responds to the client's next frame.
+    async fn replay(&self, connection: &mut Connection) {
+        let request = connection.frame().await;
+        let receipt = format!("receipt-id:{}\n", header(&request, "receipt").unwrap());
+        connection.write(&self.frame.replace("receipt-id:1\n", &receipt)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
+    for error in Recorded::all(false) {
+        for (resend, unless_refused) in [(Resend::Never, UNKNOWN), (Resend::AtLeastOnce, Ok(()))] {
+            let (client, mut peer, mut connection) = start(error.config().resend(resend)).await;
+            let receipt = client.send("/queue/unquoted").start().await;
+            error.replay(&mut connection).await;
+            peer.accept().await.confirm().await;
+            let result = soon(receipt).await;
+            if matches!(error.class, "refusal" | "temporary") {
+                assert!(matches!(result, Err(SendError::Rejected { .. })), "{result:?} {error:?}");
+            } else {
+                assert_eq!(result, unless_refused, "{error:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_permanent_refusal_ends_a_resubscription() {
+    for error in Recorded::all(false) {
+        let (client, mut peer, mut connection) = start(error.config()).await;
+        let jobs = connection.grant(client.subscribe("/queue/unquoted")).await;
+        drop(connection);
+        for _ in 0..if error.class == "refusal" { 1 } else { 3 } {
+            let mut connection = peer.accept().await;
+            sleep(secs(30)).await;
+            error.replay(&mut connection).await;
+        }
+        settle().await;
+        assert_eq!(jobs.end_reason().is_some(), error.class == "refusal", "{error:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_broker_outlasts_outages_and_temporary_refusals() {
+    for error in Recorded::all(true) {
+        let (config, mut peer) = Peer::behind(config().wait_for_broker(true));
+        let (result, _) =
+            tokio::join!(timeout(secs(5), config.connect()), peer.answer(&error.frame));
+        assert_eq!(result.is_ok(), error.class == "refusal", "{error:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscribe_that_causes_an_unrecognized_error_twice_is_rejected() {
+    let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let (result, ()) = tokio::join!(soon(client.subscribe("/a")), async {
+        for _ in 0..2 {
+            assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+            connection.write("ERROR\nmessage:Processing error\n\n\0").await;
+            connection = peer.accept_as(RABBITMQ).await;
+        }
+    });
+    assert_eq!(result.unwrap_err(), Error::Rejected { message: "Processing error".into() });
+}
+
+async fn send_answered_by(config: Config, error: &str) -> Result<(), SendError> {
+    let (client, _peer, mut connection) = start(config).await;
+    let receipt = client.send("/a").start().await;
+    connection.frame().await;
+    connection.write(error).await;
+    soon(receipt).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_applications_classifier_precedes_the_built_in_rules() {
+    let config = config().classify_errors(|error| {
+        Some(if error.header("code")? == "503" { ErrorClass::Outage } else { ErrorClass::Refusal })
+    });
+    for (headers, is_unknown) in [
+        ("code:503\nmessage:not_found", true),
+        ("code:400\nmessage:shutting down", false),
+        ("message:shutting down", true),
+    ] {
+        let result = send_answered_by(config.clone(), &format!("ERROR\n{headers}\n\n\0")).await;
+        assert_eq!(result == UNKNOWN, is_unknown, "{headers}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_without_message_is_reported_by_its_first_line() {
+    let error = send_answered_by(config(), "ERROR\n\nACL deny\r\ndetails\0").await.unwrap_err();
+    assert_eq!(error.to_string(), "broker refused the message: \"ACL deny\"");
+    assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into() });
+}

@@ -1,0 +1,133 @@
+//! How the client identifies a server and adapts to it.
+
+use stomp_tokio::{AckMode, HeartBeat, Profile};
+use tokio::time::sleep;
+
+use crate::peer::{
+    ACTIVEMQ, ARTEMIS, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
+};
+
+const HIDDEN_RABBITMQ: &str = "session:session-IK_vy9PkViGvLnLxBwLA-A\n";
+
+#[tokio::test(start_paused = true)]
+async fn each_connected_frame_is_reported_and_selects_the_profile() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    for (headers, profile) in [
+        (RABBITMQ, Profile::RabbitMq),
+        (HIDDEN_RABBITMQ, Profile::RabbitMq),
+        ("session:session-1\n", Profile::Generic),
+        (ACTIVEMQ, Profile::ActiveMq),
+        (ARTEMIS, Profile::Artemis),
+        ("server:stomp-broker/0.1.0\n", Profile::StompBroker),
+        ("server:other\n", Profile::Generic),
+        ("user-name:alice\n", Profile::Generic),
+    ] {
+        drop(connection);
+        connection = peer.accept_as(headers).await;
+        settle().await;
+        let (state, (name, value)) = (client.state(), headers.trim().split_once(':').unwrap());
+        assert_eq!(
+            (state.profile, state.connected_header(name).as_deref()),
+            (profile, Some(value))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rabbitmq_gets_no_subscribe_for_replies_even_without_its_name() {
+    for (config, headers, command) in [
+        (config(), HIDDEN_RABBITMQ, "SEND"),
+        (config().profile(Profile::RabbitMq), "", "SEND"),
+        (config().profile(Profile::Generic), RABBITMQ, "SUBSCRIBE"),
+    ] {
+        let (client, _peer, mut connection) = start_as(config, headers).await;
+        give_up(client.request("/queue/a", "")).await;
+        assert!(connection.frame().await.starts_with(command));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn spring_needs_neither_receipts_nor_ack_headers() {
+    let (client, mut peer, connection) = start(config().profile(Profile::Spring)).await;
+    let mut jobs = soon(client.subscribe("/a").ack_mode(AckMode::Client)).await.unwrap();
+    drop(connection);
+    let mut connection = peer.accept().await;
+    connection.write("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n\n\0").await;
+    soon(jobs.next()).await.unwrap().ack().await.unwrap();
+    soon(client.send("/app/a")).await.unwrap();
+    let transaction = client.begin().await.unwrap();
+    transaction.send("/a").await.unwrap();
+    soon(transaction.commit()).await.unwrap();
+    soon(jobs.unsubscribe()).await.unwrap();
+    for command in ["SUBSCRIBE", "SEND", "BEGIN", "SEND", "COMMIT", "UNSUBSCRIBE"] {
+        let frame = connection.frame().await;
+        assert!(frame.starts_with(command) && header(&frame, "receipt").is_none(), "{frame}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_overrides_the_receipt_setting_which_overrides_the_profile() {
+    let spring = config().profile(Profile::Spring);
+    let (client, _peer, _connection) = start(spring.clone()).await;
+    give_up(client.send("/a").receipt(true)).await;
+    give_up(client.subscribe("/a").receipt(true)).await;
+
+    let (client, _peer, _connection) = start(spring.receipts(true)).await;
+    give_up(client.send("/a")).await;
+    soon(client.send("/a").receipt(false)).await.unwrap();
+    soon(client.subscribe("/a").receipt(false)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_client_still_sends_heart_beats_to_spring() {
+    for (profile, beats) in [(Profile::Spring, 2), (Profile::Generic, 0)] {
+        let config = config().profile(profile).heart_beat(HeartBeat::every(secs(10)));
+        let (client, _peer, mut connection) = start_as(config, "heart-beat:0,10000\n").await;
+        for _ in 0..20 {
+            client.send("/app/a").no_receipt().await.unwrap();
+            sleep(secs(1)).await;
+        }
+        assert_eq!(connection.unread().await.matches("\0\n").count(), beats);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_artemis_gets_heart_beats_that_were_not_negotiated() {
+    for (server, beats) in [(ARTEMIS, "\n\n\n"), (ACTIVEMQ, ""), ("", "")] {
+        let (_client, _peer, mut connection) = start_as(config(), server).await;
+        sleep(secs(65)).await;
+        assert_eq!(connection.unread().await, beats);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn prefetch_is_translated_for_the_server_of_each_session() {
+    let names = ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
+    for (mode, window) in [(AckMode::Client, Some("10240")), (AckMode::Auto, None)] {
+        let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+        let subscribe = soon(client.subscribe("/a").prefetch(10).ack_mode(mode));
+        let (_jobs, frame) = tokio::join!(subscribe, connection.confirm());
+        assert_eq!(names.map(|name| header(&frame, name)), [Some("10"), Some("10"), None]);
+        drop(connection);
+        let frame = peer.accept_as(ARTEMIS).await.confirm().await;
+        assert!(frame.starts_with("SUBSCRIBE"));
+        assert_eq!(names.map(|name| header(&frame, name)), [None, None, window]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn activemq_deletes_a_durable_subscription_after_a_plain_unsubscribe() {
+    let durable = [("activemq.subscriptionName", "mine")];
+    for (server, names) in [(ACTIVEMQ, &[None, Some("mine")][..]), (ARTEMIS, &[Some("mine")])] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let feed = connection.grant(client.subscribe("/topic/a")).await;
+        let (result, ()) = tokio::join!(soon(feed.unsubscribe_with(&durable)), async {
+            for name in names {
+                let frame = connection.confirm().await;
+                assert!(frame.starts_with("UNSUBSCRIBE"), "{frame}");
+                assert_eq!(header(&frame, durable[0].0), *name);
+            }
+        });
+        assert_eq!((result, &*connection.frame().await), (Ok(()), ""));
+    }
+}

@@ -1,0 +1,83 @@
+//! Subscriptions that the server refuses after a reconnect, and headers that change between sessions.
+
+use core::sync::atomic::{AtomicU32, Ordering};
+
+use stomp_tokio::{Config, EndReason, Subscription};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::peer::{RABBITMQ, config, header, secs, soon, start, start_as};
+
+const LOCKED: &str = "ERROR\nmessage:resource_locked\n\nRESOURCE_LOCKED - locked queue 'mine'\0";
+
+/// Subscribes to `/topic/locked` and `/topic/free`, cuts the connection, and refuses the former for a while.
+/// Each accepted SUBSCRIBE gets one message. The task returns the number of refusals.
+async fn lock(config: Config, seconds: u64) -> (Subscription, Subscription, JoinHandle<u32>) {
+    let (client, mut peer, mut connection) = start_as(config, RABBITMQ).await;
+    let locked = connection.grant(client.subscribe("/topic/locked")).await;
+    let free = connection.grant(client.subscribe("/topic/free")).await;
+    let broker = tokio::spawn(async move {
+        let (start, mut refusals) = (Instant::now(), 0);
+        let mut connection = peer.accept_as(RABBITMQ).await;
+        while start.elapsed() < secs(seconds + 60) {
+            let frame = connection.frame().await;
+            if frame.contains("/topic/locked") && start.elapsed() < secs(seconds) {
+                refusals += 1;
+                connection.write(LOCKED).await;
+                connection = peer.accept_as(RABBITMQ).await;
+            } else if let Some(receipt) = header(&frame, "receipt") {
+                connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+                connection.deliver(header(&frame, "id").unwrap(), "news").await;
+            }
+        }
+        refusals
+    });
+    (locked, free, broker)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_temporary_refusal_is_retried_with_back_off_while_other_subscriptions_work() {
+    let (mut locked, mut free, broker) = lock(config(), 100).await;
+    assert!(timeout(secs(2), free.next()).await.unwrap().is_some());
+    assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
+    let refusals = broker.await.unwrap();
+    assert!((4..20).contains(&refusals), "{refusals}");
+    assert_eq!((locked.end_reason(), free.end_reason()), (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_stop_at_the_resubscribe_timeout() {
+    let (locked, free, _broker) = lock(config().resubscribe_timeout(secs(60)), 1000).await;
+    sleep(secs(59)).await;
+    assert_eq!(locked.end_reason(), None);
+    sleep(secs(35)).await;
+    let reason = locked.end_reason().unwrap();
+    assert!(matches!(reason, EndReason::Rejected { message, .. } if message == "resource_locked"));
+    assert_eq!(free.end_reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_outlast_the_receipt_timeout() {
+    let (mut locked, _free, _broker) = lock(config().receipt_timeout(secs(1)), 100).await;
+    assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropping_the_subscription_stops_its_retries() {
+    let (locked, _free, broker) = lock(config(), 200).await;
+    sleep(secs(2)).await;
+    drop(locked);
+    assert!(broker.await.unwrap() <= 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscribe_headers_are_computed_for_each_session() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let count = AtomicU32::new(0);
+    let offset = move || vec![("offset".into(), count.fetch_add(1, Ordering::Relaxed).to_string())];
+    let subscribe = client.subscribe("/a").header("offset", "fixed").headers_from(offset);
+    let (_stream, frame) = tokio::join!(soon(subscribe), connection.confirm());
+    assert_eq!(header(&frame, "offset"), Some("0"));
+    drop(connection);
+    assert_eq!(header(&peer.accept().await.frame().await, "offset"), Some("1"));
+}

@@ -1,0 +1,150 @@
+//! Liveness, message limits and handshake headers of WebSocket connections.
+
+use core::future::ready;
+use core::sync::atomic::{AtomicU32, Ordering};
+
+use futures_util::{SinkExt, StreamExt};
+use stomp_tokio::{Client, Config, Profile};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::{WebSocketStream, accept_async};
+
+use crate::peer::{Peer, secs, soon};
+use crate::transports::accept_websocket;
+
+type Socket = WebSocketStream<DuplexStream>;
+
+const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n\nbody\0";
+
+fn plain() -> Config {
+    Config::new("ws://broker.test".parse().unwrap()).receipts(false)
+}
+
+fn with_heart_beats() -> Config {
+    Config::recommended("ws://broker.test".parse().unwrap()).receipts(false)
+}
+
+/// Starts the only session that the client gets. `headers` are added to CONNECTED.
+async fn start(config: Config, headers: &str) -> (Client, Socket) {
+    let (config, mut peer) = Peer::behind(config);
+    let (client, socket) = tokio::join!(config.connect(), async {
+        let mut socket = accept_async(peer.stream().await).await.unwrap();
+        socket.next().await.unwrap().unwrap();
+        socket.send(format!("CONNECTED\nversion:1.2\n{headers}\n\0").into()).await.unwrap();
+        socket
+    });
+    (client.unwrap(), socket)
+}
+
+/// Answers pings for 205 s and counts them.
+async fn count_pings(socket: &mut Socket) -> usize {
+    let messages = socket.take_until(sleep(secs(205)));
+    messages.filter(|message| ready(message.as_ref().unwrap().is_ping())).count().await
+}
+
+#[tokio::test(start_paused = true)]
+async fn pings_replace_missing_heart_beats() {
+    let only_outgoing = plain().heart_beat(stomp_tokio::HeartBeat { outgoing: 1000, incoming: 0 });
+    for (config, headers, pings) in [
+        (plain(), "", 10),
+        (with_heart_beats(), "heart-beat:0,0\n", 20),
+        (only_outgoing, "heart-beat:0,1000\n", 0),
+    ] {
+        let (client, mut socket) = start(config, headers).await;
+        assert_eq!(count_pings(&mut socket).await, pings, "{headers}");
+        assert!(client.state().is_connected());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_pings_end_the_session_only_if_heart_beats_were_requested() {
+    let (tolerant, _silent) = start(plain(), "").await;
+    let (client, _silent) = start(with_heart_beats(), "").await;
+    for _ in 0..30 {
+        client.send("/a").await.unwrap();
+        sleep(secs(1)).await;
+    }
+    assert!(client.state().is_connected());
+    let mut watch = client.watch();
+    let state = soon(watch.wait_for(|state| !state.is_connected())).await.unwrap().clone();
+    assert!(state.last_error.unwrap().to_string().contains("WebSocket ping"));
+    sleep(secs(3600)).await;
+    assert!(tolerant.state().is_connected());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_reader_does_not_time_out_on_unread_pongs() {
+    let (client, mut socket) = start(with_heart_beats(), "").await;
+    let mut messages = client.subscribe("/a").capacity(1).await.unwrap();
+    let mut sent = 0;
+    while timeout(secs(1), socket.send(MESSAGE.repeat(50).into())).await.is_ok() {
+        sent += 50;
+    }
+    assert_eq!(count_pings(&mut socket).await, 20);
+    tokio::spawn(socket.count());
+    assert_eq!(soon(messages.by_ref().take(sent).count()).await, sent);
+    assert!(client.state().is_connected());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slowly_arriving_message_counts_as_input() {
+    for headers in ["heart-beat:10000,0\n", "heart-beat:0,0\n"] {
+        let (client, mut socket) = start(with_heart_beats(), headers).await;
+        let mut messages = client.subscribe("/a").await.unwrap();
+        let text_frame_head = [0x81, MESSAGE.len().try_into().unwrap()];
+        for byte in text_frame_head.into_iter().chain(MESSAGE.bytes()) {
+            sleep(secs(5)).await;
+            socket.get_mut().write_u8(byte).await.unwrap();
+        }
+        assert_eq!(soon(messages.next()).await.unwrap().body(), "body");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_upload_may_delay_a_ping_but_a_stalled_one_times_out() {
+    let (client, mut socket) = start(with_heart_beats(), "").await;
+    client.send("/a").body(vec![b'x'; 200_000]).await.unwrap();
+    for _ in 0..100 {
+        socket.get_mut().read_exact(&mut [0; 1000]).await.unwrap();
+        sleep(secs(1)).await;
+    }
+    assert!(client.state().is_connected());
+    sleep(secs(60)).await;
+    assert!(!client.state().is_connected());
+}
+
+#[tokio::test(start_paused = true)]
+async fn frames_are_split_between_characters_where_the_server_needs_it() {
+    let body = "€".repeat(30_000);
+    for (config, headers, max_len, count) in [
+        (plain(), "server:ActiveMQ/5.17.2\n", usize::MAX, 1),
+        (plain(), "server:ActiveMQ-Artemis/2.44.0\n", 64_000, 2),
+        (plain().profile(Profile::Spring), "server:ActiveMQ/5.17.2\n", 8000, 12),
+        (plain().websocket_max_message_len(20_000).profile(Profile::Spring), "", 20_000, 5),
+    ] {
+        let (client, socket) = start(config, headers).await;
+        client.send("/a").body(body.clone()).await.unwrap();
+        let parts: Vec<_> = soon(socket.take(count).map(Result::unwrap).collect()).await;
+        assert!(parts.iter().all(|part| part.is_text() && part.len() <= max_len));
+        let frame: String = parts.iter().map(|part| part.to_text().unwrap()).collect();
+        assert!(frame.ends_with(&format!("\n\n{body}\0")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn http_headers_are_computed_for_each_attempt() {
+    let count = AtomicU32::new(0);
+    let config = plain().websocket_header("authorization", "fixed");
+    let config =
+        config.websocket_headers_from(move || match count.fetch_add(1, Ordering::Relaxed) {
+            1 => ready(Err("vault is sealed".to_owned())),
+            number => ready(Ok(vec![("Authorization".to_owned(), number.to_string())])),
+        });
+    let (config, mut peer) = Peer::behind(config);
+    let client = config.connect_in_background();
+    for token in ["0", "2"] {
+        let (_, request, _) = accept_websocket(peer.stream().await, None).await.unwrap();
+        assert_eq!(request.headers()["authorization"], token);
+    }
+    assert!(client.state().last_error.unwrap().to_string().ends_with("vault is sealed"));
+}
