@@ -1,24 +1,47 @@
-//! A worker: it takes jobs, sends results, and survives a restart of its broker.
+//! A worker that answers jobs, and survives outages and undeliverable results.
 
-use std::time::Duration;
-use stomp_tokio::{AckMode, Config, HeartBeat};
+use stomp_tokio::{AckMode, Client, Config, Message, Resend, SendError};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+async fn main() -> Result<(), Error> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let heart_beat = HeartBeat::every(Duration::from_secs(10));
-    let client = Config::new(url.parse()?).heart_beat(heart_beat).connect().await?;
+    work(Config::recommended(url.parse()?).wait_for_broker(false)).await
+}
+
+pub(crate) async fn work(config: Config) -> Result<(), Error> {
+    // A rejected SEND ends its connection. With only one, the job could never be acknowledged.
+    let consumer = config.clone().connect().await?;
+    let producer = config.resend(Resend::AtLeastOnce).connect().await?;
     let mut jobs =
-        client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+        consumer.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
     while let Some(job) = jobs.next().await {
         if job.is_stale() {
             continue; // Its connection was lost, so the broker delivers it again.
         }
         let result = job.body().to_ascii_uppercase();
-        if client.send("/queue/results").header("persistent", "true").body(result).await.is_ok() {
-            let _ = job.ack().await; // If this fails, the job comes again.
+        let to = job.header("reply-to").unwrap_or("/queue/results".into());
+        if publish(&producer, &job, &to, &result).await.is_err() {
+            // If this fails too, the worker exits and the broker keeps the job.
+            publish(&producer, &job, "/queue/jobs.failed", job.body()).await?;
+        }
+        let _ = job.ack().await; // If this fails, the broker delivers the job again.
+    }
+    tokio::join!(consumer.disconnect(), producer.disconnect());
+    jobs.end_reason().map_or(Ok(()), |reason| Err(reason.into()))
+}
+
+/// Retries while the broker is down or blocked, so the message can arrive more than once.
+async fn publish(client: &Client, job: &Message, to: &str, body: &[u8]) -> Result<(), SendError> {
+    loop {
+        let mut send = client.send(to).header("persistent", "true").body(body.to_vec());
+        if let Some(id) = job.header("correlation-id") {
+            send = send.header("correlation-id", id);
+        }
+        match send.await {
+            Err(SendError::TimedOut) => {}
+            result => return result,
         }
     }
-    client.disconnect().await;
-    jobs.end_reason().map_or(Ok(()), |reason| Err(reason.into()))
 }

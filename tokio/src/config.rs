@@ -74,7 +74,8 @@ pub enum Resend {
     /// The message is not resent. The sender gets [`SendError::Unknown`](crate::SendError::Unknown).
     #[default]
     Never,
-    /// The message is resent after the reconnect, so the broker may receive it twice.
+    /// The message is resent after the reconnect, so the broker may receive it twice. This has no effect on
+    /// a message without a [receipt](Config::receipts).
     ///
     /// The sender still gets `Unknown` if the message itself may be what ends the sessions: after a refusal
     /// that may be about it, after an [unrecognized](ErrorClass::Unrecognized) ERROR when it has been
@@ -166,6 +167,9 @@ impl Config {
     /// **Without receipts, `Ok` only means that the frame is queued on the current connection.** The server may
     /// still refuse it or never receive it, and the client does not resend it. A refusal shows up in
     /// [`State::last_error`](crate::State::last_error). DISCONNECT always requests a receipt.
+    ///
+    /// [`Send::receipt`](crate::Send::receipt) and [`Subscribe::receipt`](crate::Subscribe::receipt) override
+    /// this setting for one call.
     pub fn receipts(mut self, enabled: bool) -> Self {
         self.receipts = Some(enabled);
         self
@@ -343,6 +347,7 @@ impl Config {
     /// consume from it.
     ///
     /// Default: a random name under `/temp-queue/`, which RabbitMQ, ActiveMQ and `stomp-broker` support.
+    /// Set it for other servers, such as Spring and Artemis.
     pub fn reply_queue(mut self, destination: impl Into<String>) -> Self {
         self.reply_queue = Some(destination.into());
         self

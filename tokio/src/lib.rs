@@ -3,7 +3,7 @@
 
 // Each group imports only from the groups above it.
 
-// Values.
+// Configuration, errors and state.
 mod address;
 mod backoff;
 mod config;
@@ -16,7 +16,7 @@ mod profile;
 mod session_driver;
 pub mod transport;
 
-// What the handles and the driver share.
+// State that the handles share with the driver.
 mod command;
 mod inbox;
 mod signals;
@@ -39,7 +39,10 @@ pub mod codec;
 pub mod testing;
 
 #[doc = include_str!("guide/guide.md")]
-pub mod guide {}
+pub mod guide {
+    #[doc = include_str!("guide/servers.md")]
+    pub mod servers {}
+}
 
 pub use address::{Address, AddressError};
 pub use backoff::Backoff;

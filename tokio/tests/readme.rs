@@ -1,35 +1,70 @@
-//! Runs the program of the README.
+//! Runs the programs of the README and of the guide's recipes.
+//!
+//! The ignored tests need the servers that `tests/interop/run` starts. Cargo builds the examples for a plain
+//! `cargo test`; with `--test readme`, run `cargo build --examples` first.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
 #[expect(dead_code, reason = "other tests use more of it")]
 mod support;
 
-use std::path::PathBuf;
+#[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../examples/rabbitmq_stream.rs"]
+mod rabbitmq_stream;
+#[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../examples/worker.rs"]
+mod worker;
 
-use stomp_tokio::{Backoff, Client, Config, ConnectionEvent};
+use core::time::Duration;
+use std::path::Path;
+use std::sync::Arc;
+
+use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, testing};
 use support::{Broker, Peer, in_time};
-use tokio::process::{Child, Command};
+use tokio::io::{copy_bidirectional, duplex};
+use tokio::net::TcpStream;
+use tokio::process::Command;
+use tokio::sync::Notify;
+use tokio::time::sleep;
 
 #[test]
-fn the_readme_has_the_example() {
-    let readme = include_str!("../README.md");
-    assert!(readme.contains(include_str!("../examples/worker.rs")));
+fn the_pages_show_the_examples_verbatim() {
+    let pages = concat!(include_str!("../README.md"), include_str!("../src/guide/servers.md"));
+    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").read_dir().unwrap();
+    let examples: Vec<_> =
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    assert_eq!(pages.matches("```rust").count(), examples.len());
+    for example in examples {
+        assert!(pages.contains(&example), "{example}");
+    }
 }
 
-/// Starts the example, which cargo builds with the tests.
-fn worker(url: &str) -> Child {
+fn example(name: &str, url: &str) -> Command {
     let test = std::env::current_exe().unwrap();
-    let target: PathBuf = test.ancestors().nth(2).unwrap().join("examples/worker");
-    Command::new(target).arg(url).kill_on_drop(true).spawn().unwrap()
+    let mut command = Command::new(test.ancestors().nth(2).unwrap().join("examples").join(name));
+    command.arg(url).kill_on_drop(true);
+    command
+}
+
+async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
+    let output = in_time(example(name, url).output()).await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let expected: Vec<_> = bodies.iter().map(|body| format!("b{body:?}")).collect();
+    assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), expected);
+}
+
+#[tokio::test]
+async fn the_first_program_receives_its_greeting() {
+    let broker = Broker::start().await;
+    assert_prints("greet", &broker.url(), &["hello"]).await;
 }
 
 #[tokio::test]
 async fn the_worker_goes_on_after_its_broker_was_away() {
     in_time(async {
         let mut broker = Broker::start().await;
-        let mut worker = worker(&broker.url());
-        let backoff = Backoff { first: core::time::Duration::from_millis(5), ..Backoff::default() };
+        let mut worker = example("worker", &broker.url()).spawn().unwrap();
+        let backoff = Backoff { first: Duration::from_millis(5), ..Backoff::default() };
         let config = Config::new(broker.url().parse().unwrap()).backoff(backoff);
         let client: Client = config.connect().await.unwrap();
         let mut results = client.subscribe("/queue/results").await.unwrap();
@@ -55,8 +90,137 @@ async fn the_worker_ends_with_an_error_when_there_is_no_broker() {
         let peer = Peer::bind().await;
         let url = peer.url();
         drop(peer);
-        let status = worker(&url).wait().await.unwrap();
+        let status = example("worker", &url).status().await.unwrap();
         assert_eq!(status.code(), Some(1));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_worker_finishes_all_jobs_after_its_sends_have_timed_out() {
+    let broker = testing::Broker::strict();
+    tokio::spawn(worker::work(broker.config().receipt_timeout(Duration::from_secs(30))));
+    (0..100).for_each(|_| broker.put("/queue/jobs", "job"));
+    while broker.waiting("/queue/results") == 0 {
+        tokio::task::yield_now().await;
+    }
+    broker.pause();
+    sleep(Duration::from_secs(1200)).await;
+    broker.start();
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(broker.waiting("/queue/jobs") + broker.unacknowledged("/queue/jobs"), 0);
+    assert!(broker.waiting("/queue/results") > 100, "a result that timed out is sent again");
+    assert_eq!(broker.waiting("/queue/jobs.failed"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_worker_moves_a_job_with_a_rejected_result_or_exits_without_losing_it() {
+    let broker = testing::Broker::strict();
+    broker.refuse("/queue/results");
+    broker.put("/queue/jobs", "first");
+    let worker = tokio::spawn(worker::work(broker.config()));
+    let client = broker.config().connect().await.unwrap();
+    assert_eq!(
+        in_time(async { client.request("/queue/jobs", "a").await }).await.unwrap().body(),
+        "A"
+    );
+
+    broker.refuse("/queue/jobs.failed");
+    broker.put("/queue/jobs", "second");
+    assert!(in_time(worker).await.unwrap().is_err());
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 1]);
+}
+
+fn url(server: &str) -> String {
+    std::env::var(format!("STOMP_{server}")).unwrap()
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_SPRING"]
+async fn spring_recipe() {
+    assert_prints("spring", &url("SPRING"), &["hello Rust"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_ARTEMIS"]
+async fn artemis_recipe() {
+    assert_prints("artemis", &url("ARTEMIS"), &["order 1"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+async fn activemq_recipe() {
+    let client = Client::connect(&url("ACTIVEMQ")).await.unwrap();
+    for _ in 0..2 {
+        assert_prints("activemq", &url("ACTIVEMQ"), &["headline"]).await;
+        // The second run would print this if the subscription still existed.
+        client.send("/topic/news").header("persistent", "true").body("late").await.unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+async fn activemq_worker_survives_a_requester_that_has_left() {
+    in_time(async {
+        let client = Client::connect(&url("ACTIVEMQ")).await.unwrap();
+        let deleted = "/remote-temp-queue/ID:gone:1";
+        client.send("/queue/jobs").header("reply-to", deleted).body("old").await.unwrap();
+        let _worker = example("worker", &url("ACTIVEMQ")).spawn().unwrap();
+        assert_eq!(client.request("/queue/jobs", "new").await.unwrap().body(), "NEW");
+        let mut failed = client.subscribe("/queue/jobs.failed").await.unwrap();
+        assert_eq!(failed.next().await.unwrap().body(), "old");
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ"]
+async fn rabbitmq_recipes() {
+    assert_prints("rabbitmq", &url("RABBITMQ"), &["order 1"]).await;
+    assert_prints("rabbitmq_stream", &url("RABBITMQ"), &["one", "two"]).await;
+}
+
+/// Connects through a relay that drops the connection whenever `cut` is notified.
+async fn connect_with_cuts(url: &str, cut: Arc<Notify>) -> Client {
+    let connect = Config::new(url.parse().unwrap()).connect_with(move |address| {
+        let cut = Arc::clone(&cut);
+        async move {
+            let mut socket = TcpStream::connect((address.host(), address.port())).await?;
+            let (mut relay, stream) = duplex(4096);
+            tokio::spawn(async move {
+                tokio::select! {
+                    _ = copy_bidirectional(&mut socket, &mut relay) => {}
+                    () = cut.notified() => {}
+                }
+            });
+            Ok(stream)
+        }
+    });
+    connect.await.unwrap()
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ"]
+async fn rabbitmq_stream_resumes_without_gaps_or_duplicates() {
+    in_time(async {
+        let (queue, cut) = (format!("/queue/log-{}", fastrand::u64(..)), Arc::new(Notify::new()));
+        let client = connect_with_cuts(&url("RABBITMQ"), Arc::clone(&cut)).await;
+        let sent: Vec<_> = (0..1000).map(|number| number.to_string()).collect();
+        for body in sent.clone() {
+            drop(client.send(&queue).header("x-queue-type", "stream").body(body).start().await);
+        }
+        client.send(&queue).body("end").await.unwrap();
+        let mut received = Vec::new();
+        let process = |message: &stomp_tokio::Message| {
+            received.push(message.body().clone());
+            if received.len() % 200 == 1 {
+                cut.notify_waiters();
+            }
+        };
+        rabbitmq_stream::read(&client, &format!("/amq{queue}"), process).await.unwrap();
+        assert_eq!(received, sent);
+        assert!(client.state().sessions > 3);
     })
     .await;
 }

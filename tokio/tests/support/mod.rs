@@ -13,8 +13,8 @@ use tokio::task::{JoinHandle, JoinSet};
 /// Longer than any test takes on any machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-pub(crate) async fn in_time(test: impl Future<Output = ()>) {
-    tokio::time::timeout(LIMIT, test).await.unwrap();
+pub(crate) async fn in_time<T>(test: impl Future<Output = T>) -> T {
+    tokio::time::timeout(LIMIT, test).await.unwrap()
 }
 
 /// The broker, and the way to it, which can be cut off.

@@ -1,0 +1,20 @@
+//! Creates, resumes and deletes a durable subscription on ActiveMQ Classic.
+use stomp_tokio::{Config, ContentLength};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://localhost".to_owned());
+    let client = Config::recommended(url.parse()?).header("client-id", "reader").connect().await?;
+    let (key, name) = ("activemq.subscriptionName", "news");
+    client.subscribe("/topic/news").header(key, name).await?.unsubscribe().await?;
+
+    // The broker keeps this for the inactive subscription, as a JMS `TextMessage`.
+    let send = client.send("/topic/news").header("persistent", "true");
+    send.content_length(ContentLength::Omit).body("headline").await?;
+
+    let mut news = client.subscribe("/topic/news").header(key, name).ack_on_take().await?;
+    println!("{:?}", news.next().await.ok_or("subscription ended")?.body());
+    news.unsubscribe_with(&[(key, name)]).await?; // Deletes the subscription.
+    client.disconnect().await;
+    Ok(())
+}

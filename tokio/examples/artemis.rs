@@ -1,0 +1,18 @@
+//! Passes a message through an anycast queue on Artemis.
+use stomp_tokio::{AckMode, Config};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://localhost".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    let send = client.send("orders").header("destination-type", "ANYCAST");
+    send.header("persistent", "true").body("order 1").await?;
+
+    let subscribe = client.subscribe("orders").header("subscription-type", "ANYCAST");
+    let mut orders = subscribe.ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+    let order = orders.next().await.ok_or("subscription ended")?;
+    println!("{:?}", order.body());
+    order.ack().await?;
+    client.disconnect().await;
+    Ok(())
+}

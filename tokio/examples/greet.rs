@@ -1,0 +1,12 @@
+//! Sends a message to a queue and receives it.
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let client = stomp_tokio::Client::connect(&url).await?;
+    let mut greetings = client.subscribe("/queue/greetings").ack_on_take().await?;
+    client.send("/queue/greetings").body("hello").await?;
+    println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());
+    client.disconnect().await;
+    Ok(())
+}

@@ -1,0 +1,17 @@
+//! Passes a persistent message through a RabbitMQ queue.
+use stomp_tokio::{AckMode, Config};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    client.send("/queue/orders").header("persistent", "true").body("order 1").await?;
+
+    let mut orders =
+        client.subscribe("/queue/orders").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+    let order = orders.next().await.ok_or("subscription ended")?;
+    println!("{:?}", order.body());
+    order.ack().await?;
+    client.disconnect().await;
+    Ok(())
+}

@@ -1,0 +1,38 @@
+//! Reads a RabbitMQ stream up to the message `end`, and resumes after each reconnect.
+use stomp_tokio::{Client, Config, Message};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+#[tokio::main]
+async fn main() -> Result<(), Error> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    for body in ["one", "two", "end"] {
+        client.send("/queue/log").header("x-queue-type", "stream").body(body).await?;
+    }
+    read(&client, "/amq/queue/log", |message| println!("{:?}", message.body())).await?;
+    client.disconnect().await;
+    Ok(())
+}
+
+pub(crate) async fn read(
+    client: &Client,
+    stream: &str,
+    mut process: impl FnMut(&Message),
+) -> Result<(), Error> {
+    let (next, resume_at) = tokio::sync::watch::channel(0_u64);
+    let start = move || vec![("x-stream-offset".into(), format!("offset={}", *resume_at.borrow()))];
+    let mut messages = client.subscribe(stream).ack_on_take().headers_from(start).await?;
+    loop {
+        let message = messages.next().await.ok_or("subscription ended")?;
+        let offset: u64 = message.header("x-stream-offset").ok_or("not a stream")?.parse()?;
+        if message.body() == "end" {
+            return Ok(());
+        }
+        // Messages that were still buffered at a reconnect arrive a second time.
+        if offset >= *next.borrow() {
+            process(&message);
+            next.send_replace(offset + 1);
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Greets a Spring application.
+use stomp_tokio::{Config, Profile};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("ws://localhost:8080/ws".to_owned());
+    let client = Config::new(url.parse()?).profile(Profile::Spring).connect().await?;
+    let mut greetings = client.subscribe("/topic/greetings").await?;
+    tokio::time::sleep(std::time::Duration::from_millis(500)).await; // Spring may reorder frames.
+    client.send("/app/hello").body("Rust").await?;
+    println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());
+    client.disconnect().await;
+    Ok(())
+}
