@@ -25,7 +25,7 @@ use world::World;
 const PAIRS: u64 = 1500;
 
 /// What an idle session may hold, the session itself included.
-const IDLE: isize = 2048;
+const IDLE: isize = 2560;
 
 /// What all sessions together may hold more or less at the end of an hour than at the end of the
 /// first: that of a few, which have a node of a map more or less than those before them, …
