@@ -168,7 +168,8 @@ fn inspect(
 
 /// Searches a regular file for NUL. Returns `false` for a pipe, which can be read only once.
 fn file_has_nul(path: &Path) -> io::Result<bool> {
-    if path == Path::new("-") || !path.is_file() {
+    // On some systems, reopening /dev/stdin shares its read position.
+    if path == Path::new("-") || path.starts_with("/dev") || !path.is_file() {
         return Ok(false);
     }
     let mut file = BufReader::new(File::open(path)?);
