@@ -132,8 +132,8 @@ impl Receipts {
         Some((self.id(number), request))
     }
 
-    /// The broker has answered the frame at `start`, so it has received all frames before it (STOMP 1.2, "RECEIPT":
-    /// "a receipt is also a cumulative acknowledgment").
+    /// Records a reply to the frame at `start`, which proves that all earlier frames were received
+    /// (STOMP 1.2, "RECEIPT").
     pub(super) fn answered(&mut self, start: u64) {
         self.received = self.received.max(start);
     }

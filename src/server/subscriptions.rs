@@ -38,8 +38,7 @@ impl fmt::Debug for SubscriptionId {
     }
 }
 
-/// Invariant: `by_id` and `by_destination` contain the indexes of subscriptions that have not ended, and
-/// no others.
+/// Invariant: `by_id` and `by_destination` refer only to subscriptions that have not ended.
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,

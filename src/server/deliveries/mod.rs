@@ -101,8 +101,8 @@ struct List {
     len: usize,
 }
 
-/// The deliveries that a transaction holds or held. Where ACKs are cumulative, they are older than all in the
-/// chain.
+/// The deliveries that a transaction holds or held. Where ACKs are cumulative, they are older
+/// than all in the chain.
 #[derive(Debug, Default)]
 struct Transacted {
     held: BTreeMap<Hold, Held>,
