@@ -189,7 +189,6 @@ fn messages_are_printed_until_the_broker_ends() {
         // The ordinary end of one that takes all there is, but not of one that waits for more.
         ("", "--", 0, ""),
         ("", "--count 1", 0, ""),
-        ("", "--count 1 --ack client", 0, ""),
         ("", "--count 2", 1, "peer closed the connection"),
         // What was to be printed is, but the acknowledgement has failed.
         ("ERROR\n\nno\0", "--count 1", 0, ""),
@@ -198,6 +197,17 @@ fn messages_are_printed_until_the_broker_ends() {
         let ending = answered(&[session, more].concat(), &format!("{SUBSCRIBE} --json {options}"));
         assert_eq!(ending, (status, format!("{line}\n"), complaint.into()), "{more:?} {options}");
     }
+    // EOF counts as the reply to DISCONNECT only if it comes after that frame.
+    let args = format!("{SUBSCRIBE} --json --count 1 --ack client");
+    let (ending, ()) = against(&args, client, |mut socket| {
+        peer::read_frame(&mut socket)?;
+        socket.write_all(session.as_bytes())?;
+        for _frame in ["SUBSCRIBE", "ACK", "DISCONNECT"] {
+            peer::read_frame(&mut socket)?;
+        }
+        Ok(())
+    });
+    assert_eq!(ending, printed(&format!("{line}\n")));
 }
 
 #[test]
