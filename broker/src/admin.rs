@@ -59,7 +59,7 @@ impl Admin {
                 accepted = self.socket.accept(), if connections.len() < MAX_CONNECTIONS => {
                     match accepted {
                         Ok((stream, _)) => {
-                            connections.spawn(take(stream, sources.clone()));
+                            connections.spawn(handle(stream, sources.clone()));
                         }
                         Err(error) => {
                             warn!(%error, "cannot accept");
@@ -73,7 +73,7 @@ impl Admin {
 }
 
 /// A connection, from its start to its end.
-async fn take<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
+async fn handle<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
     let answer = service_fn(|request| {
         let response = answer(&request, &sources);
         async { Ok::<_, core::convert::Infallible>(response) }

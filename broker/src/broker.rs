@@ -137,7 +137,7 @@ impl Listener {
                     match accepted {
                         Ok((stream, peer)) => {
                             let service = service.clone();
-                            connections.spawn(service.take(self.protocol, stream, peer));
+                            connections.spawn(service.handle(self.protocol, stream, peer));
                         }
                         Err(error) => {
                             warn!(%error, "cannot accept");
@@ -164,7 +164,7 @@ struct Service<B> {
 
 impl<B: Backend> Service<B> {
     /// A connection, from its start to its end.
-    async fn take(self, protocol: Protocol, stream: TcpStream, peer: SocketAddr) {
+    async fn handle(self, protocol: Protocol, stream: TcpStream, peer: SocketAddr) {
         debug!(%peer, "accepted");
         if let Err(error) = self.connect(protocol, stream, peer).await {
             info!(%peer, %error, "no session");
@@ -184,7 +184,7 @@ impl<B: Backend> Service<B> {
         match protocol {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);
-                let entry = self.records.enter(peer, protocol);
+                let entry = self.records.register(peer, protocol);
                 let gateway = self.gateway(&limits, &entry).await?;
                 let transport = Tcp::new(stream, entry.record().clone());
                 serve(transport, server, gateway, self.shutdown()).await;
@@ -196,7 +196,7 @@ impl<B: Backend> Service<B> {
                     () = self.shutdown() => return Ok(()),
                 };
                 let server = server.subprotocol(subprotocol);
-                let entry = self.records.enter(peer, protocol);
+                let entry = self.records.register(peer, protocol);
                 let gateway = self.gateway(&limits, &entry).await?;
                 let transport = WebSocket::new(stream, &limits, entry.record().clone()).await;
                 serve(transport, server, gateway, self.shutdown()).await;

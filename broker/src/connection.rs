@@ -16,11 +16,11 @@ use crate::gateway::Gateway;
 use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Transport};
 
 /// How long what is under way in the backend may take when the broker ends.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Turns of the loop after which a busy connection leaves the others their turn.
 const TURNS: u32 = 4;
 /// Messages that one turn gathers before the socket is written and read.
-const GATHERED: usize = 128;
+const BATCH: usize = 128;
 
 /// Drives a session until it is over.
 ///
@@ -38,10 +38,10 @@ pub(crate) async fn serve<C: Channel>(
     let mut server = Server::new(config, Instant::now());
     let mut shutdown = core::pin::pin!(shutdown);
     // Until when what is under way may take, once the broker ends.
-    let mut patience = None;
+    let mut grace_deadline = None;
     let mut turns = 0..TURNS;
     loop {
-        rest(&mut turns).await;
+        yield_periodically(&mut turns).await;
         let mut frames = gather(&mut gateway, &mut server);
         let now = Instant::now();
         // Not polling is back-pressure: soon the session says not to read.
@@ -50,7 +50,7 @@ pub(crate) async fn serve<C: Channel>(
             gateway.handle(&mut server, event);
             frames += 1;
         }
-        if frames >= GATHERED {
+        if frames >= BATCH {
             // That was work enough: the other connections are next.
             turns = 0..0;
         }
@@ -69,11 +69,11 @@ pub(crate) async fn serve<C: Channel>(
         gateway.flush(&server);
         select! {
             biased;
-            () = &mut shutdown, if patience.is_none() => {
-                patience = Some(Instant::now() + PATIENCE);
+            () = &mut shutdown, if grace_deadline.is_none() => {
+                grace_deadline = Some(Instant::now() + SHUTDOWN_GRACE);
                 gateway.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
             }
-            () = sleep(patience), if gateway.is_open() => gateway.give_up(&mut server),
+            () = sleep(grace_deadline), if gateway.is_open() => gateway.send_deferred_error(&mut server),
             progress = transport.progress(&mut server, reading) => match progress {
                 Ok(()) => {}
                 Err(Broken::Write) => server.handle_write_failed(),
@@ -90,14 +90,14 @@ pub(crate) async fn serve<C: Channel>(
     let closing = gateway.closing().clone();
     // What the client left open is not for it to hold back until it closes its end.
     // In boxes, or every open connection would have room for a second gateway and session.
-    join!(Box::pin(gateway.close()), Box::pin(see_off(transport, server, closing)));
+    join!(Box::pin(gateway.close()), Box::pin(finish(transport, server, closing)));
 }
 
 /// Acts on the notices that are there already, so that they leave in one write. Returns the number of
 /// messages. Answers need no bound here: each belongs to a request of an earlier turn.
 fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::Token>) -> usize {
     let mut messages = 0;
-    while messages < GATHERED && gateway.is_open() {
+    while messages < BATCH && gateway.is_open() {
         let wanted = gateway.wanted(server);
         let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
         messages += usize::from(matches!(notice, Notice::Message { .. }));
@@ -107,14 +107,14 @@ fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::
 }
 
 /// Writes what is left, and waits for the client to close its end, for as long as the session does.
-async fn see_off<T: Send>(
+async fn finish<T: Send>(
     mut transport: impl Transport,
     mut server: Server<Instant, T>,
     closing: Closing,
 ) {
     let mut turns = 0..TURNS;
     loop {
-        rest(&mut turns).await;
+        yield_periodically(&mut turns).await;
         // There are no more events, but this is how the session hears of what came.
         while server.poll_event(Instant::now()).is_some() {}
         let (reading, deadline) = match server.poll_io(Instant::now()) {
@@ -142,7 +142,7 @@ async fn see_off<T: Send>(
 ///
 /// The budget of the runtime is for many more turns than a client can fill with frames. Until it has
 /// run out nobody may look whether anything has come for the others.
-async fn rest(turns: &mut Range<u32>) {
+async fn yield_periodically(turns: &mut Range<u32>) {
     if turns.next().is_some() {
         return consume_budget().await;
     }

@@ -56,9 +56,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Said(Arc<Mutex<Vec<u8>>>);
+    struct Captured(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Said {
+    impl io::Write for Captured {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().map_err(|_| io::Error::other("poisoned"))?.write(bytes)
         }
@@ -70,15 +70,15 @@ mod tests {
 
     #[test]
     fn what_misleads_is_logged_as_escapes() {
-        let said = Said::default();
-        let writer = said.clone();
+        let captured = Captured::default();
+        let writer = captured.clone();
         let subscriber = registry().with(lines(move || writer.clone()));
         tracing::subscriber::with_default(subscriber, || {
             let queue = "a\u{202e}b\nc\u{2028}d\u{1b}[2J";
             tracing::warn!(session = "1", %queue, "slow \u{2066}consumer");
         });
-        let said = said.0.lock().unwrap();
-        let line = core::str::from_utf8(&said).unwrap();
+        let captured = captured.0.lock().unwrap();
+        let line = core::str::from_utf8(&captured).unwrap();
         let shown = r#"slow \u{2066}consumer session="1" queue=a\u{202e}b\nc\u{2028}d\u{1b}[2J"#;
         assert!(line.ends_with(&format!("{shown}\n")) && line.lines().count() == 1, "{line:?}");
     }

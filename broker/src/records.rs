@@ -18,10 +18,10 @@ const MAX_USER_LEN: usize = 255;
 
 /// All connections, the oldest first.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Records(Arc<Mutex<All>>);
+pub(crate) struct Records(Arc<Mutex<Registry>>);
 
 #[derive(Debug, Default)]
-struct All {
+struct Registry {
     records: BTreeMap<u64, Arc<Record>>,
     next: u64,
 }
@@ -42,12 +42,12 @@ pub(crate) struct Record {
     protocol: Protocol,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
-    known: Mutex<Known>,
+    stats: Mutex<SessionStats>,
 }
 
 /// What its session knows.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct SessionStats {
     pub(crate) version: Option<Version>,
     /// `login` of its CONNECT.
     pub(crate) user: Option<Arc<str>>,
@@ -91,14 +91,14 @@ struct HeartBeat {
 
 impl Records {
     /// Enters a connection.
-    pub(crate) fn enter(&self, peer: SocketAddr, protocol: Protocol) -> Entry {
+    pub(crate) fn register(&self, peer: SocketAddr, protocol: Protocol) -> Entry {
         let record = Arc::new(Record {
             session: names::session(),
             peer,
             protocol,
             bytes_in: AtomicU64::new(0),
             bytes_out: AtomicU64::new(0),
-            known: Mutex::default(),
+            stats: Mutex::default(),
         });
         let mut all = lock(&self.0);
         let number = all.next;
@@ -114,7 +114,7 @@ impl Records {
         let total = all.records.len();
         let some: Vec<_> = all.records.values().skip(from).take(count).cloned().collect();
         drop(all);
-        Connections { total, connections: some.iter().map(|record| record.tell()).collect() }
+        Connections { total, connections: some.iter().map(|record| record.snapshot()).collect() }
     }
 }
 
@@ -150,30 +150,30 @@ impl Record {
         self.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    pub(crate) fn note(&self, known: Known) {
-        *lock(&self.known) = known;
+    pub(crate) fn update(&self, stats: SessionStats) {
+        *lock(&self.stats) = stats;
     }
 
-    fn tell(&self) -> Connection {
-        let known = lock(&self.known).clone();
+    fn snapshot(&self) -> Connection {
+        let stats = lock(&self.stats).clone();
         Connection {
             session: self.session.clone(),
             peer: self.peer,
             protocol: self.protocol.to_string(),
-            version: known.version.map(Version::as_str),
-            user: known.user,
-            heart_beat: known.heart_beat.map(|HeartBeatIntervals { outgoing, incoming }| {
+            version: stats.version.map(Version::as_str),
+            user: stats.user,
+            heart_beat: stats.heart_beat.map(|HeartBeatIntervals { outgoing, incoming }| {
                 HeartBeat {
                     outgoing_ms: milliseconds(outgoing),
                     incoming_ms: milliseconds(incoming),
                 }
             }),
-            subscriptions: known.subscriptions,
-            unacknowledged: known.unacknowledged,
+            subscriptions: stats.subscriptions,
+            unacknowledged: stats.unacknowledged,
             bytes_in: self.bytes_in.load(Ordering::Relaxed),
             bytes_out: self.bytes_out.load(Ordering::Relaxed),
-            frames_in: known.frames_in,
-            frames_out: known.frames_out,
+            frames_in: stats.frames_in,
+            frames_out: stats.frames_out,
         }
     }
 }
@@ -206,7 +206,8 @@ mod tests {
     #[test]
     fn a_connection_is_told_until_it_is_dropped() {
         let records = Records::default();
-        let entries: Vec<_> = (0..5).map(|port| records.enter(peer(port), Protocol::Tcp)).collect();
+        let entries: Vec<_> =
+            (0..5).map(|port| records.register(peer(port), Protocol::Tcp)).collect();
         let ports = |from, count| {
             let Connections { total, connections } = records.connections(from, count);
             let ports: Vec<_> = connections.iter().map(|it| it.peer.port()).collect();

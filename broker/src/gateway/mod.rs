@@ -22,7 +22,7 @@ use self::refusals::failure;
 use crate::backend::{Channel, Notice, Outcome, Wanted};
 use crate::config::{Config, Selectors};
 use crate::names;
-use crate::records::{Known, Record};
+use crate::records::{Record, SessionStats};
 use crate::transport::Closing;
 
 type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
@@ -39,20 +39,20 @@ pub(crate) struct Gateway<C: Channel> {
     planner: Planner,
     heart_beat: HeartBeat,
     missing_id: MissingIdOn1_0,
-    tokens: Tokens,
+    ack_ids: AckIds,
     selectors: Selectors,
     /// CONNECT, while the backend has to let the client in.
     connecting: Option<ConnectResponder>,
     /// The requests under way in the backend, oldest first.
-    owed: VecDeque<Responder>,
+    pending: VecDeque<Responder>,
     /// What the session ends with when they were answered, and the request that it answers.
-    last: Option<(Option<Responder>, ErrorResponse)>,
+    deferred_error: Option<(Option<Responder>, ErrorResponse)>,
     consumers: BTreeMap<SubscriptionId, ConsumerTag>,
     subscriptions: BTreeMap<ConsumerTag, SubscriptionId>,
     /// Open deliveries a session may have.
     max_unacknowledged: usize,
     /// What the session left open.
-    left_open: Vec<C::Token>,
+    unacknowledged: Vec<C::Token>,
     /// The client has said DISCONNECT.
     is_leaving: bool,
     stage: Stage,
@@ -73,18 +73,18 @@ enum Stage {
 
 /// What a client of 1.2 acknowledges a delivery by.
 #[derive(Clone, Copy)]
-enum Tokens {
+enum AckIds {
     /// What the session numbers it by.
-    OfSession,
+    Generated,
     /// A UUID of its own.
     Uuid,
 }
 
-impl Tokens {
+impl AckIds {
     /// The dialect that writes one in every mode is that of KubeMQ, which writes a UUID.
     fn of(dialect: Dialect) -> Self {
         match dialect.ack_in_auto {
-            AckInAuto::Omitted => Self::OfSession,
+            AckInAuto::Omitted => Self::Generated,
             AckInAuto::Written => Self::Uuid,
         }
     }
@@ -101,15 +101,15 @@ impl<C: Channel> Gateway<C> {
             planner: Planner::new(planner),
             heart_beat: config.heart_beat,
             missing_id: config.dialect.missing_id_on_1_0,
-            tokens: Tokens::of(config.dialect),
+            ack_ids: AckIds::of(config.dialect),
             selectors: config.selectors,
             connecting: None,
-            owed: VecDeque::new(),
-            last: None,
+            pending: VecDeque::new(),
+            deferred_error: None,
             consumers: BTreeMap::new(),
             subscriptions: BTreeMap::new(),
             max_unacknowledged: limits.max_unacknowledged,
-            left_open: Vec::new(),
+            unacknowledged: Vec::new(),
             is_leaving: false,
             stage: Stage::Open,
             closing: Closing::normal(),
@@ -119,7 +119,8 @@ impl<C: Channel> Gateway<C> {
     /// Whether the session may be polled.
     pub(crate) fn is_ready(&self) -> bool {
         // Whoever leaves hears of all that is under way, even if it has ended its stream.
-        let is_ending = self.last.is_some() || (self.is_leaving && !self.owed.is_empty());
+        let is_ending =
+            self.deferred_error.is_some() || (self.is_leaving && !self.pending.is_empty());
         !self.is_open() || (!is_ending && self.channel.is_ready())
     }
 
@@ -140,18 +141,18 @@ impl<C: Channel> Gateway<C> {
 
     /// No message unless the session can keep the books on one more delivery, and hold what it is.
     pub(crate) fn wanted(&self, server: &mut Server<C>) -> Wanted {
-        let has_room = self.stage == Stage::Open
+        let has_capacity = self.stage == Stage::Open
             && !self.is_leaving
             && server.unacknowledged() < self.max_unacknowledged
             && server.outbox().remaining() < OUTBOX_FULL;
-        if has_room { Wanted::All } else { Wanted::NoMessage }
+        if has_capacity { Wanted::All } else { Wanted::NoMessage }
     }
 
     /// Brings the backend and the record of the session up to date.
     pub(crate) fn flush(&mut self, server: &Server<C>) {
         self.channel.flush();
         let stats = server.stats();
-        self.record.note(Known {
+        self.record.update(SessionStats {
             version: server.version(),
             user: self.user.clone(),
             heart_beat: server.version().map(|_| server.heart_beat()),
@@ -168,14 +169,14 @@ impl<C: Channel> Gateway<C> {
     }
 
     /// Waits no longer for what is under way, of which nobody knows what becomes of it.
-    pub(crate) fn give_up(&mut self, server: &mut Server<C>) {
-        if let Some((responder, failure)) = self.last.take() {
+    pub(crate) fn send_deferred_error(&mut self, server: &mut Server<C>) {
+        if let Some((responder, failure)) = self.deferred_error.take() {
             self.end(server, responder, &failure);
         }
     }
 
     pub(crate) async fn close(self) {
-        self.channel.close(self.left_open).await;
+        self.channel.close(self.unacknowledged).await;
     }
 
     pub(crate) fn act_on(&mut self, server: &mut Server<C>, notice: Notice<C::Token>) {
@@ -186,8 +187,8 @@ impl<C: Channel> Gateway<C> {
             },
             Notice::Failed(failure) => {
                 // Of several requests nobody can tell which one it was.
-                let is_known = self.owed.len() == 1 && !self.channel.is_outcome_unknown();
-                let responder = if is_known { self.owed.pop_front() } else { None };
+                let is_known = self.pending.len() == 1 && !self.channel.is_outcome_unknown();
+                let responder = if is_known { self.pending.pop_front() } else { None };
                 self.end(server, responder, &failure);
             }
             Notice::Message { consumer, delivery, token } => {
@@ -211,11 +212,11 @@ impl<C: Channel> Gateway<C> {
         let Some(&subscription) = self.subscriptions.get(consumer) else {
             return self.channel.settle(Outcome::Unsent, vec![token]);
         };
-        let delivery = match self.tokens {
-            Tokens::Uuid if server.version() == Some(Version::V1_2) => {
+        let delivery = match self.ack_ids {
+            AckIds::Uuid if server.version() == Some(Version::V1_2) => {
                 delivery.with_ack_id(&names::ack_id())
             }
-            Tokens::Uuid | Tokens::OfSession => delivery,
+            AckIds::Uuid | AckIds::Generated => delivery,
         };
         match server.deliver(subscription, &delivery, token) {
             Ok(delivered) => {
@@ -223,19 +224,20 @@ impl<C: Channel> Gateway<C> {
                 self.channel.settle(Outcome::Consumed, Vec::from_iter(delivered.settled));
             }
             Err(Refused { error, value: token }) => {
-                let is_unfit = matches!(
+                let is_unrepresentable = matches!(
                     error,
                     RequestError::Usage(UsageError::Encode(_) | UsageError::HeadersNotCarried(_))
                 );
-                let outcome = if is_unfit { Outcome::Rejected } else { Outcome::Unsent };
-                if is_unfit {
+                let outcome = if is_unrepresentable { Outcome::Rejected } else { Outcome::Unsent };
+                if is_unrepresentable {
                     warn!(session = self.session, %error, "dropped a message");
                 } else {
                     debug!(session = self.session, %error, "not delivered");
                 }
                 // It would come back at once, for ever.
                 if error == RequestError::Ended {
-                    let stage = if self.owed.is_empty() { Stage::Over } else { Stage::Answering };
+                    let stage =
+                        if self.pending.is_empty() { Stage::Over } else { Stage::Answering };
                     self.stage = self.stage.max(stage);
                 }
                 self.channel.settle(outcome, vec![token]);
@@ -244,11 +246,11 @@ impl<C: Channel> Gateway<C> {
     }
 
     fn confirm_oldest(&mut self, server: &mut Server<C>) {
-        if let Some(responder) = self.owed.pop_front() {
+        if let Some(responder) = self.pending.pop_front() {
             server.confirm(responder);
         }
-        if self.owed.is_empty() {
-            self.give_up(server);
+        if self.pending.is_empty() {
+            self.send_deferred_error(server);
         }
     }
 
@@ -259,10 +261,10 @@ impl<C: Channel> Gateway<C> {
         responder: impl Into<Option<Responder>>,
         failure: ErrorResponse,
     ) {
-        if self.owed.is_empty() {
+        if self.pending.is_empty() {
             self.end(server, responder.into(), &failure);
-        } else if self.last.is_none() {
-            self.last = Some((responder.into(), failure));
+        } else if self.deferred_error.is_none() {
+            self.deferred_error = Some((responder.into(), failure));
         }
     }
 

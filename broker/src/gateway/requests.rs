@@ -34,7 +34,7 @@ impl<C: Channel> Gateway<C> {
                 self.submit(server, vec![settled], responder);
             }
             Event::Nack { frame, deliveries, responder } => {
-                let settled = Job::Settle(refusal(frame.headers()), tokens(deliveries));
+                let settled = Job::Settle(nack_outcome(frame.headers()), tokens(deliveries));
                 self.submit(server, vec![settled], responder);
             }
             Event::Commit { operations, responder, .. } => {
@@ -48,7 +48,7 @@ impl<C: Channel> Gateway<C> {
             }
             Event::Closed { reason, open } => {
                 info!(session = self.session, %reason, open = open.len(), "closed");
-                self.left_open = tokens(open);
+                self.unacknowledged = tokens(open);
                 self.closing = Closing::of(&reason);
                 self.stage = Stage::Ended;
             }
@@ -102,7 +102,7 @@ impl<C: Channel> Gateway<C> {
             let subscription = server.open_subscription(id).map_err(|error| {
                 ErrorResponse::new("Processing error").explanation(error.to_string())
             })?;
-            self.enter(subscription, tag.clone());
+            self.register(subscription, tag.clone());
         }
         let message = Some(Outgoing { headers: frame.headers(), body: frame.body() });
         Ok(Job::Carry { plan, message })
@@ -122,10 +122,10 @@ impl<C: Channel> Gateway<C> {
         };
         match self.planner.subscribe_as(id.as_deref(), headers, names::queue) {
             Ok(plan) => {
-                self.warn_of_loss(&plan);
+                self.warn_if_not_durable(&plan);
                 for action in &plan {
                     if let Action::Consume { tag, .. } = action {
-                        self.enter(frame.subscription(), tag.clone());
+                        self.register(frame.subscription(), tag.clone());
                     }
                 }
                 self.submit(server, vec![Job::Carry { plan, message: None }], responder);
@@ -189,7 +189,7 @@ impl<C: Channel> Gateway<C> {
                     settled.push((Outcome::Consumed, tokens(deliveries)));
                 }
                 TransactionOperation::Nack { frame, deliveries } => {
-                    settled.push((refusal(frame.headers()), tokens(deliveries)));
+                    settled.push((nack_outcome(frame.headers()), tokens(deliveries)));
                 }
             }
         }
@@ -212,7 +212,7 @@ impl<C: Channel> Gateway<C> {
 
     /// What asks to outlive its session and does not: RabbitMQ makes the queue of a durable subscription to
     /// an exchange exclusive, and that to a topic auto-delete, unless the SUBSCRIBE says otherwise.
-    fn warn_of_loss(&self, plan: &[Action<'_>]) {
+    fn warn_if_not_durable(&self, plan: &[Action<'_>]) {
         if !plan.iter().any(|action| matches!(action, Action::Bind { .. })) {
             return;
         }
@@ -231,7 +231,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    fn enter(&mut self, subscription: SubscriptionId, tag: ConsumerTag) {
+    fn register(&mut self, subscription: SubscriptionId, tag: ConsumerTag) {
         self.consumers.insert(subscription, tag.clone());
         self.subscriptions.insert(tag, subscription);
     }
@@ -251,7 +251,7 @@ impl<C: Channel> Gateway<C> {
         match submitted {
             Submitted::Done => server.confirm(responder),
             Submitted::Failed(failure) => self.fail(server, responder, failure),
-            Submitted::UnderWay => self.owed.push_back(responder),
+            Submitted::UnderWay => self.pending.push_back(responder),
         }
     }
 }
@@ -279,7 +279,7 @@ fn has_selector(headers: Headers<'_>) -> bool {
 }
 
 /// What becomes of a message that was not consumed: it goes back, unless NACK says otherwise.
-fn refusal(headers: Headers<'_>) -> Outcome {
+fn nack_outcome(headers: Headers<'_>) -> Outcome {
     match headers.get("requeue").as_deref() {
         Some("false" | "False") => Outcome::Rejected,
         _ => Outcome::GivenBack,

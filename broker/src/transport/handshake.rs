@@ -35,17 +35,17 @@ pub(crate) async fn accept(
     origins: &[Origin],
 ) -> io::Result<Option<Version>> {
     let local = stream.local_addr()?.ip();
-    let mut verdict = Ok(None);
+    let mut result = Ok(None);
     #[expect(clippy::result_large_err, reason = "the library wants it so")]
-    let judge = |request: &Request, mut response: Response| {
+    let check = |request: &Request, mut response: Response| {
         let headers = request.headers();
         if !headers.contains_key(HOST) {
-            verdict = Err("WebSocket without Host".to_owned());
+            result = Err("WebSocket without Host".to_owned());
             return Err(refusal(StatusCode::BAD_REQUEST, "the header Host is missing"));
         }
         if let Some(origin) = headers.get(ORIGIN).filter(|_| !is_allowed(headers, local, origins)) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
-            verdict =
+            result =
                 Err(format!("WebSocket of a page from {origin:.200}: --allow-origin lets it in"));
             return Err(refusal(StatusCode::FORBIDDEN, FOREIGN_ORIGIN));
         }
@@ -56,16 +56,16 @@ pub(crate) async fn accept(
             let name = HeaderValue::from_static(version.subprotocol());
             response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
         } else if subprotocol == Subprotocol::Required {
-            verdict = Err("WebSocket without a subprotocol of STOMP".to_owned());
+            result = Err("WebSocket without a subprotocol of STOMP".to_owned());
             return Err(refusal(StatusCode::BAD_REQUEST, NO_SUBPROTOCOL));
         }
-        verdict = Ok(chosen);
+        result = Ok(chosen);
         Ok(response)
     };
     // The library refuses bytes behind the request, so none are dropped with its WebSocket.
-    match accept_hdr_async(&mut *stream, judge).await.map(drop) {
+    match accept_hdr_async(&mut *stream, check).await.map(drop) {
         // It has written what `judge` returned.
-        Ok(()) | Err(Error::Http(_)) => verdict.map_err(io::Error::other),
+        Ok(()) | Err(Error::Http(_)) => result.map_err(io::Error::other),
         Err(Error::Io(error)) => Err(error),
         Err(error) => {
             // The log is to say what was wrong with the request, also if its client is gone.

@@ -19,13 +19,13 @@ pub(super) enum End {
 pub(crate) enum Reading {
     Wanted,
     /// The peer has to wait.
-    Held,
+    Paused,
 }
 
 impl Reading {
     /// As [`Io::Wait`](stomp_proto::Io::Wait) says.
     pub(crate) fn when(read: bool) -> Self {
-        if read { Self::Wanted } else { Self::Held }
+        if read { Self::Wanted } else { Self::Paused }
     }
 }
 

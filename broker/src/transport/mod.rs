@@ -29,7 +29,7 @@ mod tests {
 
     fn record() -> Arc<Record> {
         let peer = ([127, 0, 0, 1], 1).into();
-        Records::default().enter(peer, Protocol::Tcp).record().clone()
+        Records::default().register(peer, Protocol::Tcp).record().clone()
     }
 
     /// Both ends of a connection.

@@ -78,8 +78,8 @@ impl Transport for Tcp {
         let interest = match (reading, writes) {
             (Reading::Wanted, true) => Interest::READABLE | Interest::WRITABLE,
             (Reading::Wanted, false) => Interest::READABLE,
-            (Reading::Held, true) => Interest::WRITABLE,
-            (Reading::Held, false) => return pending().await,
+            (Reading::Paused, true) => Interest::WRITABLE,
+            (Reading::Paused, false) => return pending().await,
         };
         let ready = self.stream.ready(interest).await?;
         if writes && ready.is_writable() {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use crate::attack::{Attack, Target};
 use crate::before_login::common;
 use crate::broker::MAX_SESSIONS;
-use crate::peer::{PATIENCE, Peer, connect};
+use crate::peer::{Peer, TIMEOUT, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
@@ -97,7 +97,7 @@ pub(crate) fn assert_given_back(target: &Target, most: usize) {
         if held <= most && threads < 64 {
             return;
         }
-        assert!(start.elapsed() < PATIENCE, "it holds {held} MiB and {threads} threads");
+        assert!(start.elapsed() < TIMEOUT, "it holds {held} MiB and {threads} threads");
         thread::sleep(Duration::from_millis(100));
     }
 }

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Instant;
 
 use crate::attack::{Attack, Target};
-use crate::peer::{MARKS, PATIENCE, Peer};
+use crate::peer::{MARKS, Peer, TIMEOUT};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
@@ -147,7 +147,7 @@ fn slow_loris(target: &Target) -> String {
         if endings.iter().all(Option::is_some) {
             break;
         }
-        assert!(start.elapsed() < PATIENCE, "neither answered nor cut off");
+        assert!(start.elapsed() < TIMEOUT, "neither answered nor cut off");
         thread::sleep(Duration::from_millis(100));
     }
     common(endings.into_iter().flatten())

@@ -11,7 +11,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use crate::attack::{Queues, Target};
-use crate::peer::PATIENCE;
+use crate::peer::TIMEOUT;
 
 /// Sessions in a RabbitMQ.
 pub(crate) const MAX_SESSIONS: usize = 1010;
@@ -56,7 +56,7 @@ impl Broker {
     /// Where it listens, which it is to say soon.
     pub(crate) fn target(&self) -> Target {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < TIMEOUT {
             if let Some((tcp, ws)) = addresses(&text(&self.out)) {
                 return Target { tcp, ws, queues: self.queues, process: self.child.id() };
             }
@@ -73,7 +73,7 @@ impl Broker {
     /// Whether it comes to print that.
     pub(crate) fn says(&self, what: &str) -> bool {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < TIMEOUT {
             if text(&self.log).contains(what) {
                 return true;
             }

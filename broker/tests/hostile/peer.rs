@@ -14,7 +14,7 @@ pub(crate) const MARKS: [&str; 2] = ["markedlogin", "markedpasscode"];
 /// The same, of those that look like a command.
 pub(crate) const CAPITALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASSCODE"];
 /// How long anything may take that is to happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long nothing may be taken until it counts as not being taken any more.
 const STALL: Duration = Duration::from_secs(5);
 /// How often another connection is answered in that time.
@@ -45,8 +45,8 @@ impl Peer {
     pub(crate) fn open(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         Self { stream, inbox: Vec::new(), taken: 0, last: None }
     }
 
@@ -87,7 +87,7 @@ impl Peer {
     pub(crate) fn flood(&mut self, bytes: &[u8]) -> Flood {
         self.stream.set_write_timeout(Some(STALL)).unwrap();
         let flood = self.write_on(bytes, |_| true);
-        self.stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        self.stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         flood
     }
 
@@ -102,7 +102,7 @@ impl Peer {
             assert_eq!(other.sync(), [""; 0]);
             pauses == PAUSES
         });
-        self.stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        self.stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         flood
     }
 
@@ -146,7 +146,7 @@ impl Peer {
         thread::scope(|scope| {
             let flood = scope.spawn(move || {
                 let start = Instant::now();
-                while start.elapsed() < PATIENCE {
+                while start.elapsed() < TIMEOUT {
                     if let Err(error) = writer.write_all(piece) {
                         return error.kind();
                     }

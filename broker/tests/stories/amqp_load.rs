@@ -18,7 +18,7 @@ const MESSAGES: usize = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
 const QUEUES: usize = 10;
 /// Messages that a sender has under way.
 const WINDOW: usize = 50;
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A broker on the RabbitMQ, and where it listens.
 fn start_program() -> (Program, SocketAddr) {
@@ -62,14 +62,14 @@ async fn no_confirmed_message_is_lost_with_a_broker_that_is_killed() {
             }
         }
     };
-    timeout(PATIENCE, all).await.expect("not all of them came");
+    timeout(TIMEOUT, all).await.expect("not all of them came");
     // Every sender has had a RECEIPT for each of its messages.
     let confirmed = async {
         while let Some(sent) = senders.join_next().await {
             sent.unwrap();
         }
     };
-    timeout(PATIENCE, confirmed).await.expect("not all of them were confirmed");
+    timeout(TIMEOUT, confirmed).await.expect("not all of them were confirmed");
     assert!(!killed.ended().status.success(), "it was killed half way");
     // What was sent again, because its RECEIPT was lost, and what was delivered again, because its
     // ACK was: nothing else may come twice.

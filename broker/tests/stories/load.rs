@@ -12,7 +12,7 @@ use crate::support::{Peer, Running, body, start};
 const CONNECTIONS: usize = if cfg!(debug_assertions) { 40 } else { 200 };
 const MESSAGES: usize = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
 const QUEUES: usize = 10;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_message_is_delivered_once_and_acknowledged() {
@@ -34,7 +34,7 @@ async fn every_message_is_delivered_once_and_acknowledged() {
             assert!(!core::mem::replace(&mut seen[number], true), "{number} came twice");
         }
     };
-    timeout(PATIENCE, all).await.expect("not all of them came");
+    timeout(TIMEOUT, all).await.expect("not all of them came");
     tasks.shutdown().await;
     check_empty(&broker).await;
 }

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Instant;
 
 /// How long anything may take that is to happen.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Program {
     child: Child,
@@ -49,7 +49,7 @@ impl Program {
 
     /// Where it says next that it listens.
     pub(crate) fn listens(&self, protocol: &str) -> SocketAddr {
-        let line = self.lines.recv_timeout(PATIENCE).expect("it does not listen");
+        let line = self.lines.recv_timeout(TIMEOUT).expect("it does not listen");
         let address = line.strip_prefix(&format!("listening on {protocol}://"));
         address.expect(&line).parse().unwrap()
     }
@@ -74,7 +74,7 @@ impl Program {
 
     /// Waits until it has ended.
     pub(crate) fn ended(mut self) -> Ended {
-        let log = self.log.recv_timeout(PATIENCE).expect("it does not end");
+        let log = self.log.recv_timeout(TIMEOUT).expect("it does not end");
         assert!(!log.contains('\x1b'), "a pipe is no terminal, and gets no colours: {log}");
         let status = self.status();
         Ended { status, lines: self.lines.iter().collect(), log }
@@ -82,7 +82,7 @@ impl Program {
 
     fn status(&mut self) -> ExitStatus {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < TIMEOUT {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status;
             }

@@ -91,7 +91,7 @@ impl Running {
     }
 
     pub(crate) async fn ended(self) {
-        timeout(PATIENCE, self.task).await.unwrap().unwrap();
+        timeout(TIMEOUT, self.task).await.unwrap().unwrap();
     }
 
     /// A connection for frames as they are on the wire.
@@ -109,11 +109,11 @@ impl Running {
 }
 
 /// How long anything may take that is to happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What is to come of it, if that does not take too long.
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("it takes too long")
+    timeout(TIMEOUT, future).await.expect("it takes too long")
 }
 
 /// How long to wait for what must not happen.
@@ -196,7 +196,7 @@ impl Peer {
     pub(crate) async fn try_connect(address: SocketAddr, config: ClientConfig) -> Option<Self> {
         let client = Client::new(config, Instant::now()).unwrap();
         let mut peer = Self::new(address, client).await?;
-        let event = timeout(PATIENCE, peer.next()).await.expect("no answer");
+        let event = timeout(TIMEOUT, peer.next()).await.expect("no answer");
         matches!(event, Some(Event::Connected(_))).then_some(peer)
     }
 
@@ -208,7 +208,7 @@ impl Peer {
 
     /// The next event, which must come.
     pub(crate) async fn event(&mut self) -> Event {
-        timeout(PATIENCE, self.next()).await.expect("nothing happened").expect("it is over")
+        timeout(TIMEOUT, self.next()).await.expect("nothing happened").expect("it is over")
     }
 
     /// The next event; `None`: the connection is over.
@@ -227,7 +227,7 @@ impl Peer {
             };
             let (mut reader, mut writer) = self.stream.split();
             let (inbox, outbox) = self.client.buffers();
-            let far = Instant::now() + PATIENCE;
+            let far = Instant::now() + TIMEOUT;
             tokio::select! {
                 written = writer.write_buf(outbox), if write => {
                     if written.is_err() {
@@ -358,7 +358,7 @@ pub(crate) fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
 /// All that is answered until the broker ends the stream, which it is to do behind the last step:
 /// frames, and how many answers are there then.
 pub(crate) async fn talk(broker: &Running, steps: &[(&str, usize)]) -> Vec<String> {
-    timeout(PATIENCE, talk_to_the_end(broker, steps)).await.expect("too few answers, or no end")
+    timeout(TIMEOUT, talk_to_the_end(broker, steps)).await.expect("too few answers, or no end")
 }
 
 async fn talk_to_the_end(broker: &Running, steps: &[(&str, usize)]) -> Vec<String> {

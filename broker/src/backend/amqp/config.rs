@@ -47,7 +47,7 @@ pub struct Amqp {
 
 /// Who wants to get in, from where, and where to.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct LoginRequest {
     /// `None`: the program itself has opened the channel.
     pub(super) peer: Option<SocketAddr>,
     /// `host` of its CONNECT.
@@ -169,7 +169,7 @@ impl Amqp {
     }
 
     /// Opens the AMQP connection of a client.
-    pub(super) async fn log_in(&self, entry: Entry) -> Result<Connected, Denial> {
+    pub(super) async fn log_in(&self, entry: LoginRequest) -> Result<Connected, Denial> {
         self.admit(&entry)?;
         let host = entry.host.as_deref();
         let virtual_host = match (self.host_header, host) {
@@ -193,7 +193,7 @@ impl Amqp {
     }
 
     /// The rules that RabbitMQ cannot apply, because it does not see the client.
-    fn admit(&self, Entry { peer, logins, .. }: &Entry) -> Result<(), Denial> {
+    fn admit(&self, LoginRequest { peer, logins, .. }: &LoginRequest) -> Result<(), Denial> {
         let is_guest = match logins.as_slice() {
             [] if !self.allows_anonymous => return Err(Denial::Anonymous),
             [] => self.uri.authority.userinfo.username == "guest",
@@ -252,10 +252,10 @@ pub(super) struct Admission {
 }
 
 /// The right to log in, until it is dropped.
-pub(super) type Turn<'a> = SemaphorePermit<'a>;
+pub(super) type LoginPermit<'a> = SemaphorePermit<'a>;
 
 /// The right to have a session, until it is dropped.
-pub(super) type Place<'a> = SemaphorePermit<'a>;
+pub(super) type SessionPermit<'a> = SemaphorePermit<'a>;
 
 impl Admission {
     pub(super) fn new(limits: AmqpLimits) -> Self {
@@ -267,10 +267,12 @@ impl Admission {
 
     /// Waits for a turn to log in, and then takes a place: whoever has no password takes no more places
     /// than there are turns.
-    pub(super) async fn enter(&self) -> Result<(Turn<'_>, Place<'_>), ErrorResponse> {
-        let turn = self.logins.acquire().await.map_err(|_| self.full())?;
-        let place = self.sessions.try_acquire().map_err(|_| self.full())?;
-        Ok((turn, place))
+    pub(super) async fn enter(
+        &self,
+    ) -> Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse> {
+        let login_permit = self.logins.acquire().await.map_err(|_| self.full())?;
+        let session_permit = self.sessions.try_acquire().map_err(|_| self.full())?;
+        Ok((login_permit, session_permit))
     }
 
     fn full(&self) -> ErrorResponse {
@@ -290,36 +292,38 @@ mod tests {
         Admission::new(AmqpLimits { max_sessions, max_pending_logins })
     }
 
-    fn enter(admission: &Admission) -> Option<Result<(Turn<'_>, Place<'_>), ErrorResponse>> {
+    fn enter(
+        admission: &Admission,
+    ) -> Option<Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse>> {
         admission.enter().now_or_never()
     }
 
     #[test]
     fn login_waits_while_another_is_pending() {
         let admission = admission(9, 1);
-        let (turn, _place) = enter(&admission).unwrap().unwrap();
+        let (login_permit, _session) = enter(&admission).unwrap().unwrap();
         assert!(enter(&admission).is_none(), "both log in at once");
-        drop(turn);
+        drop(login_permit);
         assert!(enter(&admission).unwrap().is_ok());
     }
 
     #[test]
     fn session_beyond_the_limit_is_refused() {
         let admission = admission(1, 9);
-        let (_turn, place) = enter(&admission).unwrap().unwrap();
+        let (_login, session_permit) = enter(&admission).unwrap().unwrap();
         let Err(failure) = enter(&admission).unwrap() else { panic!("there are two sessions") };
         let expected = ErrorResponse::new("too many sessions")
             .explanation("there are 1 sessions, which is the limit of this broker\n");
         assert_eq!(format!("{failure:?}"), format!("{expected:?}"));
-        drop(place);
+        drop(session_permit);
         assert!(enter(&admission).unwrap().is_ok());
     }
 
     #[test]
     fn refused_session_keeps_no_turn() {
         let admission = admission(1, 1);
-        let (turn, _place) = enter(&admission).unwrap().unwrap();
-        drop(turn);
+        let (login_permit, _session) = enter(&admission).unwrap().unwrap();
+        drop(login_permit);
         assert!(enter(&admission).unwrap().is_err());
         // It would wait for ever.
         assert!(enter(&admission).unwrap().is_err());

@@ -76,7 +76,7 @@ pub(super) struct Leftovers {
 
 impl Consumers {
     /// A consumer was asked for.
-    pub(super) fn ask(&mut self, tag: ConsumerTag, number: ConsumerNumber, mode: AckMode) {
+    pub(super) fn register(&mut self, tag: ConsumerTag, number: ConsumerNumber, mode: AckMode) {
         self.live.insert(tag, (number, mode));
     }
 

@@ -58,7 +58,7 @@ pub(super) async fn connect(
             // It has a thread of its own, which nobody can give up from outside.
             on_thread_start();
             let connecting = uri.connect_async(&runtime);
-            let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(late)??;
+            let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
             if let AsyncTcpStream::Plain(stream) = &stream {
                 Socket::open(&socket, duplicate(stream.get_ref())?)?;
             }
@@ -66,11 +66,11 @@ pub(super) async fn connect(
         },
         properties,
     );
-    let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(late)??;
+    let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(timed_out)??;
     Ok(Connected { connection, virtual_host: virtual_host.into(), _guard: guard })
 }
 
-fn late(_: impl Sized) -> io::Error {
+fn timed_out(_: impl Sized) -> io::Error {
     ErrorKind::TimedOut.into()
 }
 

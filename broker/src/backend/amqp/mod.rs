@@ -30,19 +30,19 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{field, info, warn};
 
-use self::config::{CLOSE_TIMEOUT, Entry};
+use self::config::{CLOSE_TIMEOUT, LoginRequest};
 use self::consumers::Consumers;
 use self::failure::Failure;
 use self::message::Token;
 use self::step::{ConsumerNumber, Start, Step};
-use self::task::{Command, Told, work};
+use self::task::{Command, Report, work};
 use crate::backend::interface::{Backend, Channel, Job, Notice, Outcome, Submitted, Wanted};
 use crate::users::Login;
 
 pub use config::{Amqp, AmqpLimits, HostHeader};
 
 /// Requests of a session that may be under way. If there are more, the session is not polled.
-const MAX_UNDER_WAY: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 /// Bytes in them, of heads and arguments as well.
 const MAX_BYTES: usize = 1 << 20;
 /// Rounds of [`Consumers::round`] in one consumer timeout. A message waits for two at most.
@@ -52,15 +52,15 @@ impl Backend for Amqp {
     type Channel = AmqpChannel;
 
     async fn open(&self) -> io::Result<AmqpChannel> {
-        let (commands, to_do) = unbounded_channel();
-        let (tell, told) = unbounded_channel();
+        let (commands, receiver) = unbounded_channel();
+        let (report, reports) = unbounded_channel();
         Ok(AmqpChannel {
             peer: None,
             commands,
-            told,
-            task: tokio::spawn(work(self.clone(), to_do, tell)),
+            reports,
+            task: tokio::spawn(work(self.clone(), receiver, report)),
             state: State::Open,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             bytes: 0,
             request_timeout: self.request_timeout,
             last_number: 0,
@@ -79,11 +79,11 @@ impl Backend for Amqp {
 pub struct AmqpChannel {
     peer: Option<SocketAddr>,
     commands: UnboundedSender<Command>,
-    told: UnboundedReceiver<Told>,
+    reports: UnboundedReceiver<Report>,
     task: JoinHandle<()>,
     state: State,
     /// The requests under way, oldest first.
-    under_way: VecDeque<UnderWay>,
+    in_flight: VecDeque<InFlight>,
     /// The bytes in all of them.
     bytes: usize,
     request_timeout: Duration,
@@ -103,7 +103,7 @@ enum State {
     },
 }
 
-struct UnderWay {
+struct InFlight {
     since: Instant,
     bytes: usize,
 }
@@ -112,7 +112,7 @@ impl fmt::Debug for AmqpChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AmqpChannel")
             .field("state", &self.state)
-            .field("under_way", &self.under_way.len())
+            .field("under_way", &self.in_flight.len())
             .finish_non_exhaustive()
     }
 }
@@ -122,13 +122,13 @@ impl Channel for AmqpChannel {
 
     fn is_ready(&self) -> bool {
         // During an alarm one request waits, and its timeout ends a session whose client may be gone.
-        let most = if matches!(self.state, State::Blocked(_)) { 1 } else { MAX_UNDER_WAY };
-        self.under_way.len() < most && self.bytes < MAX_BYTES
+        let max = if matches!(self.state, State::Blocked(_)) { 1 } else { MAX_IN_FLIGHT };
+        self.in_flight.len() < max && self.bytes < MAX_BYTES
     }
 
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
         let host = host.map(str::to_owned);
-        self.start(Command::LogIn(Entry { peer: self.peer, host, logins }), 0)
+        self.start(Command::LogIn(LoginRequest { peer: self.peer, host, logins }), 0)
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
@@ -143,7 +143,7 @@ impl Channel for AmqpChannel {
         };
         for step in &steps {
             if let Step::Consume(Start { number, tag, mode, .. }) = step {
-                self.consumers.ask(tag.clone(), *number, *mode);
+                self.consumers.register(tag.clone(), *number, *mode);
             } else if let Step::Cancel { tag } = step {
                 let unsent = self.consumers.end(tag);
                 self.settle(Outcome::Unsent, unsent);
@@ -170,12 +170,12 @@ impl Channel for AmqpChannel {
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
         while !matches!(self.state, State::Failed { .. }) {
-            let overdue = self.under_way.front().map(|oldest| oldest.since + self.request_timeout);
+            let overdue = self.in_flight.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
                 biased;
-                told = self.told.recv() => {
-                    let told = told.unwrap_or_else(|| Told::Failed(Failure::gone()));
-                    if let Some(notice) = self.hear(told) {
+                reports = self.reports.recv() => {
+                    let reports = reports.unwrap_or_else(|| Report::Failed(Failure::gone()));
+                    if let Some(notice) = self.handle_report(reports) {
                         return notice;
                     }
                 }
@@ -219,27 +219,27 @@ impl AmqpChannel {
     fn start(&mut self, command: Command, bytes: usize) -> Submitted {
         // If the task is gone, the next notice says why.
         let _ = self.commands.send(command);
-        self.under_way.push_back(UnderWay { since: Instant::now(), bytes });
+        self.in_flight.push_back(InFlight { since: Instant::now(), bytes });
         self.bytes += bytes;
         Submitted::UnderWay
     }
 
-    fn hear(&mut self, told: Told) -> Option<Notice<Token>> {
+    fn handle_report(&mut self, reports: Report) -> Option<Notice<Token>> {
         let peer = self.peer.map(field::display);
-        match told {
-            Told::Done(started) => {
-                self.bytes -= self.under_way.pop_front().map_or(0, |oldest| oldest.bytes);
+        match reports {
+            Report::Done(started) => {
+                self.bytes -= self.in_flight.pop_front().map_or(0, |oldest| oldest.bytes);
                 for consumer in started {
                     self.consumers.start(consumer);
                 }
                 return Some(Notice::Done);
             }
-            Told::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
-            Told::Alarm(Some(reason)) => {
+            Report::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
+            Report::Alarm(Some(reason)) => {
                 warn!(peer, reason, "RabbitMQ blocks a sender");
                 self.state = State::Blocked(reason);
             }
-            Told::Alarm(None) => {
+            Report::Alarm(None) => {
                 info!(peer, "RabbitMQ reads the sender again");
                 self.state = State::Open;
             }
@@ -250,7 +250,7 @@ impl AmqpChannel {
     fn fail(&mut self, failure: Failure) -> ErrorResponse {
         let (response, is_outcome_unknown) = match failure {
             // Requests beside the refused one may have passed.
-            Failure::Refused(response) => (response, self.under_way.len() > 1),
+            Failure::Refused(response) => (response, self.in_flight.len() > 1),
             Failure::Unknown(response) => (response, true),
         };
         self.state = State::Failed { is_outcome_unknown };

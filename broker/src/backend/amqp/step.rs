@@ -126,7 +126,7 @@ fn message_bytes(message: Outgoing<'_>) -> usize {
 /// The steps of jobs that are to be carried out as one; the numbers of new consumers are drawn.
 pub(super) fn steps(
     jobs: Vec<Job<'_, Token>>,
-    mut draw: impl FnMut() -> ConsumerNumber,
+    mut next_number: impl FnMut() -> ConsumerNumber,
 ) -> Result<Vec<Step>, ErrorResponse> {
     let mut steps = Vec::new();
     for job in jobs {
@@ -148,7 +148,7 @@ pub(super) fn steps(
                                 options: declare(flags),
                             })
                         }
-                        action => step(action, message, &mut draw)?,
+                        action => step(action, message, &mut next_number)?,
                     });
                 }
             }
@@ -160,7 +160,7 @@ pub(super) fn steps(
 fn step(
     action: Action<'_>,
     message: Option<Outgoing<'_>>,
-    draw: &mut impl FnMut() -> ConsumerNumber,
+    next_number: &mut impl FnMut() -> ConsumerNumber,
 ) -> Result<Option<Step>, ErrorResponse> {
     Ok(match action {
         // RabbitMQ does, when the queue is bound.
@@ -178,7 +178,7 @@ fn step(
             // AMQP is told a number, but a broker with its queues in memory has the same bound.
             short(tag.as_str())?;
             let (queue, arguments) = (short(&queue)?, table(arguments)?);
-            Some(Step::Consume(Start { number: draw(), tag, queue, mode, arguments }))
+            Some(Step::Consume(Start { number: next_number(), tag, queue, mode, arguments }))
         }
         Action::Publish { exchange, key, properties } => {
             let Some(message) = message else { return Ok(None) };

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::timeout;
 use tracing::{debug, field, warn};
 
-use super::config::{Amqp, Entry};
+use super::config::{Amqp, LoginRequest};
 use super::consumers::{Leftovers, Started};
 use super::failure::Failure;
 use super::link::{Fault, Link};
@@ -29,7 +29,7 @@ const REASON_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) enum Command {
     /// Connect. It comes first, and nothing comes behind it until it is answered.
-    LogIn(Entry),
+    LogIn(LoginRequest),
     /// Carry out the steps of one request, and tell when they took effect.
     Perform(Vec<Step>),
     /// Settle deliveries.
@@ -39,7 +39,7 @@ pub(super) enum Command {
 }
 
 /// What the task has to say.
-pub(super) enum Told {
+pub(super) enum Report {
     /// The oldest command that is to be told of took effect, and these consumers run.
     Done(Vec<Started>),
     /// The task carries out nothing more.
@@ -52,10 +52,10 @@ pub(super) enum Told {
 pub(super) async fn work(
     amqp: Amqp,
     mut commands: UnboundedReceiver<Command>,
-    told: UnboundedSender<Told>,
+    reports: UnboundedSender<Report>,
 ) {
     // Whoever does not listen any more has nothing to hear.
-    let tell = |what| drop(told.send(what));
+    let report = |what| drop(reports.send(what));
     let Some(Command::LogIn(entry)) = commands.recv().await else { return };
     let peer = entry.peer.map(field::display);
     let admitted = select! {
@@ -63,34 +63,34 @@ pub(super) async fn work(
         // Its client has not waited.
         _ = commands.recv() => return,
     };
-    let (turn, place) = match admitted {
+    let (login_permit, session_permit) = match admitted {
         Ok(admitted) => admitted,
         Err(response) => {
             warn!(peer, "login refused: too many sessions; see --max-sessions");
-            return tell(Told::Failed(Failure::Refused(response)));
+            return report(Report::Failed(Failure::Refused(response)));
         }
     };
     let connected = match amqp.log_in(entry).await {
         Ok(connected) => connected,
         Err(denial) => {
             warn!(peer, "login refused: {denial}");
-            return tell(Told::Failed(Failure::Refused(denial.response())));
+            return report(Report::Failed(Failure::Refused(denial.response())));
         }
     };
-    drop(turn);
-    let (report, errors) = unbounded_channel();
+    drop(login_permit);
+    let (error_sender, errors) = unbounded_channel();
     // Beside each other: during an alarm a step does not return.
     let left = select! {
-        never = watch(connected.connection.events_listener(), report, tell) => match never {},
-        left = serve(&amqp, &connected, &mut commands, errors, tell) => left,
+        never = watch(connected.connection.events_listener(), error_sender, report) => match never {},
+        left = serve(&amqp, &connected, &mut commands, errors, report) => left,
     };
     if let Err(error) = connected.connection.close(200, "session is over".into()).await {
         debug!(%error, "AMQP connection did not end in order");
     }
-    drop((connected, place));
-    tell(match left {
-        Ok(()) => Told::Done(Vec::new()),
-        Err(error) => Told::Failed(Failure::of(&error).midway()),
+    drop((connected, session_permit));
+    report(match left {
+        Ok(()) => Report::Done(Vec::new()),
+        Err(error) => Report::Failed(Failure::of(&error).midway()),
     });
     // The session would take the end of the task for a failure.
     while commands.recv().await.is_some() {}
@@ -100,13 +100,13 @@ pub(super) async fn work(
 async fn watch(
     events: impl Stream<Item = Event>,
     errors: UnboundedSender<Error>,
-    tell: impl Fn(Told),
+    report: impl Fn(Report),
 ) -> Infallible {
     let mut events = pin!(events);
     while let Some(event) = events.next().await {
         match event {
-            Event::ConnectionBlocked(reason) => tell(Told::Alarm(Some(reason))),
-            Event::ConnectionUnblocked => tell(Told::Alarm(None)),
+            Event::ConnectionBlocked(reason) => report(Report::Alarm(Some(reason))),
+            Event::ConnectionUnblocked => report(Report::Alarm(None)),
             Event::Error(error) => drop(errors.send(error)),
             _ => {}
         }
@@ -120,17 +120,17 @@ async fn serve(
     connected: &Connected,
     commands: &mut UnboundedReceiver<Command>,
     mut errors: UnboundedReceiver<Error>,
-    tell: impl Fn(Told) + Copy,
+    report: impl Fn(Report) + Copy,
 ) -> Result<(), Error> {
     let mut link = Link::open(connected, &amqp.quorum_queues).await?;
-    tell(Told::Done(Vec::new()));
-    let failure = match carry_out(&mut link, commands, &mut errors, tell).await {
+    report(Report::Done(Vec::new()));
+    let failure = match run_commands(&mut link, commands, &mut errors, report).await {
         Ok(leftovers) => return link.leave(leftovers).await,
         Err(Fault::Error(error)) => reason(error, errors).await,
         Err(Fault::Midway(error)) => reason(error, errors).await.midway(),
         Err(Fault::NotConfirmed(failure)) => failure,
     };
-    tell(Told::Failed(failure));
+    report(Report::Failed(failure));
     while let Some(command) = commands.recv().await {
         if let Command::Leave(leftovers) = command {
             // Most failures have closed the channel, and everything has gone back with it.
@@ -140,11 +140,11 @@ async fn serve(
     Ok(())
 }
 
-async fn carry_out(
+async fn run_commands(
     link: &mut Link<'_>,
     commands: &mut UnboundedReceiver<Command>,
     errors: &mut UnboundedReceiver<Error>,
-    tell: impl Fn(Told),
+    report: impl Fn(Report),
 ) -> Result<Leftovers, Fault> {
     let mut effects = FuturesOrdered::new();
     let end = loop {
@@ -152,7 +152,7 @@ async fn carry_out(
             biased;
             Some(effect) = effects.next() => {
                 let effect: Result<_, Fault> = effect;
-                tell(Told::Done(effect?));
+                report(Report::Done(effect?));
                 continue;
             }
             Some(error) = errors.recv() => return Err(error.into()),
@@ -162,7 +162,7 @@ async fn carry_out(
             Some(Command::Perform(steps)) if is_transaction(&steps) => {
                 // So the ERROR of a COMMIT is about the oldest request without an answer.
                 while let Some(effect) = effects.next().await {
-                    tell(Told::Done(effect?));
+                    report(Report::Done(effect?));
                 }
                 link.commit(steps).await
             }
@@ -182,7 +182,7 @@ async fn carry_out(
         }
     };
     while let Some(effect) = effects.next().await {
-        tell(Told::Done(effect?));
+        report(Report::Done(effect?));
     }
     end
 }
@@ -216,16 +216,16 @@ mod tests {
         let amqp = Amqp::new("amqp://guest:guest@127.0.0.1/%2f").unwrap();
         let amqp = amqp.limits(AmqpLimits { max_sessions: 2, max_pending_logins: 1 });
         let pending = amqp.admission.enter().await.unwrap();
-        let (commands, to_do) = unbounded_channel();
-        let (tell, mut told) = unbounded_channel();
-        let task = tokio::spawn(work(amqp.clone(), to_do, tell));
+        let (commands, receiver) = unbounded_channel();
+        let (report, mut reports) = unbounded_channel();
+        let task = tokio::spawn(work(amqp.clone(), receiver, report));
         commands
-            .send(Command::LogIn(Entry { peer: None, host: None, logins: Vec::new() }))
+            .send(Command::LogIn(LoginRequest { peer: None, host: None, logins: Vec::new() }))
             .unwrap();
         drop(commands);
         // It would wait for ever.
         task.await.unwrap();
-        assert!(told.recv().await.is_none());
+        assert!(reports.recv().await.is_none());
         drop(pending);
     }
 }

@@ -15,7 +15,7 @@ use crate::backend::spelling;
 /// What a message takes besides its bytes, about, with its place in a queue.
 const OVERHEAD: usize = 512;
 /// Of that, what its place in a queue takes: one message may be in very many.
-pub(super) const ENTRY: usize = 128;
+pub(super) const ENTRY_LEN: usize = 128;
 
 /// Shared by the queues that have it.
 #[derive(Debug)]
@@ -28,9 +28,9 @@ pub(super) struct Message {
 
 /// The bytes of all messages in queues, each once, and of all their places there.
 #[derive(Debug, Default)]
-pub(super) struct Held(usize);
+pub(super) struct MemoryUsage(usize);
 
-impl Held {
+impl MemoryUsage {
     pub(super) fn bytes(&self) -> usize {
         self.0
     }
@@ -38,21 +38,21 @@ impl Held {
     /// The message enters a queue.
     pub(super) fn add(&mut self, message: &Message) {
         let is_first = message.queues.fetch_add(1, Ordering::Relaxed) == 0;
-        self.0 += if is_first { message.bytes } else { ENTRY };
+        self.0 += if is_first { message.bytes } else { ENTRY_LEN };
     }
 
     /// The message leaves a queue.
     pub(super) fn remove(&mut self, message: &Message) {
         let was_last = message.queues.fetch_sub(1, Ordering::Relaxed) == 1;
-        self.0 -= if was_last { message.bytes } else { ENTRY };
+        self.0 -= if was_last { message.bytes } else { ENTRY_LEN };
     }
 }
 
 /// Which time it is that a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Time {
+pub(super) enum Attempt {
     First,
-    Again,
+    Redelivery,
 }
 
 impl Message {
@@ -98,10 +98,10 @@ impl Message {
     }
 
     /// What a subscriber gets.
-    pub(super) fn delivery(&self, time: Time) -> Delivery {
-        match time {
-            Time::First => self.first.clone(),
-            Time::Again => self.first.clone().with_header(REDELIVERED, "true"),
+    pub(super) fn delivery(&self, attempt: Attempt) -> Delivery {
+        match attempt {
+            Attempt::First => self.first.clone(),
+            Attempt::Redelivery => self.first.clone().with_header(REDELIVERED, "true"),
         }
     }
 }

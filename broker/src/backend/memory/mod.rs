@@ -2,10 +2,10 @@
 
 mod core;
 mod exchange;
+mod limits;
 mod message;
 mod queue;
 mod refusal;
-mod room;
 mod step;
 
 use alloc::collections::VecDeque;
@@ -29,7 +29,7 @@ use crate::users::{Login, Users};
 use queue::{SessionId, Token};
 use step::{Step, steps};
 
-pub use room::MemoryLimits;
+pub use limits::MemoryLimits;
 
 /// Queues in memory.
 #[derive(Clone, Debug)]
@@ -67,13 +67,13 @@ impl Backend for Memory {
     type Channel = MemoryChannel;
 
     async fn open(&self) -> io::Result<MemoryChannel> {
-        let has_mail = Arc::new(Notify::new());
-        let session = lock(&self.core).open(has_mail.clone());
+        let wake = Arc::new(Notify::new());
+        let session = lock(&self.core).open(wake.clone());
         let Self { core, max_wait, users } = self.clone();
         Ok(MemoryChannel {
             core,
             session,
-            has_mail,
+            wake,
             fetched: VecDeque::new(),
             consumed: Vec::new(),
             waiting: None,
@@ -100,7 +100,7 @@ pub struct MemoryChannel {
     core: Arc<Mutex<Core>>,
     session: SessionId,
     peer: Option<SocketAddr>,
-    has_mail: Arc<Notify>,
+    wake: Arc<Notify>,
     /// Mail that the session has not heard yet.
     fetched: VecDeque<Mail>,
     /// Deliveries that the queues still count.
@@ -193,7 +193,7 @@ impl Channel for MemoryChannel {
             }
             match self.fetched.pop_front() {
                 Some(Mail::Message(it)) => {
-                    let delivery = it.message.delivery(it.time);
+                    let delivery = it.message.delivery(it.attempt);
                     return Notice::Message {
                         consumer: it.consumer.tag,
                         delivery,
@@ -205,8 +205,8 @@ impl Channel for MemoryChannel {
             }
             // What it is told of meanwhile is not missed.
             match &self.waiting {
-                Some(waiting) => drop(timeout_at(waiting.deadline, self.has_mail.notified()).await),
-                None => self.has_mail.notified().await,
+                Some(waiting) => drop(timeout_at(waiting.deadline, self.wake.notified()).await),
+                None => self.wake.notified().await,
             }
         }
     }

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 
-use super::message::{Held, Message, Time};
+use super::message::{Attempt, MemoryUsage, Message};
 use crate::backend::interface::{Outcome, QueueRecord};
 
 /// Names a queue; not used again when it is gone.
@@ -42,13 +42,13 @@ pub(super) struct Queue {
     /// What has come back. It is older than all that is fresh.
     returned: BTreeMap<Position, Entry>,
     /// What consumers have and have not settled, each with the number of its [`Place`].
-    out: BTreeMap<Position, (Entry, u64)>,
+    unsettled: BTreeMap<Position, (Entry, u64)>,
     /// The next position, or number of a place.
     next: u64,
     bytes: usize,
     has_dropped: bool,
     /// The next in turn first.
-    consumers: VecDeque<Place>,
+    consumers: VecDeque<Slot>,
 }
 
 /// Names a consumer.
@@ -62,11 +62,11 @@ pub(super) struct Consumer {
 struct Entry {
     position: Position,
     message: Arc<Message>,
-    time: Time,
+    attempt: Attempt,
 }
 
 #[derive(Debug)]
-struct Place {
+struct Slot {
     number: u64,
     consumer: Consumer,
     /// Deliveries that it may have unsettled.
@@ -80,7 +80,7 @@ pub(super) struct Assignment {
     pub(super) consumer: Consumer,
     pub(super) token: Token,
     pub(super) message: Arc<Message>,
-    pub(super) time: Time,
+    pub(super) attempt: Attempt,
 }
 
 impl Queue {
@@ -97,7 +97,7 @@ impl Queue {
             owner,
             fresh: VecDeque::new(),
             returned: BTreeMap::new(),
-            out: BTreeMap::new(),
+            unsettled: BTreeMap::new(),
             next: 0,
             bytes: 0,
             has_dropped: false,
@@ -109,7 +109,7 @@ impl Queue {
         QueueRecord {
             name: self.name.as_str().to_owned(),
             ready: self.fresh.len() + self.returned.len(),
-            unacknowledged: self.out.len(),
+            unacknowledged: self.unsettled.len(),
             bytes: self.bytes,
             consumers: self.consumers.len(),
         }
@@ -120,10 +120,10 @@ impl Queue {
         self.bytes
     }
 
-    pub(super) fn push(&mut self, message: Arc<Message>, held: &mut Held) {
+    pub(super) fn push(&mut self, message: Arc<Message>, usage: &mut MemoryUsage) {
         self.bytes += message.bytes();
-        held.add(&message);
-        self.fresh.push_back(Entry { position: self.next, message, time: Time::First });
+        usage.add(&message);
+        self.fresh.push_back(Entry { position: self.next, message, attempt: Attempt::First });
         self.next += 1;
     }
 
@@ -140,16 +140,20 @@ impl Queue {
 
     /// All its messages, those that are out as well.
     pub(super) fn messages(&self) -> impl Iterator<Item = &Message> {
-        let out = self.out.values().map(|(entry, _)| entry);
-        self.fresh.iter().chain(self.returned.values()).chain(out).map(|entry| &*entry.message)
+        let unsettled = self.unsettled.values().map(|(entry, _)| entry);
+        self.fresh
+            .iter()
+            .chain(self.returned.values())
+            .chain(unsettled)
+            .map(|entry| &*entry.message)
     }
 
     /// Drops messages from the front that nobody has; whether it had to for the first time.
-    pub(super) fn shrink_to(&mut self, bytes: usize, held: &mut Held) -> bool {
+    pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) -> bool {
         let had_dropped = self.has_dropped;
         while self.bytes > bytes {
             let Some(entry) = self.pop() else { break };
-            held.remove(&entry.message);
+            usage.remove(&entry.message);
             self.bytes -= entry.message.bytes();
             self.has_dropped = true;
         }
@@ -165,17 +169,16 @@ impl Queue {
         if self.fresh.is_empty() && self.returned.is_empty() {
             return None;
         }
-        let is_free =
-            |place: &Place| place.unsettled < place.credit && may_have(place.consumer.session);
+        let is_free = |slot: &Slot| slot.unsettled < slot.credit && may_have(slot.consumer.session);
         let turn = self.consumers.iter().position(is_free)?;
         self.consumers.rotate_left(turn + 1);
         let entry = self.pop()?;
-        let place = self.consumers.back_mut()?;
-        place.unsettled += 1;
-        let (position, message, time) = (entry.position, entry.message.clone(), entry.time);
-        self.out.insert(position, (entry, place.number));
+        let slot = self.consumers.back_mut()?;
+        slot.unsettled += 1;
+        let (position, message, attempt) = (entry.position, entry.message.clone(), entry.attempt);
+        self.unsettled.insert(position, (entry, slot.number));
         let token = Token { queue: self.id, position };
-        Some(Assignment { consumer: place.consumer.clone(), token, message, time })
+        Some(Assignment { consumer: slot.consumer.clone(), token, message, attempt })
     }
 
     /// Settles what a consumer had. What is to be had again goes back to its place. Returns a message that
@@ -184,19 +187,19 @@ impl Queue {
         &mut self,
         token: Token,
         outcome: Outcome,
-        held: &mut Held,
+        usage: &mut MemoryUsage,
     ) -> Option<Arc<Message>> {
-        let (mut entry, number) = self.out.remove(&token.position)?;
-        if let Some(place) = self.consumers.iter_mut().find(|place| place.number == number) {
-            place.unsettled -= 1;
+        let (mut entry, number) = self.unsettled.remove(&token.position)?;
+        if let Some(slot) = self.consumers.iter_mut().find(|slot| slot.number == number) {
+            slot.unsettled -= 1;
         }
         match outcome {
             Outcome::Consumed | Outcome::Rejected => {
                 self.bytes -= entry.message.bytes();
-                held.remove(&entry.message);
+                usage.remove(&entry.message);
                 return Some(entry.message);
             }
-            Outcome::GivenBack => entry.time = Time::Again,
+            Outcome::GivenBack => entry.attempt = Attempt::Redelivery,
             Outcome::Unsent => {}
         }
         self.returned.insert(entry.position, entry);
@@ -204,21 +207,21 @@ impl Queue {
     }
 
     pub(super) fn consume(&mut self, consumer: Consumer, credit: usize) {
-        self.consumers.push_back(Place { number: self.next, consumer, credit, unsettled: 0 });
+        self.consumers.push_back(Slot { number: self.next, consumer, credit, unsettled: 0 });
         self.next += 1;
     }
 
     /// Ends a consumer. What it has stays out until it is settled.
     pub(super) fn cancel(&mut self, consumer: &Consumer) {
-        self.consumers.retain(|place| place.consumer != *consumer);
+        self.consumers.retain(|slot| slot.consumer != *consumer);
     }
 
     /// Ends all consumers of a session.
     pub(super) fn cancel_all(&mut self, session: SessionId) {
-        self.consumers.retain(|place| place.consumer.session != session);
+        self.consumers.retain(|slot| slot.consumer.session != session);
     }
 
     pub(super) fn consumers(&self) -> impl Iterator<Item = &Consumer> {
-        self.consumers.iter().map(|place| &place.consumer)
+        self.consumers.iter().map(|slot| &slot.consumer)
     }
 }

@@ -53,6 +53,6 @@ pub(super) fn too_many(what: &str) -> ErrorResponse {
 }
 
 /// There would be no room for it if there was nothing else.
-pub(super) fn too_much() -> ErrorResponse {
+pub(super) fn too_large() -> ErrorResponse {
     ErrorResponse::new("resource_error").explanation("more than there can ever be room for\n")
 }

@@ -1,6 +1,6 @@
 //! All queues, exchanges and consumers, under one lock: sessions, and what they ask for.
 
-mod prospect;
+mod dry_run;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -14,9 +14,9 @@ use tokio::sync::Notify;
 use tracing::warn;
 
 use super::exchange::Exchanges;
-use super::message::{Held, Message};
+use super::limits::{Lack, MemoryLimits, Room};
+use super::message::{MemoryUsage, Message};
 use super::queue::{Assignment, Consumer, Queue, QueueId, SessionId, Token};
-use super::room::{Lack, MemoryLimits, Room};
 use super::step::Step;
 use crate::backend::interface::{Outcome, Queues};
 
@@ -40,7 +40,7 @@ pub(super) struct Core {
     next_id: u64,
     /// Of them those that are of a single session.
     owned: usize,
-    held: Held,
+    usage: MemoryUsage,
     /// Those who wait for room.
     waiting: BTreeMap<SessionId, Lack>,
 }
@@ -52,7 +52,7 @@ struct Session {
     /// Whether a message was not its turn for want of room there.
     is_behind: bool,
     /// Told when there is mail, or room for what it waits with.
-    has_mail: Arc<Notify>,
+    wake: Arc<Notify>,
     consumers: BTreeMap<ConsumerTag, QueueId>,
     /// For consumers that start from now on.
     prefetch_count: Option<u16>,
@@ -83,7 +83,7 @@ impl Core {
             sessions: BTreeMap::new(),
             next_id: 0,
             owned: 0,
-            held: Held::default(),
+            usage: MemoryUsage::default(),
             waiting: BTreeMap::new(),
         }
     }
@@ -97,12 +97,12 @@ impl Core {
 
     // ---- sessions
 
-    pub(super) fn open(&mut self, has_mail: Arc<Notify>) -> SessionId {
-        let id = SessionId(self.draw_id());
+    pub(super) fn open(&mut self, wake: Arc<Notify>) -> SessionId {
+        let id = SessionId(self.generate_id());
         let session = Session {
             mail: VecDeque::new(),
             is_behind: false,
-            has_mail,
+            wake,
             consumers: BTreeMap::new(),
             prefetch_count: None,
         };
@@ -146,18 +146,18 @@ impl Core {
         for mail in session.mail {
             let Mail::Message(it) = mail else { continue };
             if let Some(queue) = self.queues.get_mut(&it.token.queue) {
-                queue.settle(it.token, Outcome::Unsent, &mut self.held);
+                queue.settle(it.token, Outcome::Unsent, &mut self.usage);
             }
         }
-        self.mark(Outcome::GivenBack, open);
+        self.apply_outcome(Outcome::GivenBack, open);
         for queue in queues {
-            self.leave(queue);
+            self.consumer_left(queue);
         }
         let owned = self.queues.iter().filter(|(_, queue)| queue.owner == Some(id));
         for queue in owned.map(|(queue, _)| *queue).collect::<Vec<_>>() {
             self.delete(queue);
         }
-        self.look_for_room();
+        self.wake_senders();
     }
 
     // ---- steps
@@ -168,11 +168,11 @@ impl Core {
             if let Some(queues) = self.free_route(exchange, key, message) {
                 self.waiting.remove(&session);
                 self.publish(&queues, message, self.limits.max_queue_len);
-                self.look_for_room();
+                self.wake_senders();
                 return Performed::Done;
             }
         }
-        let for_owned = match self.look_at(session, &steps) {
+        let for_owned = match self.check(session, &steps) {
             Ok(Room::Enough { for_owned }) => for_owned,
             Ok(Room::Lacking(lack)) => {
                 self.waiting.insert(session, lack);
@@ -185,9 +185,9 @@ impl Core {
         };
         self.waiting.remove(&session);
         for step in steps {
-            self.carry(session, step, for_owned);
+            self.apply(session, step, for_owned);
         }
-        self.look_for_room();
+        self.wake_senders();
         Performed::Done
     }
 
@@ -196,14 +196,14 @@ impl Core {
         self.waiting.remove(&session);
         for step in steps {
             if let Step::Settle { deliveries, .. } = step {
-                self.mark(Outcome::GivenBack, &deliveries);
+                self.apply_outcome(Outcome::GivenBack, &deliveries);
             }
         }
-        self.look_for_room();
+        self.wake_senders();
     }
 
     /// Carries out a step, which cannot fail: it was looked at.
-    fn carry(&mut self, session: SessionId, step: Step, for_owned: usize) {
+    fn apply(&mut self, session: SessionId, step: Step, for_owned: usize) {
         match step {
             Step::Declare { queue, flags } => self.declare(session, queue, flags),
             Step::Bind { queue, exchange, key } => {
@@ -221,8 +221,8 @@ impl Core {
                 self.publish(&self.route(&exchange, &key), &message, for_owned);
             }
             Step::Cancel { tag } => self.cancel(session, &tag),
-            Step::Delete { queue } => self.delete_of(session, &queue),
-            Step::Settle { outcome, deliveries } => drop(self.mark(outcome, &deliveries)),
+            Step::Delete { queue } => self.delete_as(session, &queue),
+            Step::Settle { outcome, deliveries } => drop(self.apply_outcome(outcome, &deliveries)),
         }
     }
 
@@ -231,8 +231,8 @@ impl Core {
     fn publish(&mut self, queues: &[QueueId], message: &Arc<Message>, for_owned: usize) {
         for id in queues {
             let Some(queue) = self.queues.get_mut(id) else { continue };
-            queue.push(message.clone(), &mut self.held);
-            if queue.owner.is_some() && queue.shrink_to(for_owned, &mut self.held) {
+            queue.push(message.clone(), &mut self.usage);
+            if queue.owner.is_some() && queue.shrink_to(for_owned, &mut self.usage) {
                 warn!(queue = %queue.name, "slow consumer: its oldest messages are dropped");
             }
             self.dispatch(*id);
@@ -250,17 +250,17 @@ impl Core {
 
     /// Returns the messages that have left their queues, so that they can be freed outside the lock.
     pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
-        let gone = self.mark(outcome, deliveries);
-        self.look_for_room();
+        let gone = self.apply_outcome(outcome, deliveries);
+        self.wake_senders();
         gone
     }
 
     /// Settles, and leaves it to others to look for those who wait for room.
-    fn mark(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
+    fn apply_outcome(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
         let (mut touched, mut gone) = (BTreeSet::new(), Vec::with_capacity(deliveries.len()));
         for token in deliveries {
             let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
-            gone.extend(queue.settle(*token, outcome, &mut self.held));
+            gone.extend(queue.settle(*token, outcome, &mut self.usage));
             touched.insert(token.queue);
         }
         // When all are back in their places.
@@ -278,13 +278,13 @@ impl Core {
             let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return };
             // A session that wants messages waits only when it has found none.
             if session.mail.is_empty() {
-                session.has_mail.notify_one();
+                session.wake.notify_one();
             }
             session.mail.push_back(Mail::Message(assignment));
         }
     }
 
-    fn draw_id(&mut self) -> u64 {
+    fn generate_id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
     }
@@ -300,7 +300,7 @@ fn may_have_mail(sessions: &mut BTreeMap<SessionId, Session>, id: SessionId) -> 
 
 /// Which queues there are, and who consumes from them.
 impl Core {
-    fn queue_of_name(&self, name: &str) -> Option<&Queue> {
+    fn queue_named(&self, name: &str) -> Option<&Queue> {
         self.names.get(name).and_then(|id| self.queues.get(id))
     }
 
@@ -314,7 +314,7 @@ impl Core {
         if self.names.contains_key(&*name) {
             return;
         }
-        let id = QueueId(self.draw_id());
+        let id = QueueId(self.generate_id());
         let owner = flags.exclusive.unwrap_or(false).then_some(session);
         self.owned += usize::from(owner.is_some());
         self.names.insert(name.as_str().into(), id);
@@ -346,16 +346,16 @@ impl Core {
         queue.cancel(&Consumer { session: id, tag: tag.clone() });
         session.mail.retain(|mail| match mail {
             Mail::Message(it) if it.consumer.tag == *tag => {
-                queue.settle(it.token, Outcome::Unsent, &mut self.held);
+                queue.settle(it.token, Outcome::Unsent, &mut self.usage);
                 false
             }
             _ => true,
         });
-        self.leave(queue_id);
+        self.consumer_left(queue_id);
     }
 
     /// Sees to a queue that has lost a consumer.
-    fn leave(&mut self, id: QueueId) {
+    fn consumer_left(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get(&id) else { return };
         if queue.flags.auto_delete == Some(true) && queue.consumers().next().is_none() {
             self.delete(id);
@@ -365,7 +365,7 @@ impl Core {
     }
 
     /// Deletes a queue, if the session may.
-    fn delete_of(&mut self, session: SessionId, name: &str) {
+    fn delete_as(&mut self, session: SessionId, name: &str) {
         let Some(&id) = self.names.get(name) else { return };
         let queue = self.queues.get(&id);
         if queue.is_some_and(|queue| queue.owner.is_none_or(|owner| owner == session)) {
@@ -377,14 +377,14 @@ impl Core {
         let Some(queue) = self.queues.remove(&id) else { return };
         self.owned -= usize::from(queue.owner.is_some());
         self.names.remove(&*queue.name);
-        queue.messages().for_each(|message| self.held.remove(message));
+        queue.messages().for_each(|message| self.usage.remove(message));
         self.exchanges.unbind(id);
         for consumer in queue.consumers() {
             let Some(session) = self.sessions.get_mut(&consumer.session) else { continue };
             session.consumers.remove(&consumer.tag);
             session.mail.retain(|mail| !matches!(mail, Mail::Message(it) if it.token.queue == id));
             session.mail.push_back(Mail::Cancelled(consumer.tag.clone()));
-            session.has_mail.notify_one();
+            session.wake.notify_one();
         }
     }
 }

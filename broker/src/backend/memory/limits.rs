@@ -15,7 +15,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use super::message::{ENTRY, Message};
+use super::message::{ENTRY_LEN, Message};
 use super::queue::{Queue, QueueId};
 
 /// Bounds on what the queues hold.
@@ -80,7 +80,7 @@ impl<'a> Need<'a> {
     /// A message that comes to so many queues.
     pub(super) fn message(&mut self, message: &Message, queues: usize) {
         if queues > 0 {
-            self.bytes += message.bytes() + (queues - 1) * ENTRY;
+            self.bytes += message.bytes() + (queues - 1) * ENTRY_LEN;
         }
     }
 
@@ -113,14 +113,14 @@ impl Lack {
         self,
         queues: &BTreeMap<QueueId, Queue>,
         limits: &MemoryLimits,
-        held: usize,
+        usage: usize,
     ) -> bool {
         // A queue that is gone may be made again.
         let has = |queue| queues.get(&queue).map_or(0, Queue::bytes);
         match self {
             Self::Queue(queue) => has(queue) < limits.max_queue_len,
             Self::Bytes { all, queue, of_queue } => {
-                held + all <= limits.free() || queue.map_or(0, has) + of_queue <= limits.share()
+                usage + all <= limits.free() || queue.map_or(0, has) + of_queue <= limits.share()
             }
         }
     }

@@ -6,21 +6,21 @@ use stomp_proto::destination::QueueFlags;
 use stomp_proto::server::ErrorResponse;
 
 use super::{Core, Route};
-use crate::backend::memory::message::{ENTRY, Message};
+use crate::backend::memory::limits::{Lack, Need, Room};
+use crate::backend::memory::message::{ENTRY_LEN, Message};
 use crate::backend::memory::queue::{Queue, SessionId};
 use crate::backend::memory::refusal;
-use crate::backend::memory::room::{Lack, Need, Room};
 use crate::backend::memory::step::Step;
 
 /// Bytes of a name or key, as in AMQP.
 const MAX_NAME_LEN: usize = 255;
 
 /// What there would be behind the steps that were looked at. Nothing of it is done.
-struct Prospect<'a> {
+struct DryRun<'a> {
     core: &'a Core,
     session: SessionId,
     /// The queues that are not there yet.
-    made: BTreeMap<&'a str, Made>,
+    declared: BTreeMap<&'a str, Declaration>,
     /// Of them those that are of a single session.
     owned: usize,
     /// The bindings that are not there yet, each with its queue.
@@ -32,7 +32,7 @@ struct Prospect<'a> {
 type Binding<'a> = (&'a str, &'a str);
 
 #[derive(Clone, Copy)]
-struct Made {
+struct Declaration {
     flags: QueueFlags,
     owner: Option<SessionId>,
 }
@@ -45,10 +45,10 @@ impl Core {
             return None;
         }
         let route = self.route(exchange, key);
-        let bytes = message.bytes() + route.len().checked_sub(1)? * ENTRY;
+        let bytes = message.bytes() + route.len().checked_sub(1)? * ENTRY_LEN;
         let has_room =
             |id| self.queues.get(id).is_some_and(|it| it.bytes() < self.limits.max_queue_len);
-        (self.held.bytes() + bytes <= self.limits.free() && route.iter().all(has_room))
+        (self.usage.bytes() + bytes <= self.limits.free() && route.iter().all(has_room))
             .then_some(route)
     }
 
@@ -56,23 +56,19 @@ impl Core {
     ///
     /// What is found out here is what makes them one: each alone might be within the limits, and those
     /// behind it not.
-    pub(super) fn look_at(
-        &self,
-        session: SessionId,
-        steps: &[Step],
-    ) -> Result<Room, ErrorResponse> {
-        let (made, bound) = (BTreeMap::new(), BTreeSet::new());
+    pub(super) fn check(&self, session: SessionId, steps: &[Step]) -> Result<Room, ErrorResponse> {
+        let (declared, bound) = (BTreeMap::new(), BTreeSet::new());
         let need = Need::default();
-        let mut prospect = Prospect { core: self, session, made, owned: 0, bound, need };
+        let mut dry_run = DryRun { core: self, session, declared, owned: 0, bound, need };
         for step in steps {
-            prospect.look_at(step)?;
+            dry_run.check(step)?;
         }
-        self.room_for(&prospect.need)
+        self.room_for(&dry_run.need)
     }
 }
 
-impl<'a> Prospect<'a> {
-    fn look_at(&mut self, step: &'a Step) -> Result<(), ErrorResponse> {
+impl<'a> DryRun<'a> {
+    fn check(&mut self, step: &'a Step) -> Result<(), ErrorResponse> {
         // They are kept, and patterns are matched with them: by what they are short.
         if step.names().any(|name| name.len() > MAX_NAME_LEN) {
             return Err(refusal::too_long());
@@ -90,29 +86,29 @@ impl<'a> Prospect<'a> {
     }
 
     /// A queue that is there or would be.
-    fn known(&self, name: &str) -> Option<Made> {
-        let made = self.made.get(name).copied();
-        made.or_else(|| {
-            let queue = self.core.queue_of_name(name)?;
-            Some(Made { flags: queue.flags, owner: queue.owner })
+    fn known(&self, name: &str) -> Option<Declaration> {
+        let declared = self.declared.get(name).copied();
+        declared.or_else(|| {
+            let queue = self.core.queue_named(name)?;
+            Some(Declaration { flags: queue.flags, owner: queue.owner })
         })
     }
 
     fn declare(&mut self, name: &'a str, flags: QueueFlags) -> Result<(), ErrorResponse> {
         let owner = flags.exclusive.unwrap_or(false).then_some(self.session);
         if let Some(known) = self.known(name) {
-            return check_same(name, known, Made { flags, owner });
+            return check_same(name, known, Declaration { flags, owner });
         }
         // Those that last do not keep out those that go with their sessions.
         let count = match owner {
             Some(_) => self.core.owned + self.owned,
-            None => self.core.shared() + self.made.len() - self.owned,
+            None => self.core.shared() + self.declared.len() - self.owned,
         };
         if count >= self.core.limits.max_queues {
             return Err(refusal::too_many("queues"));
         }
         self.owned += usize::from(owner.is_some());
-        self.made.insert(name, Made { flags, owner });
+        self.declared.insert(name, Declaration { flags, owner });
         Ok(())
     }
 
@@ -151,9 +147,9 @@ impl<'a> Prospect<'a> {
     fn publish(&mut self, binding: Binding<'a>, message: &Message) -> Result<(), ErrorResponse> {
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
-        let there = self.core.route(exchange, key);
-        let mut count = there.len();
-        for queue in there.iter().filter_map(|id| self.core.queues.get(id)) {
+        let existing = self.core.route(exchange, key);
+        let mut count = existing.len();
+        for queue in existing.iter().filter_map(|id| self.core.queues.get(id)) {
             // One of a single session makes room by itself.
             if queue.owner.is_none() {
                 self.need.of_queue(&queue.name, message);
@@ -163,7 +159,7 @@ impl<'a> Prospect<'a> {
         let bound = self.bound.range((binding, "")..).take_while(|(bound, _)| *bound == binding);
         let by_name = exchange.is_empty().then_some(key).into_iter();
         for name in bound.map(|(_, queue)| *queue).chain(by_name) {
-            if self.core.names.get(name).is_some_and(|id| there.contains(id)) {
+            if self.core.names.get(name).is_some_and(|id| existing.contains(id)) {
                 continue;
             }
             let Some(queue) = self.known(name) else { continue };
@@ -178,7 +174,7 @@ impl<'a> Prospect<'a> {
 }
 
 /// Whether a queue may be declared once more.
-fn check_same(name: &str, current: Made, wanted: Made) -> Result<(), ErrorResponse> {
+fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(), ErrorResponse> {
     if current.owner != wanted.owner {
         return Err(refusal::locked(name));
     }
@@ -196,22 +192,22 @@ fn check_same(name: &str, current: Made, wanted: Made) -> Result<(), ErrorRespon
 impl Core {
     /// Whether there is room for all that is needed. What there never can be room for is refused.
     fn room_for(&self, need: &Need<'_>) -> Result<Room, ErrorResponse> {
-        let Self { limits, held, .. } = self;
+        let Self { limits, usage, .. } = self;
         for name in need.queues.keys() {
             let Some(id) = self.names.get(*name) else { continue };
             if self.queues.get(id).is_some_and(|it| it.bytes() >= limits.max_queue_len) {
                 return Ok(Room::Lacking(Lack::Queue(*id)));
             }
         }
-        if held.bytes() + need.bytes <= limits.free() {
+        if usage.bytes() + need.bytes <= limits.free() {
             return Ok(Room::Enough { for_owned: limits.max_queue_len });
         }
         let mut lack = None;
         for (name, of_queue) in &need.queues {
             if need.bytes > limits.free() && *of_queue > limits.share() {
-                return Err(refusal::too_much());
+                return Err(refusal::too_large());
             }
-            let has = self.queue_of_name(name).map_or(0, Queue::bytes);
+            let has = self.queue_named(name).map_or(0, Queue::bytes);
             if has + of_queue > limits.share() {
                 let (all, queue) = (need.bytes, self.names.get(*name).copied());
                 lack.get_or_insert(Lack::Bytes { all, queue, of_queue: *of_queue });
@@ -222,14 +218,14 @@ impl Core {
     }
 
     /// Tells those who wait, if there may be room for them now.
-    pub(super) fn look_for_room(&mut self) {
-        let Self { waiting, sessions, queues, limits, held, .. } = self;
+    pub(super) fn wake_senders(&mut self) {
+        let Self { waiting, sessions, queues, limits, usage, .. } = self;
         waiting.retain(|session, lack| {
-            if !lack.has_gone(queues, limits, held.bytes()) {
+            if !lack.has_gone(queues, limits, usage.bytes()) {
                 return true;
             }
             if let Some(session) = sessions.get(session) {
-                session.has_mail.notify_one();
+                session.wake.notify_one();
             }
             false
         });
@@ -248,9 +244,9 @@ mod tests {
     use super::*;
     use crate::backend::interface::{Job, Outcome, Outgoing};
     use crate::backend::memory::core::{Mail, Performed};
+    use crate::backend::memory::limits::MemoryLimits;
     use crate::backend::memory::queue::SessionId;
     use crate::backend::memory::queue::Token;
-    use crate::backend::memory::room::MemoryLimits;
     use crate::backend::memory::step::{Step, steps};
     use crate::names;
 
@@ -299,35 +295,35 @@ mod tests {
         let subscribers = topics.map(|topic| subscribe(&mut core, topic));
         // Of Knuth, the same in every run.
         let mut state: u64 = 1;
-        let mut draw = |most: usize| {
+        let mut random = |most: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             usize::try_from(state >> 40).unwrap() % most
         };
         let (mut done, mut waiting, mut most) = (0, 0, 0);
         let mut open = Vec::new();
         for _ in 0..20_000 {
-            match draw(8) {
+            match random(8) {
                 0 => {
-                    let session = subscribers[draw(3)];
+                    let session = subscribers[random(3)];
                     open.extend(core::iter::from_fn(|| fetch(&mut core, session)));
                 }
                 1 if !open.is_empty() => {
-                    let token = open.swap_remove(draw(open.len()));
+                    let token = open.swap_remove(random(open.len()));
                     core.settle(Outcome::Consumed, &[token]);
                 }
                 2 => {
-                    let session = subscribe(&mut core, &format!("/queue/{}", draw(QUEUES)));
+                    let session = subscribe(&mut core, &format!("/queue/{}", random(QUEUES)));
                     let tokens = Vec::from_iter(fetch(&mut core, session));
                     core.settle(Outcome::Consumed, &tokens);
                     core.close(session, &[]);
                 }
                 _ => {
-                    let largest = [100, 3000, 30_000][draw(3)];
-                    let commit: Vec<_> = (0..=draw(4))
+                    let largest = [100, 3000, 30_000][random(3)];
+                    let commit: Vec<_> = (0..=random(4))
                         .flat_map(|_| {
                             let all = ["/queue/0", "/queue/1", "/queue/2", "/queue/3"];
-                            let destination = [&all[..], &topics].concat()[draw(7)];
-                            send(destination, draw(largest))
+                            let destination = [&all[..], &topics].concat()[random(7)];
+                            send(destination, random(largest))
                         })
                         .collect();
                     match core.perform(sender, commit) {
@@ -340,8 +336,8 @@ mod tests {
                     }
                 }
             }
-            most = most.max(core.held.bytes());
-            assert!(core.held.bytes() <= MAX_LEN, "{}", core.held.bytes());
+            most = most.max(core.usage.bytes());
+            assert!(core.usage.bytes() <= MAX_LEN, "{}", core.usage.bytes());
         }
         assert!(done > 1000 && waiting > 1000 && most > MAX_LEN / 2, "{done} {waiting} {most}");
         for session in subscribers {
@@ -353,7 +349,7 @@ mod tests {
                 core.settle(Outcome::Consumed, &[token]);
             }
         }
-        assert_eq!(core.held.bytes(), 0);
+        assert_eq!(core.usage.bytes(), 0);
     }
 
     #[test]
@@ -363,13 +359,13 @@ mod tests {
         let first = subscribe(&mut core, "/topic/a");
         let send = || send("/topic/a", 1000);
         core.perform(sender, send());
-        let one = core.held.bytes();
+        let one = core.usage.bytes();
         let second = subscribe(&mut core, "/topic/a");
         core.perform(sender, send());
-        assert_eq!(core.held.bytes(), 2 * one + ENTRY);
+        assert_eq!(core.usage.bytes(), 2 * one + ENTRY_LEN);
         core.close(first, &[]);
-        assert_eq!(core.held.bytes(), one);
+        assert_eq!(core.usage.bytes(), one);
         core.close(second, &[]);
-        assert_eq!(core.held.bytes(), 0);
+        assert_eq!(core.usage.bytes(), 0);
     }
 }
