@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;
+use core::num::NonZeroU64;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::backend::Backend;
+use crate::backend::{Backend, QueueRecord, Queues};
 use crate::origins::is_local;
 use crate::records::Records;
 
@@ -112,6 +113,20 @@ enum Hosts {
 }
 
 #[derive(Serialize)]
+struct QueuePage {
+    total: usize,
+    queues: Vec<QueueEntry>,
+}
+
+#[derive(Serialize)]
+struct QueueEntry {
+    #[serde(flatten)]
+    record: QueueRecord,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dropped: Option<NonZeroU64>,
+}
+
+#[derive(Serialize)]
 struct Index {
     software: &'static str,
     paths: [&'static str; 2],
@@ -140,7 +155,13 @@ fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response
         "/" => json(StatusCode::OK, &INDEX),
         "/connections" => json(StatusCode::OK, &sources.records.connections(from, PAGE_LEN)),
         "/queues" => match sources.backend.queues(from, PAGE_LEN) {
-            Some(queues) => json(StatusCode::OK, &queues),
+            Some(Queues { total, queues }) => {
+                let queues = queues.into_iter().map(|record| QueueEntry {
+                    dropped: NonZeroU64::new(sources.backend.dropped(&record.name)),
+                    record,
+                });
+                json(StatusCode::OK, &QueuePage { total, queues: queues.collect() })
+            }
             None => refuse(StatusCode::NOT_FOUND, "the queues are in a RabbitMQ: ask that"),
         },
         _ => refuse(StatusCode::NOT_FOUND, "there are /connections and /queues"),

@@ -11,7 +11,7 @@ use tokio::task::{consume_budget, yield_now};
 use tokio::time::{Instant, sleep_until};
 use tokio::{join, select};
 
-use crate::backend::{Channel, Notice};
+use crate::backend::{Channel, Notice, Wanted};
 use crate::gateway::Gateway;
 use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Transport};
 
@@ -99,6 +99,10 @@ fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::
     let mut messages = 0;
     while messages < BATCH && gateway.is_open() {
         let wanted = gateway.wanted(server);
+        // The backend takes `NoMessage` to mean a slow client, so try the socket before reporting it.
+        if wanted == Wanted::NoMessage && messages > 0 {
+            break;
+        }
         let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
         messages += usize::from(matches!(notice, Notice::Message { .. }));
         gateway.act_on(server, notice);

@@ -44,12 +44,20 @@ async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
     let users = options.users()?;
     #[cfg(feature = "amqp")]
     if let Some(amqp) = options.rabbitmq.backend()? {
+        let amqp = amqp.request_timeout(options.request_timeout());
         #[cfg(all(feature = "jemalloc", target_os = "linux"))]
         let amqp = amqp.on_thread_start(allocator::disable_thread_cache);
         amqp.check().await?;
         return serve(options, amqp).await;
     }
-    serve(options, memory(options, users)).await
+    let memory = memory(options, users);
+    serve(options, memory.clone()).await?;
+    let queues = memory.queues(0, usize::MAX).into_iter().flat_map(|page| page.queues);
+    match queues.map(|queue| queue.ready + queue.unacknowledged).sum::<usize>() {
+        0 => info!("discarded 0 messages: all queues were empty"),
+        count => warn!("discarded {count} message(s) that were still queued in memory"),
+    }
+    Ok(())
 }
 
 /// Queues in memory, and who is let in to them.

@@ -1,6 +1,7 @@
 //! The command line.
 
-use core::num::NonZeroUsize;
+use core::num::{NonZeroU32, NonZeroUsize};
+use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -29,6 +30,9 @@ pub(crate) struct Options {
     /// Maximum number of connections for each address. Further connections wait
     #[arg(long, value_name = "NUMBER", default_value = "10000")]
     max_connections: NonZeroUsize,
+    /// End a session whose request waits this long for a full queue or for RabbitMQ
+    #[arg(long, value_name = "SECONDS", default_value = "30")]
+    request_timeout: NonZeroU32,
     /// Which deviations from STOMP are accepted
     #[arg(long, value_enum, default_value_t)]
     dialect: DialectName,
@@ -65,6 +69,13 @@ pub(crate) struct Options {
     /// Memory for all messages, in MiB. Half of it is reserved in equal shares for the queues
     #[arg(long, value_name = "MIB", default_value_t = 1024, help_heading = "Queues in memory")]
     memory: usize,
+    /// Maximum size of one queue, in MiB. Senders wait for a full queue; a slow topic subscriber loses
+    /// its oldest messages instead
+    #[arg(long, value_name = "MIB", default_value = "64", help_heading = "Queues in memory")]
+    max_queue_size: NonZeroUsize,
+    /// Maximum number of shared queues, and separately of topic subscriptions and reply queues
+    #[arg(long, value_name = "NUMBER", default_value = "16384", help_heading = "Queues in memory")]
+    max_queues: NonZeroUsize,
     #[cfg(feature = "amqp")]
     #[command(flatten, next_help_heading = "Queues in a RabbitMQ")]
     pub(crate) rabbitmq: crate::rabbitmq::RabbitMq,
@@ -143,7 +154,18 @@ impl Options {
 
     /// Bounds on the queues in memory.
     pub(crate) fn memory(&self) -> MemoryLimits {
-        MemoryLimits { max_len: self.memory.saturating_mul(1 << 20), ..MemoryLimits::default() }
+        MemoryLimits {
+            max_len: self.memory.saturating_mul(1 << 20),
+            max_queue_len: self.max_queue_size.get().saturating_mul(1 << 20),
+            max_queues: self.max_queues.get(),
+            max_bindings: self.max_queues.get().saturating_mul(4),
+            max_wait: self.request_timeout(),
+            ..MemoryLimits::default()
+        }
+    }
+
+    pub(crate) fn request_timeout(&self) -> Duration {
+        Duration::from_secs(self.request_timeout.get().into())
     }
 
     /// Where to tell of connections and queues: on loopback, if only a port is named.

@@ -11,7 +11,7 @@ use tracing::{info, warn};
 pub(crate) struct RabbitMq {
     /// Keep the queues in this RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its users.
     /// It must answer at the start
-    #[arg(long, value_name = "URI")]
+    #[arg(long, value_name = "URI", conflicts_with_all = ["max_queues", "max_queue_size"])]
     pub(crate) amqp: Option<String>,
     /// Let a client without login in, as the user of the URI. If that is guest, the next option applies too
     #[arg(long, requires = "amqp")]
@@ -28,9 +28,6 @@ pub(crate) struct RabbitMq {
     /// Maximum number of logins that RabbitMQ checks at a time. Further logins wait
     #[arg(long, value_name = "NUMBER", default_value = "32", requires = "amqp")]
     max_pending_logins: NonZeroUsize,
-    /// End a session whose request waits this long for RabbitMQ, as during a memory alarm
-    #[arg(long, value_name = "SECONDS", default_value = "30", requires = "amqp")]
-    request_timeout: NonZeroU32,
     /// The consumer timeout that is set in RabbitMQ. Messages that wait for a paused subscriber with
     /// ack:auto are acknowledged before it is over
     #[arg(long, value_name = "SECONDS", default_value = "1800", requires = "amqp")]
@@ -41,7 +38,6 @@ impl RabbitMq {
     /// The backend, if the queues are in a RabbitMQ. Logs who gets in.
     pub(crate) fn backend(&self) -> Result<Option<Amqp>, String> {
         let Some(uri) = &self.amqp else { return Ok(None) };
-        let seconds = |count: NonZeroU32| Duration::from_secs(count.get().into());
         let amqp = Amqp::new(uri)?
             .limits(AmqpLimits {
                 max_sessions: self.max_sessions.get(),
@@ -54,8 +50,7 @@ impl RabbitMq {
             })
             .allow_anonymous(self.allow_anonymous)
             .allow_remote_guest(self.allow_remote_guest)
-            .request_timeout(seconds(self.request_timeout))
-            .consumer_timeout(seconds(self.consumer_timeout));
+            .consumer_timeout(Duration::from_secs(self.consumer_timeout.get().into()));
         info!("the users of the RabbitMQ are let in");
         if self.allow_anonymous {
             warn!("a client without login is let in, as the user of the URI");

@@ -40,6 +40,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn queues(&self, _from: usize, _count: usize) -> Option<Queues> {
         None
     }
+
+    /// Returns how many messages a queue has dropped because its subscriber was too slow. The default
+    /// implementation returns 0.
+    fn dropped(&self, _queue: &str) -> u64 {
+        0
+    }
 }
 
 /// Some of the queues, and how many there are.
@@ -73,6 +79,10 @@ pub trait Channel: Send + 'static {
 
     /// Whether it takes jobs. If not, the session is not polled until a [`Notice`] came.
     fn is_ready(&self) -> bool;
+
+    /// Sets the name by which the log and the admin API identify the session. The broker calls this
+    /// before [`log_in`](Self::log_in). The default implementation does nothing.
+    fn set_session_name(&mut self, _name: &str) {}
 
     /// Lets a client in to the virtual host that its CONNECT names, as the first of `logins` that may get
     /// in, or, if there are none, as whoever does not say. It comes first, and once.

@@ -91,7 +91,13 @@ impl AckIds {
 }
 
 impl<C: Channel> Gateway<C> {
-    pub(crate) fn new(record: Arc<Record>, channel: C, config: &Config, limits: &Limits) -> Self {
+    pub(crate) fn new(
+        record: Arc<Record>,
+        mut channel: C,
+        config: &Config,
+        limits: &Limits,
+    ) -> Self {
+        channel.set_session_name(record.session());
         let planner = PlannerConfig { scheme: config.scheme, ..PlannerConfig::default() };
         Self {
             session: record.session().to_owned(),

@@ -1,9 +1,10 @@
 //! Exchanges: from a routing key to the queues that are bound with it.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use stomp_proto::SharedStr;
 
+use super::patterns::{Patterns, words};
 use super::queue::QueueId;
 
 /// The exchanges that are always there. None is ever declared.
@@ -11,7 +12,7 @@ use super::queue::QueueId;
 pub(super) struct Exchanges {
     all: [(&'static str, Exchange); 5],
     /// What each queue is bound to: it may be one of very many that end at a time.
-    bound: BTreeMap<QueueId, Vec<(usize, SharedStr)>>,
+    bound: BTreeMap<QueueId, BTreeSet<(usize, SharedStr)>>,
     bindings: usize,
 }
 
@@ -20,12 +21,12 @@ struct Exchange {
     kind: Kind,
     bindings: Bindings,
     /// Of a topic exchange, those whose key stands for others as well.
-    patterns: Bindings,
+    patterns: Patterns,
 }
 
 type Bindings = BTreeMap<SharedStr, Vec<QueueId>>;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Direct,
     Topic,
@@ -35,7 +36,7 @@ enum Kind {
 impl Exchanges {
     pub(super) fn new() -> Self {
         let exchange =
-            |kind| Exchange { kind, bindings: BTreeMap::new(), patterns: BTreeMap::new() };
+            |kind| Exchange { kind, bindings: BTreeMap::new(), patterns: Patterns::default() };
         let all = [
             ("amq.direct", exchange(Kind::Direct)),
             ("amq.topic", exchange(Kind::Topic)),
@@ -57,11 +58,10 @@ impl Exchanges {
     }
 
     pub(super) fn is_bound(&self, name: &str, key: &str, queue: QueueId) -> bool {
-        let exchange = self.all.iter().find(|(known, _)| *known == name);
-        exchange.is_some_and(|(_, exchange)| {
-            let bound = [&exchange.bindings, &exchange.patterns].map(|it| it.get(key));
-            bound.into_iter().flatten().any(|queues| queues.contains(&queue))
-        })
+        let Some(index) = self.all.iter().position(|(known, _)| *known == name) else {
+            return false;
+        };
+        self.bound.get(&queue).is_some_and(|bound| bound.contains(&(index, SharedStr::new(key))))
     }
 
     /// The queues that a message gets to, each once.
@@ -73,23 +73,28 @@ impl Exchanges {
     pub(super) fn bind(&mut self, name: &str, key: &SharedStr, queue: QueueId) {
         let exchange = self.all.iter_mut().enumerate().find(|(_, (known, _))| *known == name);
         let Some((index, (_, exchange))) = exchange else { return };
-        let queues = exchange.of(key).entry(key.clone()).or_default();
-        if !queues.contains(&queue) {
-            queues.push(queue);
-            self.bound.entry(queue).or_default().push((index, key.clone()));
-            self.bindings += 1;
+        if !self.bound.entry(queue).or_default().insert((index, key.clone())) {
+            return;
         }
+        if exchange.kind == Kind::Topic && is_pattern(key) {
+            exchange.patterns.insert(&words(key), queue);
+        } else {
+            exchange.bindings.entry(key.clone()).or_default().push(queue);
+        }
+        self.bindings += 1;
     }
 
     /// Forgets a queue.
     pub(super) fn unbind(&mut self, queue: QueueId) {
         for (index, key) in self.bound.remove(&queue).unwrap_or_default() {
             let Some((_, exchange)) = self.all.get_mut(index) else { continue };
-            let bindings = exchange.of(&key);
-            let Some(queues) = bindings.get_mut(&key) else { continue };
-            queues.retain(|bound| *bound != queue);
-            if queues.is_empty() {
-                bindings.remove(&key);
+            if let Some(queues) = exchange.bindings.get_mut(&key) {
+                queues.retain(|bound| *bound != queue);
+                if queues.is_empty() {
+                    exchange.bindings.remove(&key);
+                }
+            } else {
+                exchange.patterns.remove(&words(&key), queue);
             }
             self.bindings -= 1;
         }
@@ -97,29 +102,14 @@ impl Exchanges {
 }
 
 impl Exchange {
-    /// Those among which a key is.
-    fn of(&mut self, key: &str) -> &mut Bindings {
-        match self.kind {
-            Kind::Topic if is_pattern(key) => &mut self.patterns,
-            Kind::Direct | Kind::Topic | Kind::Fanout => &mut self.bindings,
-        }
-    }
-
     fn route(&self, key: &str) -> Vec<QueueId> {
-        let fitting = match self.kind {
-            Kind::Direct => return self.bindings.get(key).cloned().unwrap_or_default(),
-            Kind::Topic if self.patterns.is_empty() => {
-                return self.bindings.get(key).cloned().unwrap_or_default();
-            }
-            Kind::Topic => {
-                let fits = fitting(key);
-                let patterns = self.patterns.iter().filter(|(bound, _)| fits(bound));
-                let queues = patterns.flat_map(|(_, queues)| queues);
-                queues.chain(self.bindings.get(key).into_iter().flatten()).collect::<Vec<_>>()
-            }
-            Kind::Fanout => self.bindings.values().flatten().collect(),
+        let mut queues = match self.kind {
+            Kind::Direct | Kind::Topic => self.bindings.get(key).cloned().unwrap_or_default(),
+            Kind::Fanout => self.bindings.values().flatten().copied().collect(),
         };
-        let mut queues: Vec<_> = fitting.into_iter().copied().collect();
+        if !self.patterns.is_empty() {
+            self.patterns.find(&words(key), &mut queues);
+        }
         queues.sort_unstable();
         queues.dedup();
         queues
@@ -129,37 +119,6 @@ impl Exchange {
 /// Whether a key stands for others. Its words are between dots: `*` is for one, `#` for any number.
 fn is_pattern(pattern: &str) -> bool {
     pattern.split('.').any(|word| matches!(word, "*" | "#"))
-}
-
-/// Whether a routing key fits a pattern, for one key and many patterns.
-fn fitting(key: &str) -> impl Fn(&str) -> bool {
-    let key: Vec<&str> = key.split('.').collect();
-    move |pattern| matches(pattern, &key)
-}
-
-fn matches(pattern: &str, key: &[&str]) -> bool {
-    let pattern: Vec<&str> = pattern.split('.').collect();
-    let (mut at, mut word) = (0, 0);
-    // Where the last `#` stands, and how many words it has taken. An earlier one need not take more.
-    let mut any: Option<(usize, usize)> = None;
-    while word < key.len() {
-        match pattern.get(at) {
-            Some(&"#") => {
-                any = Some((at, word));
-                at += 1;
-            }
-            Some(&wanted) if wanted == "*" || key.get(word) == Some(&wanted) => {
-                at += 1;
-                word += 1;
-            }
-            _ => {
-                let Some((position, taken)) = any else { return false };
-                any = Some((position, taken + 1));
-                (at, word) = (position + 1, taken + 1);
-            }
-        }
-    }
-    pattern.iter().skip(at).all(|wanted| *wanted == "#")
 }
 
 #[cfg(test)]
@@ -225,10 +184,6 @@ mod tests {
         assert!(exchanges.bound.is_empty());
     }
 
-    fn matches(pattern: &str, key: &str) -> bool {
-        fitting(key)(pattern)
-    }
-
     #[test]
     fn a_pattern_is_a_word_of_its_own() {
         for (pattern, expected) in
@@ -236,36 +191,5 @@ mod tests {
         {
             assert_eq!(is_pattern(pattern), expected, "{pattern}");
         }
-    }
-
-    #[test]
-    fn a_star_is_pattern_word_and_a_hash_any_number() {
-        for (pattern, fitting, unfit) in [
-            ("a.b", &["a.b"][..], &["a", "a.b.c", "a.c", "A.b", ""][..]),
-            ("*", &["a", ""], &["a.b"]),
-            ("a.*.c", &["a.b.c", "a..c"], &["a.c", "a.b.b.c"]),
-            ("#", &["", "a", "a.b.c"], &[]),
-            ("a.#", &["a", "a.b", "a.b.c"], &["b", "ab"]),
-            ("#.c", &["c", "a.c", "a.c.c"], &["a", "c.a"]),
-            ("#.a.#.b.#", &["a.b", "x.a.y.b.z", "a.a.b.b"], &["b.a", "a", "b"]),
-            ("#.*", &["a", "a.b", ""], &[]),
-            ("a.#.#.b", &["a.b", "a.x.b"], &["a", "a.b.c"]),
-            ("*.#.*", &["a.b", "a.b.c"], &["a"]),
-            ("a*", &["a*"], &["ab"]),
-        ] {
-            for key in fitting {
-                assert!(matches(pattern, key), "{pattern} {key}");
-            }
-            for key in unfit {
-                assert!(!matches(pattern, key), "{pattern} {key}");
-            }
-        }
-    }
-
-    #[test]
-    fn many_hashes_take_no_longer_than_pattern_times_key() {
-        let pattern = vec!["#.a"; 2000].join(".") + ".b";
-        let key = vec!["a"; 4000].join(".");
-        assert!(!matches(&pattern, &key));
     }
 }

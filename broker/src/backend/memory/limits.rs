@@ -1,22 +1,6 @@
-//! How much room there is for messages, who gets it, and who waits for it.
-//!
-//! All messages together have [`MemoryLimits::max_len`] at the most:
-//!
-//! ```text
-//!   │◀──────── max_len / 2 ────────▶│◀────────── max_len / 2 ──────────▶│
-//!   │   for whoever comes first     │ a share for each queue there may  │
-//!   │                               │ be, and as many of single sessions│
-//! ```
-//!
-//! What comes while there is room for it in the first half is let in. What comes later is let in where its
-//! queue has no more than a share with it. So what a queue has beyond its share came in while all of it was
-//! in the first half, and whoever fills that does not keep out those who send little.
+//! The limits of the in-memory backend.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
-
-use super::message::{ENTRY_LEN, Message};
-use super::queue::{Queue, QueueId};
 
 /// Bounds on what the queues hold.
 ///
@@ -56,72 +40,29 @@ impl Default for MemoryLimits {
 }
 
 impl MemoryLimits {
-    /// What is there for whoever comes first.
-    pub(super) fn free(&self) -> usize {
+    /// The total up to which any queue accepts messages.
+    pub(super) fn pool(&self) -> usize {
         self.max_len / 2
     }
 
-    /// What each queue may have beyond that.
+    /// The total up to which messages for active consumers are accepted.
+    pub(super) fn pool_for_consumers(&self) -> usize {
+        self.max_len / 4 * 3
+    }
+
+    /// The bytes that each queue may hold when the pool is used up.
     pub(super) fn share(&self) -> usize {
-        // As many again are of a single session each.
+        // `max_queues` applies to shared and to exclusive queues separately.
         self.max_len / 2 / 2 / self.max_queues.max(1)
     }
-}
 
-/// What steps need room for.
-#[derive(Default)]
-pub(super) struct Need<'a> {
-    pub(super) bytes: usize,
-    /// In each queue that is not of a single session.
-    pub(super) queues: BTreeMap<&'a str, usize>,
-}
-
-impl<'a> Need<'a> {
-    /// A message that comes to so many queues.
-    pub(super) fn message(&mut self, message: &Message, queues: usize) {
-        if queues > 0 {
-            self.bytes += message.bytes() + (queues - 1) * ENTRY_LEN;
-        }
+    /// The backlog that a blocked subscriber may keep when the pool is used up.
+    pub(super) fn max_backlog(&self) -> usize {
+        (self.max_len / 32).max(self.share())
     }
 
-    /// A message that comes to that queue.
-    pub(super) fn of_queue(&mut self, name: &'a str, message: &Message) {
-        *self.queues.entry(name).or_default() += message.bytes();
-    }
-}
-
-/// Whether there is room.
-#[derive(Debug)]
-pub(super) enum Room {
-    /// There is; a queue of a single session may have so much of it, and drops the oldest then.
-    Enough { for_owned: usize },
-    /// There is none now.
-    Lacking(Lack),
-}
-
-/// What there has to be room for, before it is worth to look again.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Lack {
-    /// The queue has all that it may.
-    Queue(QueueId),
-    /// So much in all, or so much in the share of a queue.
-    Bytes { all: usize, queue: Option<QueueId>, of_queue: usize },
-}
-
-impl Lack {
-    pub(super) fn has_gone(
-        self,
-        queues: &BTreeMap<QueueId, Queue>,
-        limits: &MemoryLimits,
-        usage: usize,
-    ) -> bool {
-        // A queue that is gone may be made again.
-        let has = |queue| queues.get(&queue).map_or(0, Queue::bytes);
-        match self {
-            Self::Queue(queue) => has(queue) < limits.max_queue_len,
-            Self::Bytes { all, queue, of_queue } => {
-                usage + all <= limits.free() || queue.map_or(0, has) + of_queue <= limits.share()
-            }
-        }
+    /// The bytes by which senders may run ahead of the delivery to a subscriber that is not blocked.
+    pub(super) fn max_lag(&self) -> usize {
+        (self.max_queue_len.min(self.max_backlog()) / 4).min(256 << 10)
     }
 }

@@ -3,7 +3,9 @@
 mod core;
 mod exchange;
 mod limits;
+mod mailbox;
 mod message;
+mod patterns;
 mod queue;
 mod refusal;
 mod step;
@@ -11,17 +13,19 @@ mod step;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use ::core::mem;
 use ::core::net::SocketAddr;
 use ::core::time::Duration;
-use stomp_proto::server::ErrorResponse;
+use stomp_proto::destination::name::PERSISTENT;
+use stomp_proto::destination::{Action, DeliveryMode};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
 
-use self::core::{Core, Mail, Performed};
+use self::core::{Core, Pacing, Performed, STALL_CHECK};
+use self::mailbox::Mail;
 use crate::backend::interface::{
     Backend, Channel, Job, Notice, Outcome, Queues, Submitted, Wanted,
 };
@@ -37,6 +41,7 @@ pub struct Memory {
     core: Arc<Mutex<Core>>,
     max_wait: Duration,
     users: Option<Arc<Users>>,
+    persistence_warning: Arc<Once>,
 }
 
 fn lock(core: &Mutex<Core>) -> MutexGuard<'_, Core> {
@@ -52,6 +57,7 @@ impl Memory {
             max_wait: limits.max_wait,
             core: Arc::new(Mutex::new(Core::new(limits))),
             users: None,
+            persistence_warning: Arc::new(Once::new()),
         }
     }
 
@@ -69,7 +75,7 @@ impl Backend for Memory {
     async fn open(&self) -> io::Result<MemoryChannel> {
         let wake = Arc::new(Notify::new());
         let session = lock(&self.core).open(wake.clone());
-        let Self { core, max_wait, users } = self.clone();
+        let Self { core, max_wait, users, persistence_warning } = self.clone();
         Ok(MemoryChannel {
             core,
             session,
@@ -80,6 +86,8 @@ impl Backend for Memory {
             max_wait,
             users,
             peer: None,
+            persistence_warning,
+            wanted: Wanted::All,
         })
     }
 
@@ -89,6 +97,10 @@ impl Backend for Memory {
 
     fn queues(&self, from: usize, count: usize) -> Option<Queues> {
         Some(lock(&self.core).queues(from, count))
+    }
+
+    fn dropped(&self, queue: &str) -> u64 {
+        lock(&self.core).dropped(queue)
     }
 }
 
@@ -106,8 +118,11 @@ pub struct MemoryChannel {
     /// Deliveries that the queues still count.
     consumed: Vec<Token>,
     waiting: Option<Waiting>,
+    /// The last value reported to the core.
+    wanted: Wanted,
     max_wait: Duration,
     users: Option<Arc<Users>>,
+    persistence_warning: Arc<Once>,
 }
 
 /// Steps that wait for room, and until when.
@@ -115,6 +130,8 @@ pub struct MemoryChannel {
 struct Waiting {
     steps: Vec<Step>,
     deadline: Instant,
+    next_check: Instant,
+    pacing: Pacing,
 }
 
 impl Channel for MemoryChannel {
@@ -122,6 +139,10 @@ impl Channel for MemoryChannel {
 
     fn is_ready(&self) -> bool {
         self.waiting.is_none()
+    }
+
+    fn set_session_name(&mut self, name: &str) {
+        lock(&self.core).set_name(self.session, name);
     }
 
     /// There is one virtual host.
@@ -144,18 +165,30 @@ impl Channel for MemoryChannel {
             return Submitted::Done;
         }
         self.flush();
+        if !self.persistence_warning.is_completed() && jobs.iter().any(asks_for_persistence) {
+            self.persistence_warning.call_once(|| {
+                warn!("messages with persistent:true are not stored on disk; see --amqp");
+            });
+        }
         let steps = steps(jobs);
         let mut core = lock(&self.core);
         if self.waiting.is_some() {
             // The connection is lost, or it would not have been polled.
+            let failure = core.timeout_error(self.session);
             core.abandon(self.session, steps);
-            return Submitted::Failed(ErrorResponse::new("queue is full"));
+            return Submitted::Failed(failure);
         }
-        match core.perform(self.session, steps) {
+        match core.perform(self.session, steps, Pacing::On) {
             Performed::Done => Submitted::Done,
             Performed::Failed(failure) => Submitted::Failed(failure),
             Performed::Full(steps) => {
-                self.waiting = Some(Waiting { steps, deadline: Instant::now() + self.max_wait });
+                let now = Instant::now();
+                self.waiting = Some(Waiting {
+                    steps,
+                    deadline: now + self.max_wait,
+                    next_check: now + STALL_CHECK.min(self.max_wait),
+                    pacing: Pacing::On,
+                });
                 Submitted::UnderWay
             }
         }
@@ -181,6 +214,9 @@ impl Channel for MemoryChannel {
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
+        if mem::replace(&mut self.wanted, wanted) != wanted {
+            lock(&self.core).set_congested(self.session, wanted == Wanted::NoMessage);
+        }
         loop {
             if self.fetched.is_empty() || wanted == Wanted::NoMessage {
                 self.flush();
@@ -205,7 +241,7 @@ impl Channel for MemoryChannel {
             }
             // What it is told of meanwhile is not missed.
             match &self.waiting {
-                Some(waiting) => drop(timeout_at(waiting.deadline, self.wake.notified()).await),
+                Some(waiting) => drop(timeout_at(waiting.next_check, self.wake.notified()).await),
                 None => self.wake.notified().await,
             }
         }
@@ -223,21 +259,34 @@ impl Channel for MemoryChannel {
 impl MemoryChannel {
     /// Tries once more what waits for room.
     fn retry(&mut self) -> Option<Notice<Token>> {
-        let Waiting { steps, deadline } = self.waiting.take()?;
+        let mut waiting = self.waiting.take()?;
+        let now = Instant::now();
         let mut core = lock(&self.core);
-        match core.perform(self.session, steps) {
+        if now >= waiting.next_check {
+            core.check_for_stalls(self.session, now);
+            waiting.next_check = waiting.deadline.min(now + STALL_CHECK);
+            waiting.pacing = Pacing::Off;
+        }
+        match core.perform(self.session, waiting.steps, waiting.pacing) {
             Performed::Done => Some(Notice::Done),
             Performed::Failed(failure) => Some(Notice::Failed(failure)),
-            Performed::Full(steps) if Instant::now() >= deadline => {
+            Performed::Full(steps) if now >= waiting.deadline => {
+                let failure = core.timeout_error(self.session);
                 core.abandon(self.session, steps);
-                let failure = ErrorResponse::new("queue is full");
-                Some(Notice::Failed(failure.explanation("nobody has made room in time\n")))
+                Some(Notice::Failed(failure))
             }
             Performed::Full(steps) => {
-                drop(core);
-                self.waiting = Some(Waiting { steps, deadline });
+                self.waiting = Some(Waiting { steps, ..waiting });
                 None
             }
         }
     }
+}
+
+fn asks_for_persistence(job: &Job<'_, Token>) -> bool {
+    let Job::Carry { plan, message: Some(message) } = job else { return false };
+    let Some(Action::Publish { properties, .. }) = plan.last() else { return false };
+    // The original scheme makes every message persistent, whether or not the client asked.
+    properties.delivery_mode() == DeliveryMode::Persistent
+        && message.headers.get(PERSISTENT).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 
 use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
+use stomp_proto::frame::AckMode;
 
 use super::message::{Attempt, MemoryUsage, Message};
 use crate::backend::interface::{Outcome, QueueRecord};
@@ -32,7 +33,7 @@ pub struct Token {
 
 #[derive(Debug)]
 pub(super) struct Queue {
-    id: QueueId,
+    pub(super) id: QueueId,
     pub(super) name: SharedStr,
     pub(super) flags: QueueFlags,
     /// The session that an exclusive queue is of.
@@ -46,9 +47,23 @@ pub(super) struct Queue {
     /// The next position, or number of a place.
     next: u64,
     bytes: usize,
-    has_dropped: bool,
+    /// The part of `bytes` that is not assigned to a consumer.
+    ready_bytes: usize,
+    /// The number of messages dropped because the subscriber was too slow.
+    pub(super) dropped: u64,
+    pub(super) activity: Activity,
     /// The next in turn first.
     consumers: VecDeque<Slot>,
+}
+
+/// Whether the subscriber of an exclusive queue makes progress while senders wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    Active,
+    /// It has consumed nothing since the last check.
+    Quiet,
+    /// It has consumed nothing between two checks.
+    Stalled,
 }
 
 /// Names a consumer.
@@ -71,6 +86,7 @@ struct Slot {
     consumer: Consumer,
     /// Deliveries that it may have unsettled.
     credit: usize,
+    mode: AckMode,
     unsettled: usize,
 }
 
@@ -100,7 +116,9 @@ impl Queue {
             unsettled: BTreeMap::new(),
             next: 0,
             bytes: 0,
-            has_dropped: false,
+            ready_bytes: 0,
+            dropped: 0,
+            activity: Activity::Active,
             consumers: VecDeque::new(),
         }
     }
@@ -120,8 +138,18 @@ impl Queue {
         self.bytes
     }
 
+    pub(super) fn ready_bytes(&self) -> usize {
+        self.ready_bytes
+    }
+
+    /// Whether some consumer can receive more without an ACK from its client.
+    pub(super) fn has_credit(&self) -> bool {
+        self.consumers.iter().any(|slot| slot.mode == AckMode::Auto || slot.unsettled < slot.credit)
+    }
+
     pub(super) fn push(&mut self, message: Arc<Message>, usage: &mut MemoryUsage) {
         self.bytes += message.bytes();
+        self.ready_bytes += message.bytes();
         usage.add(&message);
         self.fresh.push_back(Entry { position: self.next, message, attempt: Attempt::First });
         self.next += 1;
@@ -129,13 +157,13 @@ impl Queue {
 
     /// Takes the oldest message that nobody has.
     fn pop(&mut self) -> Option<Entry> {
-        if let Some((_, entry)) = self.returned.pop_first() {
-            return Some(entry);
-        }
         if self.fresh.capacity() > SPARE.max(4 * self.fresh.len()) {
             self.fresh.shrink_to(2 * self.fresh.len());
         }
-        self.fresh.pop_front()
+        let returned = self.returned.pop_first().map(|(_, entry)| entry);
+        let entry = returned.or_else(|| self.fresh.pop_front())?;
+        self.ready_bytes -= entry.message.bytes();
+        Some(entry)
     }
 
     /// All its messages, those that are out as well.
@@ -150,14 +178,14 @@ impl Queue {
 
     /// Drops messages from the front that nobody has; whether it had to for the first time.
     pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) -> bool {
-        let had_dropped = self.has_dropped;
+        let had_dropped = self.dropped > 0;
         while self.bytes > bytes {
             let Some(entry) = self.pop() else { break };
             usage.remove(&entry.message);
             self.bytes -= entry.message.bytes();
-            self.has_dropped = true;
+            self.dropped += 1;
         }
-        !had_dropped && self.has_dropped
+        !had_dropped && self.dropped > 0
     }
 
     /// The next message, if there is a consumer for it that may have one more, by its credit and by
@@ -197,17 +225,19 @@ impl Queue {
             Outcome::Consumed | Outcome::Rejected => {
                 self.bytes -= entry.message.bytes();
                 usage.remove(&entry.message);
+                self.activity = Activity::Active;
                 return Some(entry.message);
             }
             Outcome::GivenBack => entry.attempt = Attempt::Redelivery,
             Outcome::Unsent => {}
         }
+        self.ready_bytes += entry.message.bytes();
         self.returned.insert(entry.position, entry);
         None
     }
 
-    pub(super) fn consume(&mut self, consumer: Consumer, credit: usize) {
-        self.consumers.push_back(Slot { number: self.next, consumer, credit, unsettled: 0 });
+    pub(super) fn consume(&mut self, consumer: Consumer, credit: usize, mode: AckMode) {
+        self.consumers.push_back(Slot { number: self.next, consumer, credit, mode, unsettled: 0 });
         self.next += 1;
     }
 

@@ -2,6 +2,8 @@
 
 use stomp_proto::server::ErrorResponse;
 
+use super::limits::MemoryLimits;
+
 /// Nobody is let in. It does not say whom, nor whether there is such a user, as with a RabbitMQ.
 pub(super) fn access() -> ErrorResponse {
     ErrorResponse::new("Bad CONNECT").explanation("access refused\n")
@@ -47,12 +49,17 @@ impl Inequivalent {
     }
 }
 
-/// There are as many as there may be.
-pub(super) fn too_many(what: &str) -> ErrorResponse {
-    ErrorResponse::new("resource_error").explanation(format!("too many {what}\n"))
+/// The number of queues or bindings has reached `max`.
+pub(super) fn too_many(what: &str, queue: &str, max: usize) -> ErrorResponse {
+    ErrorResponse::new("resource_error").explanation(format!(
+        "too many {what}: queue '{queue}' would exceed the limit of {max} (--max-queues)\n"
+    ))
 }
 
-/// There would be no room for it if there was nothing else.
-pub(super) fn too_large() -> ErrorResponse {
-    ErrorResponse::new("resource_error").explanation("more than there can ever be room for\n")
+/// The request would not fit even if all queues were empty.
+pub(super) fn too_large(queue: &str, limits: &MemoryLimits) -> ErrorResponse {
+    ErrorResponse::new("resource_error").explanation(format!(
+        "the request for queue '{queue}' needs more than {} bytes (half of --memory)\n",
+        limits.pool()
+    ))
 }

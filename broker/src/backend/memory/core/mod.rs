@@ -1,6 +1,9 @@
 //! All queues, exchanges and consumers, under one lock: sessions, and what they ask for.
 
+mod capacity;
 mod dry_run;
+#[cfg(test)]
+mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -11,19 +14,18 @@ use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::ErrorResponse;
 use tokio::sync::Notify;
-use tracing::warn;
+use tokio::time::Instant;
 
+use self::capacity::{Admission, Shortage, Trims};
+pub(super) use self::capacity::{Pacing, STALL_CHECK};
 use super::exchange::Exchanges;
-use super::limits::{Lack, MemoryLimits, Room};
+use super::limits::MemoryLimits;
+use super::mailbox::{Mail, Mailbox};
 use super::message::{MemoryUsage, Message};
-use super::queue::{Assignment, Consumer, Queue, QueueId, SessionId, Token};
+use super::queue::{Consumer, Queue, QueueId, SessionId, Token};
 use super::step::Step;
 use crate::backend::interface::{Outcome, Queues};
 
-/// Messages that are the turn of a session, and not fetched.
-const MAX_MAIL: usize = 256;
-/// Messages that a session fetches at a time.
-const BATCH: usize = 64;
 /// Messages that a consumer in the mode auto is given ahead.
 const AUTO_CREDIT: usize = 16;
 
@@ -42,26 +44,22 @@ pub(super) struct Core {
     owned: usize,
     usage: MemoryUsage,
     /// Those who wait for room.
-    waiting: BTreeMap<SessionId, Lack>,
+    waiting: BTreeMap<SessionId, Shortage>,
+    last_stall_check: Option<Instant>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Session {
-    /// What is its turn and was not fetched: not much, as all of it may have to go back at once.
-    mail: VecDeque<Mail>,
-    /// Whether a message was not its turn for want of room there.
-    is_behind: bool,
+    /// Identifies the session in the log.
+    name: String,
+    mailbox: Mailbox,
+    /// Whether the connection takes no messages, usually because its outbox is full.
+    is_congested: bool,
     /// Told when there is mail, or room for what it waits with.
     wake: Arc<Notify>,
     consumers: BTreeMap<ConsumerTag, QueueId>,
     /// For consumers that start from now on.
     prefetch_count: Option<u16>,
-}
-
-#[derive(Debug)]
-pub(super) enum Mail {
-    Message(Assignment),
-    Cancelled(ConsumerTag),
 }
 
 /// What became of steps that are to be carried out as one.
@@ -85,6 +83,7 @@ impl Core {
             owned: 0,
             usage: MemoryUsage::default(),
             waiting: BTreeMap::new(),
+            last_stall_check: None,
         }
     }
 
@@ -95,39 +94,56 @@ impl Core {
         Queues { total: self.names.len(), queues: queues.collect() }
     }
 
+    pub(super) fn dropped(&self, queue: &str) -> u64 {
+        self.queue_named(queue).map_or(0, |queue| queue.dropped)
+    }
+
     // ---- sessions
 
     pub(super) fn open(&mut self, wake: Arc<Notify>) -> SessionId {
         let id = SessionId(self.generate_id());
-        let session = Session {
-            mail: VecDeque::new(),
-            is_behind: false,
-            wake,
-            consumers: BTreeMap::new(),
-            prefetch_count: None,
-        };
-        self.sessions.insert(id, session);
+        self.sessions.insert(id, Session { wake, ..Session::default() });
         id
     }
 
-    /// What a session is to hear next: a batch at most.
+    pub(super) fn set_name(&mut self, id: SessionId, name: &str) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            name.clone_into(&mut session.name);
+        }
+    }
+
+    pub(super) fn set_congested(&mut self, id: SessionId, is_congested: bool) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.is_congested = is_congested;
+        }
+        self.wake_senders();
+    }
+
+    /// Takes a batch from a session's mailbox, and refills the mailbox from its queues in turn.
     pub(super) fn fetch(&mut self, id: SessionId) -> VecDeque<Mail> {
-        let Some(session) = self.sessions.get_mut(&id) else { return VecDeque::new() };
-        let fetched = session.mail.drain(..session.mail.len().min(BATCH)).collect();
-        if session.is_behind && session.mail.len() <= MAX_MAIL / 2 {
-            session.is_behind = false;
-            let queues: BTreeSet<_> = session.consumers.values().copied().collect();
-            for queue in queues {
-                self.dispatch(queue);
+        let fetched = self.mailbox(id).map(Mailbox::take_batch).unwrap_or_default();
+        let mut is_refilled = false;
+        while let Some(queue) = self.mailbox(id).and_then(Mailbox::next_turn) {
+            if self.queues.get_mut(&queue).is_some_and(|it| assign_next(it, &mut self.sessions)) {
+                is_refilled = true;
+            } else if let Some(mailbox) = self.mailbox(id) {
+                mailbox.stop_waiting(queue);
             }
         }
+        if is_refilled {
+            self.wake_senders();
+        }
         fetched
+    }
+
+    fn mailbox(&mut self, id: SessionId) -> Option<&mut Mailbox> {
+        self.sessions.get_mut(&id).map(|session| &mut session.mailbox)
     }
 
     /// Takes back what a session has fetched and not heard.
     pub(super) fn put_back(&mut self, id: SessionId, fetched: VecDeque<Mail>) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        fetched.into_iter().rev().for_each(|mail| session.mail.push_front(mail));
+        session.mailbox.put_back(fetched);
     }
 
     /// Ends a session: its consumers and exclusive queues go, and what it left open goes back.
@@ -143,7 +159,7 @@ impl Core {
                 queue.cancel_all(id);
             }
         }
-        for mail in session.mail {
+        for mail in session.mailbox.into_mail() {
             let Mail::Message(it) = mail else { continue };
             if let Some(queue) = self.queues.get_mut(&it.token.queue) {
                 queue.settle(it.token, Outcome::Unsent, &mut self.usage);
@@ -163,19 +179,23 @@ impl Core {
     // ---- steps
 
     /// Carries out steps, all or none.
-    pub(super) fn perform(&mut self, session: SessionId, steps: Vec<Step>) -> Performed {
-        if let [Step::Publish { exchange, key, message }] = steps.as_slice() {
-            if let Some(queues) = self.free_route(exchange, key, message) {
-                self.waiting.remove(&session);
-                self.publish(&queues, message, self.limits.max_queue_len);
-                self.wake_senders();
-                return Performed::Done;
+    pub(super) fn perform(
+        &mut self,
+        session: SessionId,
+        steps: Vec<Step>,
+        pacing: Pacing,
+    ) -> Performed {
+        let routed = match steps.as_slice() {
+            [Step::Publish { exchange, key, message }] => {
+                self.check_publish((exchange, key), message, pacing)
             }
-        }
-        let for_owned = match self.check(session, &steps) {
-            Ok(Room::Enough { for_owned }) => for_owned,
-            Ok(Room::Lacking(lack)) => {
-                self.waiting.insert(session, lack);
+            _ => None,
+        };
+        let (route, admission) = routed.unzip();
+        let trims = match admission.map_or_else(|| self.check(session, &steps, pacing), Ok) {
+            Ok(Admission::Accept(trims)) => trims,
+            Ok(Admission::Wait(shortage)) => {
+                self.waiting.insert(session, shortage);
                 return Performed::Full(steps);
             }
             Err(failure) => {
@@ -184,8 +204,12 @@ impl Core {
             }
         };
         self.waiting.remove(&session);
-        for step in steps {
-            self.apply(session, step, for_owned);
+        if let (Some(route), [Step::Publish { message, .. }]) = (route, steps.as_slice()) {
+            self.publish(&route, message, &trims);
+        } else {
+            for step in steps {
+                self.apply(session, step, &trims);
+            }
         }
         self.wake_senders();
         Performed::Done
@@ -203,7 +227,7 @@ impl Core {
     }
 
     /// Carries out a step, which cannot fail: it was looked at.
-    fn apply(&mut self, session: SessionId, step: Step, for_owned: usize) {
+    fn apply(&mut self, session: SessionId, step: Step, trims: &Trims) {
         match step {
             Step::Declare { queue, flags } => self.declare(session, queue, flags),
             Step::Bind { queue, exchange, key } => {
@@ -218,7 +242,7 @@ impl Core {
             }
             Step::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
             Step::Publish { exchange, key, message } => {
-                self.publish(&self.route(&exchange, &key), &message, for_owned);
+                self.publish(&self.route(&exchange, &key), &message, trims);
             }
             Step::Cancel { tag } => self.cancel(session, &tag),
             Step::Delete { queue } => self.delete_as(session, &queue),
@@ -226,14 +250,12 @@ impl Core {
         }
     }
 
-    /// A queue of a single session may have `for_owned` bytes, and drops its oldest messages instead of
-    /// being full: a slow subscriber to a topic is nobody else's trouble.
-    fn publish(&mut self, queues: &[QueueId], message: &Arc<Message>, for_owned: usize) {
+    fn publish(&mut self, queues: &[QueueId], message: &Arc<Message>, trims: &Trims) {
         for id in queues {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             queue.push(message.clone(), &mut self.usage);
-            if queue.owner.is_some() && queue.shrink_to(for_owned, &mut self.usage) {
-                warn!(queue = %queue.name, "slow consumer: its oldest messages are dropped");
+            if let Some(bytes) = trims.get(id) {
+                self.trim(*id, *bytes);
             }
             self.dispatch(*id);
         }
@@ -272,16 +294,8 @@ impl Core {
 
     /// Gives messages to the consumers that may have one more, in turn.
     fn dispatch(&mut self, id: QueueId) {
-        let Self { queues, sessions, .. } = self;
-        let Some(queue) = queues.get_mut(&id) else { return };
-        while let Some(assignment) = queue.assign(|session| may_have_mail(sessions, session)) {
-            let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return };
-            // A session that wants messages waits only when it has found none.
-            if session.mail.is_empty() {
-                session.wake.notify_one();
-            }
-            session.mail.push_back(Mail::Message(assignment));
-        }
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        while assign_next(queue, &mut self.sessions) {}
     }
 
     fn generate_id(&mut self) -> u64 {
@@ -290,12 +304,19 @@ impl Core {
     }
 }
 
-/// Whether a session has room for a message that is its turn. If not, it will ask.
-fn may_have_mail(sessions: &mut BTreeMap<SessionId, Session>, id: SessionId) -> bool {
-    let Some(session) = sessions.get_mut(&id) else { return false };
-    let has_room = session.mail.len() < MAX_MAIL;
-    session.is_behind |= !has_room;
-    has_room
+/// Moves the next message of a queue into a consumer's mailbox. Returns whether that was possible.
+fn assign_next(queue: &mut Queue, sessions: &mut BTreeMap<SessionId, Session>) -> bool {
+    let id = queue.id;
+    let has_space =
+        |session| sessions.get_mut(&session).is_some_and(|it| it.mailbox.request_space(id));
+    let Some(assignment) = queue.assign(has_space) else { return false };
+    let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return false };
+    // A session that wants messages sleeps only after it has found its mailbox empty.
+    if session.mailbox.is_empty() {
+        session.wake.notify_one();
+    }
+    session.mailbox.push(Mail::Message(assignment));
+    true
 }
 
 /// Which queues there are, and who consumes from them.
@@ -333,7 +354,7 @@ impl Core {
         };
         session.consumers.insert(tag.clone(), queue_id);
         if let Some(queue) = self.queues.get_mut(&queue_id) {
-            queue.consume(Consumer { session: id, tag }, credit);
+            queue.consume(Consumer { session: id, tag }, credit, mode);
         }
         self.dispatch(queue_id);
     }
@@ -344,7 +365,10 @@ impl Core {
         let Some(queue_id) = session.consumers.remove(tag) else { return };
         let Some(queue) = self.queues.get_mut(&queue_id) else { return };
         queue.cancel(&Consumer { session: id, tag: tag.clone() });
-        session.mail.retain(|mail| match mail {
+        if queue.consumers().all(|consumer| consumer.session != id) {
+            session.mailbox.stop_waiting(queue_id);
+        }
+        session.mailbox.retain(|mail| match mail {
             Mail::Message(it) if it.consumer.tag == *tag => {
                 queue.settle(it.token, Outcome::Unsent, &mut self.usage);
                 false
@@ -382,8 +406,8 @@ impl Core {
         for consumer in queue.consumers() {
             let Some(session) = self.sessions.get_mut(&consumer.session) else { continue };
             session.consumers.remove(&consumer.tag);
-            session.mail.retain(|mail| !matches!(mail, Mail::Message(it) if it.token.queue == id));
-            session.mail.push_back(Mail::Cancelled(consumer.tag.clone()));
+            session.mailbox.retain(|mail| !mail.is_from(id));
+            session.mailbox.push(Mail::Cancelled(consumer.tag.clone()));
             session.wake.notify_one();
         }
     }

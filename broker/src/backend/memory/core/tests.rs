@@ -1,0 +1,266 @@
+
+use bytes::Bytes;
+use stomp_proto::destination::{Planner, PlannerConfig};
+use stomp_proto::{Command, Frame};
+
+use super::*;
+use crate::backend::interface::{Job, Outgoing};
+use crate::backend::memory::message::ENTRY_LEN;
+use crate::backend::memory::queue::Activity;
+use crate::backend::memory::step::steps;
+use crate::names;
+
+const MAX_LEN: usize = 64_000;
+const QUEUES: usize = 4;
+
+fn core() -> Core {
+    let limits = MemoryLimits { max_len: MAX_LEN, max_queues: QUEUES, ..Default::default() };
+    Core::new(limits)
+}
+
+fn send(destination: &str, len: usize) -> Vec<Step> {
+    let frame = Frame::builder(Command::Send).header("destination", destination).build();
+    let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
+    let body = Bytes::from(vec![b'x'; len]);
+    let message = Some(Outgoing { headers: frame.headers(), body: &body });
+    steps(vec![Job::Carry { plan: plan.unwrap(), message }])
+}
+
+fn subscribe(core: &mut Core, destination: &str) -> SessionId {
+    let session = core.open(Arc::default());
+    add_subscription(core, session, destination, &[("ack", "client")]);
+    session
+}
+
+fn add_subscription(
+    core: &mut Core,
+    session: SessionId,
+    destination: &str,
+    headers: &[(&str, &str)],
+) {
+    let frame = Frame::builder(Command::Subscribe)
+        .header("destination", destination)
+        .header("id", destination);
+    let frame = headers.iter().fold(frame, |it, (name, value)| it.header(name, value)).build();
+    let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
+    let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
+    assert!(matches!(core.perform(session, steps, Pacing::On), Performed::Done));
+}
+
+fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
+    let mut fetched = core.fetch(session);
+    let first = fetched.pop_front()?;
+    core.put_back(session, fetched);
+    match first {
+        Mail::Message(it) => Some(it.token),
+        Mail::Cancelled(_) => None,
+    }
+}
+
+/// Commits to queues that nobody reads, and to topics whose subscribers settle now and then.
+#[test]
+fn no_more_is_ever_held_than_may_be() {
+    let mut core = core();
+    let sender = core.open(Arc::new(Notify::new()));
+    let topics = ["/topic/a", "/topic/a", "/topic/b"];
+    let subscribers = topics.map(|topic| subscribe(&mut core, topic));
+    // Of Knuth, the same in every run.
+    let mut state: u64 = 1;
+    let mut random = |most: usize| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        usize::try_from(state >> 40).unwrap() % most
+    };
+    let (mut done, mut waiting, mut most) = (0, 0, 0);
+    let start = Instant::now();
+    let mut open = Vec::new();
+    for _ in 0..20_000 {
+        match random(8) {
+            0 => {
+                let session = subscribers[random(3)];
+                open.extend(core::iter::from_fn(|| fetch(&mut core, session)));
+            }
+            1 if !open.is_empty() => {
+                let token = open.swap_remove(random(open.len()));
+                core.settle(Outcome::Consumed, &[token]);
+            }
+            2 => {
+                let session = subscribe(&mut core, &format!("/queue/{}", random(QUEUES)));
+                let tokens = Vec::from_iter(fetch(&mut core, session));
+                core.settle(Outcome::Consumed, &tokens);
+                core.close(session, &[]);
+            }
+            _ => {
+                let largest = [100, 3000, 30_000][random(3)];
+                let commit: Vec<_> = (0..=random(4))
+                    .flat_map(|_| {
+                        let all = ["/queue/0", "/queue/1", "/queue/2", "/queue/3"];
+                        let destination = [&all[..], &topics].concat()[random(7)];
+                        send(destination, random(largest))
+                    })
+                    .collect();
+                match core.perform(sender, commit, Pacing::On) {
+                    Performed::Done => done += 1,
+                    Performed::Full(steps) => {
+                        waiting += 1;
+                        core.check_for_stalls(sender, start + STALL_CHECK * waiting);
+                        core.abandon(sender, steps);
+                    }
+                    Performed::Failed(_) => {}
+                }
+            }
+        }
+        most = most.max(core.usage.bytes());
+        assert!(core.usage.bytes() <= MAX_LEN, "{}", core.usage.bytes());
+    }
+    assert!(done > 1000 && waiting > 1000 && most > MAX_LEN / 2, "{done} {waiting} {most}");
+    for session in subscribers {
+        core.close(session, &[]);
+    }
+    for queue in 0..QUEUES {
+        let session = subscribe(&mut core, &format!("/queue/{queue}"));
+        while let Some(token) = fetch(&mut core, session) {
+            core.settle(Outcome::Consumed, &[token]);
+        }
+    }
+    assert_eq!(core.usage.bytes(), 0);
+}
+
+#[test]
+fn a_message_counts_once_and_its_places_each() {
+    let mut core = core();
+    let sender = core.open(Arc::new(Notify::new()));
+    let first = subscribe(&mut core, "/topic/a");
+    let send = || send("/topic/a", 1000);
+    core.perform(sender, send(), Pacing::On);
+    let one = core.usage.bytes();
+    let second = subscribe(&mut core, "/topic/a");
+    core.perform(sender, send(), Pacing::On);
+    assert_eq!(core.usage.bytes(), 2 * one + ENTRY_LEN);
+    core.close(first, &[]);
+    assert_eq!(core.usage.bytes(), one);
+    core.close(second, &[]);
+    assert_eq!(core.usage.bytes(), 0);
+}
+
+/// Sends until the sender has to wait, at most `max` times. Returns the number of accepted messages.
+fn fill(core: &mut Core, sender: SessionId, destination: &str, len: usize, max: usize) -> usize {
+    let accepted = |_: &usize| {
+        matches!(core.perform(sender, send(destination, len), Pacing::On), Performed::Done)
+    };
+    (0..max).take_while(accepted).count()
+}
+
+/// Consumes all messages of a session and returns their number.
+fn drain(core: &mut Core, session: SessionId) -> usize {
+    core::iter::from_fn(|| fetch(core, session).map(|it| core.settle(Outcome::Consumed, &[it])))
+        .count()
+}
+
+fn dropped(core: &Core) -> u64 {
+    core.queues.values().map(|queue| queue.dropped).sum()
+}
+
+#[test]
+fn backlog_does_not_starve_other_subscriptions() {
+    for destinations in [["/queue/bulk", "/topic/control"], ["/topic/control", "/queue/bulk"]] {
+        let mut core = Core::new(MemoryLimits::default());
+        let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
+        for destination in destinations {
+            add_subscription(&mut core, session, destination, &[("ack", "client")]);
+        }
+        assert_eq!(fill(&mut core, sender, "/queue/bulk", 1, 2000), 2000);
+        assert_eq!(fill(&mut core, sender, "/topic/control", 1, 1), 1);
+        let (bulk, mut overtaking) = (core.names["bulk"], 0);
+        while let Some(job) = fetch(&mut core, session).filter(|it| it.queue == bulk) {
+            core.settle(Outcome::Consumed, &[job]);
+            overtaking += 1;
+        }
+        // A full mailbox, and one turn.
+        assert!(overtaking <= 257, "{overtaking}");
+    }
+}
+
+#[test]
+fn sender_waits_while_delivery_lags() {
+    for mode in ["auto", "client"] {
+        let mut core = Core::new(MemoryLimits::default());
+        let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
+        add_subscription(&mut core, session, "/topic/a", &[("ack", mode)]);
+        let accepted = fill(&mut core, sender, "/topic/a", 10_000, 100);
+        assert!(core.waiting.contains_key(&sender), "{accepted}");
+        // However long the broker takes, that is not the subscriber's fault.
+        for check in 0..3 {
+            core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
+        }
+        assert!(core.queues.values().all(|queue| queue.activity == Activity::Active));
+        assert!(matches!(core.perform(session, send("/topic/a", 1), Pacing::Off), Performed::Done));
+        assert_eq!(drain(&mut core, session), accepted + 1);
+        assert!(core.waiting.is_empty());
+    }
+}
+
+#[test]
+fn blocked_subscriber_loses_messages_and_delays_no_sender() {
+    let small_queue = MemoryLimits { max_queue_len: 100_000, ..MemoryLimits::default() };
+    let small_memory = MemoryLimits { max_len: 200_000, ..MemoryLimits::default() };
+    for limits in [small_queue, small_memory] {
+        for mode in ["auto", "client"] {
+            let mut core = Core::new(limits.clone());
+            let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
+            add_subscription(
+                &mut core,
+                session,
+                "/topic/a",
+                &[("ack", mode), ("prefetch-count", "1")],
+            );
+            core.set_congested(session, mode == "auto");
+            assert_eq!(fill(&mut core, sender, "/topic/a", 1000, 500), 500);
+            assert!(dropped(&core) > 400);
+            assert_eq!(drain(&mut core, session) as u64, 500 - dropped(&core));
+        }
+    }
+}
+
+#[test]
+fn idle_consumers_are_served_while_another_queue_fills_the_pool() {
+    let mut core = core();
+    let sender = core.open(Arc::default());
+    assert!(fill(&mut core, sender, "/queue/unread", 100, 1000) < 1000);
+    let len = 2 * core.limits.share();
+    for destination in ["/topic/a", "/queue/a"] {
+        let session = subscribe(&mut core, destination);
+        assert_eq!(fill(&mut core, sender, destination, len, 1), 1);
+        assert_eq!(drain(&mut core, session), 1);
+    }
+}
+
+#[test]
+fn subscriber_that_never_acknowledges_delays_a_sender_only_briefly() {
+    let mut core = Core::new(MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() });
+    let (sender, session) = (core.open(Arc::default()), subscribe(&mut core, "/topic/a"));
+    assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), 2);
+    assert_eq!(core.fetch(session).len(), 2);
+    let now = Instant::now();
+    for (time, accepted) in [(now, 0), (now, 0), (now + STALL_CHECK, 10)] {
+        core.check_for_stalls(sender, time);
+        assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), accepted);
+    }
+    assert_eq!(dropped(&core), 10);
+}
+
+#[test]
+fn stalled_subscribers_give_up_memory_that_an_active_one_needs() {
+    let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
+    let [sender, stalled] = [(); 2].map(|()| core.open(Arc::default()));
+    for topic in (0..30).map(|number| format!("/topic/{number}")) {
+        add_subscription(&mut core, stalled, &topic, &[("ack", "client"), ("prefetch-count", "1")]);
+        fill(&mut core, sender, &topic, 5000, 5);
+    }
+    let active = subscribe(&mut core, "/topic/a");
+    for check in 0..2 {
+        assert_eq!((fill(&mut core, sender, "/topic/a", 9000, 1), dropped(&core)), (0, 0));
+        core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
+    }
+    assert_eq!(fill(&mut core, sender, "/topic/a", 9000, 1), 1);
+    assert_eq!(drain(&mut core, active), 1);
+}

@@ -1,0 +1,114 @@
+//! The messages that are assigned to a session and wait for its connection task.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use core::ops::Bound::{Excluded, Unbounded};
+
+use stomp_proto::destination::ConsumerTag;
+
+use super::queue::{Assignment, QueueId};
+
+/// The number of messages at which a mailbox is full. It is small because other consumers cannot
+/// take these messages.
+const MAX_MESSAGES: usize = 256;
+/// The number of bytes at which a mailbox or a batch is full.
+const MAX_LEN: usize = 256 << 10;
+/// The number of messages that a session fetches under one lock.
+const BATCH: usize = 64;
+
+#[derive(Debug)]
+pub(super) enum Mail {
+    Message(Assignment),
+    Cancelled(ConsumerTag),
+}
+
+impl Mail {
+    pub(super) fn is_from(&self, queue: QueueId) -> bool {
+        matches!(self, Self::Message(it) if it.token.queue == queue)
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Message(it) => it.message.bytes(),
+            Self::Cancelled(_) => 0,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Mailbox {
+    mail: VecDeque<Mail>,
+    bytes: usize,
+    /// Queues that found the mailbox full. They get the free space in turn.
+    waiting: BTreeSet<QueueId>,
+    last_served: Option<QueueId>,
+}
+
+impl Mailbox {
+    pub(super) fn is_empty(&self) -> bool {
+        self.mail.is_empty()
+    }
+
+    pub(super) fn has_message_from(&self, queue: QueueId) -> bool {
+        self.mail.iter().any(|mail| mail.is_from(queue))
+    }
+
+    fn is_full(&self) -> bool {
+        self.mail.len() >= MAX_MESSAGES || self.bytes >= MAX_LEN
+    }
+
+    /// Returns whether there is space for a message of `queue`. If not, the queue waits for its turn.
+    pub(super) fn request_space(&mut self, queue: QueueId) -> bool {
+        if self.is_full() {
+            self.waiting.insert(queue);
+        }
+        !self.is_full()
+    }
+
+    /// Returns the waiting queue that may add the next message, unless the mailbox is full.
+    pub(super) fn next_turn(&mut self) -> Option<QueueId> {
+        if self.is_full() {
+            return None;
+        }
+        let mut later =
+            self.waiting.range((self.last_served.map_or(Unbounded, Excluded), Unbounded));
+        self.last_served = later.next().or(self.waiting.first()).copied();
+        self.last_served
+    }
+
+    pub(super) fn stop_waiting(&mut self, queue: QueueId) {
+        self.waiting.remove(&queue);
+    }
+
+    pub(super) fn push(&mut self, mail: Mail) {
+        self.bytes += mail.bytes();
+        self.mail.push_back(mail);
+    }
+
+    pub(super) fn take_batch(&mut self) -> VecDeque<Mail> {
+        let (mut batch, mut bytes) = (VecDeque::with_capacity(self.mail.len().min(BATCH)), 0);
+        while batch.len() < BATCH && bytes < MAX_LEN {
+            let Some(mail) = self.mail.pop_front() else { break };
+            bytes += mail.bytes();
+            batch.push_back(mail);
+        }
+        self.bytes -= bytes;
+        batch
+    }
+
+    /// Returns the unused end of a batch to the front.
+    pub(super) fn put_back(&mut self, batch: VecDeque<Mail>) {
+        for mail in batch.into_iter().rev() {
+            self.bytes += mail.bytes();
+            self.mail.push_front(mail);
+        }
+    }
+
+    pub(super) fn retain(&mut self, keep: impl FnMut(&Mail) -> bool) {
+        self.mail.retain(keep);
+        self.bytes = self.mail.iter().map(Mail::bytes).sum();
+    }
+
+    pub(super) fn into_mail(self) -> VecDeque<Mail> {
+        self.mail
+    }
+}
