@@ -10,6 +10,7 @@ use lapin::uri::{AMQPScheme, AMQPUri};
 use stomp_proto::server::ErrorResponse;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
+use url::{Host, Url};
 
 use super::failure::{Denial, is_access_refused};
 use super::login::{Connected, connect};
@@ -77,7 +78,13 @@ impl Amqp {
     /// It is no such URI.
     pub fn new(uri: &str) -> Result<Self, String> {
         // What the parser says may quote the password.
-        let uri: AMQPUri = uri.parse().map_err(|_| "not an AMQP URI".to_owned())?;
+        let (Ok(mut uri), Ok(url)) = (uri.parse::<AMQPUri>(), Url::parse(uri)) else {
+            return Err("not an AMQP URI; expected amqp://user:password@host:port/vhost".into());
+        };
+        // lapin's parser replaces an IPv6 literal with `localhost`.
+        if let Some(Host::Ipv6(address)) = url.host() {
+            uri.authority.host = address.to_string();
+        }
         if uri.vhost.len() > MAX_VIRTUAL_HOST {
             return Err("the name of the virtual host exceeds 255 bytes".into());
         }
@@ -213,8 +220,9 @@ impl Amqp {
     }
 
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {
-        let authority = &self.uri.authority;
-        io::Error::other(format!("no AMQP on {}:{}: {why}", authority.host, authority.port))
+        let (host, port) = (&self.uri.authority.host, self.uri.authority.port);
+        let host = if host.contains(':') { &format!("[{host}]") } else { host };
+        io::Error::other(format!("no AMQP on {host}:{port}: {why}"))
     }
 }
 
@@ -278,7 +286,7 @@ impl Admission {
     fn full(&self) -> ErrorResponse {
         let max = self.limits.max_sessions;
         ErrorResponse::new("too many sessions")
-            .explanation(format!("there are {max} sessions, which is the limit of this broker\n"))
+            .explanation(format!("there are {max} sessions, which is the limit (--max-sessions)\n"))
     }
 }
 
@@ -299,6 +307,15 @@ mod tests {
     }
 
     #[test]
+    fn uri_keeps_its_host() {
+        for host in ["[::1]", "[::ffff:127.0.0.2]", "127.0.0.2", "localhost"] {
+            let amqp = Amqp::new(&format!("amqp://u:p@{host}:1/%2f")).unwrap();
+            assert_eq!(amqp.uri.authority.host, host.trim_matches(['[', ']']));
+            assert!(amqp.unavailable("").to_string().contains(&format!(" {host}:1:")));
+        }
+    }
+
+    #[test]
     fn login_waits_while_another_is_pending() {
         let admission = admission(9, 1);
         let (login_permit, _session) = enter(&admission).unwrap().unwrap();
@@ -313,7 +330,7 @@ mod tests {
         let (_login, session_permit) = enter(&admission).unwrap().unwrap();
         let Err(failure) = enter(&admission).unwrap() else { panic!("there are two sessions") };
         let expected = ErrorResponse::new("too many sessions")
-            .explanation("there are 1 sessions, which is the limit of this broker\n");
+            .explanation("there are 1 sessions, which is the limit (--max-sessions)\n");
         assert_eq!(format!("{failure:?}"), format!("{expected:?}"));
         drop(session_permit);
         assert!(enter(&admission).unwrap().is_ok());

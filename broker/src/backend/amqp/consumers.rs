@@ -4,7 +4,7 @@
 //! without bound. But RabbitMQ closes a channel that keeps a message beyond its consumer timeout. So in the
 //! mode auto a message that has waited for a whole round is acknowledged, and kept here.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use core::future::pending;
 
 use futures_util::stream::{BoxStream, unfold};
@@ -16,7 +16,7 @@ use stomp_proto::frame::AckMode;
 use tokio_stream::StreamMap;
 
 use super::message::{Token, notice};
-use super::step::{ConsumerNumber, delivery_bytes};
+use super::step::{ConsumerNumber, Leftovers, delivery_bytes};
 use crate::backend::interface::Notice;
 
 /// Bytes of waiting messages from which on none is acknowledged early: each makes RabbitMQ push another.
@@ -63,15 +63,8 @@ pub(super) struct Consumers {
     streams: StreamMap<ConsumerNumber, BoxStream<'static, Arrival>>,
     /// What the last round found in the streams of the mode auto, and what is older.
     waiting: VecDeque<(Arrival, Token)>,
-    /// The delivery tags of what the session has taken and not settled.
-    open: BTreeSet<u64>,
-}
-
-/// What a session leaves behind, oldest first.
-#[derive(Debug, Default)]
-pub(super) struct Leftovers {
-    pub(super) open: BTreeSet<u64>,
-    pub(super) unsent: Vec<Token>,
+    /// The messages that the session has taken and not settled.
+    taken: Leftovers,
 }
 
 impl Consumers {
@@ -87,28 +80,45 @@ impl Consumers {
         }
     }
 
-    /// Ends a consumer. Returns its waiting messages; the task gives back those in its stream.
-    pub(super) fn end(&mut self, tag: &ConsumerTag) -> Vec<Token> {
-        if let Some((number, _)) = self.live.remove(tag) {
-            self.streams.remove(&number);
-        }
-        let its = self.waiting.iter().filter(|((of, _), _)| of == tag);
-        let unsent = its.map(|(_, token)| *token).collect();
+    /// Ends a consumer and returns its unsettled messages. The task collects those still in its stream.
+    pub(super) fn end(&mut self, tag: &ConsumerTag) -> Leftovers {
+        let Some((number, _)) = self.live.remove(tag) else { return Leftovers::default() };
+        self.streams.remove(&number);
+        let waiting = self.waiting.iter().filter(|((of, _), _)| of == tag);
+        let unsent = waiting.filter_map(|(_, token)| Some((token.0?, number))).collect();
         self.waiting.retain(|((of, _), _)| of != tag);
-        unsent
+        let unacked = self.taken.unacked.iter().filter(|(_, of)| **of == number);
+        Leftovers { unacked: unacked.map(|(tag, _)| (*tag, number)).collect(), unsent }
     }
 
     pub(super) fn settle(&mut self, deliveries: &[Token]) {
         for tag in deliveries.iter().filter_map(|token| token.0) {
-            self.open.remove(&tag);
+            self.taken.unacked.remove(&tag);
         }
     }
 
-    pub(super) fn into_leftovers(self) -> Leftovers {
-        Leftovers {
-            open: self.open,
-            unsent: self.waiting.into_iter().map(|(_, token)| token).collect(),
+    /// Keeps messages that the session could not send. It is usually ending, and they must not return
+    /// to their queue before its older messages.
+    pub(super) fn keep_unsent(&mut self, deliveries: &[Token]) {
+        for tag in deliveries.iter().filter_map(|token| token.0) {
+            self.taken.unsent.extend(self.taken.unacked.remove_entry(&tag));
         }
+    }
+
+    pub(super) fn take_unsent(&mut self) -> Vec<Token> {
+        self.taken.take_unsent()
+    }
+
+    pub(super) fn into_leftovers(mut self) -> Leftovers {
+        for ((tag, _), token) in &self.waiting {
+            let entry = token.0.zip(self.number(tag));
+            self.taken.unsent.extend(entry);
+        }
+        self.taken
+    }
+
+    fn number(&self, tag: &ConsumerTag) -> Option<ConsumerNumber> {
+        self.live.get(tag).map(|(number, _)| *number)
     }
 
     /// The next message, or the end of a consumer. A call that is given up loses nothing.
@@ -127,7 +137,7 @@ impl Consumers {
             self.live.remove(&tag);
             return Notice::Cancelled(tag);
         };
-        self.open.extend(token.0);
+        self.taken.unacked.extend(token.0.zip(self.number(&tag)));
         notice(tag, delivery, token)
     }
 

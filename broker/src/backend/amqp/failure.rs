@@ -7,6 +7,7 @@ use lapin::{Error, ErrorKind};
 use stomp_proto::server::ErrorResponse;
 use tracing::{info, warn};
 
+const TIMED_OUT: &str = "a request has timed out (--request-timeout)";
 const UNAVAILABLE: &str = "broker is unavailable";
 const MAY_HAPPEN: &str = "requests without a RECEIPT may have been carried out, or may still be";
 
@@ -48,11 +49,11 @@ impl Failure {
     /// A request has waited too long. `alarm` is the reason of `connection.blocked`.
     pub(super) fn overdue(alarm: Option<&str>) -> Self {
         Self::Unknown(match alarm {
-            Some(alarm) => ErrorResponse::new("broker is blocked")
-                .explanation(format!("RabbitMQ blocks senders: {alarm}\n{MAY_HAPPEN}\n")),
-            None => {
-                ErrorResponse::new("broker does not answer").explanation(format!("{MAY_HAPPEN}\n"))
-            }
+            Some(alarm) => ErrorResponse::new("broker is blocked").explanation(format!(
+                "RabbitMQ blocks senders: {alarm}\n{TIMED_OUT}\n{MAY_HAPPEN}\n"
+            )),
+            None => ErrorResponse::new("broker does not answer")
+                .explanation(format!("{TIMED_OUT}\n{MAY_HAPPEN}\n")),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The AMQP connection of a session: each step becomes a method of AMQP.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
 
 use futures_util::{FutureExt, StreamExt};
 use lapin::options::{
@@ -11,14 +12,19 @@ use lapin::options::{
 use lapin::types::{FieldTable, ShortString};
 use lapin::{Channel, Consumer, Error, PublisherConfirm};
 use stomp_proto::destination::ConsumerTag;
+use tokio::time::{Instant, timeout_at};
+use tracing::warn;
 
-use super::consumers::{Leftovers, Started};
+use super::consumers::Started;
 use super::failure::Failure;
 use super::login::Connected;
 use super::message::Token;
 use super::quorum::{QueueName, QuorumQueues};
-use super::step::{Publish, Start, Step};
+use super::step::{ConsumerNumber, Leftovers, Publish, Start, Step};
 use crate::backend::interface::Outcome;
+
+/// How long to wait for the deliveries of a quorum queue that may be in flight, before `basic.cancel`.
+const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct Link<'a> {
     connected: &'a Connected,
@@ -29,11 +35,21 @@ pub(super) struct Link<'a> {
     transactions: Option<Channel>,
     /// What the next consumers are started with.
     prefetch_count: Option<u16>,
-    consumers: BTreeMap<ConsumerTag, (QueueName, Consumer)>,
+    consumers: BTreeMap<ConsumerTag, Subscription>,
+    /// The leftovers of ended subscriptions to quorum queues. Their unsent messages are requeued only
+    /// when the older, unacknowledged ones are settled. See [`Link::leave`].
+    unsubscribed: Vec<Leftovers>,
     /// The queues that are exclusive and auto-delete, such as those of topics.
     own_queues: BTreeSet<ShortString>,
     /// RabbitMQ's names of the reply queues, by the names in the plans.
     reply_queues: BTreeMap<ShortString, ShortString>,
+}
+
+struct Subscription {
+    number: ConsumerNumber,
+    queue: QueueName,
+    prefetch_count: u16,
+    consumer: Consumer,
 }
 
 /// What was done for a request.
@@ -41,6 +57,8 @@ pub(super) struct Link<'a> {
 pub(super) struct Performed {
     /// It takes effect when these come.
     confirms: Vec<PublisherConfirm>,
+    /// Confirms that may be negative, each with its routing key for the log.
+    best_effort: Vec<(ShortString, PublisherConfirm)>,
     /// The consumers that run then.
     started: Vec<Started>,
 }
@@ -51,6 +69,11 @@ impl Performed {
         for confirm in self.confirms {
             if confirm.await?.is_nack() {
                 return Err(Fault::NotConfirmed(Failure::not_confirmed()));
+            }
+        }
+        for (key, confirm) in self.best_effort {
+            if confirm.await?.is_nack() {
+                warn!(%key, "a queue refused a SEND without receipt: it is full, or its client has left");
             }
         }
         Ok(self.started)
@@ -85,6 +108,7 @@ impl<'a> Link<'a> {
             transactions: None,
             prefetch_count: None,
             consumers: BTreeMap::new(),
+            unsubscribed: Vec::new(),
             own_queues: BTreeSet::new(),
             reply_queues: BTreeMap::new(),
         })
@@ -164,6 +188,7 @@ impl<'a> Link<'a> {
             Step::DeclareReplyQueue { planned, options } => {
                 let queue =
                     self.channel.queue_declare("".into(), options, FieldTable::default()).await?;
+                self.own_queues.insert(queue.name().clone());
                 self.reply_queues.insert(planned, queue.name().clone());
             }
             Step::Bind { queue, exchange, key } => {
@@ -172,10 +197,23 @@ impl<'a> Link<'a> {
             }
             Step::Qos { prefetch_count } => self.prefetch_count = Some(prefetch_count),
             Step::Consume(start) => performed.started.push(self.consume(start).await?),
+            Step::Publish(it) if it.is_best_effort => {
+                performed
+                    .best_effort
+                    .push((it.key.clone(), self.publish(&self.channel, it).await?));
+            }
             Step::Publish(it) => performed.confirms.push(self.publish(&self.channel, it).await?),
-            Step::Cancel { tag } => {
-                let unsent = self.cancel(&tag).await?;
-                self.settle(Outcome::Unsent, unsent).await?;
+            Step::Cancel { tag, mut leftovers } => {
+                let is_quorum = self
+                    .consumers
+                    .get(&tag)
+                    .is_some_and(|it| self.quorum_queues.contains(&it.queue));
+                self.cancel(&tag, &mut leftovers).await?;
+                if is_quorum && !leftovers.unacked.is_empty() {
+                    self.unsubscribed.push(leftovers);
+                } else {
+                    self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
+                }
             }
             Step::Delete { queue } => {
                 self.channel.queue_delete(queue, QueueDeleteOptions::default()).await?;
@@ -210,24 +248,36 @@ impl<'a> Link<'a> {
         self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
         let (id, options) = (number.to_string().into(), BasicConsumeOptions::default());
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
-        self.consumers.insert(tag.clone(), (name.clone(), consumer.clone()));
+        let subscription = Subscription {
+            number,
+            queue: name.clone(),
+            prefetch_count,
+            consumer: consumer.clone(),
+        };
+        self.consumers.insert(tag.clone(), subscription);
         let known = self.quorum_queues.clone();
         Ok(Started::new(number, tag, consumer, move |delivery| {
             known.note_delivery(&name, delivery);
         }))
     }
 
-    /// Ends a consumer. Returns what it has brought and nobody has taken.
-    async fn cancel(&mut self, tag: &ConsumerTag) -> Result<Vec<Token>, Error> {
-        let Some((queue, mut consumer)) = self.consumers.remove(tag) else { return Ok(Vec::new()) };
+    /// Cancels a consumer, and adds the messages that the session has not taken to `leftovers`.
+    async fn cancel(&mut self, tag: &ConsumerTag, leftovers: &mut Leftovers) -> Result<(), Error> {
+        let Some(mut subscription) = self.consumers.remove(tag) else { return Ok(()) };
+        if self.quorum_queues.contains(&subscription.queue) {
+            subscription.collect_in_flight(leftovers).await?;
+        }
+        let queue = subscription.queue.clone();
         // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and meanwhile refuses the
         // messages of everybody who sends to the topic. `queue.delete` has the right order.
-        let is_last = self.consumers.values().all(|(other, _)| *other != queue);
+        let is_last = self.consumers.values().all(|other| other.queue != queue);
         if is_last && self.own_queues.remove(&queue.1) {
             self.channel.queue_delete(queue.1, QueueDeleteOptions::default()).await?;
         }
-        self.channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await?;
-        arrived(&mut consumer)
+        self.channel
+            .basic_cancel(subscription.consumer.tag(), BasicCancelOptions::default())
+            .await?;
+        subscription.collect_arrived(leftovers)
     }
 
     /// Ends the consumers and the channel.
@@ -238,40 +288,53 @@ impl<'a> Link<'a> {
     /// The queue delivers messages again in the order in which they came back, and one that is always
     /// overtaken reaches the limit. So the open ones go first. If there are no others, the end of the
     /// channel gives them back: after `basic.cancel` a message on its way here would overtake them.
-    pub(super) async fn leave(
-        &mut self,
-        Leftovers { open, mut unsent }: Leftovers,
-    ) -> Result<(), Error> {
-        let mut is_counted = false;
-        for (queue, consumer) in self.consumers.values_mut() {
-            if self.quorum_queues.contains(queue) {
-                is_counted = true;
-                unsent.extend(arrived(consumer)?);
+    pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
+        let mut has_quorum = !self.unsubscribed.is_empty();
+        leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|it| it.unsent));
+        for subscription in self.consumers.values_mut() {
+            if self.quorum_queues.contains(&subscription.queue) {
+                has_quorum = true;
+                subscription.collect_arrived(&mut leftovers)?;
             }
         }
-        let gives_back = is_counted && (open.is_empty() || !unsent.is_empty());
+        let requeues = has_quorum && (leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
         let ending = self
             .consumers
             .iter()
-            .filter(|(_, (queue, _))| gives_back || self.own_queues.contains(&queue.1));
+            .filter(|(_, it)| requeues || self.own_queues.contains(&it.queue.1));
         for tag in ending.map(|(tag, _)| tag.clone()).collect::<Vec<_>>() {
-            unsent.extend(self.cancel(&tag).await?);
+            self.cancel(&tag, &mut leftovers).await?;
         }
-        if gives_back {
-            for tag in open {
-                self.channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await?;
+        if requeues {
+            for tag in leftovers.unacked.keys() {
+                self.channel.basic_reject(*tag, BasicRejectOptions { requeue: true }).await?;
             }
-            self.settle(Outcome::Unsent, unsent).await?;
+            self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
         }
         // RabbitMQ answers this behind all acknowledgements, so that the end overtakes none.
         self.channel.close(200, "session is over".into()).await
     }
 
     pub(super) async fn settle(
-        &self,
+        &mut self,
         outcome: Outcome,
         deliveries: Vec<Token>,
     ) -> Result<(), Error> {
+        let mut released = Vec::new();
+        self.unsubscribed.retain_mut(|leftovers| {
+            for tag in deliveries.iter().filter_map(|token| token.0) {
+                leftovers.unacked.remove(&tag);
+            }
+            if leftovers.unacked.is_empty() {
+                released.extend(leftovers.take_unsent());
+            }
+            !leftovers.unacked.is_empty()
+        });
+        self.send_outcome(outcome, deliveries).await?;
+        self.send_outcome(Outcome::Unsent, released).await
+    }
+
+    async fn send_outcome(&self, outcome: Outcome, deliveries: Vec<Token>) -> Result<(), Error> {
         for Token(tag) in deliveries {
             let Some(tag) = tag else { continue };
             let requeue = match outcome {
@@ -289,8 +352,31 @@ impl<'a> Link<'a> {
     }
 }
 
-/// Takes what a consumer has brought. It does not wait for the end, which lapin tells only one reader.
-fn arrived(consumer: &mut Consumer) -> Result<Vec<Token>, Error> {
-    let deliveries = core::iter::from_fn(|| consumer.next().now_or_never().flatten());
-    deliveries.map(|delivery| Ok(Token(Some(delivery?.delivery_tag)))).collect()
+impl Subscription {
+    /// Takes the buffered messages. It does not wait for the end of the stream, which lapin reports to
+    /// only one reader.
+    fn collect_arrived(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {
+        while let Some(Some(delivery)) = self.consumer.next().now_or_never() {
+            leftovers.unsent.insert(delivery?.delivery_tag, self.number);
+        }
+        Ok(())
+    }
+
+    /// Waits for the messages that recent ACKs have released. After `basic.cancel`, RabbitMQ would
+    /// requeue them ahead of the older ones held here.
+    ///
+    /// Nothing is in flight once the prefetch window is full. AMQP does not report that a queue has
+    /// run empty, so that case ends by timeout.
+    async fn collect_in_flight(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {
+        self.collect_arrived(leftovers)?;
+        let held @ 1.. = leftovers.count_of(self.number) else { return Ok(()) };
+        let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
+        for _ in held..self.prefetch_count.into() {
+            let Ok(Some(delivery)) = timeout_at(deadline, self.consumer.next()).await else {
+                break;
+            };
+            leftovers.unsent.insert(delivery?.delivery_tag, self.number);
+        }
+        Ok(())
+    }
 }

@@ -136,7 +136,7 @@ mod tests {
 
     use tokio::net::TcpListener;
     use tokio::task::JoinSet;
-    use tokio::time::sleep;
+    use tokio::time::{advance, pause, resume, sleep};
 
     use super::*;
 
@@ -160,15 +160,21 @@ mod tests {
             let uri = uri.clone();
             logins.spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
         }
-        // And who is gone before that.
+        // These clients leave before the timeout.
+        let mut abandoned = JoinSet::new();
         for _ in 0..5 {
             let uri = uri.clone();
-            let gone = tokio::spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
-            while threads() == 0 {
-                sleep(Duration::from_millis(10)).await;
-            }
-            gone.abort();
+            abandoned.spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
         }
+        let mut sockets = Vec::new();
+        while sockets.len() < 25 {
+            sockets.push(silent.accept().await.unwrap());
+        }
+        assert!(threads() >= 25);
+        abandoned.shutdown().await;
+        pause();
+        advance(CONNECT_TIMEOUT).await;
+        resume();
         while let Some(login) = logins.join_next().await {
             let error = login.unwrap().unwrap_err();
             assert!(error.to_string().contains("timed out"), "{error}");

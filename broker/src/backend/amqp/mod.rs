@@ -137,16 +137,15 @@ impl Channel for AmqpChannel {
             *number += 1;
             *number
         });
-        let steps = match steps {
+        let mut steps = match steps {
             Ok(steps) => steps,
             Err(failure) => return Submitted::Failed(failure),
         };
-        for step in &steps {
+        for step in &mut steps {
             if let Step::Consume(Start { number, tag, mode, .. }) = step {
                 self.consumers.register(tag.clone(), *number, *mode);
-            } else if let Step::Cancel { tag } = step {
-                let unsent = self.consumers.end(tag);
-                self.settle(Outcome::Unsent, unsent);
+            } else if let Step::Cancel { tag, leftovers } = step {
+                *leftovers = self.consumers.end(tag);
             } else if let Step::Settle { deliveries, .. } = step {
                 self.consumers.settle(deliveries);
             }
@@ -161,14 +160,19 @@ impl Channel for AmqpChannel {
     }
 
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
-        self.consumers.settle(&deliveries);
-        if !deliveries.is_empty() {
-            // If the task is gone, so is the connection, and everything open has gone back.
-            let _ = self.commands.send(Command::Settle(outcome, deliveries));
+        if outcome == Outcome::Unsent {
+            return self.consumers.keep_unsent(&deliveries);
         }
+        self.consumers.settle(&deliveries);
+        self.send_settlement(outcome, deliveries);
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
+        if wanted == Wanted::All {
+            // The session is not ending after all.
+            let unsent = self.consumers.take_unsent();
+            self.send_settlement(Outcome::Unsent, unsent);
+        }
         while !matches!(self.state, State::Failed { .. }) {
             let overdue = self.in_flight.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
@@ -216,6 +220,13 @@ impl Channel for AmqpChannel {
 }
 
 impl AmqpChannel {
+    fn send_settlement(&self, outcome: Outcome, deliveries: Vec<Token>) {
+        if !deliveries.is_empty() {
+            // If the task has ended, so has the connection, and RabbitMQ has requeued everything.
+            let _ = self.commands.send(Command::Settle(outcome, deliveries));
+        }
+    }
+
     fn start(&mut self, command: Command, bytes: usize) -> Submitted {
         // If the task is gone, the next notice says why.
         let _ = self.commands.send(command);

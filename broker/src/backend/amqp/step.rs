@@ -10,7 +10,7 @@ use lapin::types::{AMQPValue, FieldTable, LongString, ShortString};
 use stomp_proto::destination::{
     Action, Argument, Arguments, ConsumerTag, QueueFlags, message_destination,
 };
-use stomp_proto::frame::{AckMode, Header};
+use stomp_proto::frame::{AckMode, Header, name};
 use stomp_proto::server::ErrorResponse;
 
 use super::message::{self, Token, short};
@@ -44,6 +44,8 @@ pub(super) enum Step {
     Publish(Publish),
     Cancel {
         tag: ConsumerTag,
+        /// Filled in when the step is submitted.
+        leftovers: Leftovers,
     },
     Delete {
         queue: ShortString,
@@ -52,6 +54,25 @@ pub(super) enum Step {
         outcome: Outcome,
         deliveries: Vec<Token>,
     },
+}
+
+/// The delivery tags that a subscription or session has not settled, each with its consumer.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    /// Messages that were sent to the client.
+    pub(super) unacked: BTreeMap<u64, ConsumerNumber>,
+    /// Messages that the client has never seen.
+    pub(super) unsent: BTreeMap<u64, ConsumerNumber>,
+}
+
+impl Leftovers {
+    pub(super) fn count_of(&self, consumer: ConsumerNumber) -> usize {
+        self.unacked.values().chain(self.unsent.values()).filter(|it| **it == consumer).count()
+    }
+
+    pub(super) fn take_unsent(&mut self) -> Vec<Token> {
+        core::mem::take(&mut self.unsent).into_keys().map(|tag| Token(Some(tag))).collect()
+    }
 }
 
 /// A consumer that is to start.
@@ -71,6 +92,8 @@ pub(super) struct Publish {
     pub(super) key: ShortString,
     pub(super) properties: Box<BasicProperties>,
     pub(super) body: Bytes,
+    /// Whether a negative confirm is only logged. See [`is_best_effort`].
+    pub(super) is_best_effort: bool,
     /// What head and body take up.
     bytes: usize,
 }
@@ -185,14 +208,27 @@ fn step(
             let spelling = spelling::of_send(message.headers, &exchange, &key);
             let is_own = spelling != message_destination(&exchange, &key);
             let properties = message::properties(&properties, is_own.then_some(&*spelling))?;
+            let is_best_effort = is_best_effort(message, &exchange);
             let (exchange, key) = (short(&exchange)?, short(&key)?);
             let (body, bytes) = (message.body.clone(), message_bytes(message));
             let properties = Box::new(properties);
-            Some(Step::Publish(Publish { exchange, key, properties, body, bytes }))
+            Some(Step::Publish(Publish { exchange, key, properties, body, is_best_effort, bytes }))
         }
-        Action::Cancel { tag } => Some(Step::Cancel { tag }),
+        Action::Cancel { tag } => Some(Step::Cancel { tag, leftovers: Leftovers::default() }),
         Action::Delete { queue } => Some(Step::Delete { queue: short(&queue)? }),
     })
+}
+
+/// Whether a SEND goes to other clients' temporary queues and expects no confirmation.
+///
+/// RabbitMQ rejects a message whose queue is deleted at that moment. A subscriber or requester that
+/// leaves must not end the sender's session that way.
+fn is_best_effort(Outgoing { headers, .. }: Outgoing<'_>, exchange: &str) -> bool {
+    let is_reply =
+        || headers.get(name::DESTINATION).is_some_and(|to| to.starts_with("/reply-queue/"));
+    (matches!(exchange, "amq.topic" | "amq.fanout") || is_reply())
+        && headers.get(name::RECEIPT).is_none()
+        && headers.get(name::TRANSACTION).is_none()
 }
 
 /// What a scheme does not say is RabbitMQ's default.

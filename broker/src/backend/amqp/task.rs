@@ -14,12 +14,12 @@ use tokio::time::timeout;
 use tracing::{debug, field, warn};
 
 use super::config::{Amqp, LoginRequest};
-use super::consumers::{Leftovers, Started};
+use super::consumers::Started;
 use super::failure::Failure;
 use super::link::{Fault, Link};
 use super::login::Connected;
 use super::message::Token;
-use super::step::Step;
+use super::step::{Leftovers, Step};
 use crate::backend::interface::Outcome;
 
 /// How long the reason for the end of a channel may take.

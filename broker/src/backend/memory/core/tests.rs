@@ -1,4 +1,3 @@
-
 use bytes::Bytes;
 use stomp_proto::destination::{Planner, PlannerConfig};
 use stomp_proto::{Command, Frame};
