@@ -21,9 +21,10 @@ use crate::backend::Backend;
 use crate::config::{Address, Config, Protocol};
 use crate::connection::serve;
 use crate::gateway::Gateway;
+use crate::names;
 use crate::origins::Origin;
 use crate::records::{Entry, Records};
-use crate::transport::{Tcp, WebSocket, accept};
+use crate::transport::{Tcp, WebSocket, accept, configure};
 
 /// How long a WebSocket handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -178,9 +179,12 @@ impl<B: Backend> Service<B> {
         mut stream: TcpStream,
         peer: SocketAddr,
     ) -> io::Result<()> {
-        stream.set_nodelay(true)?;
+        configure(&stream)?;
         let limits = Limits::SERVER;
-        let server = ServerConfig::new().dialect(self.config.dialect).limits(limits.clone());
+        let server = ServerConfig::new()
+            .dialect(self.config.dialect)
+            .limits(limits.clone())
+            .message_id_prefix(names::message_id_prefix());
         match protocol {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);

@@ -54,6 +54,7 @@ pub(crate) async fn serve<C: Channel>(
             // That was work enough: the other connections are next.
             turns = 0..0;
         }
+        transport.set_access(gateway.access());
         if gateway.has_ended() {
             break;
         }

@@ -23,6 +23,12 @@ pub(crate) fn session() -> String {
     format!("session-{}", unguessable())
 }
 
+/// Generates the start of a session's `message-id`s. It is random, so ids are also unique across
+/// restarts and across brokers that share a RabbitMQ server.
+pub(crate) fn message_id_prefix() -> String {
+    unguessable() + "-"
+}
+
 /// What a delivery is acknowledged by: a UUID of the operating system's randomness.
 pub(crate) fn ack_id() -> String {
     Uuid::new_v4().to_string()

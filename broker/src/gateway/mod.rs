@@ -23,7 +23,7 @@ use crate::backend::{Channel, Notice, Outcome, Wanted};
 use crate::config::{Config, Selectors};
 use crate::names;
 use crate::records::{Record, SessionStats};
-use crate::transport::Closing;
+use crate::transport::{Access, Closing};
 
 type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
 
@@ -43,6 +43,7 @@ pub(crate) struct Gateway<C: Channel> {
     selectors: Selectors,
     /// CONNECT, while the backend has to let the client in.
     connecting: Option<ConnectResponder>,
+    is_accepted: bool,
     /// The requests under way in the backend, oldest first.
     pending: VecDeque<Responder>,
     /// What the session ends with when they were answered, and the request that it answers.
@@ -110,6 +111,7 @@ impl<C: Channel> Gateway<C> {
             ack_ids: AckIds::of(config.dialect),
             selectors: config.selectors,
             connecting: None,
+            is_accepted: false,
             pending: VecDeque::new(),
             deferred_error: None,
             consumers: BTreeMap::new(),
@@ -119,6 +121,16 @@ impl<C: Channel> Gateway<C> {
             is_leaving: false,
             stage: Stage::Open,
             closing: Closing::normal(),
+        }
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        if self.is_accepted {
+            Access::Granted
+        } else if self.connecting.is_some() && self.is_open() {
+            Access::Pending
+        } else {
+            Access::None
         }
     }
 
@@ -160,7 +172,8 @@ impl<C: Channel> Gateway<C> {
         let stats = server.stats();
         self.record.update(SessionStats {
             version: server.version(),
-            user: self.user.clone(),
+            // A refused login may be a password typed into the wrong field.
+            user: self.user.clone().filter(|_| self.is_accepted),
             heart_beat: server.version().map(|_| server.heart_beat()),
             subscriptions: self.consumers.len(),
             unacknowledged: server.unacknowledged(),

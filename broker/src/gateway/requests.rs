@@ -74,6 +74,7 @@ impl<C: Channel> Gateway<C> {
 
     pub(super) fn accept(&mut self, server: &mut Server<C>, responder: ConnectResponder) {
         info!(session = self.session, "connected");
+        self.is_accepted = true;
         let accept =
             ConnectResponse::new(&*self.session).server(SOFTWARE).heart_beat(self.heart_beat);
         if let Err(Refused { error, value }) = server.accept(responder, &accept) {

@@ -114,6 +114,12 @@ impl Fault {
         Some(Self { code, message, explanation })
     }
 
+    pub(super) fn too_large_before_login(limit: usize) -> Self {
+        let explanation =
+            format!("a WebSocket message may have up to {limit} bytes before CONNECTED\n");
+        Self { code: CloseCode::Size, message: "WebSocket message too large", explanation }
+    }
+
     /// The ERROR that says so.
     pub(crate) fn failure(&self) -> ErrorResponse {
         ErrorResponse::new(self.message).explanation(&*self.explanation)

@@ -14,6 +14,7 @@ use tokio_tungstenite::tungstenite::error::{Error, ProtocolError};
 use tokio_tungstenite::tungstenite::handshake::server::{
     ErrorResponse, Request, Response, write_response,
 };
+use tracing::warn;
 
 use crate::config::Subprotocol;
 use crate::origins::{Origin, is_allowed};
@@ -45,8 +46,8 @@ pub(crate) async fn accept(
         }
         if let Some(origin) = headers.get(ORIGIN).filter(|_| !is_allowed(headers, local, origins)) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
-            result =
-                Err(format!("WebSocket of a page from {origin:.200}: --allow-origin lets it in"));
+            warn!("refused a WebSocket of a page from {origin:.200}: --allow-origin allows it");
+            result = Err("the origin is not allowed".to_owned());
             return Err(refusal(StatusCode::FORBIDDEN, FOREIGN_ORIGIN));
         }
         let offered = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();

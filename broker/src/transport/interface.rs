@@ -29,6 +29,16 @@ impl Reading {
     }
 }
 
+/// The state of a client's login.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// CONNECT has not arrived, or was refused.
+    None,
+    /// The backend is checking CONNECT.
+    Pending,
+    Granted,
+}
+
 pub(crate) trait Transport: Send {
     /// Reads into a session, if that is wanted, and writes from it, if there is something, as soon as
     /// one or the other can be done. A call that is given up has done nothing.
@@ -44,6 +54,9 @@ pub(crate) trait Transport: Send {
 
     /// Nothing more will be written: the next `progress` ends our stream, and says why.
     fn close_write(&mut self, closing: &Closing);
+
+    /// Passes the state of the login to a transport that buffers input outside the session.
+    fn set_access(&mut self, _access: Access) {}
 }
 
 /// What has gone wrong with a connection.

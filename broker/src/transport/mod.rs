@@ -4,12 +4,13 @@ mod closing;
 mod handshake;
 mod interface;
 mod tcp;
+mod tracked;
 mod websocket;
 
 pub(crate) use closing::{Closing, SHUTTING_DOWN};
 pub(crate) use handshake::accept;
-pub(crate) use interface::{Broken, Reading, Transport};
-pub(crate) use tcp::Tcp;
+pub(crate) use interface::{Access, Broken, Reading, Transport};
+pub(crate) use tcp::{Tcp, configure};
 pub(crate) use websocket::WebSocket;
 
 #[cfg(test)]
@@ -51,6 +52,26 @@ mod tests {
             }
         };
         assert!(timeout(Duration::from_millis(50), turns).await.is_err(), "it comes to rest");
+    }
+
+    /// The write timeout restarts only when the socket accepts bytes.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn socket_accepts_bytes_again_after_a_slow_reader_takes_a_few() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+        let (mut client, mut server) = sockets().await;
+        socket2::SockRef::from(&client).set_recv_buffer_size(64 << 10).unwrap();
+        configure(&server).unwrap();
+        let mut bytes = vec![0; 16 << 10];
+        while timeout(Duration::from_millis(100), server.write(&bytes)).await.is_ok() {}
+        let progress = async {
+            for _ in 0..12 {
+                client.read_exact(&mut bytes).await.unwrap();
+            }
+            server.write_all(b"x").await.unwrap();
+        };
+        timeout(Duration::from_secs(20), progress).await.expect("the socket is still blocked");
     }
 
     #[tokio::test]

@@ -21,6 +21,17 @@ const SLICES: usize = 288;
 const MIN_READ_LEN: usize = 2 << 10;
 const MAX_READ_LEN: usize = 64 << 10;
 
+/// Sets the options of an accepted socket, for either transport.
+pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
+    // By default Linux buffers megabytes and reports the socket as writable only when a third of them
+    // has left. A slow but steady reader would look stalled and hit the write timeout.
+    #[cfg(target_os = "linux")]
+    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 << 10) {
+        tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT");
+    }
+    stream.set_nodelay(true)
+}
+
 pub(crate) struct Tcp {
     stream: TcpStream,
     end: End,

@@ -2,11 +2,11 @@
 
 use alloc::sync::Arc;
 use core::future::poll_fn;
-use core::pin::Pin;
+use core::mem;
 use core::task::{Context, Poll};
 
 use bytes::Buf;
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt};
 use stomp_proto::codec::Limits;
 use stomp_proto::{FramePiece, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -18,7 +18,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::closing::{Closing, Fault};
-use super::interface::{Broken, End, Reading, Transport};
+use super::interface::{Access, Broken, End, Reading, Transport};
+use super::tracked::Tracked;
 use crate::records::Record;
 
 /// How much is read at a time.
@@ -27,9 +28,14 @@ const READ_LEN: usize = 16 << 10;
 const FRAGMENT_LEN: usize = 256 << 10;
 /// A fragment goes in when nearly all before it has left. The rest is for pongs that nobody reads.
 const WRITE_BUFFER_LEN: usize = 2 << 20;
+/// The traffic, in bytes, after which tungstenite's buffers may have grown enough to be replaced.
+const RELEASE_AFTER: usize = 64 << 10;
 
 pub(crate) struct WebSocket {
-    socket: WebSocketStream<TcpStream>,
+    socket: WebSocketStream<Tracked>,
+    /// Bytes sent and received since `socket` was created.
+    traffic: usize,
+    access: Access,
     /// What is left of a piece that is longer than a fragment.
     rest: Option<FramePiece>,
     /// Whether something was handed over that may not have left.
@@ -60,9 +66,21 @@ impl WebSocket {
             .max_write_buffer_size(WRITE_BUFFER_LEN)
             .max_message_size(Some(most))
             .max_frame_size(Some(most));
+        // Before login the session applies this limit to the head and again to the body.
+        let stream = Tracked::new(stream, 2 * limits.max_connect_head_len);
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
         let (input, end) = (Input::Open, End::Open);
-        Self { socket, rest: None, is_unflushed: false, input, end, closing: None, record }
+        Self {
+            socket,
+            traffic: 0,
+            access: Access::None,
+            rest: None,
+            is_unflushed: false,
+            input,
+            end,
+            closing: None,
+            record,
+        }
     }
 
     /// Whether a frame was handed over, or all of them have left.
@@ -86,6 +104,7 @@ impl WebSocket {
                 piece.is_last = false;
             }
             self.record.sent(piece.bytes.len());
+            self.traffic = self.traffic.saturating_add(piece.bytes.len());
             self.socket.start_send_unpin(fragment(piece)).map_err(|_| Broken::Write)?;
             (self.is_unflushed, has_written) = (true, true);
         }
@@ -104,7 +123,7 @@ impl WebSocket {
             flushed.map_err(|_| Broken::Write)?;
             if self.input == Input::Faulty && self.end == End::Done {
                 // RFC 6455, 7.1.7: the peer need not answer the Close.
-                let stream = Pin::new(self.socket.get_mut());
+                let stream = self.socket.get_mut().stream()?;
                 let _ = stream.poll_shutdown(context);
             }
         }
@@ -129,27 +148,59 @@ impl WebSocket {
         if self.input == Input::Faulty {
             return self.poll_skip(session, context);
         }
-        let Poll::Ready(message) = self.socket.poll_next_unpin(context) else { return Ok(false) };
+        let Poll::Ready(message) = self.socket.poll_next_unpin(context) else {
+            return match self.socket.get_ref().exceeded_limit() {
+                Some(limit) if self.access == Access::None => {
+                    self.fail(Fault::too_large_before_login(limit))
+                }
+                _ => self.release_buffers(context),
+            };
+        };
         match message {
             Some(Ok(Message::Text(text))) => self.receive(session, text.as_bytes()),
             Some(Ok(Message::Binary(bytes))) => self.receive(session, &bytes),
             Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {}
             // The library has its answer ready. The next look for a message ends the stream.
             Some(Ok(Message::Close(_))) => (self.input, self.is_unflushed) = (Input::Closed, true),
-            Some(Err(error)) => {
-                let fault = Fault::of(&error).ok_or(Broken::Lost)?;
-                self.input = Input::Faulty;
-                if self.end == End::Open {
-                    self.closing = Some(fault.closing());
-                    return Err(Broken::Fault(fault));
-                }
-            }
+            Some(Err(error)) => return self.fail(Fault::of(&error).ok_or(Broken::Lost)?),
             None => session.handle_eof(),
         }
         Ok(true)
     }
 
-    fn receive(&self, session: &mut impl Session, bytes: &[u8]) {
+    /// Stops decoding input, and reports the fault unless the connection is closing anyway.
+    fn fail(&mut self, fault: Fault) -> Result<bool, Broken> {
+        self.input = Input::Faulty;
+        if self.end != End::Open {
+            return Ok(true);
+        }
+        self.closing = Some(fault.closing());
+        Err(Broken::Fault(fault))
+    }
+
+    /// Replaces an idle tungstenite instance, whose buffers never shrink. Returns whether it did.
+    ///
+    /// Call this only after a read returned `Pending`, so that no complete message is buffered.
+    fn release_buffers(&mut self, context: &mut Context<'_>) -> Result<bool, Broken> {
+        let is_due = self.traffic >= RELEASE_AFTER
+            && self.input == Input::Open
+            && self.end == End::Open
+            && !self.is_unflushed
+            && self.socket.get_ref().is_between_messages();
+        // A pong may still be buffered.
+        if !is_due || !matches!(self.socket.poll_flush_unpin(context), Poll::Ready(Ok(()))) {
+            return Ok(false);
+        }
+        let (stream, config) = (mem::take(self.socket.get_mut()), *self.socket.get_config());
+        // Without a handshake the constructor does no I/O and completes at once.
+        let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config));
+        self.socket = socket.now_or_never().ok_or(Broken::Lost)?;
+        self.traffic = 0;
+        Ok(true)
+    }
+
+    fn receive(&mut self, session: &mut impl Session, bytes: &[u8]) {
+        self.traffic = self.traffic.saturating_add(bytes.len());
         self.record.received(bytes.len());
         session.receive(bytes);
     }
@@ -163,7 +214,7 @@ impl WebSocket {
     ) -> Result<bool, Broken> {
         let mut bytes = [0; READ_LEN];
         let mut skipped = ReadBuf::new(&mut bytes);
-        let stream = Pin::new(self.socket.get_mut());
+        let stream = self.socket.get_mut().stream()?;
         let Poll::Ready(read) = stream.poll_read(context, &mut skipped) else { return Ok(false) };
         read?;
         if skipped.filled().is_empty() {
@@ -185,6 +236,13 @@ impl Transport for WebSocket {
             if has_written || has_read { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
         .await
+    }
+
+    fn set_access(&mut self, access: Access) {
+        self.access = access;
+        if access == Access::Granted {
+            self.socket.get_mut().limit = None;
+        }
     }
 
     fn close_write(&mut self, closing: &Closing) {

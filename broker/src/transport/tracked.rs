@@ -1,0 +1,155 @@
+//! A socket that tracks WebSocket message boundaries in the bytes that tungstenite reads.
+//!
+//! tokio-tungstenite can neither change its size limit nor shrink its buffers. Knowing the boundaries
+//! lets the broker apply a lower limit before login, and replace an instance that holds no input.
+
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
+use std::io::{self, Cursor, ErrorKind};
+
+use smallvec::SmallVec;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::OpCode;
+
+/// The longest frame header (RFC 6455, 5.2).
+const MAX_HEADER_LEN: usize = 14;
+
+#[derive(Default)]
+pub(super) struct Tracked {
+    /// `None` only in the placeholder left when the socket moves to a new instance.
+    stream: Option<TcpStream>,
+    position: Position,
+    /// Reading pauses inside a message that is longer than this. No waker is registered, because the
+    /// connection's own task lifts the limit.
+    pub(super) limit: Option<usize>,
+}
+
+#[derive(Default)]
+struct Position {
+    /// The start of a frame header that was split between reads.
+    header: SmallVec<[u8; MAX_HEADER_LEN]>,
+    /// The declared length of the current frame, plus the earlier fragments of its message.
+    declared_len: u64,
+    /// The payload bytes of the current frame that have not been read.
+    remaining: u64,
+    /// The length so far of a message whose final fragment has not begun.
+    fragments_len: Option<u64>,
+}
+
+impl Position {
+    fn advance(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let payload = bytes.len().min(self.remaining.try_into().unwrap_or(usize::MAX));
+            self.remaining -= payload as u64;
+            bytes = bytes.split_at(payload).1;
+
+            let known = self.header.len();
+            self.header.extend_from_slice(bytes.get(..MAX_HEADER_LEN - known).unwrap_or(bytes));
+            let mut cursor = Cursor::new(self.header.as_slice());
+            // tungstenite reports an invalid header when it reaches the same bytes.
+            let Ok(Some((header, len))) = FrameHeader::parse(&mut cursor) else { return };
+            let header_len = usize::try_from(cursor.position()).unwrap_or(MAX_HEADER_LEN);
+            bytes = bytes.get(header_len - known..).unwrap_or_default();
+            self.header.clear();
+            self.remaining = len;
+            self.declared_len = self.fragments_len.unwrap_or(0).saturating_add(len);
+            if let OpCode::Data(_) = header.opcode {
+                self.fragments_len = (!header.is_final).then_some(self.declared_len);
+            }
+        }
+    }
+
+    fn is_between_messages(&self) -> bool {
+        self.header.is_empty() && self.remaining == 0 && self.fragments_len.is_none()
+    }
+}
+
+impl Tracked {
+    pub(super) fn new(stream: TcpStream, limit: usize) -> Self {
+        Self { stream: Some(stream), position: Position::default(), limit: Some(limit) }
+    }
+
+    pub(super) fn is_between_messages(&self) -> bool {
+        self.position.is_between_messages()
+    }
+
+    /// Returns the limit if the message being read exceeds it.
+    pub(super) fn exceeded_limit(&self) -> Option<usize> {
+        self.limit.filter(|limit| self.position.declared_len > *limit as u64)
+    }
+
+    pub(super) fn stream(&mut self) -> io::Result<Pin<&mut TcpStream>> {
+        self.stream.as_mut().map(Pin::new).ok_or_else(|| ErrorKind::NotConnected.into())
+    }
+}
+
+impl AsyncRead for Tracked {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.exceeded_limit().is_some() {
+            return Poll::Pending;
+        }
+        let start = buffer.filled().len();
+        ready!(self.stream()?.poll_read(context, buffer))?;
+        self.position.advance(buffer.filled().split_at(start).1);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Tracked {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.stream()?.poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream()?.poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream()?.poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+    use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
+
+    use super::*;
+
+    #[test]
+    fn boundaries_are_found_in_reads_of_any_size() {
+        let data = |kind, len, is_final| Frame::message(vec![0; len], OpCode::Data(kind), is_final);
+        let (mut bytes, mut boundaries) = (Vec::new(), Vec::new());
+        for message in [
+            vec![data(Data::Text, 0, true)],
+            vec![Frame::ping(vec![1])],
+            vec![data(Data::Binary, 66_000, true)],
+            vec![data(Data::Text, 200, false), Frame::ping(vec![1]), data(Data::Continue, 3, true)],
+        ] {
+            for mut frame in message {
+                frame.header_mut().mask = Some([1, 2, 3, 4]);
+                frame.format(&mut bytes).unwrap();
+            }
+            boundaries.push(bytes.len());
+        }
+        for size in [1, 2, 3, 7, 13, 14, 15, 1000, bytes.len()] {
+            let (mut position, mut read) = (Position::default(), 0);
+            for chunk in bytes.chunks(size) {
+                position.advance(chunk);
+                read += chunk.len();
+                assert_eq!(position.is_between_messages(), boundaries.contains(&read), "{size}");
+            }
+            assert_eq!(position.declared_len, 203);
+        }
+    }
+}
