@@ -1,27 +1,57 @@
-//! jemalloc, set up to give memory back.
+//! Configures the allocator to return freed memory to the operating system.
 //!
-//! lapin asks for 8 MiB of zeros for each session, and uses little of them. glibc and mimalloc write the
-//! zeros. They, and snmalloc, keep much of the memory when the sessions have ended.
+//! lapin allocates 8 MiB of zeroed buffers for each session and touches little of them. With default
+//! settings glibc and mimalloc write the zeros, and they and snmalloc keep much of the memory afterwards.
 
-use tikv_jemalloc_ctl::{Access, AsName, Result, background_thread};
+#[cfg(not(feature = "jemalloc"))]
+#[expect(unsafe_code, reason = "glibc's allocator has only a C interface")]
+pub(crate) fn configure() -> std::io::Result<()> {
+    use std::thread;
 
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
-/// Milliseconds within which free memory goes back.
-const DECAY: isize = 1000;
-
-/// Call it before there is a second thread.
-pub(crate) fn configure() -> Result<()> {
-    b"arena.0.dirty_decay_ms\0".name().write(DECAY)?;
-    b"arenas.dirty_decay_ms\0".name().write(DECAY)?;
-    // Without it an idle broker gives nothing back.
-    background_thread::write(true)
+    // By default glibc raises the mmap threshold whenever it frees a mapped block, so lapin's buffers
+    // end up on the heap. A fixed one also fixes the trim threshold, at a value that is too small for
+    // the read buffers of busy connections.
+    for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 1 << 20), (libc::M_TRIM_THRESHOLD, 4 << 20)]
+    {
+        // SAFETY: The call takes no pointers, and `main` has not started another thread yet.
+        if unsafe { libc::mallopt(parameter, bytes) } == 0 {
+            return Err(std::io::Error::other("mallopt failed"));
+        }
+    }
+    // `free` shrinks only the top of a heap, so one queued message would keep a drained backlog resident.
+    let trim = || loop {
+        thread::sleep(core::time::Duration::from_secs(2));
+        // SAFETY: The call takes no pointers and is thread-safe.
+        unsafe { libc::malloc_trim(0) };
+    };
+    thread::Builder::new().name("malloc-trim".into()).spawn(trim).map(drop)
 }
 
-/// For the thread of a session in a RabbitMQ: there can be thousands, and their caches add up.
-#[cfg(feature = "amqp")]
-pub(crate) fn disable_thread_cache() {
-    // A cache that stays costs only memory.
-    let _ = b"thread.tcache.enabled\0".name().write(false);
+#[cfg(feature = "jemalloc")]
+pub(crate) use jemalloc::*;
+
+#[cfg(feature = "jemalloc")]
+mod jemalloc {
+    use tikv_jemalloc_ctl::{Access, AsName, Result, background_thread};
+
+    #[global_allocator]
+    static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+    /// Milliseconds within which free memory goes back.
+    const DECAY: isize = 1000;
+
+    /// Call it before there is a second thread.
+    pub(crate) fn configure() -> Result<()> {
+        b"arena.0.dirty_decay_ms\0".name().write(DECAY)?;
+        b"arenas.dirty_decay_ms\0".name().write(DECAY)?;
+        // Without it an idle broker gives nothing back.
+        background_thread::write(true)
+    }
+
+    /// For the thread of a session in a RabbitMQ: there can be thousands, and their caches add up.
+    #[cfg(feature = "amqp")]
+    pub(crate) fn disable_thread_cache() {
+        // A cache that stays costs only memory.
+        let _ = b"thread.tcache.enabled\0".name().write(false);
+    }
 }

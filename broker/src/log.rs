@@ -13,8 +13,6 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, registry};
 
-use super::visible::visible;
-
 /// Logs from here on.
 pub(crate) fn start(level: LevelFilter) {
     let filter = Targets::new()
@@ -44,6 +42,19 @@ fn write_field(out: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> f
         "message" => out.write_str(&value),
         name => write!(out, "{name}={value}"),
     }
+}
+
+/// Escapes the characters that a terminal would act on or hide, as `Debug` does.
+fn visible(text: &str) -> String {
+    // `escape_debug` would also escape these, which are harmless and delimit quoted fields.
+    const KEPT: [char; 3] = ['"', '\'', '\\'];
+    let mut escaped = String::with_capacity(text.len());
+    for part in text.split_inclusive(KEPT) {
+        let (plain, kept) = part.split_at(part.trim_end_matches(KEPT).len());
+        escaped.extend(plain.escape_debug());
+        escaped.push_str(kept);
+    }
+    escaped
 }
 
 #[cfg(test)]

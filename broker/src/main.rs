@@ -1,16 +1,13 @@
 //! Runs a broker as the command line says, until SIGINT or SIGTERM.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
-#[cfg(all(feature = "jemalloc", target_os = "linux"))]
+#[cfg(all(target_os = "linux", any(target_env = "gnu", feature = "jemalloc")))]
 mod allocator;
 mod log;
 mod options;
 #[cfg(feature = "amqp")]
 mod rabbitmq;
-#[path = "../../examples/client/visible.rs"]
-#[expect(dead_code, reason = "it prints no JSON")]
-mod visible;
 
 use core::error::Error;
 use std::io::{self, Write};
@@ -26,7 +23,7 @@ use options::Options;
 fn main() -> ExitCode {
     let options = Options::parse();
     log::start(options.log);
-    #[cfg(all(feature = "jemalloc", target_os = "linux"))]
+    #[cfg(all(target_os = "linux", any(target_env = "gnu", feature = "jemalloc")))]
     if let Err(error) = allocator::configure() {
         warn!(%error, "free memory may not go back to the system");
     }
