@@ -22,7 +22,10 @@ pub(crate) const ATTACKS: &[Attack] = &[
             for _ in 0..3 {
                 let mut sessions = Vec::new();
                 for _ in 0..20 {
-                    sessions.extend(open(target, 50).into_iter().map(|(peer, _)| peer));
+                    for (peer, answer) in open(target, 50) {
+                        assert_eq!(answer, "CONNECTED");
+                        sessions.push(peer);
+                    }
                 }
                 drop(sessions);
                 assert_given_back(target, 100);

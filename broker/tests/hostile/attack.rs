@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::panic::catch_unwind;
+use std::sync::Mutex;
 
 use crate::broker::Broker;
 use crate::bystander::Bystander;
@@ -60,6 +61,9 @@ pub(crate) struct Measured {
 impl Attack {
     /// Runs it, and holds what it came to against what it has to.
     pub(crate) fn run(&self, queues: Queues) -> Result<Measured, String> {
+        // Each of these cases opens hundreds of connections to the same RabbitMQ server.
+        static RABBITMQ: Mutex<()> = Mutex::new(());
+        let _exclusive = (queues == Queues::InRabbitMq).then(|| RABBITMQ.lock());
         caught(|| self.measure(queues)).and_then(|measured| measured)
     }
 

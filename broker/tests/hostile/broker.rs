@@ -41,6 +41,9 @@ impl Broker {
                 "--max-sessions",
                 &MAX_SESSIONS.to_string(),
             ]);
+        } else {
+            // Longer than a peer needs to notice that the broker has stopped reading.
+            command.args(["--request-timeout", "8"]);
         }
         command.env("NO_COLOR", "1").stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -105,17 +108,20 @@ impl Target {
         memory(self.process, "VmRSS:")
     }
 
-    /// The threads that it has now, if the system tells.
+    /// The current number of threads. Linux only.
     pub(crate) fn threads(&self) -> usize {
-        fs::read_dir(format!("/proc/{}/task", self.process)).map_or(0, Iterator::count)
+        fs::read_dir(format!("/proc/{}/task", self.process)).unwrap().count()
     }
 }
 
 /// A line of what Linux tells of a process, in MiB.
 fn memory(process: u32, line: &str) -> Option<usize> {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let value = status.lines().find_map(|it| it.strip_prefix(line))?;
-    let kib: usize = value.trim().strip_suffix(" kB")?.parse().ok()?;
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    let value = status.lines().find_map(|it| it.strip_prefix(line)).expect("the broker has exited");
+    let kib: usize = value.trim().trim_end_matches(" kB").parse().unwrap();
     Some(kib.div_ceil(1024))
 }
 

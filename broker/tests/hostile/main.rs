@@ -1,7 +1,6 @@
-//! What a peer on an open port can do to the broker, and what that comes to.
+//! Tests the broker against peers that flood, stall or send malformed input.
 //!
-//! Each attack has a broker process of its own and a bystander on it. The program prints a table of all
-//! of them and fails if one does not come to what the table in here says.
+//! Each case has its own broker process on loopback, and a well-behaved client that must not be harmed.
 
 #![expect(
     clippy::unwrap_used,
@@ -23,22 +22,21 @@ mod endings;
 mod framing;
 mod peer;
 mod queues;
-mod report;
 mod requests;
 mod smuggling;
 mod unread;
 mod websocket;
 
 use core::cmp::Reverse;
+use std::env;
 use std::io::{Write, stdout};
 use std::process::ExitCode;
-use std::sync::Mutex;
-use std::thread;
 
 use attack::{Attack, Measured, Queues};
+use libtest_mimic::{Arguments, Trial};
 
-/// At a time: most of them wait for something, and each is measured in a process of its own.
-const WORKERS: usize = 8;
+/// The default number of concurrent cases. Most of them only wait for a timeout of the broker.
+const THREADS: usize = 24;
 
 fn main() -> ExitCode {
     let all = [
@@ -52,48 +50,34 @@ fn main() -> ExitCode {
         endings::ATTACKS,
         websocket::ATTACKS,
     ];
-    // As libtest has it: names are what is to be run, and its options mean nothing here but one.
-    let (options, names): (Vec<_>, Vec<_>) =
-        std::env::args().skip(1).partition(|argument| argument.starts_with('-'));
-    let is_wanted =
-        |attack: &&Attack| names.is_empty() || names.iter().any(|it| attack.name.contains(&**it));
-    let mut attacks: Vec<&Attack> = all.into_iter().flatten().filter(is_wanted).collect();
-    let in_memory = attacks.len();
-    if std::env::var_os("STOMP_BROKER_AMQP").is_some() {
-        attacks.extend(amqp::ATTACKS.iter().filter(is_wanted));
-    }
-    if options.iter().any(|option| option == "--list") {
-        let mut out = stdout().lock();
-        for attack in attacks {
-            writeln!(out, "{}: test", attack.name).unwrap();
-        }
-        return ExitCode::SUCCESS;
-    }
-    let (memory, rabbitmq) = attacks.split_at(in_memory);
-    let mut results = run(memory, Queues::InMemory, WORKERS);
-    // They share the queues of their bystanders.
-    results.extend(run(rabbitmq, Queues::InRabbitMq, 1));
-    let has_failed = results.iter().any(Result::is_err);
-    report::print(&attacks, &results);
-    if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads = arguments
+        .test_threads
+        .or_else(|| env::var("RUST_TEST_THREADS").ok()?.parse().ok())
+        .or(Some(THREADS));
+    let mut in_memory: Vec<_> = all.into_iter().flatten().collect();
+    in_memory.sort_by_key(|attack| Reverse(attack.waits));
+    let in_memory =
+        in_memory.into_iter().map(|it| trial(it, Queues::InMemory, arguments.nocapture));
+    let in_rabbitmq = amqp::ATTACKS.iter().map(|it| {
+        trial(it, Queues::InRabbitMq, arguments.nocapture)
+            .with_ignored_flag(env::var_os("STOMP_BROKER_AMQP").is_none())
+    });
+    libtest_mimic::run(&arguments, in_memory.chain(in_rabbitmq).collect()).exit_code()
 }
 
-/// Runs them, those that wait for long first.
-fn run(attacks: &[&Attack], queues: Queues, workers: usize) -> Vec<Result<Measured, String>> {
-    let mut order: Vec<usize> = (0..attacks.len()).collect();
-    order.sort_by_key(|index| Reverse(attacks[*index].waits));
-    let next = Mutex::new(order.into_iter());
-    let results = Mutex::new(vec![Err("not run".to_owned()); attacks.len()]);
-    thread::scope(|scope| {
-        for _ in 0..workers {
-            scope.spawn(|| {
-                loop {
-                    let Some(index) = next.lock().unwrap().next() else { break };
-                    let result = attacks[index].run(queues);
-                    results.lock().unwrap()[index] = result;
-                }
-            });
+fn trial(attack: &'static Attack, queues: Queues, is_verbose: bool) -> Trial {
+    let Attack { name, does, ceiling, .. } = attack;
+    Trial::test(*name, move || {
+        let Measured { peak, rounds, slowest } =
+            attack.run(queues).map_err(|error| format!("{does}: {error}"))?;
+        if is_verbose {
+            let peak = peak.map_or("?".into(), |peak| peak.to_string());
+            writeln!(
+                stdout(),
+                "{name}: {peak} of {ceiling} MiB; {rounds} round trips, slowest {slowest:.0?}"
+            )?;
         }
-    });
-    results.into_inner().unwrap()
+        Ok(())
+    })
 }

@@ -1,6 +1,8 @@
 //! A connection: raw bytes out, raw bytes in.
 
 use core::net::SocketAddr;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -17,7 +19,9 @@ pub(crate) const CAPITALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASSCODE"];
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long nothing may be taken until it counts as not being taken any more.
 const STALL: Duration = Duration::from_secs(5);
-/// How often another connection is answered in that time.
+/// A flood counts as stalled after `PAUSES` blocked writes of this length, between which the broker has
+/// answered another connection.
+const PAUSE: Duration = Duration::from_millis(400);
 const PAUSES: u32 = 5;
 const PIECE: usize = 64 << 10;
 
@@ -94,7 +98,7 @@ impl Peer {
     /// The same, and what is not taken is not for want of time: meanwhile another connection is answered
     /// again and again.
     pub(crate) fn flood_beside(&mut self, other: &mut Self, bytes: &[u8]) -> Flood {
-        self.stream.set_write_timeout(Some(STALL / PAUSES)).unwrap();
+        self.stream.set_write_timeout(Some(PAUSE)).unwrap();
         let (mut rest, mut pauses) = (bytes.len(), 0);
         let flood = self.write_on(bytes, |left| {
             pauses = if left < rest { 1 } else { pauses + 1 };
@@ -143,6 +147,7 @@ impl Peer {
         read: impl FnOnce(&mut Self) -> String,
     ) -> String {
         let mut writer = self.stream.try_clone().unwrap();
+        let is_answered = &AtomicBool::new(false);
         thread::scope(|scope| {
             let flood = scope.spawn(move || {
                 let start = Instant::now();
@@ -151,11 +156,13 @@ impl Peer {
                         return error.kind();
                     }
                     // To leave the machine to others.
-                    thread::sleep(Duration::from_millis(2));
+                    let pause = if is_answered.load(Relaxed) { 50 } else { 2 };
+                    thread::sleep(Duration::from_millis(pause));
                 }
                 ErrorKind::TimedOut
             });
             let ending = caught(|| read(self));
+            is_answered.store(true, Relaxed);
             if ending.is_err() {
                 // Or the writer would be waited for.
                 self.stream.shutdown(Shutdown::Both).unwrap();
@@ -286,7 +293,7 @@ impl Peer {
         let bytes = &self.inbox[self.taken..];
         let start = bytes.iter().position(|byte| *byte != b'\n')?;
         let bytes = &bytes[start..];
-        let head = bytes.windows(2).position(|two| two == b"\n\n")? + 2;
+        let head = memchr::memmem::find(bytes, b"\n\n")? + 2;
         let lines = String::from_utf8_lossy(&bytes[..head]);
         let length = lines.lines().find_map(|line| line.strip_prefix("content-length:"));
         let end = match length {

@@ -84,7 +84,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: r#"failed by the application: "queue is full""#,
         // The broker is told that messages may take 256, and half of that is for whoever comes first.
         ceiling: 192,
-        waits: 30,
+        waits: 11,
         rounds: 0,
         run: filled_queues,
     },
@@ -94,7 +94,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         answer: "RECEIPT to 8, then ERROR queue is full; RECEIPT to each of the small ones",
         logged: r#"failed by the application: "queue is full""#,
         ceiling: 256,
-        waits: 30,
+        waits: 11,
         rounds: 0,
         run: committed_queues,
     },

@@ -59,22 +59,42 @@ pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "ws-almost-whole-before-login",
         does: "on 8 WebSockets a message of 16 MiB before CONNECT, but for its end",
-        answer: "ERROR connect timeout, closed with 1008",
-        logged: "peer did not answer in time",
-        // The WebSocket holds a message until it is whole, and there is room for half as much again.
-        ceiling: 8 * 24 + 16,
-        waits: 10,
+        answer: "ERROR WebSocket message too large, closed with 1009",
+        logged: r#"failed by the application: "WebSocket message too large""#,
+        ceiling: 32,
+        waits: 0,
         rounds: 0,
         run: |target| {
-            let mut peers: Vec<_> = (0..8).map(|_| open(target)).collect();
-            let bytes = fragment(TEXT, &[b'x'; 64 << 10]);
-            for peer in &mut peers {
-                for number in 0..255 {
-                    let kind = if number == 0 { TEXT } else { CONTINUATION };
-                    peer.say([&[kind], &bytes[1..]].concat());
+            let fragments =
+                [fragment(TEXT, b"x"), fragment(CONTINUATION, &[b'x'; 1000]).repeat(16_000)];
+            let whole = [head(TEXT, Fragment::Last, 16 << 20), vec![b'x'; 16_000_000]];
+            let messages = [fragments.concat(), whole.concat()];
+            common(messages.iter().cycle().take(8).map(|bytes| {
+                let mut peer = open(target);
+                peer.flood(bytes);
+                format!("{}, {}", error(&mut peer), close(&mut peer))
+            }))
+        },
+    },
+    Attack {
+        name: "ws-idle-after-large-messages",
+        does: "sends 1 MiB on each of 40 WebSockets, and keeps them open",
+        answer: "a RECEIPT for each",
+        logged: "connection was lost",
+        ceiling: 40,
+        waits: 0,
+        rounds: 0,
+        run: |target| {
+            let head = "SEND\ndestination:/topic/none\nreceipt:r\ncontent-length:1048576";
+            let send = format!("{head}\n\n{}\0", "x".repeat(1 << 20));
+            let mut peers: Vec<_> = (0..40).map(|_| login(target)).collect();
+            for frame in [&*send, "BEGIN\ntransaction:t\nreceipt:r\n\n\0"] {
+                for peer in &mut peers {
+                    peer.say(message(TEXT, frame.as_bytes()));
+                    assert_eq!(next(peer).1, b"RECEIPT\nreceipt-id:r\n\n\0");
                 }
             }
-            common(peers.iter_mut().map(refused))
+            "a RECEIPT for each".into()
         },
     },
     Attack {
