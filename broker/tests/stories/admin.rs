@@ -27,7 +27,7 @@ async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
     (status, serde_json::from_str(body).unwrap())
 }
 
-async fn get(broker: &Running, path: &str) -> Value {
+pub(crate) async fn get(broker: &Running, path: &str) -> Value {
     let (status, body) = request(broker.admin, &format!("GET {path}")).await;
     assert_eq!(status, 200, "{body}");
     body
@@ -278,4 +278,14 @@ async fn another_address_is_warned_of() {
     assert!(program.listens("http").ip().is_unspecified());
     let log = program.log_when_told_to_end();
     assert!(log.contains("WARN") && log.contains("--admin tells everybody"), "{log}");
+}
+
+#[tokio::test]
+async fn refused_login_is_not_listed_as_user() {
+    let backend = Memory::new(MemoryLimits::default()).users(Users::default());
+    let broker = start_on(Config::default(), backend).await;
+    let mut wire = broker.wire().await;
+    wire.say("CONNECT\nlogin:secret\npasscode:alice\n\n\0").await;
+    assert!(wire.hear().await.starts_with("ERROR\n"));
+    assert_eq!(connections(&broker).await[0].get("user"), Some(&Value::Null));
 }

@@ -35,6 +35,7 @@ pub(crate) async fn amqp() -> Connection {
 }
 
 /// Runs the command in `STOMP_BROKER_RABBITMQCTL` with these arguments, in a shell.
+#[cfg(unix)]
 pub(crate) async fn rabbitmqctl(arguments: &str) {
     let line = format!("{} {arguments}", std::env::var("STOMP_BROKER_RABBITMQCTL").unwrap());
     let run = move || std::process::Command::new("sh").args(["-c", &line]).output().unwrap();

@@ -29,7 +29,7 @@ async fn session_beyond_the_limit_is_refused_until_one_ends() {
     let first = broker.client().await;
     let (message, body, _) = new_peer(&broker).await.error().await;
     assert_eq!(message, "too many sessions");
-    assert_eq!(body, "there are 1 sessions, which is the limit of this broker\n");
+    assert_eq!(body, "there are 1 sessions, which is the limit (--max-sessions)\n");
     first.disconnect().await;
     let free = async {
         while Peer::try_connect(broker.tcp, ClientConfig::new("/")).await.is_none() {

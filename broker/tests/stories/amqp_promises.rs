@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use lapin::options::QueueDeclareOptions;
+use lapin::options::{QueueBindOptions, QueueDeclareOptions};
 use lapin::types::{AMQPValue, FieldTable};
 use stomp_broker::Config;
 use stomp_broker::backend::{Amqp, HostHeader};
@@ -11,9 +11,15 @@ use stomp_proto::Version;
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
 use tokio::time::{sleep, timeout};
 
-use crate::amqp::{amqp, rabbitmqctl, start, uri};
-use crate::support::{QUIET, Running, Wire, body, delete_queues, header, is_redelivered, start_on};
+use crate::admin::connections;
+#[cfg(unix)]
+use crate::amqp::rabbitmqctl;
+use crate::amqp::{amqp, start, uri};
+use crate::support::{
+    QUIET, Running, Wire, body, delete_queues, header, is_redelivered, start_on, within,
+};
 
+#[cfg(unix)]
 async fn start_with(set: impl FnOnce(Amqp) -> Amqp) -> Running {
     delete_queues(&uri()).await;
     start_on(Config::default(), set(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)))
@@ -72,6 +78,7 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
     }
 }
 
+#[cfg(unix)]
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
 async fn during_an_alarm_a_sender_waits_and_no_send_is_called_failed() {
@@ -132,6 +139,7 @@ async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
     }
 }
 
+#[cfg(unix)]
 #[tokio::test]
 #[ignore = "needs a RabbitMQ"]
 async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
@@ -161,4 +169,88 @@ async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
     paused.disconnect().await;
     sender.subscribe(SubscribeRequest::new("/queue/a")).await;
     sender.quiet().await;
+}
+
+/// A full queue causes the same negative confirm as one that is being deleted, without a race.
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn negative_confirm_for_a_topic_or_reply_ends_only_a_sender_that_asked_for_a_receipt() {
+    let broker = start().await;
+    declare(&[("x-max-length", AMQPValue::LongInt(0)), ("x-overflow", text("reject-publish"))])
+        .await;
+    let connection = amqp().await;
+    let channel = connection.create_channel().await.unwrap();
+    channel
+        .queue_bind(
+            "a".into(),
+            "amq.topic".into(),
+            "full".into(),
+            QueueBindOptions::default(),
+            FieldTable::default(),
+        )
+        .await
+        .unwrap();
+    for destination in ["/topic/full", "/reply-queue/a"] {
+        let send = format!("SEND\ndestination:{destination}\n");
+        let commit = "COMMIT\ntransaction:t\nreceipt:r\n\n\0";
+        for confirmed in [
+            format!("{send}receipt:r\n\n\0"),
+            format!("BEGIN\ntransaction:t\n\n\0{send}transaction:t\n\n\0{commit}"),
+        ] {
+            let mut wire = connected(&broker).await;
+            wire.ask(&format!("{send}\n\0SEND\ndestination:/queue/b\nreceipt:r\n\n\0")).await;
+            wire.say(&confirmed).await;
+            assert_eq!(header(&wire.hear().await, "message"), Some("not confirmed"));
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
+    const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\n\n\0";
+    const DISCONNECT: &str = "DISCONNECT\n\n\0";
+    const QUEUE: &str = "destination:/queue/a\nx-queue-type:quorum\nreceipt:r";
+    for farewell in [&[UNSUBSCRIBE, DISCONNECT].concat(), UNSUBSCRIBE, DISCONNECT, "", "WRONG\n"] {
+        let broker = start().await;
+        let mut sender = connected(&broker).await;
+        for job in 0..12 {
+            sender.ask(&format!("SEND\n{QUEUE}\nn:{job}\n\n\0")).await;
+        }
+        for job in 0..10 {
+            let mut worker = connected(&broker).await;
+            worker.ask(&format!("SUBSCRIBE\nid:0\nack:client-individual\n{QUEUE}\n\n\0")).await;
+            let [first, _second] = [worker.hear().await, worker.hear().await];
+            assert_eq!(header(&first, "n"), Some(&*job.to_string()), "{farewell:?}");
+            let id = header(&first, "ack").unwrap();
+            worker.say(&format!("ACK\nid:{id}\n\n\0{farewell}")).await;
+            drop(worker);
+            within(async {
+                while connections(&broker).await.len() > 1 {
+                    sleep(QUIET / 10).await;
+                }
+            })
+            .await;
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a RabbitMQ"]
+async fn prefetched_quorum_job_returns_when_the_older_one_is_acknowledged_after_unsubscribe() {
+    let broker = start().await;
+    let mut worker = broker.client().await;
+    for job in ["1", "2", "3"] {
+        worker
+            .request(SendRequest::new("/queue/a").header("x-queue-type", "quorum").body(job))
+            .await;
+    }
+    let request = || SubscribeRequest::new("/amq/queue/a").ack_mode(AckMode::ClientIndividual);
+    let subscription = worker.subscribe(request()).await;
+    let [first, second] = [worker.message().await, worker.message().await];
+    worker.ack(&first);
+    worker.client.unsubscribe(subscription).unwrap();
+    worker.ack(&second);
+    worker.subscribe(request()).await;
+    assert_eq!(worker.bodies(1).await, ["3"]);
 }

@@ -55,7 +55,15 @@ async fn the_first_of_two_ends_and_the_second_goes_on() {
         SEND\ndestination:/topic/a\n\n1\0";
     let start = format!("{CONNECT_1_0}{subscribe}");
     // A delivery of the mode auto cannot be acknowledged on 1.0.
-    let answers = talk(&broker, &[(&start, 5), ("ACK\nmessage-id:1\n\n\0", 6)]).await;
+    let (mut wire, mut answers) = (broker.wire().await, Vec::new());
+    wire.say(&start).await;
+    for _ in 0..5 {
+        answers.push(wire.hear().await);
+    }
+    let id = header(&answers[4], "message-id").unwrap();
+    wire.say(&format!("ACK\nmessage-id:{id}\n\n\0")).await;
+    answers.push(wire.hear().await);
+    wire.ends().await;
     let expected = ["CONNECTED", "RECEIPT", "RECEIPT", "RECEIPT", "MESSAGE", "ERROR"];
     assert_eq!(commands(&answers), expected, "{answers:?}");
 }

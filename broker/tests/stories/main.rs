@@ -17,9 +17,11 @@ mod amqp_limits;
 mod amqp_load;
 mod amqp_logins;
 mod amqp_promises;
+#[cfg(unix)]
 mod amqp_restart;
 mod closing;
 mod fairness;
+mod isolation;
 mod kubemq;
 mod late;
 mod load;

@@ -8,12 +8,11 @@ use std::net::TcpStream;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
 use stomp_proto::client::{
-    AckMode, EndTransaction, Event, ReceiptId, SendRequest, SubscribeRequest,
+    AckMode, EndTransaction, Event, Message, ReceiptId, SendRequest, SubscribeRequest,
 };
 use stomp_proto::destination::Scheme;
-use tokio::time::timeout;
 
-use crate::support::{Peer, QUIET, Running, body, start_with};
+use crate::support::{Peer, QUIET, Running, body, skip, start_with};
 
 /// With room for a few messages of `LARGE` bytes.
 fn limits() -> MemoryLimits {
@@ -23,7 +22,14 @@ fn limits() -> MemoryLimits {
 const LARGE: usize = 60_000;
 
 fn large(number: usize) -> String {
-    format!("{number:LARGE$}")
+    let number = number.to_string();
+    " ".repeat(LARGE - number.len()) + &number
+}
+
+/// Returns the number in a body made by [`large`].
+fn number_in(message: &Message) -> String {
+    assert_eq!(message.body().len(), LARGE);
+    body(message).split_off(LARGE - 8).trim_start().to_owned()
 }
 
 /// A client that has sent one message more than the queue has room for.
@@ -69,6 +75,8 @@ async fn who_waits_is_told_in_the_end_that_the_broker_ends() {
     let mut sender = sender(&broker).await;
     sender.quiet().await;
     broker.end();
+    sender.quiet().await;
+    skip(Duration::from_secs(5)).await;
     let (message, _, named_receipt) = sender.error().await;
     assert_eq!((&*message, named_receipt), ("broker is shutting down", false));
     drop(sender);
@@ -87,14 +95,19 @@ async fn a_subscriber_to_a_topic_that_does_not_read_holds_up_nobody() {
     let count = 400;
     for number in 0..count {
         sender.send("/topic/a", &large(number)).await;
-        assert_eq!(body(&quick.message().await).trim_start(), number.to_string());
+        assert_eq!(number_in(&quick.message().await), number.to_string());
     }
     let mut got = Vec::new();
-    while let Ok(message) = timeout(Duration::from_millis(500), slow.message()).await {
-        got.push(body(&message).trim_start().parse::<usize>().unwrap());
+    // The newest messages are kept.
+    while got.last() != Some(&(count - 1)) {
+        let message = slow.message().await;
+        got.push(number_in(&message).parse::<usize>().unwrap());
     }
     assert!(got.is_sorted() && got.len() < count, "{} of {count}", got.len());
-    assert_eq!(got.last(), Some(&(count - 1)), "the newest are kept");
+    let page = crate::admin::get(&broker, "/queues").await;
+    let dropped: Vec<_> =
+        page["queues"].as_array().unwrap().iter().filter_map(|it| it["dropped"].as_u64()).collect();
+    assert_eq!(dropped, [(count - got.len()) as u64]);
 }
 
 #[tokio::test]
@@ -107,7 +120,7 @@ async fn who_sends_itself_more_than_anything_holds_gets_it_all_in_order() {
     let count = (0..400).map(send).take_while(Result::is_ok).count();
     assert!(count > 100, "{count}");
     for number in 0..count {
-        assert_eq!(body(&peer.message().await).trim_start(), number.to_string());
+        assert_eq!(number_in(&peer.message().await), number.to_string());
     }
     peer.quiet().await;
 }
@@ -130,7 +143,7 @@ async fn a_consumer_that_does_not_read_leaves_the_rest_to_others() {
     let mut last = 0;
     // Sockets and outbox take a hundred or so.
     while last < count - 1 {
-        let number = body(&quick.message().await).trim_start().parse().unwrap();
+        let number = number_in(&quick.message().await).parse().unwrap();
         assert!(number > last, "{number} after {last}");
         last = number;
     }
@@ -167,7 +180,7 @@ async fn who_waits_for_a_share_gets_it_as_soon_as_it_is_there() {
     let first = receiver.message().await;
     sender.quiet().await;
     receiver.ack(&first);
-    assert_eq!(body(&receiver.message().await).trim_start(), "11");
+    assert_eq!(number_in(&receiver.message().await), "11");
     sender.receipt().await;
 }
 
@@ -204,7 +217,10 @@ async fn check_commits(config: Config) {
     commit(&mut peer, 12..24);
     let (message, explanation, named_receipt) = peer.error().await;
     assert_eq!((&*message, named_receipt), ("resource_error", true));
-    assert_eq!(explanation, "more than there can ever be room for\n");
+    assert_eq!(
+        explanation,
+        "the request for queue '12' needs more than 660000 bytes (half of --memory)\n"
+    );
     other.subscribe(SubscribeRequest::new("/queue/12")).await;
     other.quiet().await;
 }

@@ -9,13 +9,15 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
 
+use stomp_broker::backend::Amqp;
 use stomp_proto::ClientConfig;
-use stomp_proto::client::SubscribeRequest;
+use stomp_proto::client::{SendRequest, SubscribeRequest};
+use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 use crate::program::Program;
-use crate::support::Peer;
+use crate::support::{Peer, Wire, header, skip, within};
 
 #[tokio::test]
 async fn it_says_where_it_listens_and_ends_in_order_when_told_to() {
@@ -43,24 +45,22 @@ async fn it_says_where_it_listens_and_ends_in_order_when_told_to() {
 async fn it_warns_of_a_durable_subscription_that_goes_with_its_session() {
     let program = Program::start(&["--tcp", "127.0.0.1:0"]);
     let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
-    for (destination, headers, warns) in [
-        ("/exchange/amq.topic/lost-1", &[("durable", "true"), ("auto-delete", "false")][..], true),
-        ("/exchange/amq.topic/lost-2", &[("persistent", "true"), ("exclusive", "false")], true),
-        ("/topic/lost-3", &[("durable", "true")], true),
-        ("/topic/kept-1", &[("durable", "true"), ("auto-delete", "false")], false),
+    for (destination, headers) in [
+        ("/exchange/amq.topic/lost-1", &[("durable", "true"), ("auto-delete", "false")][..]),
+        ("/exchange/amq.topic/lost-2", &[("persistent", "true"), ("exclusive", "false")]),
+        ("/topic/lost-3", &[("durable", "true")]),
+        ("/topic/kept-1", &[("durable", "true"), ("auto-delete", "false")]),
         (
             "/exchange/amq.topic/kept-2",
             &[("durable", "true"), ("auto-delete", "false"), ("exclusive", "false")],
-            false,
         ),
-        ("/topic/kept-3", &[], false),
-        ("/queue/kept-4", &[("durable", "true"), ("auto-delete", "true")], false),
+        ("/topic/kept-3", &[]),
+        ("/queue/kept-4", &[("durable", "true"), ("auto-delete", "true")]),
     ] {
         let name = destination.rsplit('/').next().unwrap();
         let request = SubscribeRequest::new(destination).header("x-queue-name", name).id(name);
         let request = headers.iter().fold(request, |it, (name, value)| it.header(name, value));
         peer.subscribe(request).await;
-        assert_eq!(warns, name.starts_with("lost"));
     }
     peer.disconnect().await;
     let log = program.log_when_told_to_end();
@@ -116,7 +116,7 @@ async fn it_lets_in_pages_of_its_own_and_of_listed_origins() {
     }
     let log = program.log_when_told_to_end();
     assert!(log.contains("web pages of another origin are refused"), "{log}");
-    assert!(log.contains("a page from https://b.example: --allow-origin"), "{log}");
+    assert_eq!(warnings(&log, "a page from https://b.example: --allow-origin").len(), 1, "{log}");
 }
 
 #[tokio::test]
@@ -145,16 +145,72 @@ async fn it_says_so_when_its_rabbitmq_is_not_to_be_had() {
 
 #[tokio::test]
 async fn it_does_not_wait_for_ever_for_a_rabbitmq_that_falls_silent() {
-    let address = falling_silent();
-    let uri = format!("amqp://guest:secret@{address}/%2f");
-    let ended = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri]).ended();
-    assert!(!ended.status.success() && ended.lines.is_empty());
-    let expected = format!("no AMQP on {address}: it does not answer");
-    assert!(ended.log.contains(&expected), "{}", ended.log);
+    let (closing, is_closing) = oneshot::channel();
+    let address = falling_silent(closing);
+    let amqp = Amqp::new(&format!("amqp://guest:secret@{address}/%2f")).unwrap();
+    let (checked, ()) = tokio::join!(within(amqp.check()), async {
+        is_closing.await.unwrap();
+        skip(Duration::from_secs(10)).await;
+    });
+    assert_eq!(
+        checked.unwrap_err().to_string(),
+        format!("no AMQP on {address}: it does not answer")
+    );
+}
+
+fn warnings<'a>(log: &'a str, text: &str) -> Vec<&'a str> {
+    log.lines().filter(|line| line.contains("WARN") && line.contains(text)).collect()
+}
+
+#[tokio::test]
+async fn log_reports_messages_that_are_dropped_or_not_stored() {
+    let program = Program::start(&["--tcp", "127.0.0.1:0", "--max-queue-size", "1"]);
+    let address = program.listens("tcp");
+    let mut slow = Wire::open(address).await;
+    slow.say("CONNECT\n\n\0SUBSCRIBE\ndestination:/topic/a\nack:client\n").await;
+    let connected = slow.ask("prefetch-count:1\nreceipt:r\n\n\0").await.remove(0);
+    let mut sender = Peer::connect(address, ClientConfig::new("h")).await;
+    for _ in 0..5 {
+        sender.send("/topic/a", &"x".repeat(400_000)).await;
+        sender.request(SendRequest::new("/queue/a").header("persistent", "true")).await;
+    }
+    drop((slow, sender));
+    let log = program.log_when_told_to_end();
+    for text in ["slow consumer", "persistent:true", "discarded 5 message"] {
+        assert_eq!(warnings(&log, text).len(), 1, "{text}: {log}");
+    }
+    assert!(
+        warnings(&log, "slow consumer")[0].contains(header(&connected, "session").unwrap()),
+        "{log}"
+    );
+}
+
+#[tokio::test]
+async fn refusal_by_a_limit_names_its_option_and_queue() {
+    let check = async |option, value, destination, queue| {
+        let program =
+            Program::start(&["--tcp", "127.0.0.1:0", "--request-timeout", "1", option, value]);
+        let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+        let durable = SubscribeRequest::new("/topic/a")
+            .header("durable", "true")
+            .header("auto-delete", "false");
+        let subscription = peer.subscribe(durable.header("x-queue-name", "absent")).await;
+        peer.client.unsubscribe(subscription).unwrap();
+        for _ in 0..3 {
+            peer.client.send(&SendRequest::new(destination).body(vec![0; 600_000])).unwrap();
+        }
+        let (_, body, _) = peer.error().await;
+        assert!(body.contains(option) && body.contains(&format!("queue '{queue}'")), "{body}");
+    };
+    tokio::join!(
+        check("--max-queue-size", "1", "/topic/a", "absent"),
+        check("--memory", "2", "/topic/a", "absent"),
+        check("--max-queues", "1", "/queue/b", "b"),
+    );
 }
 
 /// Where somebody lets in who comes over AMQP, and says nothing from then on.
-fn falling_silent() -> SocketAddr {
+fn falling_silent(closing: oneshot::Sender<()>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -172,6 +228,9 @@ fn falling_silent() -> SocketAddr {
         read_frame(&mut stream);
         // connection.open-ok.
         write_method(&mut stream, b"\0\x0a\0\x29\0");
+        // connection.close.
+        read_frame(&mut stream);
+        closing.send(()).unwrap();
         // Until the other end is gone, in whatever way.
         let _ = stream.read_to_end(&mut Vec::new());
     });

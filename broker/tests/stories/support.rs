@@ -116,6 +116,13 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     timeout(TIMEOUT, future).await.expect("it takes too long")
 }
 
+/// Moves the clock of this runtime forward, to reach a timeout without waiting for it.
+pub(crate) async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
 /// How long to wait for what must not happen.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 
@@ -127,7 +134,9 @@ pub(crate) struct Wire {
 
 impl Wire {
     pub(crate) async fn open(address: SocketAddr) -> Self {
-        Self { stream: TcpStream::connect(address).await.unwrap(), unread: BytesMut::new() }
+        let stream = TcpStream::connect(address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        Self { stream, unread: BytesMut::new() }
     }
 
     pub(crate) async fn say(&mut self, frames: &str) {
@@ -149,6 +158,7 @@ impl Wire {
         loop {
             let frame = self.hear().await;
             if header(&frame, "receipt-id") == Some("r") {
+                assert!(frame.starts_with("RECEIPT\n"), "{frame}");
                 return heard;
             }
             heard.push(frame);
@@ -169,11 +179,12 @@ impl Wire {
     /// The next frame; `None`: the stream has ended.
     async fn next(&mut self) -> Option<String> {
         loop {
-            if let Some(end) = self.unread.iter().position(|byte| *byte == 0) {
+            if let Some(end) = memchr::memchr(0, &self.unread) {
                 let frame = self.unread.split_to(end + 1);
                 let frame = String::from_utf8(frame[..end].to_vec()).unwrap();
                 return Some(frame.trim_start_matches('\n').to_owned());
             }
+            self.unread.reserve(64 << 10);
             if self.stream.read_buf(&mut self.unread).await.unwrap() == 0 {
                 return None;
             }

@@ -97,9 +97,9 @@ async fn a_commit_that_is_over_a_limit_does_nothing() {
     let queues = MemoryLimits { max_queues: 1, ..MemoryLimits::default() };
     let bindings = MemoryLimits { max_bindings: 1, ..MemoryLimits::default() };
     for (scheme, limits, expected) in [
-        (Scheme::Current, queues.clone(), "too many queues\n"),
-        (Scheme::Original, queues, "too many queues\n"),
-        (Scheme::Original, bindings, "too many bindings\n"),
+        (Scheme::Current, queues.clone(), "queues"),
+        (Scheme::Original, queues, "queues"),
+        (Scheme::Original, bindings, "bindings"),
     ] {
         let broker = start_with(Config { scheme, ..Config::default() }, limits).await;
         let mut peer = broker.client().await;
@@ -110,7 +110,9 @@ async fn a_commit_that_is_over_a_limit_does_nothing() {
         }
         peer.client.commit(transaction).unwrap();
         let (message, explanation, _) = peer.error().await;
-        assert_eq!((&*message, &*explanation), ("resource_error", expected));
+        let expected =
+            format!("too many {expected}: queue 'b' would exceed the limit of 1 (--max-queues)\n");
+        assert_eq!((&*message, explanation), ("resource_error", expected));
 
         let mut other = broker.client().await;
         other.subscribe(SubscribeRequest::new("/queue/a")).await;

@@ -41,8 +41,10 @@ async fn on_1_0_a_subscription_may_have_no_id_and_ends_by_its_destination() {
     let answers = talk(&broker, &[(subscribe, 2), (unsubscribe, 5)]).await;
     let commands: Vec<_> = answers.iter().map(|it| it.lines().next().unwrap()).collect();
     assert_eq!(commands, ["CONNECTED", "MESSAGE", "RECEIPT", "RECEIPT", "RECEIPT"], "{answers:?}");
-    let message =
-        "MESSAGE\nmessage-id:1\ndestination:/queue/a\nredelivered:false\ncontent-length:1\n\n1";
+    let id = crate::support::header(&answers[1], "message-id").unwrap();
+    let message = format!(
+        "MESSAGE\nmessage-id:{id}\ndestination:/queue/a\nredelivered:false\ncontent-length:1\n\n1"
+    );
     assert_eq!(answers[1], message);
 }
 

@@ -173,3 +173,20 @@ async fn a_request_that_opens_no_websocket_is_told_why() {
         );
     }
 }
+
+#[tokio::test]
+async fn large_messages_may_follow_connect_without_waiting_for_connected() {
+    let broker = start().await;
+    let mut socket = Socket::open(broker.ws, &[]).await;
+    let body = "x".repeat(70_000);
+    socket.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0").await;
+    socket.send("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0").await;
+    // Each round is large enough for the broker to replace its buffers.
+    for round in 0..3 {
+        socket.send(format!("SEND\ndestination:/queue/a\n\n{round}{body}\0")).await;
+        if round == 0 {
+            assert!(socket.text().await.starts_with("CONNECTED\n"));
+        }
+        assert!(socket.text().await.ends_with(&format!("\n\n{round}{body}\0")));
+    }
+}

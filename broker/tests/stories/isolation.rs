@@ -1,0 +1,203 @@
+//! One client never costs another its messages or its session.
+//!
+//! The broker and its clients share one thread, so a loaded machine makes no reader slow.
+
+use core::fmt::Write;
+use std::collections::BTreeSet;
+use std::env;
+
+use fastrand::Rng;
+use futures_util::future::join_all;
+use stomp_broker::Config;
+use stomp_broker::backend::MemoryLimits;
+use stomp_proto::Version;
+use tokio::{join, select};
+
+use crate::admin::get;
+use crate::support::{Running, Wire, header, start, start_with};
+
+const SENDERS: usize = 3;
+/// Each sender publishes this many bursts, and a request after each.
+const BURSTS: usize = 20;
+
+/// The topic and body length of each message of each burst.
+type Script = Vec<Vec<(&'static str, usize)>>;
+
+async fn connect(broker: &Running) -> Wire {
+    broker.wire().await.connected(Version::V1_2).await
+}
+
+async fn subscribe(broker: &Running, destination: &str, ack: &str) -> Wire {
+    let mut wire = connect(broker).await;
+    wire.ask(&format!("SUBSCRIBE\nid:0\ndestination:{destination}\nack:{ack}\nreceipt:r\n\n\0"))
+        .await;
+    wire
+}
+
+/// Receives a MESSAGE, and acknowledges it if its mode requires that.
+async fn receive(wire: &mut Wire) -> String {
+    let message = wire.hear().await;
+    assert!(message.starts_with("MESSAGE\n"), "{message}");
+    if let Some(id) = header(&message, "ack") {
+        wire.say(&format!("ACK\nid:{id}\n\n\0")).await;
+    }
+    message
+}
+
+fn number(message: &str, name: &str) -> usize {
+    header(message, name).unwrap().parse().unwrap()
+}
+
+#[tokio::test]
+async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_or_fill_queues() {
+    let is_in_memory = env::var_os("STOMP_BROKER_AMQP").is_none();
+    let seeds = if is_in_memory && env::var_os("STOMP_TEST_FULL").is_some() { 20 } else { 2 };
+    for seed in 0..seeds {
+        let limits =
+            MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
+        let mut broker =
+            if is_in_memory { start_with(Config::default(), limits).await } else { start().await };
+        if is_in_memory && seed % 2 == 0 {
+            fill_memory(&broker).await;
+        }
+        let mut stalled = Vec::new();
+        for ack in ["auto", "client\nprefetch-count:3"] {
+            stalled.push(subscribe(&broker, "/topic/#", ack).await);
+        }
+        run_traffic(&broker, seed).await;
+        if is_in_memory {
+            let page = get(&broker, "/queues").await;
+            let dropping = page["queues"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|it| it["dropped"].as_u64() > Some(0));
+            assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
+        }
+        broker.end();
+    }
+}
+
+/// Fills half of 16 MiB, but for a few kB, with messages that nobody consumes.
+async fn fill_memory(broker: &Running) {
+    let mut filler = connect(broker).await;
+    let len = (1 << 20) - 1000;
+    for queue in 0..8 {
+        let head = format!("SEND\ndestination:/queue/{queue}\nreceipt:r\ncontent-length:{len}");
+        filler.ask(&format!("{head}\n\n{}\0", "x".repeat(len))).await;
+    }
+}
+
+async fn run_traffic(broker: &Running, seed: u64) {
+    let mut rng = Rng::with_seed(seed);
+    let mut burst =
+        || (0..rng.usize(1..24)).map(|_| (["a", "b"][rng.usize(..2)], rng.usize(..8000))).collect();
+    let scripts: Vec<Script> =
+        (0..SENDERS).map(|_| (0..BURSTS).map(|_| burst()).collect()).collect();
+    let (mut subscribers, mut workers) = (Vec::new(), Vec::new());
+    for ack in ["auto", "client", "client-individual"] {
+        let topic = ["a", "b", "*"][rng.usize(..3)];
+        let wire = subscribe(broker, &format!("/topic/{topic}"), ack).await;
+        subscribers.push(read_topic(wire, topic, &scripts, seed));
+        workers.push(reply(subscribe(broker, "/queue/service", ack).await));
+    }
+    let senders = scripts.iter().enumerate().map(|(id, script)| send(broker, id, script, seed));
+    select! {
+    _ = async { join!(join_all(senders), join_all(subscribers)) } => {}
+    _ = async { join!(join_all(workers), come_and_go(broker, rng)) } => {}
+    }
+}
+
+async fn send(broker: &Running, id: usize, script: &Script, seed: u64) {
+    let mut wire = connect(broker).await;
+    let mut sequence = 0..;
+    for (round, burst) in script.iter().enumerate() {
+        let mut frames = String::new();
+        for ((topic, len), n) in burst.iter().zip(&mut sequence) {
+            let body = "x".repeat(*len);
+            write!(frames, "SEND\ndestination:/topic/{topic}\nfrom:{id}\nn:{n}\n\n{body}\0")
+                .unwrap();
+        }
+        frames += "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\n";
+        let early = wire.ask(&format!("{frames}n:{round}\nreceipt:r\n\n\0")).await.pop();
+        let reply = match early {
+            Some(reply) => reply,
+            None => receive(&mut wire).await,
+        };
+        assert_eq!(number(&reply, "n"), round, "seed {seed}");
+    }
+}
+
+/// Expects each sender's messages for `topic` exactly once and in order.
+async fn read_topic(mut wire: Wire, topic: &str, scripts: &[Script], seed: u64) {
+    let numbers = |script: &Script| -> Vec<_> {
+        let all = script.iter().flatten().enumerate();
+        all.filter(|(_, (to, _))| [*to, "*"].contains(&topic)).map(|(n, _)| n).collect()
+    };
+    let mut expected: Vec<_> = scripts.iter().map(|script| numbers(script).into_iter()).collect();
+    while expected.iter().any(|rest| rest.len() > 0) {
+        let message = receive(&mut wire).await;
+        let next = expected[number(&message, "from")].next();
+        assert_eq!(Some(number(&message, "n")), next, "seed {seed}");
+    }
+}
+
+async fn reply(mut worker: Wire) {
+    loop {
+        let request = receive(&mut worker).await;
+        let (to, n) = (header(&request, "reply-to").unwrap(), number(&request, "n"));
+        worker.say(&format!("SEND\ndestination:{to}\nn:{n}\n\n{:4000}\0", "")).await;
+    }
+}
+
+/// Subscribes or sends a request, and then closes the connection without DISCONNECT.
+async fn come_and_go(broker: &Running, mut rng: Rng) {
+    loop {
+        let request = rng.choice([
+            "SUBSCRIBE\nid:0\ndestination:/topic/*",
+            "SUBSCRIBE\nid:0\ndestination:/queue/service\nack:client",
+            "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\nn:0",
+        ]);
+        connect(broker).await.ask(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
+    }
+}
+
+/// The sender has to wait for the fan-out many times, also after it has closed its socket.
+#[tokio::test]
+async fn burst_larger_than_the_memory_reaches_every_subscriber() {
+    const COUNT: usize = 1000;
+    let limits = MemoryLimits { max_len: 512 << 10, ..MemoryLimits::default() };
+    // Closing a socket with an unread RECEIPT resets the connection.
+    for receipt in ["", "receipt:r\n"] {
+        let broker = start_with(Config::default(), limits.clone()).await;
+        let subscribers = join_all((0..5).map(|_| subscribe(&broker, "/topic/a", "auto"))).await;
+        let burst: Vec<_> = (0..COUNT)
+            .map(|n| format!("SEND\ndestination:/topic/a\n{receipt}n:{n}\n\n\0"))
+            .collect();
+        connect(&broker).await.say(&burst.concat()).await;
+        join_all(subscribers.into_iter().map(|mut wire| async move {
+            for n in 0..COUNT {
+                assert_eq!(number(&receive(&mut wire).await, "n"), n);
+            }
+        }))
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn message_ids_are_unique_across_sessions_and_brokers() {
+    let mut ids = BTreeSet::new();
+    for broker in [start().await, start().await] {
+        for ack in ["auto", "auto", "client", "client"] {
+            let mut wire = subscribe(&broker, "/topic/ids", ack).await;
+            for _ in 0..2 {
+                wire.say("SEND\ndestination:/topic/ids\n\n\0").await;
+                let message = receive(&mut wire).await;
+                assert!(
+                    ids.insert(header(&message, "message-id").unwrap().to_owned()),
+                    "{message}"
+                );
+            }
+        }
+    }
+}
