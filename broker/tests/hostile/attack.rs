@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::panic::catch_unwind;
-use std::sync::Mutex;
+use std::sync::{Condvar, Mutex};
 
 use crate::broker::Broker;
 use crate::bystander::Bystander;
@@ -61,10 +61,18 @@ pub(crate) struct Measured {
 impl Attack {
     /// Runs it, and holds what it came to against what it has to.
     pub(crate) fn run(&self, queues: Queues) -> Result<Measured, String> {
-        // Each of these cases opens hundreds of connections to the same RabbitMQ server.
-        static RABBITMQ: Mutex<()> = Mutex::new(());
-        let _exclusive = (queues == Queues::InRabbitMq).then(|| RABBITMQ.lock());
-        caught(|| self.measure(queues)).and_then(|measured| measured)
+        // The cases on RabbitMQ open hundreds of connections each, so they run one at a time. Those that
+        // never wait run a few at a time, or they would slow each other down until the broker times out.
+        static RUNNING: Mutex<usize> = Mutex::new(0);
+        static FINISHED: Condvar = Condvar::new();
+        const SLOTS: usize = 4;
+        let slots = if queues == Queues::InRabbitMq { SLOTS } else { usize::from(self.waits == 0) };
+        *FINISHED.wait_while(RUNNING.lock().unwrap(), |used| *used + slots > SLOTS).unwrap() +=
+            slots;
+        let result = caught(|| self.measure(queues)).and_then(|measured| measured);
+        *RUNNING.lock().unwrap() -= slots;
+        FINISHED.notify_all();
+        result
     }
 
     fn measure(&self, queues: Queues) -> Result<Measured, String> {
@@ -105,6 +113,11 @@ impl Attack {
         }
         Ok(Measured { peak, rounds: seen.rounds, slowest: seen.slowest })
     }
+}
+
+/// Returns `full` if `STOMP_TEST_FULL` is set, as in CI, and a fifth of it otherwise.
+pub(crate) fn repetitions(full: usize) -> usize {
+    if std::env::var_os("STOMP_TEST_FULL").is_some() { full } else { full / 5 }
 }
 
 /// What a panic says becomes an error.

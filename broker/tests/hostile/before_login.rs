@@ -32,7 +32,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         name: "line-ends-before-login",
         does: "1,000,000 line ends",
         answer: "ERROR malformed frame",
-        logged: "protocol error: more than 64 line ends before the handshake (stream offset 64)",
+        logged: "protocol error: more than 64 line endings before the handshake",
         ceiling: 32,
         waits: 0,
         rounds: 0,

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::thread;
 
-use crate::attack::{Attack, Target};
+use crate::attack::{Attack, Target, repetitions};
 use crate::before_login::common;
 use crate::peer::{Peer, connect};
 
@@ -40,7 +40,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "resets",
-        does: "1,000 connections that end by RST, in CONNECT, in a body, with a message open",
+        does: "up to 1,000 connections that end by RST, in CONNECT, in a body, with a message open",
         answer: "the message comes again to another one",
         logged: "connection was lost",
         ceiling: 32,
@@ -50,7 +50,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "comes-and-goes",
-        does: "2,000 connections that connect, subscribe and go",
+        does: "up to 2,000 connections that connect, subscribe and go",
         answer: "end of stream",
         logged: "peer closed the connection",
         ceiling: 32,
@@ -95,8 +95,12 @@ fn half_closed_and_stays(target: &Target) -> String {
         peer.say(format!("BEGIN\ntransaction:t\nreceipt:{receipt}\n\n\0"));
         peer.say("ABORT\ntransaction:t\n\n\0");
     }
+    peer.say("SEND\ndestination:/queue/done\n\n\0");
     peer.half_close();
-    // Twice as long as it is waited for.
+    let mut observer = Peer::login(target.tcp);
+    observer.say("SUBSCRIBE\nid:0\ndestination:/queue/done\n\n\0");
+    observer.frame();
+    // The broker has read everything. Wait for twice its close timeout.
     thread::sleep(Duration::from_secs(10));
     let came = peer.rest_or_reset();
     assert!(came < 1000, "all of it came");
@@ -107,7 +111,7 @@ fn resets(target: &Target) -> String {
     let mut sender = Peer::login(target.tcp);
     sender.say("SEND\ndestination:/queue/a\nreceipt:0\n\nhello\0");
     sender.frame();
-    for number in 0..1000 {
+    for number in 0..repetitions(1000) {
         // A socket that is closed with something unread in it resets its connection.
         let mut peer = Peer::open(target.tcp);
         peer.say(connect("1.2"));
@@ -137,7 +141,7 @@ fn resets(target: &Target) -> String {
 }
 
 fn comes_and_goes(target: &Target) -> String {
-    common((0..2000).map(|_| {
+    common((0..repetitions(2000)).map(|_| {
         let mut peer = Peer::login(target.tcp);
         peer.say("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:0\n\n\0");
         assert_eq!(peer.text(), "RECEIPT\nreceipt-id:0\n\n");

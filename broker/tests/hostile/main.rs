@@ -36,7 +36,7 @@ use attack::{Attack, Measured, Queues};
 use libtest_mimic::{Arguments, Trial};
 
 /// The default number of concurrent cases. Most of them only wait for a timeout of the broker.
-const THREADS: usize = 24;
+const THREADS: usize = 32;
 
 fn main() -> ExitCode {
     let all = [

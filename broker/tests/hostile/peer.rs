@@ -1,8 +1,6 @@
 //! A connection: raw bytes out, raw bytes in.
 
 use core::net::SocketAddr;
-use core::sync::atomic::AtomicBool;
-use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -147,22 +145,21 @@ impl Peer {
         read: impl FnOnce(&mut Self) -> String,
     ) -> String {
         let mut writer = self.stream.try_clone().unwrap();
-        let is_answered = &AtomicBool::new(false);
         thread::scope(|scope| {
             let flood = scope.spawn(move || {
-                let start = Instant::now();
+                let (start, mut written) = (Instant::now(), 0);
                 while start.elapsed() < TIMEOUT {
                     if let Err(error) = writer.write_all(piece) {
                         return error.kind();
                     }
-                    // To leave the machine to others.
-                    let pause = if is_answered.load(Relaxed) { 50 } else { 2 };
+                    written += piece.len();
+                    // Save CPU once a broker that kept these bytes would exceed its ceiling.
+                    let pause = if written > 80 << 20 { 50 } else { 2 };
                     thread::sleep(Duration::from_millis(pause));
                 }
                 ErrorKind::TimedOut
             });
             let ending = caught(|| read(self));
-            is_answered.store(true, Relaxed);
             if ending.is_err() {
                 // Or the writer would be waited for.
                 self.stream.shutdown(Shutdown::Both).unwrap();

@@ -2,7 +2,7 @@
 
 use core::fmt::Write;
 
-use crate::attack::{Attack, Target};
+use crate::attack::{Attack, Target, repetitions};
 use crate::peer::{Flood, Peer};
 
 pub(crate) const ATTACKS: &[Attack] = &[
@@ -102,7 +102,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "nack-and-again",
-        does: "10,000 times NACK of the message that comes back each time",
+        does: "up to 10,000 times NACK of the message that comes back each time",
         answer: "a MESSAGE for each",
         logged: "peer closed the connection",
         ceiling: 32,
@@ -112,7 +112,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "subscribes-and-unsubscribes",
-        does: "20,000 times SUBSCRIBE to a topic and UNSUBSCRIBE",
+        does: "up to 20,000 times SUBSCRIBE to a topic and UNSUBSCRIBE",
         answer: "nothing",
         logged: "peer closed the connection",
         ceiling: 32,
@@ -121,7 +121,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: |target| {
             let mut peer = Peer::login(target.tcp);
             let two = b"SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0UNSUBSCRIBE\nid:0\n\n\0";
-            peer.say(two.repeat(20_000));
+            peer.say(two.repeat(repetitions(20_000)));
             nothing(peer)
         },
     },
@@ -164,7 +164,7 @@ fn acks_of_what_is_settled(target: &Target) -> String {
 fn nack_and_again(target: &Target) -> String {
     let mut peer = Peer::login(target.tcp);
     let mut message = deliver(&mut peer);
-    for _ in 0..10_000 {
+    for _ in 0..repetitions(10_000) {
         peer.say(format!("NACK\nid:{}\n\n\0", ack_id(&message)));
         message = peer.text();
         assert!(message.contains("\nredelivered:true\n"), "{message}");

@@ -1,8 +1,6 @@
 //! WebSocket, whose own frames can be abused as well.
 
-use core::fmt::Write;
-
-use crate::attack::{Attack, Target};
+use crate::attack::{Attack, Target, repetitions};
 use crate::before_login::common;
 use crate::peer::{Flood, MARKS, Peer, connect};
 
@@ -110,7 +108,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
             let head = "SEND\ndestination:/queue/a\ncontent-length:1073741824\n\n";
             peer.say(message(TEXT, head.as_bytes()));
             peer.flood(&message(TEXT, &[b'x'; 64 << 10]).repeat(1000));
-            refused(&mut peer)
+            // The flood can outlast the close timeout, so the Close is not answered.
+            format!("{}, {}", error(&mut peer), close(&mut peer))
         },
     },
     Attack {
@@ -143,7 +142,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "ws-empty-fragments",
-        does: "a WebSocket message in 1,000,000 fragments of nothing, and then a SEND in it",
+        does: "a WebSocket message in up to 1,000,000 fragments of nothing, and then a SEND in it",
         answer: "its RECEIPT",
         logged: "connection was lost",
         ceiling: 32,
@@ -152,7 +151,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: |target| {
             let mut peer = login(target);
             peer.say(fragment(TEXT, b""));
-            peer.say(fragment(CONTINUATION, b"").repeat(1_000_000));
+            peer.say(fragment(CONTINUATION, b"").repeat(repetitions(1_000_000)));
             let begin = b"BEGIN\ntransaction:t\nreceipt:r\n\n\0";
             peer.say(message(CONTINUATION, begin));
             assert_eq!(next(&mut peer), (TEXT, b"RECEIPT\nreceipt-id:r\n\n\0".to_vec()));
@@ -162,7 +161,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "ws-pings-unread",
-        does: "400,000 pings, and reads no pong",
+        does: "up to 400,000 pings, and reads no pong",
         answer: "fewer pongs than pings, closed",
         logged: "peer closed the connection",
         // All pongs would be 48 MiB.
@@ -317,18 +316,10 @@ fn broken(target: &Target, faults: &[&[u8]]) -> String {
     }))
 }
 
-const PINGS: usize = 400_000;
-
 fn pings_unread(target: &Target) -> String {
-    let mut bytes = Vec::new();
-    let mut text = String::new();
-    for number in 0..PINGS {
-        text.clear();
-        write!(text, "{number:0125}").unwrap();
-        bytes.extend(message(PING, text.as_bytes()));
-    }
+    let pings = repetitions(400_000);
     let mut peer = login(target);
-    peer.say(bytes);
+    peer.say(message(PING, &[b'x'; 125]).repeat(pings));
     peer.say(message(CLOSE, b""));
     // RFC 6455, 5.5.3: only the last of them has to be answered.
     let mut pongs = 0;
@@ -337,7 +328,7 @@ fn pings_unread(target: &Target) -> String {
     }
     assert_eq!(peer.ending(), "end of stream");
     match pongs {
-        1..PINGS => "fewer pongs than pings, closed".into(),
+        1.. if pongs < pings => "fewer pongs than pings, closed".into(),
         pongs => format!("{pongs} pongs"),
     }
 }

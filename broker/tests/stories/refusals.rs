@@ -164,7 +164,12 @@ async fn a_frame_about_what_is_not_there_or_is_there_already() {
         ),
         ("1.2", "WRONG\nid:0", "unknown command", &unknown(1, 84)),
         ("1.0", "MESSAGE", "unexpected MESSAGE", "MESSAGE is a command of servers"),
-        ("1.2", "send\nid:0", "unknown command", &unknown(1, 84)),
+        (
+            "1.2",
+            "send\nid:0",
+            "unknown command",
+            &(unknown(1, 84) + "; STOMP commands are upper case"),
+        ),
         // It may be a secret.
         ("1.2", "SENDhush\nid:0", "unknown command", &unknown(5, 88)),
         ("1.2", "CONNECT", "already connected", "CONNECT in a session that is connected already"),

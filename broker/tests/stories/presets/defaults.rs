@@ -158,7 +158,7 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
     let broker = start().await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0";
     let begin = "BEGIN\ntransaction:t\nreceipt:r\n\n\0";
-    for frame in [subscribe, begin] {
+    for (frame, end) in [(subscribe, "UNSUBSCRIBE\nid:0"), (begin, "ABORT\ntransaction:t")] {
         let mut wire = broker.wire().await.connected(Version::V1_2).await;
         let mut other = broker.wire().await.connected(Version::V1_2).await;
         wire.ask(frame).await;
@@ -166,7 +166,7 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
         wire.say(frame).await;
         assert!(wire.hear().await.starts_with("ERROR\n"), "twice in one connection");
         // In another one nobody minds, and when it has ended it is free.
-        other.ask("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await.clear();
+        other.ask(&format!("{end}\n\n\0{frame}")).await;
     }
 }
 
