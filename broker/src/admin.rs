@@ -1,4 +1,4 @@
-//! What there is, told over HTTP in JSON: connections and queues. Nothing can be changed.
+//! The read-only HTTP API that lists connections and queues as JSON.
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;
@@ -25,16 +25,16 @@ use crate::backend::{Backend, QueueRecord, Queues};
 use crate::origins::is_local;
 use crate::records::Records;
 
-/// Connections at a time. Those that come when there are so many wait.
+/// The maximum number of concurrent connections. Further ones wait to be accepted.
 const MAX_CONNECTIONS: usize = 16;
-/// How long a connection may take, which has one request and one answer.
+/// The time limit for a connection, which carries one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Bytes of the head of a request.
+/// The maximum size of a request head, in bytes.
 const MAX_HEAD_LEN: usize = 16 << 10;
-/// How long to wait when the system is out of sockets, say.
+/// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// An open socket for HTTP.
+/// The listener of the admin API.
 #[derive(Debug)]
 pub(crate) struct Admin {
     pub(crate) socket: TcpListener,
@@ -54,7 +54,7 @@ impl Admin {
         tokio::pin!(shutdown);
         loop {
             select! {
-                // Those that are left are dropped: nothing is lost with them.
+                // Requests change nothing, so it is safe to abort them.
                 () = &mut shutdown => return,
                 _ = connections.join_next(), if !connections.is_empty() => {}
                 accepted = self.socket.accept(), if connections.len() < MAX_CONNECTIONS => {
@@ -63,7 +63,7 @@ impl Admin {
                             connections.spawn(handle(stream, sources.clone()));
                         }
                         Err(error) => {
-                            warn!(%error, "cannot accept");
+                            warn!(%error, "cannot accept a connection");
                             sleep(ACCEPT_PAUSE).await;
                         }
                     }
@@ -73,7 +73,7 @@ impl Admin {
     }
 }
 
-/// A connection, from its start to its end.
+/// Serves one HTTP connection.
 async fn handle<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
     let answer = service_fn(|request| {
         let response = answer(&request, &sources);
@@ -87,28 +87,28 @@ async fn handle<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
         .serve_connection(TokioIo::new(stream), answer);
     match timeout(TIMEOUT, connection).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => debug!(%error, "no answer over HTTP"),
-        Err(_) => debug!("a request over HTTP took too long"),
+        Ok(Err(error)) => debug!(%error, "admin request failed"),
+        Err(_) => debug!("admin request timed out"),
     }
 }
 
-/// Connections or queues in an answer.
+/// The maximum number of connections or queues in a response.
 const PAGE_LEN: usize = 1000;
 
-/// What the answers are made of.
+/// The state that responses are built from.
 struct Sources<B> {
     records: Records,
     backend: B,
     hosts: Hosts,
 }
 
-/// Which names a client may have found this by.
+/// The accepted values of the `Host` header.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Hosts {
-    /// On loopback, `localhost` and addresses. A web page elsewhere could point a name of its own here, and
-    /// have the browser read this for it (DNS rebinding).
+    /// Only `localhost` and IP addresses. Otherwise a web site could point its own name at loopback
+    /// and read the API through a browser (DNS rebinding).
     Loopback,
-    /// Elsewhere, any.
+    /// Any value, for a listener that is not on loopback.
     Any,
 }
 
@@ -168,7 +168,7 @@ fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response
     }
 }
 
-/// Which of many comes first, counted from 0.
+/// Parses the zero-based offset of a page from the query string.
 fn from(query: Option<&str>) -> Option<usize> {
     match query {
         None => Some(0),
@@ -186,7 +186,7 @@ fn refuse(status: StatusCode, error: &'static str) -> Response<Full<Bytes>> {
 }
 
 fn json(status: StatusCode, value: &impl Serialize) -> Response<Full<Bytes>> {
-    // Text, numbers and lists of them cannot fail.
+    // Serializing strings, numbers and lists cannot fail.
     let body = serde_json::to_vec(value).unwrap_or_default();
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn only_get_of_what_there_is_is_answered() {
+    fn only_get_of_known_paths_succeeds() {
         for (method, uri, expected) in [
             ("GET", "/", 200),
             ("GET", "/connections", 200),
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn on_loopback_a_name_of_somebody_else_is_refused() {
+    fn foreign_host_is_refused_on_loopback() {
         for (host, expected) in [
             ("localhost", 200),
             ("LOCALHOST:15672", 200),

@@ -37,21 +37,22 @@ mod jemalloc {
     #[global_allocator]
     static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-    /// Milliseconds within which free memory goes back.
+    /// The time within which freed memory is returned, in milliseconds.
     const DECAY: isize = 1000;
 
-    /// Call it before there is a second thread.
+    /// Must be called before a second thread starts.
     pub(crate) fn configure() -> Result<()> {
         b"arena.0.dirty_decay_ms\0".name().write(DECAY)?;
         b"arenas.dirty_decay_ms\0".name().write(DECAY)?;
-        // Without it an idle broker gives nothing back.
+        // Without the background thread an idle broker returns no memory.
         background_thread::write(true)
     }
 
-    /// For the thread of a session in a RabbitMQ: there can be thousands, and their caches add up.
+    /// Disables the cache of an AMQP connection's thread. There can be thousands, and their caches
+    /// add up.
     #[cfg(feature = "amqp")]
     pub(crate) fn disable_thread_cache() {
-        // A cache that stays costs only memory.
+        // A failure only costs memory.
         let _ = b"thread.tcache.enabled\0".name().write(false);
     }
 }

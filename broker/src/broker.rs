@@ -1,4 +1,4 @@
-//! The sockets: they are bound, connections come, and in the end all of them are told.
+//! Binds the listeners, accepts connections and shuts down gracefully.
 
 use alloc::sync::Arc;
 use core::error::Error;
@@ -28,12 +28,14 @@ use crate::transport::{Tcp, WebSocket, accept, configure};
 
 /// How long a WebSocket handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long connections get to hear that the broker ends.
+/// How long connections may take to close at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait when the system is out of sockets, say.
+/// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A broker with its sockets open.
+/// A STOMP broker with bound listeners, ready to [`run`](Self::run).
+///
+/// See the [crate documentation](crate) for an example.
 #[derive(Debug)]
 pub struct Broker<B> {
     config: Config,
@@ -51,11 +53,11 @@ struct Listener {
 }
 
 impl<B: Backend> Broker<B> {
-    /// Opens the sockets.
+    /// Creates a broker that listens on each of `addresses`.
     ///
     /// # Errors
     ///
-    /// One of them cannot be opened.
+    /// Fails if an address cannot be resolved or bound.
     pub async fn bind(
         config: Config,
         backend: B,
@@ -69,38 +71,46 @@ impl<B: Backend> Broker<B> {
         Ok(Self { config, backend, listeners, admin: None, origins: Arc::default() })
     }
 
-    /// Opens one more socket, where connections and queues are told over HTTP, in JSON. Nobody has to log
-    /// in there; `host:port` had better be on loopback.
+    /// Serves the admin API, which lists connections and queues as JSON, on `address`
+    /// (`host:port`).
+    ///
+    /// The API has no authentication, so prefer a loopback address.
     ///
     /// # Errors
     ///
-    /// It cannot be opened.
+    /// Fails if the address cannot be resolved or bound.
     pub async fn admin(mut self, address: &str) -> Result<Self, BindError> {
         let (socket, address) = listen(address).await?;
         self.admin = Some(Admin { socket, address });
         Ok(self)
     }
 
-    /// Lets web pages of these origins open a WebSocket. Pages whose origin is the `Host` of the request,
-    /// and clients that send no `Origin`, get in without that. All others are refused with 403.
+    /// Allows web pages from these origins to open a WebSocket.
+    ///
+    /// Same-origin pages and clients that send no `Origin` are always allowed. Others get HTTP
+    /// status 403.
     #[must_use]
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
         self.origins = origins.into_iter().collect();
         self
     }
 
-    /// The socket for HTTP, if it is open.
+    /// Returns the local address of the admin API, if it is enabled.
     #[must_use]
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.admin.as_ref().map(|admin| admin.address)
     }
 
-    /// The sockets that are open.
+    /// Returns the protocol and local address of each listener, in the order given to
+    /// [`Broker::bind`].
     pub fn addresses(&self) -> impl Iterator<Item = (Protocol, SocketAddr)> {
         self.listeners.iter().map(|listener| (listener.protocol, listener.address))
     }
 
-    /// Serves connections until `shutdown`, and then until all of them have ended.
+    /// Serves clients until `shutdown` completes.
+    ///
+    /// Each client then gets its queued output and an ERROR. The call returns when all connections
+    /// have closed, or after 10 s.
     pub async fn run(self, shutdown: impl Future<Output = ()>) {
         let Self { config, backend, listeners, admin, origins } = self;
         let (end, down) = watch::channel(false);
@@ -119,7 +129,7 @@ impl<B: Backend> Broker<B> {
         let drained =
             timeout(DRAIN_TIMEOUT, async { while listening.join_next().await.is_some() {} });
         if drained.await.is_err() {
-            warn!("connections did not end in time");
+            warn!("some connections did not close before the shutdown timeout");
         }
     }
 }
@@ -141,7 +151,7 @@ impl Listener {
                             connections.spawn(service.handle(self.protocol, stream, peer));
                         }
                         Err(error) => {
-                            warn!(%error, "cannot accept");
+                            warn!(%error, "cannot accept a connection");
                             sleep(ACCEPT_PAUSE).await;
                         }
                     }
@@ -153,7 +163,7 @@ impl Listener {
     }
 }
 
-/// What connections are served with.
+/// The state that all connections share.
 #[derive(Clone)]
 struct Service<B> {
     config: Config,
@@ -164,11 +174,11 @@ struct Service<B> {
 }
 
 impl<B: Backend> Service<B> {
-    /// A connection, from its start to its end.
+    /// Serves one connection, and logs why if it fails before its session starts.
     async fn handle(self, protocol: Protocol, stream: TcpStream, peer: SocketAddr) {
         debug!(%peer, "accepted");
         if let Err(error) = self.connect(protocol, stream, peer).await {
-            info!(%peer, %error, "no session");
+            info!(%peer, %error, "connection closed before its session started");
         }
     }
 
@@ -209,17 +219,17 @@ impl<B: Backend> Service<B> {
         Ok(())
     }
 
-    /// What stands between a session and the backend.
+    /// Opens a backend channel and wraps it in a gateway.
     async fn gateway(&self, limits: &Limits, entry: &Entry) -> io::Result<Gateway<B::Channel>> {
         let channel = self.backend.open_for(entry.record().peer()).await?;
         Ok(Gateway::new(entry.record().clone(), channel, &self.config, limits))
     }
 
-    /// Until the broker is to end.
+    /// Completes when the broker shuts down.
     fn shutdown(&self) -> impl Future<Output = ()> + use<B> {
         let mut down = self.down.clone();
         async move {
-            // An error is a broker that is gone.
+            // An error means that the broker was dropped, which also counts as shutdown.
             let _ = down.wait_for(|is_down| *is_down).await;
         }
     }
@@ -234,7 +244,7 @@ async fn listen(address: &str) -> Result<(TcpListener, SocketAddr), BindError> {
     bound.await.map_err(|error| BindError { address: address.to_owned(), error })
 }
 
-/// A socket cannot be opened.
+/// The error returned when the broker cannot listen on an address.
 #[derive(Debug)]
 pub struct BindError {
     address: String,

@@ -1,4 +1,4 @@
-//! How a broker is set up: where it listens, and what its sessions accept.
+//! The broker's settings and listening addresses.
 
 use core::fmt;
 
@@ -6,30 +6,33 @@ use stomp_proto::HeartBeat;
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 
-/// How sessions are set up.
+/// The settings that a [`Broker`](crate::Broker) applies to every connection.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What the sessions let pass.
+    /// The deviations from the specification that are accepted. Default: [`Dialect::LENIENT`].
     pub dialect: Dialect,
-    /// What destinations mean.
+    /// The mapping from destinations to queues and exchanges. Default: [`Scheme::Current`].
     pub scheme: Scheme,
-    /// What becomes of a SUBSCRIBE with a `selector`.
+    /// The handling of a SUBSCRIBE with a `selector` header. Default: [`Selectors::Refused`].
     pub selectors: Selectors,
-    /// The fastest heart-beats that a client gets and that are asked of it. Default: one a second.
+    /// The shortest heart-beat intervals that the broker agrees to, in milliseconds. 0 disables a
+    /// direction. Default: 1,000 in both directions.
     pub heart_beat: HeartBeat,
-    /// Whether a WebSocket has to name the subprotocol. Default: it need not.
+    /// Whether a WebSocket client must offer a STOMP subprotocol. Default:
+    /// [`Subprotocol::Optional`].
     pub subprotocol: Subprotocol,
-    /// Connections at a time and socket. Those that come when there are so many wait. Default: 10,000.
+    /// The maximum number of connections per listener. Further ones wait to be accepted. Default:
+    /// 10,000.
     pub max_connections: usize,
 }
 
-/// What is asked of a client that opens a WebSocket.
+/// Selects whether a WebSocket handshake must offer a STOMP subprotocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Subprotocol {
-    /// It may offer subprotocols. If none of them is of STOMP, none is chosen, and CONNECT negotiates.
+    /// A handshake without a STOMP subprotocol is accepted, and CONNECT negotiates the version.
     #[default]
     Optional,
-    /// It has to offer one of STOMP. Any other handshake is refused with 400.
+    /// A handshake without a STOMP subprotocol is refused with HTTP status 400.
     Required,
 }
 
@@ -47,34 +50,37 @@ impl Default for Config {
     }
 }
 
-/// What becomes of a SUBSCRIBE with a `selector` (STOMP 1.0, "SUBSCRIBE"): the broker has none.
+/// Selects how a SUBSCRIBE with a `selector` header is handled. The broker does not evaluate
+/// selectors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Selectors {
-    /// It is refused: its client would get what it has no use for, and count it as consumed.
+    /// The SUBSCRIBE is refused, because the client would consume messages that it meant to filter
+    /// out.
     #[default]
     Refused,
-    /// The header is not looked at, as in RabbitMQ.
+    /// The selector is ignored and all messages are delivered, as in RabbitMQ.
     Ignored,
 }
 
-/// Where to listen.
+/// A socket address to listen on, with its transport.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// What is spoken there.
+    /// The transport that clients use on this address.
     pub protocol: Protocol,
-    /// `host:port`; port 0 is any that is free.
+    /// The address as `host:port`. Port 0 selects a free port.
     pub address: String,
 }
 
-/// What is spoken on a socket.
+/// The transport of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// STOMP over TCP.
     Tcp,
     /// STOMP over WebSocket.
     ///
-    /// A body of 1 KiB or more has fragments of its own, of 256 KiB at most. A client may send 16 MiB even
-    /// before CONNECT, for 10 s. Its Close is answered with its own code, or with 1002 if that is not allowed.
+    /// A body of 1 KiB or more is sent in separate fragments of at most 256 KiB. Until CONNECTED, a
+    /// client's messages are limited to 32 KiB. A Close frame is answered with the same code, or
+    /// with 1002 if that code is invalid.
     WebSocket,
 }
 

@@ -1,4 +1,4 @@
-//! One connection: the loop that drives its session.
+//! The loop that drives the session of one connection.
 
 use core::future;
 use core::ops::Range;
@@ -15,20 +15,20 @@ use crate::backend::{Channel, Notice, Wanted};
 use crate::gateway::Gateway;
 use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Transport};
 
-/// How long what is under way in the backend may take when the broker ends.
+/// How long pending backend requests may take at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
-/// Turns of the loop after which a busy connection leaves the others their turn.
+/// The number of loop iterations after which a busy connection yields to the others.
 const TURNS: u32 = 4;
-/// Messages that one turn gathers before the socket is written and read.
+/// The number of messages that one iteration queues before it writes and reads the socket.
 const BATCH: usize = 128;
 
-/// Drives a session until it is over.
+/// Drives a session until its connection closes.
 ///
-/// Each turn takes a bounded amount from the backend, and then tries the socket first. So neither keeps
-/// the other waiting, and what has come is read before a deadline counts.
+/// Each iteration takes a bounded batch from the backend, handles the events of a bounded inbox,
+/// and then writes and reads the socket before it checks a deadline. So none of them can starve
+/// another.
 ///
-/// Nothing in here is lost when another branch of the `select!` wins: each waits first, and then acts
-/// without waiting.
+/// Every branch of the `select!` is cancel-safe: it waits first and then acts without waiting.
 pub(crate) async fn serve<C: Channel>(
     mut transport: impl Transport,
     config: ServerConfig,
@@ -37,21 +37,21 @@ pub(crate) async fn serve<C: Channel>(
 ) {
     let mut server = Server::new(config, Instant::now());
     let mut shutdown = core::pin::pin!(shutdown);
-    // Until when what is under way may take, once the broker ends.
+    // Set when shutdown begins.
     let mut grace_deadline = None;
     let mut turns = 0..TURNS;
     loop {
         yield_periodically(&mut turns).await;
         let mut frames = gather(&mut gateway, &mut server);
         let now = Instant::now();
-        // Not polling is back-pressure: soon the session says not to read.
+        // Not polling applies back-pressure: the inbox fills and the session stops reading.
         while gateway.is_ready() {
             let Some(event) = server.poll_event(now) else { break };
             gateway.handle(&mut server, event);
             frames += 1;
         }
         if frames >= BATCH {
-            // That was work enough: the other connections are next.
+            // Yield to the other connections after a full batch.
             turns = 0..0;
         }
         transport.set_access(gateway.access());
@@ -89,13 +89,13 @@ pub(crate) async fn serve<C: Channel>(
     }
     gateway.flush(&server);
     let closing = gateway.closing().clone();
-    // What the client left open is not for it to hold back until it closes its end.
-    // In boxes, or every open connection would have room for a second gateway and session.
+    // Requeue unacknowledged messages without waiting for the client to close. The futures are
+    // boxed so that an open connection does not reserve space for a second gateway and session.
     join!(Box::pin(gateway.close()), Box::pin(finish(transport, server, closing)));
 }
 
-/// Acts on the notices that are there already, so that they leave in one write. Returns the number of
-/// messages. Answers need no bound here: each belongs to a request of an earlier turn.
+/// Handles the notices that are ready, so that their frames share one write. Returns the number of
+/// messages. Results need no limit here, because each belongs to an earlier request.
 fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::Token>) -> usize {
     let mut messages = 0;
     while messages < BATCH && gateway.is_open() {
@@ -111,7 +111,7 @@ fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::
     messages
 }
 
-/// Writes what is left, and waits for the client to close its end, for as long as the session does.
+/// Writes the remaining output and waits, up to the close timeout, for the client to close.
 async fn finish<T: Send>(
     mut transport: impl Transport,
     mut server: Server<Instant, T>,
@@ -120,7 +120,7 @@ async fn finish<T: Send>(
     let mut turns = 0..TURNS;
     loop {
         yield_periodically(&mut turns).await;
-        // There are no more events, but this is how the session hears of what came.
+        // No events are left, but polling makes the session process its input.
         while server.poll_event(Instant::now()).is_some() {}
         let (reading, deadline) = match server.poll_io(Instant::now()) {
             Io::Wait { read, deadline, .. } => (Reading::when(read), deadline),
@@ -133,7 +133,7 @@ async fn finish<T: Send>(
         select! {
             biased;
             progress = transport.progress(&mut server, reading) => match progress {
-                // There is no more to be said but what is in the outbox.
+                // The session has ended, so a fault can no longer be reported.
                 Ok(()) | Err(Broken::Fault(_)) => {}
                 Err(Broken::Write) => server.handle_write_failed(),
                 Err(Broken::Lost) => server.handle_lost(),
@@ -143,10 +143,10 @@ async fn finish<T: Send>(
     }
 }
 
-/// Leaves the others their turn, once in a while.
+/// Yields to other tasks every few iterations.
 ///
-/// The budget of the runtime is for many more turns than a client can fill with frames. Until it has
-/// run out nobody may look whether anything has come for the others.
+/// Tokio's cooperative budget counts operations, and one iteration can handle thousands of frames.
+/// Relying on it alone would delay other connections for too long.
 async fn yield_periodically(turns: &mut Range<u32>) {
     if turns.next().is_some() {
         return consume_budget().await;
@@ -155,7 +155,7 @@ async fn yield_periodically(turns: &mut Range<u32>) {
     yield_now().await;
 }
 
-/// Until then; for ever, if there is nothing to wait for.
+/// Sleeps until `deadline`, or forever if there is none.
 async fn sleep(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => sleep_until(deadline).await,

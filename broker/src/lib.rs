@@ -1,25 +1,46 @@
-//! A STOMP broker on tokio, over TCP and WebSocket, with its queues in memory or in a RabbitMQ.
+//! A STOMP 1.0, 1.1 and 1.2 broker on tokio, over TCP and WebSocket, with its queues in memory or
+//! in RabbitMQ.
+//!
+//! Bind a [`Broker`] with a [`backend`], and run it until a future of your choice completes:
+//!
+//! ```
+//! use stomp_broker::backend::{Memory, MemoryLimits};
+//! use stomp_broker::{Address, Broker, Config, Protocol};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), stomp_broker::BindError> {
+//! # let shutdown = async {};
+//! let address = Address { protocol: Protocol::Tcp, address: "127.0.0.1:0".into() };
+//! let backend = Memory::new(MemoryLimits::default());
+//! let broker = Broker::bind(Config::default(), backend, &[address]).await?;
+//! for (protocol, address) in broker.addresses() {
+//!     println!("listening on {protocol}://{address}");
+//! }
+//! broker.run(shutdown).await;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Each connection is a task that drives one [`stomp_proto::Server`]:
 //!
 //! ```text
 //!   socket ◀──▶ Transport ◀──▶ Server ──▶ Event ──▶ Gateway ──▶ Job ──▶ Channel ◀──▶ Backend
 //!                                ▲                     │                   │
 //!                                └── confirm, fail ────┴──── deliver ◀── Notice
 //! ```
-//!
-//! Start with [`Broker`]. Its [`backend`] is [`backend::Memory`], or `backend::Amqp` for a RabbitMQ.
 
 // Each row imports only from the rows below it.
 //
-// | question | in `src/` |
+// | module | job |
 // |---|---|
-// | How do connections come, and how does the broker end? | `broker.rs` |
-// | Which loop drives a session? | `connection.rs` |
-// | What becomes of a request? | `gateway/` |
-// | What does the admin port answer? | `admin.rs` |
-// | How are bytes read and written? | `transport/` |
-// | Where do messages wait? | `backend/` |
-// | What is known of a connection? | `records.rs` |
-// | Who gets in, and with which settings? | `users.rs`, `origins.rs`, `config.rs` |
+// | `broker` | accepts connections and shuts down |
+// | `connection` | drives one session |
+// | `gateway` | translates between a session and the backend |
+// | `admin` | serves the HTTP API |
+// | `transport` | reads and writes TCP and WebSocket |
+// | `backend` | stores and routes messages |
+// | `records` | keeps connection statistics |
+// | `users`, `origins`, `config` | access rules and settings |
 
 #![forbid(unsafe_code)]
 

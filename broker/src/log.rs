@@ -1,4 +1,4 @@
-//! What the program says on standard error: a line an event, whatever a peer's text has in it.
+//! Logs to standard error, one line per event, whatever a peer's text contains.
 
 use core::fmt;
 use std::env;
@@ -13,13 +13,13 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, registry};
 
-/// Logs from here on.
+/// Installs the global subscriber.
 pub(crate) fn start(level: LevelFilter) {
     let filter = Targets::new()
-        // What others have to say beyond that may be anything.
+        // The debug output of dependencies may contain credentials.
         .with_default(level.min(LevelFilter::INFO))
         .with_target("stomp_broker", level)
-        // What lapin calls an error may be a client's, and is logged where it is told.
+        // lapin logs clients' mistakes as errors. The backend logs them itself.
         .with_target("lapin", LevelFilter::OFF);
     registry().with(lines(io::stderr)).with(filter).init();
 }
@@ -30,8 +30,7 @@ fn lines(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl La
     tracing_subscriber::fmt::layer().with_ansi(has_colour).with_writer(writer).fmt_fields(fields())
 }
 
-/// Names a queue or an error may have from a client or another broker: neither ends the line nor turns
-/// it around.
+/// Formats fields so that text from a client or RabbitMQ cannot break or reorder the line.
 fn fields() -> impl for<'a> FormatFields<'a> + Send + Sync + 'static {
     debug_fn(write_field).delimited(" ")
 }
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_misleads_is_logged_as_escapes() {
+    fn control_characters_are_escaped() {
         let captured = Captured::default();
         let writer = captured.clone();
         let subscriber = registry().with(lines(move || writer.clone()));

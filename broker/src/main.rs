@@ -1,4 +1,4 @@
-//! Runs a broker as the command line says, until SIGINT or SIGTERM.
+//! The `stomp-broker` binary, which runs until SIGINT or SIGTERM.
 
 #![deny(unsafe_code)]
 
@@ -25,7 +25,7 @@ fn main() -> ExitCode {
     log::start(options.log);
     #[cfg(all(target_os = "linux", any(target_env = "gnu", feature = "jemalloc")))]
     if let Err(error) = allocator::configure() {
-        warn!(%error, "free memory may not go back to the system");
+        warn!(%error, "freed memory may not be returned to the system");
     }
     match run(&options) {
         Ok(()) => ExitCode::SUCCESS,
@@ -57,14 +57,14 @@ async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Queues in memory, and who is let in to them.
+/// Creates the in-memory backend and logs who may log in.
 fn memory(options: &Options, users: Option<Users>) -> Memory {
     let memory = Memory::new(options.memory());
     let Some(users) = users else {
-        warn!("no --user and no --users: everybody is let in, whatever login and passcode say");
+        warn!("no --user and no --users: any login is accepted");
         return memory;
     };
-    info!("only the users of --user and --users are let in");
+    info!("only the users of --user and --users may log in");
     memory.users(users)
 }
 
@@ -83,7 +83,7 @@ async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn E
     }
     if let Some(address) = broker.admin_address() {
         if !address.ip().is_loopback() {
-            warn!(%address, "--admin tells everybody who can reach it of users and queues");
+            warn!(%address, "--admin exposes users and queues without authentication");
         }
         writeln!(io::stdout(), "listening on http://{address}")?;
     }
@@ -100,7 +100,7 @@ fn log_origins(origins: &[Origin]) {
     }
 }
 
-/// The first SIGINT or SIGTERM.
+/// Returns a future that completes at the first SIGINT or SIGTERM.
 #[cfg(unix)]
 fn signals() -> io::Result<impl Future<Output = ()>> {
     use tokio::signal::unix::{SignalKind, signal};

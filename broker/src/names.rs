@@ -1,4 +1,4 @@
-//! Names for the queues and sessions that nobody named.
+//! Generates names for queues, sessions and messages.
 
 use core::hash::BuildHasher;
 use std::hash::RandomState;
@@ -6,11 +6,11 @@ use std::hash::RandomState;
 use stomp_proto::destination::Unnamed;
 use uuid::Uuid;
 
-/// A name for a queue that a plan needs one for.
+/// Returns a name for a queue that the client did not name.
 pub(crate) fn queue(unnamed: Unnamed<'_>) -> String {
     match unnamed {
         Unnamed::Subscription => format!("stomp-subscription-{}", unguessable()),
-        // Quoted, so that no other three parts make the same name.
+        // Quoting keeps the name unambiguous when a part contains a dash.
         Unnamed::Durable { exchange, key, id } => {
             format!("stomp-durable-{exchange:?}-{key:?}-{id:?}")
         }
@@ -18,7 +18,7 @@ pub(crate) fn queue(unnamed: Unnamed<'_>) -> String {
     }
 }
 
-/// A name for a session.
+/// Generates a session name.
 pub(crate) fn session() -> String {
     format!("session-{}", unguessable())
 }
@@ -29,15 +29,15 @@ pub(crate) fn message_id_prefix() -> String {
     unguessable() + "-"
 }
 
-/// What a delivery is acknowledged by: a UUID of the operating system's randomness.
+/// Generates a random UUID for the `ack` header.
 pub(crate) fn ack_id() -> String {
     Uuid::new_v4().to_string()
 }
 
-/// 128 bits that nobody can guess, in hexadecimal.
+/// Returns 128 unpredictable bits in hexadecimal.
 ///
-/// They are what a keyed hash makes of two numbers, under keys of the operating system's randomness
-/// that differ in every call.
+/// They come from a keyed hash. `RandomState` seeds its keys from the operating system and changes
+/// them for each instance.
 fn unguessable() -> String {
     let keys = RandomState::new();
     format!("{:016x}{:016x}", keys.hash_one(0), keys.hash_one(1))
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_durable_name_follows_from_its_parts_and_no_other_is_drawn_twice() {
+    fn durable_names_are_stable_and_others_unique() {
         let durable = |exchange, key, id| queue(Unnamed::Durable { exchange, key, id });
         assert_eq!(durable("amq.topic", "a", "b"), durable("amq.topic", "a", "b"));
         assert_ne!(durable("amq.topic", "a-b", "c"), durable("amq.topic", "a", "b-c"));

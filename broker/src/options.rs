@@ -1,4 +1,4 @@
-//! The command line.
+//! The command-line options.
 
 use core::num::{NonZeroU32, NonZeroUsize};
 use core::time::Duration;
@@ -12,9 +12,10 @@ use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 use tracing_subscriber::filter::LevelFilter;
 
-/// A STOMP 1.0, 1.1 and 1.2 broker with its queues in memory or in a RabbitMQ.
+/// A STOMP 1.0, 1.1 and 1.2 broker with its queues in memory or in RabbitMQ.
 ///
-/// SIGINT and SIGTERM end it: each client gets its queued output and an ERROR. The log goes to standard error.
+/// On SIGINT or SIGTERM each client gets its queued output and an ERROR. The log goes to standard
+/// error.
 #[derive(Parser)]
 #[command(version)]
 pub(crate) struct Options {
@@ -52,21 +53,23 @@ pub(crate) struct Options {
     /// Refuse a WebSocket that offers none of the subprotocols v10.stomp, v11.stomp and v12.stomp
     #[arg(long, help_heading = "WebSocket")]
     require_subprotocol: bool,
-    /// Let this user log in. Can be repeated. The list of processes shows the passcode, so prefer --users
-    /// [default without --users: everybody is let in]
+    /// Let this user log in. Can be repeated. The process list shows the passcode, so prefer
+    /// --users [default without --users: any login is accepted]
     #[arg(long, value_name = "NAME:PASSCODE", help_heading = "Queues in memory")]
     user: Vec<String>,
     /// Read users from a file: one NAME:PASSCODE on each line. Comment lines begin with #
     ///
     /// The file is UTF-8, or UTF-16 with a byte order mark. Blank lines are skipped.
     ///
-    /// A blank around a name or passcode counts, and so does an accent that is a separate character. The log
-    /// warns of both, with the line number.
+    /// Names and passcodes are neither trimmed nor normalized. The log warns of surrounding
+    /// whitespace and combining accents, with the line number.
     ///
-    /// A wrong name and a wrong passcode get the same ERROR in the same time: Bad CONNECT, access refused.
+    /// A wrong name and a wrong passcode get the same ERROR in the same time: Bad CONNECT, access
+    /// refused.
     #[arg(long, value_name = "FILE", help_heading = "Queues in memory")]
     users: Option<PathBuf>,
-    /// Memory for all messages, in MiB. Half of it is reserved in equal shares for the queues
+    /// Memory for all messages, in MiB. Backlogs can fill half of it; the rest is reserved for
+    /// active consumers and short queues
     #[arg(long, value_name = "MIB", default_value_t = 1024, help_heading = "Queues in memory")]
     memory: usize,
     /// Maximum size of one queue, in MiB. Senders wait for a full queue; a slow topic subscriber loses
@@ -77,7 +80,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NUMBER", default_value = "16384", help_heading = "Queues in memory")]
     max_queues: NonZeroUsize,
     #[cfg(feature = "amqp")]
-    #[command(flatten, next_help_heading = "Queues in a RabbitMQ")]
+    #[command(flatten, next_help_heading = "Queues in RabbitMQ")]
     pub(crate) rabbitmq: crate::rabbitmq::RabbitMq,
 }
 
@@ -86,7 +89,7 @@ enum DialectName {
     /// Accept what common clients send
     #[default]
     Lenient,
-    /// Accept only what the STOMP texts allow
+    /// Accept only what the STOMP specification allows
     Spec,
     /// Follow the documentation of KubeMQ. The ack of 1.2 is a UUID. SUBSCRIBE without an id on 1.1 and 1.2 gets
     /// "invalid subscription" with the body "id header required". /topic-store/ and /query/ are unknown
@@ -121,9 +124,9 @@ impl Options {
         Config { dialect, scheme, selectors, subprotocol, max_connections, ..Config::default() }
     }
 
-    /// Who is let in to queues in memory; `None`: everybody.
+    /// Returns the users of the in-memory backend, or `None` to accept any login.
     ///
-    /// No error repeats what was given: a passcode may be in it.
+    /// Errors never quote the input, because it may contain a passcode.
     pub(crate) fn users(&self) -> Result<Option<Users>, String> {
         if self.user.is_empty() && self.users.is_none() {
             return Ok(None);
@@ -131,7 +134,7 @@ impl Options {
         #[cfg(feature = "amqp")]
         if self.rabbitmq.amqp.is_some() {
             return Err("--user and --users are for queues in memory; \
-                with --amqp the RabbitMQ says who may log in"
+                with --amqp, RabbitMQ decides who may log in"
                 .into());
         }
         let mut users = Users::default();
@@ -152,7 +155,7 @@ impl Options {
         Ok(Some(users))
     }
 
-    /// Bounds on the queues in memory.
+    /// Returns the limits of the in-memory backend.
     pub(crate) fn memory(&self) -> MemoryLimits {
         MemoryLimits {
             max_len: self.memory.saturating_mul(1 << 20),
@@ -168,7 +171,7 @@ impl Options {
         Duration::from_secs(self.request_timeout.get().into())
     }
 
-    /// Where to tell of connections and queues: on loopback, if only a port is named.
+    /// Returns the address of the admin API. A bare port means loopback.
     pub(crate) fn admin(&self) -> Option<String> {
         let address = self.admin.as_deref()?;
         let is_port = address.parse::<u16>().is_ok();

@@ -1,5 +1,5 @@
-//! Which web pages may use the broker. A browser lets every page open a WebSocket to every address, and
-//! names the page in the header `Origin` (RFC 6455, 10.2).
+//! Decides which web pages may use the broker. A browser lets any page open a WebSocket to any
+//! address, and identifies the page in the `Origin` header (RFC 6455, 10.2).
 
 use core::error::Error;
 use core::fmt;
@@ -9,8 +9,10 @@ use core::str::FromStr;
 use hyper::Uri;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 
-/// Web pages that may open a WebSocket. It is parsed from `https://shop.example`,
-/// `http://localhost:3000`, `null` (local files and sandboxed frames of any site), or `*` for all pages.
+/// A web origin whose pages may open a WebSocket.
+///
+/// Parse it from a string such as `https://shop.example` or `http://localhost:3000`. `null` stands
+/// for local files and the sandboxed frames of any site, and `*` for all pages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin(String);
 
@@ -46,7 +48,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A text is not an [`Origin`].
+/// The error returned when a string is not a valid [`Origin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OriginError;
@@ -59,9 +61,9 @@ impl fmt::Display for OriginError {
 
 impl Error for OriginError {}
 
-/// Whether a handshake with these headers, which came to our address `local`, is let in.
+/// Whether the origin of a handshake that arrived at the address `local` is allowed.
 pub(crate) fn is_allowed(headers: &HeaderMap, local: IpAddr, listed: &[Origin]) -> bool {
-    // It is no browser.
+    // Browsers always send `Origin`, and other clients could forge it anyway.
     let Some(origin) = headers.get(ORIGIN) else { return true };
     if listed.iter().any(|Origin(listed)| listed == "*") {
         return true;
@@ -75,12 +77,13 @@ pub(crate) fn is_allowed(headers: &HeaderMap, local: IpAddr, listed: &[Origin]) 
         return false;
     }
     let Some(Ok(host)) = headers.get(HOST).map(HeaderValue::to_str) else { return false };
-    // The scheme is not known here: a proxy may have ended TLS.
+    // Use the origin's scheme, because a proxy may have terminated TLS.
     let Some((scheme, _)) = origin.0.split_once("://") else { return false };
     format!("{scheme}://{host}").parse() == Ok(origin)
 }
 
-/// Whether a `Host` is no name that somebody else may have made up. Every browser sends one.
+/// Whether `Host` is safe from DNS rebinding: `localhost`, an IP address, or absent (browsers
+/// always send it).
 pub(crate) fn is_local(host: Option<&HeaderValue>) -> bool {
     let Some(host) = host else { return true };
     let Ok(host) = host.to_str() else { return false };
@@ -98,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_gets_in_if_its_origin_is_the_host_or_is_listed() {
+    fn same_or_listed_origin_is_allowed() {
         let (near, far) = ("127.0.0.1", "192.0.2.1");
         for (local, host, origin, listed, expected) in [
             (near, "localhost:1", "http://localhost:1", "", true),
@@ -131,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_browser_sends_is_no_origin() {
+    fn malformed_origin_is_rejected() {
         for text in ["", "a.example", "localhost:3000", "http://a.example/app", "https://*.example"]
         {
             assert_eq!(text.parse::<Origin>(), Err(OriginError), "{text}");

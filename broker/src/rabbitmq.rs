@@ -1,4 +1,4 @@
-//! The part of the command line that puts the queues into a RabbitMQ.
+//! The command-line options of the RabbitMQ backend.
 
 use core::num::{NonZeroU32, NonZeroUsize};
 use core::time::Duration;
@@ -9,17 +9,18 @@ use tracing::{info, warn};
 
 #[derive(Args)]
 pub(crate) struct RabbitMq {
-    /// Keep the queues in this RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its users.
-    /// It must answer at the start
+    /// Keep the queues in RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its
+    /// users. It must be reachable at startup
     #[arg(long, value_name = "URI", conflicts_with_all = ["max_queues", "max_queue_size"])]
     pub(crate) amqp: Option<String>,
-    /// Let a client without login in, as the user of the URI. If that is guest, the next option applies too
+    /// Accept a client without a login, as the user of the URI. If that is guest,
+    /// --allow-remote-guest applies too
     #[arg(long, requires = "amqp")]
     allow_anonymous: bool,
     /// Let the user guest log in from other machines [default: from loopback only]
     #[arg(long, requires = "amqp")]
     allow_remote_guest: bool,
-    /// Give every client the virtual host of the URI, whatever its header `host` says
+    /// Give every client the virtual host of the URI, regardless of its `host` header
     #[arg(long, requires = "amqp")]
     ignore_host: bool,
     /// Maximum number of sessions. Each takes a thread and up to 8 MiB. Further clients are refused
@@ -28,14 +29,14 @@ pub(crate) struct RabbitMq {
     /// Maximum number of logins that RabbitMQ checks at a time. Further logins wait
     #[arg(long, value_name = "NUMBER", default_value = "32", requires = "amqp")]
     max_pending_logins: NonZeroUsize,
-    /// The consumer timeout that is set in RabbitMQ. Messages that wait for a paused subscriber with
-    /// ack:auto are acknowledged before it is over
+    /// The consumer timeout configured in RabbitMQ. Messages that wait for a paused subscriber with
+    /// ack:auto are acknowledged before it expires
     #[arg(long, value_name = "SECONDS", default_value = "1800", requires = "amqp")]
     consumer_timeout: NonZeroU32,
 }
 
 impl RabbitMq {
-    /// The backend, if the queues are in a RabbitMQ. Logs who gets in.
+    /// Creates the backend if `--amqp` is given, and logs who may log in.
     pub(crate) fn backend(&self) -> Result<Option<Amqp>, String> {
         let Some(uri) = &self.amqp else { return Ok(None) };
         let amqp = Amqp::new(uri)?
@@ -51,16 +52,16 @@ impl RabbitMq {
             .allow_anonymous(self.allow_anonymous)
             .allow_remote_guest(self.allow_remote_guest)
             .consumer_timeout(Duration::from_secs(self.consumer_timeout.get().into()));
-        info!("the users of the RabbitMQ are let in");
+        info!("logins are checked by RabbitMQ");
         if self.allow_anonymous {
-            warn!("a client without login is let in, as the user of the URI");
+            warn!("a client without login is accepted, as the user of the URI");
         } else {
-            info!("a client without login is refused; --allow-anonymous lets it in");
+            info!("a client without login is refused; --allow-anonymous allows it");
         }
         if self.allow_remote_guest {
-            warn!("guest is let in from every address");
+            warn!("guest may log in from any address");
         } else {
-            info!("guest is refused except from loopback; --allow-remote-guest lets it in");
+            info!("guest is refused except from loopback; --allow-remote-guest allows it");
         }
         Ok(Some(amqp))
     }

@@ -1,4 +1,4 @@
-//! The connections that there are, and what is known of each.
+//! The statistics of open connections, for the admin API.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -13,10 +13,10 @@ use stomp_proto::{HeartBeatIntervals, Version};
 use crate::config::Protocol;
 use crate::names;
 
-/// The longest name of a user that is kept, in bytes.
+/// The length in bytes to which a user name is truncated.
 const MAX_USER_LEN: usize = 255;
 
-/// All connections, the oldest first.
+/// The registry of open connections, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Records(Arc<Mutex<Registry>>);
 
@@ -26,7 +26,7 @@ struct Registry {
     next: u64,
 }
 
-/// A connection among the others, until it is dropped.
+/// Keeps a connection registered until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Entry {
     records: Records,
@@ -34,7 +34,7 @@ pub(crate) struct Entry {
     record: Arc<Record>,
 }
 
-/// What is known of a connection.
+/// The identity and statistics of one connection.
 #[derive(Debug)]
 pub(crate) struct Record {
     session: String,
@@ -45,11 +45,11 @@ pub(crate) struct Record {
     stats: Mutex<SessionStats>,
 }
 
-/// What its session knows.
+/// The statistics that come from the STOMP session.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionStats {
     pub(crate) version: Option<Version>,
-    /// `login` of its CONNECT.
+    /// The `login` of an accepted CONNECT.
     pub(crate) user: Option<Arc<str>>,
     pub(crate) heart_beat: Option<HeartBeatIntervals>,
     pub(crate) subscriptions: usize,
@@ -58,14 +58,14 @@ pub(crate) struct SessionStats {
     pub(crate) frames_out: u64,
 }
 
-/// Some of the connections, and how many there are.
+/// One page of connections, and their total number.
 #[derive(Debug, Serialize)]
 pub(crate) struct Connections {
     total: usize,
     connections: Vec<Connection>,
 }
 
-/// A connection as it is told.
+/// The JSON form of a connection.
 #[derive(Debug, Serialize)]
 struct Connection {
     session: String,
@@ -82,7 +82,7 @@ struct Connection {
     frames_out: u64,
 }
 
-/// The intervals that were agreed on, in milliseconds; 0: none.
+/// The negotiated intervals in milliseconds. 0 means disabled.
 #[derive(Debug, Serialize)]
 struct HeartBeat {
     outgoing_ms: u64,
@@ -90,7 +90,7 @@ struct HeartBeat {
 }
 
 impl Records {
-    /// Enters a connection.
+    /// Registers a connection and generates its session name.
     pub(crate) fn register(&self, peer: SocketAddr, protocol: Protocol) -> Entry {
         let record = Arc::new(Record {
             session: names::session(),
@@ -108,7 +108,7 @@ impl Records {
         Entry { records: self.clone(), number, record }
     }
 
-    /// So many connections, from the one with that number on, counted from 0.
+    /// Lists up to `count` connections, starting at the zero-based offset `from`.
     pub(crate) fn connections(&self, from: usize, count: usize) -> Connections {
         let all = lock(&self.0);
         let total = all.records.len();
@@ -131,7 +131,7 @@ impl Drop for Entry {
 }
 
 impl Record {
-    /// The name of its session.
+    /// Returns the session name.
     pub(crate) fn session(&self) -> &str {
         &self.session
     }
@@ -140,12 +140,12 @@ impl Record {
         self.peer
     }
 
-    /// Counts bytes of STOMP that were read.
+    /// Counts received STOMP bytes, without WebSocket framing.
     pub(crate) fn received(&self, bytes: usize) {
         self.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Counts bytes of STOMP that were written.
+    /// Counts sent STOMP bytes, without WebSocket framing.
     pub(crate) fn sent(&self, bytes: usize) {
         self.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -178,7 +178,7 @@ impl Record {
     }
 }
 
-/// A user as it is kept: a client could make a name as long as a head may be.
+/// Truncates a user name, which could otherwise be as long as a frame head.
 pub(crate) fn user(name: &str) -> Arc<str> {
     let fits = |character: &(usize, char)| character.0 + character.1.len_utf8() <= MAX_USER_LEN;
     let kept: String =
@@ -191,7 +191,7 @@ fn milliseconds(interval: Option<Duration>) -> u64 {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing in there panics.
+    // The statistics remain usable after a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_is_told_until_it_is_dropped() {
+    fn connection_is_listed_until_dropped() {
         let records = Records::default();
         let entries: Vec<_> =
             (0..5).map(|port| records.register(peer(port), Protocol::Tcp)).collect();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_user_is_cut_between_two_characters() {
+    fn long_user_is_truncated_at_a_character_boundary() {
         assert_eq!(&*user("alice"), "alice");
         assert_eq!(&*user(&format!("{}\u{20ac}", "x".repeat(253))), "x".repeat(253));
         assert_eq!(user(&"x".repeat(1000)).len(), 255);

@@ -1,4 +1,4 @@
-//! Who may log in when the queues are in memory: names and passcodes, kept as hashes.
+//! The users of the in-memory backend, stored as hashes.
 
 use alloc::collections::BTreeSet;
 use core::error::Error;
@@ -9,27 +9,26 @@ use sha2::{Digest, Sha256};
 use tracing::warn;
 use unicode_normalization::is_nfc;
 
-/// Who a client says that it is, by one reading of its CONNECT.
+/// The credentials that a client presents in CONNECT.
 #[derive(PartialEq, Eq)]
 pub struct Login {
-    /// `login` of its CONNECT.
+    /// The value of the `login` header.
     pub name: String,
-    /// `passcode`; empty if there was none.
+    /// The value of the `passcode` header, or empty if it is missing.
     pub passcode: String,
 }
 
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Neither is for a log.
+        // Credentials must not reach a log.
         f.debug_struct("Login").finish_non_exhaustive()
     }
 }
 
-/// The users that are let in.
+/// The users that may log in to the in-memory backend.
 ///
-/// A login is compared with every user, by hashes of one length and in constant time. So the time that an
-/// answer takes tells neither whether there is such a user, nor how much of a passcode is right, nor how
-/// long it is.
+/// A login is hashed and compared with every user in constant time. The response time therefore
+/// reveals neither whether a user exists nor anything about the passcode.
 #[derive(Clone, Default)]
 pub struct Users {
     /// Each name, hashed with an empty passcode.
@@ -38,17 +37,17 @@ pub struct Users {
 }
 
 impl Users {
-    /// Adds a user, given as `NAME:PASSCODE`. The name ends at the first colon.
+    /// Adds a user given as `NAME:PASSCODE`. The name ends at the first colon.
     ///
     /// # Errors
     ///
-    /// There is no colon, nothing before it or nothing behind it, or the name has been added before.
+    /// Fails if the colon is missing, either part is empty, or the name was already added.
     pub fn add(&mut self, user: &str) -> Result<(), UserError> {
         let (name, passcode) = user.split_once(':').ok_or(UserError::MissingColon)?;
         if name.is_empty() {
             return Err(UserError::EmptyName);
         }
-        // A client that sends no passcode would get in.
+        // An empty passcode would admit a client that sends none.
         if passcode.is_empty() {
             return Err(UserError::EmptyPasscode);
         }
@@ -59,17 +58,20 @@ impl Users {
         Ok(())
     }
 
-    /// Adds the users of a file: one `NAME:PASSCODE` on each line. A byte order mark, blank
-    /// lines and comments (`#`, also indented) are left out. In other lines every character counts. A
-    /// warning in the log names each line that a client will probably type in another way.
+    /// Adds users from text with one `NAME:PASSCODE` per line.
+    ///
+    /// Byte order marks, blank lines and comment lines (`#`, possibly indented) are skipped. Other
+    /// lines are used exactly as written; surrounding whitespace and combining accents cause a
+    /// warning in the log.
     ///
     /// # Errors
     ///
-    /// The number of the first line that cannot be added, counted from 1, and why.
+    /// Returns the number of the first invalid line, counted from 1, and the reason. Earlier lines
+    /// remain added.
     pub fn add_lines(&mut self, text: &str) -> Result<(), (usize, UserError)> {
         let line_end = if text.contains('\n') { '\n' } else { '\r' };
         for (number, line) in (1..).zip(text.split(line_end)) {
-            // Files that were joined have a byte order mark each.
+            // Concatenated files can each have a byte order mark.
             let line = line.trim_start_matches('\u{feff}').trim_end_matches('\r');
             if line.trim_start().is_empty() || line.trim_start().starts_with('#') {
                 continue;
@@ -78,13 +80,13 @@ impl Users {
             for (part, text) in ["name", "passcode"].into_iter().zip(line.splitn(2, ':')) {
                 if text.trim() != text {
                     warn!(
-                        "line {number} of the users: the {part} begins or ends with a blank, and a client must send it too"
+                        "line {number} of the users: the {part} begins or ends with whitespace, and a client must send it too"
                     );
                 }
                 if !is_nfc(text) {
                     warn!(
-                        "line {number} of the users: the {part} has an accent as a character of its own (not NFC), \
-                        and most keyboards type another {part}"
+                        "line {number} of the users: the {part} has a combining accent (not NFC), \
+                        which differs from what most keyboards produce"
                     );
                 }
             }
@@ -92,21 +94,21 @@ impl Users {
         Ok(())
     }
 
-    /// Whether there are none.
+    /// Returns `true` if no user has been added.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hashes.is_empty()
     }
 
-    /// Whether a client may log in by one of the readings of its CONNECT. One that does not say who it is
-    /// may not.
+    /// Returns whether any of `logins` matches a user. An empty slice, an anonymous client, never
+    /// does.
     #[must_use]
     pub fn admit(&self, logins: &[Login]) -> bool {
-        // All of them, also behind the one that matches.
+        // Do not stop at a match, to keep the time constant.
         logins.iter().fold(false, |found, login| found | self.holds(login))
     }
 
-    /// Why a client was not admitted, for the log. It takes the same time for every name.
+    /// Explains a refusal for the log, taking the same time for every name.
     pub(crate) fn why_refused(&self, logins: &[Login]) -> &'static str {
         let is_known = logins.iter().fold(false, |found, login| {
             let hash = hash(&login.name, "");
@@ -127,38 +129,38 @@ impl Users {
 
 impl fmt::Debug for Users {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Neither names nor hashes are for a log.
+        // The hashes must not reach a log.
         f.debug_struct("Users").field("count", &self.hashes.len()).finish_non_exhaustive()
     }
 }
 
-/// One hash for both, with the length of the name, so that no other two have the same.
+/// Hashes a name and passcode. The length prefix makes the boundary between them unambiguous.
 fn hash(name: &str, passcode: &str) -> [u8; 32] {
     let hasher = Sha256::new().chain_update((name.len() as u64).to_be_bytes());
     hasher.chain_update(name).chain_update(passcode).finalize().into()
 }
 
-/// Why a user cannot be added. It holds nothing of what was given.
+/// The error returned when a user cannot be added to [`Users`]. It never contains the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UserError {
     /// There is no colon between name and passcode.
     MissingColon,
-    /// There is nothing before the colon.
+    /// The name before the colon is empty.
     EmptyName,
-    /// There is nothing behind the colon.
+    /// The passcode after the colon is empty.
     EmptyPasscode,
-    /// The name has been added before.
+    /// A user with this name was already added.
     Duplicate,
 }
 
 impl fmt::Display for UserError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::MissingColon => "a user without a colon; it has to be NAME:PASSCODE",
-            Self::EmptyName => "a user without a name",
-            Self::EmptyPasscode => "a user without a passcode",
-            Self::Duplicate => "a user that was named before",
+            Self::MissingColon => "the user has no colon; expected NAME:PASSCODE",
+            Self::EmptyName => "the user name is empty",
+            Self::EmptyPasscode => "the passcode is empty",
+            Self::Duplicate => "the user name is a duplicate",
         })
     }
 }
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn only_name_and_passcode_together_let_in() {
+    fn name_and_passcode_must_both_match() {
         let users = users(&["alice:a:b c", "bob:pa\u{20ac}", "carol:x"]);
         for (name, passcode, admitted) in [
             ("alice", "a:b c", true),
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn one_right_reading_of_several_lets_in() {
+    fn any_matching_login_is_enough() {
         let users = users(&["alice:a:b"]);
         let (right, wrong) = (|| login("alice", "a:b"), || login("alice", r"a\cb"));
         assert!(users.admit(&[wrong(), right()]) && users.admit(&[right(), wrong()]));
@@ -216,13 +218,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_let_in_without_users() {
+    fn empty_list_admits_nobody() {
         let none = Users::default();
         assert!(none.is_empty() && !none.admit(&[]) && !admits(&none, "", ""));
     }
 
     #[test]
-    fn a_user_that_is_not_whole_is_refused() {
+    fn incomplete_or_duplicate_user_is_rejected() {
         for (user, error) in [
             ("alice", UserError::MissingColon),
             ("", UserError::MissingColon),
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_one_user_a_line_and_comments() {
+    fn file_has_one_user_per_line_and_comments() {
         let mut users = Users::default();
         users.add_lines("# ours\n\nalice:a#b\r\n#carol:x\nbob: c ").unwrap();
         assert!(admits(&users, "alice", "a#b") && admits(&users, "bob", " c "));
@@ -248,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_about_users_holds_a_credential() {
+    fn debug_output_hides_credentials() {
         let users = users(&["alice:secret"]);
         let login = login("alice", "secret");
         for text in [format!("{users:?}"), format!("{login:?}")] {

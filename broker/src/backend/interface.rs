@@ -1,4 +1,4 @@
-//! What the broker asks of its queues, and what it hears from them.
+//! The traits and types through which the broker uses a backend.
 
 use core::net::SocketAddr;
 
@@ -10,24 +10,27 @@ use stomp_proto::server::{Delivery, ErrorResponse};
 
 use crate::users::Login;
 
-/// A place where messages wait.
+/// Stores and routes the messages of a [`Broker`](crate::Broker).
+///
+/// The broker clones the backend for each connection, so clones must share their queues.
 pub trait Backend: Clone + Send + Sync + 'static {
-    /// What a session gets.
+    /// The handle through which one session uses the backend.
     type Channel: Channel;
 
     /// Opens a channel for a new session.
     ///
     /// # Errors
     ///
-    /// There is none to be had; the connection is dropped.
+    /// If this fails, the broker drops the connection.
     fn open(&self) -> impl Future<Output = std::io::Result<Self::Channel>> + Send;
 
-    /// Opens a channel for a client at that address. The broker calls this; by default it is
-    /// [`Backend::open`].
+    /// Opens a channel for a client at the given address.
+    ///
+    /// The broker calls this method. The default implementation calls [`Backend::open`].
     ///
     /// # Errors
     ///
-    /// As for [`Backend::open`].
+    /// If this fails, the broker drops the connection.
     fn open_for(
         &self,
         _peer: SocketAddr,
@@ -35,8 +38,9 @@ pub trait Backend: Clone + Send + Sync + 'static {
         self.open()
     }
 
-    /// So many queues in the order of their names, from the one with that number on, counted from 0;
-    /// `None`: somebody else has them, and tells of them.
+    /// Lists up to `count` queues in name order, starting at the zero-based offset `from`.
+    ///
+    /// Returns `None` if the backend cannot list its queues, as the default implementation does.
     fn queues(&self, _from: usize, _count: usize) -> Option<Queues> {
         None
     }
@@ -48,151 +52,163 @@ pub trait Backend: Clone + Send + Sync + 'static {
     }
 }
 
-/// Some of the queues, and how many there are.
+/// One page of a backend's queues. See [`Backend::queues`].
 #[derive(Debug, Serialize)]
 pub struct Queues {
-    /// All of them.
+    /// The number of queues in the backend, on all pages.
     pub total: usize,
-    /// Some of them.
+    /// The queues on this page, in name order.
     pub queues: Vec<QueueRecord>,
 }
 
-/// What is told of a queue.
+/// The statistics of one queue, as listed by the admin API.
 #[derive(Debug, Serialize)]
 pub struct QueueRecord {
-    /// Its name.
+    /// The name of the queue.
     pub name: String,
-    /// Messages that nobody has.
+    /// The number of messages that wait for a consumer.
     pub ready: usize,
-    /// Messages that consumers have and have not acknowledged.
+    /// The number of messages that are assigned to a consumer and not yet acknowledged.
     pub unacknowledged: usize,
-    /// What both take up, in bytes, as it is counted against the limits.
+    /// The size of all messages in the queue, in bytes, as counted against the limits.
     pub bytes: usize,
-    /// Its consumers.
+    /// The number of subscriptions that consume from the queue.
     pub consumers: usize,
 }
 
-/// What one session has of a backend.
+/// One session's handle to a [`Backend`].
 pub trait Channel: Send + 'static {
-    /// What a delivery is settled by.
+    /// Identifies a delivery when it is settled.
     type Token: Send + 'static;
 
-    /// Whether it takes jobs. If not, the session is not polled until a [`Notice`] came.
+    /// Returns whether the channel accepts more jobs. While it does not, the broker handles none of
+    /// the client's frames and waits for a [`Notice`].
     fn is_ready(&self) -> bool;
 
     /// Sets the name by which the log and the admin API identify the session. The broker calls this
     /// before [`log_in`](Self::log_in). The default implementation does nothing.
     fn set_session_name(&mut self, _name: &str) {}
 
-    /// Lets a client in to the virtual host that its CONNECT names, as the first of `logins` that may get
-    /// in, or, if there are none, as whoever does not say. It comes first, and once.
+    /// Authenticates a client for the virtual host in its CONNECT. Called once, before any job.
     ///
-    /// What is [`Submitted::UnderWay`] is followed by [`Notice::Done`] or [`Notice::Failed`].
+    /// `logins` holds the credentials to try in order, and is empty for an anonymous client. After
+    /// [`Submitted::UnderWay`], report the result as [`Notice::Done`] or [`Notice::Failed`].
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted;
 
-    /// Takes on jobs that are to be carried out as one, behind those that it took on before.
+    /// Submits the jobs of one request, to be executed as a unit after all earlier ones.
     ///
-    /// What is [`Submitted::UnderWay`] is followed by [`Notice::Done`] or [`Notice::Failed`].
+    /// After [`Submitted::UnderWay`], report the result as [`Notice::Done`] or [`Notice::Failed`].
     fn submit(&mut self, jobs: Vec<Job<'_, Self::Token>>) -> Submitted;
 
-    /// The client has said DISCONNECT, and gets its RECEIPT when this took effect. No job follows. By
-    /// default it waits for the jobs under way.
+    /// Handles DISCONNECT. The client gets its RECEIPT when this completes, and no job follows.
+    ///
+    /// The default implementation waits for the pending jobs.
     fn leave(&mut self) -> Submitted {
         self.submit(Vec::new())
     }
 
-    /// Settles deliveries without a notice.
+    /// Settles deliveries without reporting a result.
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Self::Token>);
 
-    /// Finishes what the channel has put off in order to do it in a batch. The broker calls this before it
-    /// writes to the client or waits. By default it does nothing.
+    /// Completes work that the channel has deferred for batching.
+    ///
+    /// The broker calls this before it writes to the client or waits. The default implementation
+    /// does nothing.
     fn flush(&mut self) {}
 
-    /// What has happened next. A call that is given up loses nothing.
+    /// Waits for the next result, message or cancellation. Implementations must be cancel-safe.
     fn next_notice(&mut self, wanted: Wanted) -> impl Future<Output = Notice<Self::Token>> + Send;
 
-    /// After [`Notice::Failed`]: whether the jobs under way may take effect all the same. The ERROR then
-    /// names no request, because its client would take that request for refused and repeat it.
+    /// Returns whether pending jobs may still take effect after [`Notice::Failed`]. Default:
+    /// `false`.
+    ///
+    /// If so, the ERROR has no `receipt-id`, because the client would consider that request refused
+    /// and repeat it.
     fn is_outcome_unknown(&self) -> bool {
         false
     }
 
-    /// Ends the channel: its consumers and its own queues go, and what was left open goes back.
+    /// Closes the channel: cancels its consumers, deletes its exclusive queues, and requeues the
+    /// unacknowledged deliveries in `open`.
     fn close(self, open: Vec<Self::Token>) -> impl Future<Output = ()> + Send;
 }
 
-/// What a session can hear of.
+/// Selects the notices that [`Channel::next_notice`] may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// Whatever happens.
+    /// The session accepts any notice.
     All,
-    /// No message: there is no room for one.
+    /// The session cannot take a [`Notice::Message`], for example because its outbox is full.
     NoMessage,
 }
 
-/// Something to do.
+/// A unit of work that a client's request creates for the backend.
 #[derive(Debug)]
 pub enum Job<'a, T> {
-    /// The plan for a frame, step by step.
+    /// Executes the plan for a SEND, SUBSCRIBE or UNSUBSCRIBE.
+    #[doc(alias = "Execute")]
     Carry {
-        /// The steps.
+        /// The actions to execute, in order.
         plan: Vec<Action<'a>>,
-        /// The message of a SEND.
+        /// The message to publish, if the frame is a SEND.
         message: Option<Outgoing<'a>>,
     },
-    /// Deliveries were settled.
+    /// Settles deliveries after an ACK or NACK.
     Settle(Outcome, Vec<T>),
 }
 
-/// What has become of jobs so far.
+/// The immediate result of submitting a request to a [`Channel`].
 #[derive(Debug)]
 pub enum Submitted {
-    /// They took effect.
+    /// The request has taken effect.
     Done,
-    /// They failed; the session has to end.
+    /// The request failed, and the session ends with this ERROR.
     Failed(ErrorResponse),
-    /// A notice will tell.
+    /// The request is pending. A [`Notice`] will report its result.
+    #[doc(alias = "Pending")]
     UnderWay,
 }
 
-/// A message as a client sent it.
+/// The headers and body of a SEND, borrowed from the frame.
 #[derive(Clone, Copy, Debug)]
 pub struct Outgoing<'a> {
     /// All headers of the SEND.
     pub headers: Headers<'a>,
-    /// Its body, which shares a read buffer with its neighbours.
+    /// The body of the SEND. It shares the connection's read buffer, so copy it before storing it.
     pub body: &'a Bytes,
 }
 
-/// What became of a delivery.
+/// Specifies how a delivery is settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was consumed.
+    /// The client consumed the message. Remove it from its queue.
     Consumed,
-    /// It was not consumed, and somebody else may.
+    /// The client received the message but did not consume it. Requeue it as redelivered.
+    #[doc(alias = "Requeue")]
     GivenBack,
-    /// It never left, so that the next delivery of it is the first.
+    /// The message never reached the client. Requeue it, if possible without marking it as
+    /// redelivered.
     Unsent,
-    /// It was not consumed, and nobody shall.
+    /// The message was rejected. Discard or dead-letter it.
     Rejected,
 }
 
-/// What has happened.
+/// An event that a [`Channel`] reports to its session.
 #[derive(Debug)]
 pub enum Notice<T> {
-    /// The oldest jobs that are under way took effect.
+    /// The oldest pending request has taken effect.
     Done,
-    /// The oldest jobs that are under way failed; the session has to end.
+    /// The oldest pending request or the channel itself failed. The session ends with this ERROR.
     Failed(ErrorResponse),
-    /// A consumer gets a message.
+    /// A message is ready for one of the session's consumers.
     Message {
-        /// The consumer.
+        /// The consumer that receives the message.
         consumer: ConsumerTag,
-        /// The message.
+        /// The contents of the MESSAGE frame.
         delivery: Delivery,
-        /// What it is settled by, in every mode.
+        /// The token that settles this delivery. It is settled in `auto` mode too.
         token: T,
     },
-    /// A consumer was ended because its queue is gone.
+    /// The backend cancelled a consumer because its queue was deleted.
     Cancelled(ConsumerTag),
 }

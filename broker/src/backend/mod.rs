@@ -1,4 +1,4 @@
-//! Where the queues are: in memory, in a RabbitMQ, or behind a [`Backend`] of your own.
+//! Message storage: in memory, in RabbitMQ, or in your own [`Backend`].
 
 #[cfg(feature = "amqp")]
 mod amqp;

@@ -1,4 +1,4 @@
-//! How the destination of a MESSAGE is spelled: as the SEND had it, where it came over STOMP.
+//! Gives a MESSAGE the `destination` exactly as its SEND spelled it.
 
 use alloc::borrow::Cow;
 
@@ -6,8 +6,8 @@ use stomp_proto::destination::{Destination, message_destination};
 use stomp_proto::frame::Headers;
 use stomp_proto::frame::name::DESTINATION;
 
-/// The AMQP header that the spelling of a SEND travels in, where RabbitMQ spells the way that the
-/// message took in another way. No client of this broker sees it, and none can set it.
+/// The AMQP header that carries the original destination when RabbitMQ would derive a different one
+/// from the route. Clients of this broker can neither see nor set it.
 pub(super) const X_STOMP_DESTINATION: &str = "x-stomp-destination";
 
 /// Whether a header of a SEND is one that the broker sets.
@@ -15,11 +15,11 @@ pub(super) fn is_reserved(name: &str) -> bool {
     name == X_STOMP_DESTINATION
 }
 
-/// The spelling of a SEND that went through `exchange` with that routing key.
+/// Returns the destination for the MESSAGE of a SEND with the given route.
 ///
-/// STOMP 1.2, "MESSAGE": the destination should be that of the SEND. One that 1.0 cannot carry (with a
-/// line end, a NUL, or a blank in front) is spelled as RabbitMQ does: else no subscriber of 1.0 would get
-/// the message.
+/// STOMP 1.2, "MESSAGE", recommends the destination of the SEND. If STOMP 1.0 cannot represent that
+/// (a line ending, NUL or leading whitespace), RabbitMQ's spelling is used so that 1.0 subscribers
+/// still get the message.
 pub(super) fn of_send<'a>(sent: Headers<'a>, exchange: &str, key: &str) -> Cow<'a, str> {
     match sent.get(DESTINATION) {
         Some(spelling) if is_carried(&spelling) => spelling,
@@ -27,15 +27,15 @@ pub(super) fn of_send<'a>(sent: Headers<'a>, exchange: &str, key: &str) -> Cow<'
     }
 }
 
-/// Whether every version can write it as the value of a header.
+/// Whether every STOMP version can represent `spelling` as a header value.
 fn is_carried(spelling: &str) -> bool {
     !spelling.contains(['\r', '\n', '\0']) && !spelling.starts_with([' ', '\t'])
 }
 
-/// Whether a spelling leads to `exchange` with that routing key, under either scheme.
+/// Whether `spelling` resolves to the given route in either scheme.
 ///
-/// Any AMQP client can write the header, and a dead letter keeps it on another way: a spelling that leads
-/// elsewhere says nothing.
+/// The header cannot be trusted otherwise: any AMQP client can set it, and a dead-lettered message
+/// keeps it on its new route.
 #[cfg_attr(
     not(any(test, feature = "amqp")),
     expect(dead_code, reason = "only AMQP has the header")
@@ -52,7 +52,7 @@ pub(super) fn leads_to(spelling: &str, exchange: &str, key: &str) -> bool {
         Destination::AmqQueue(name) | Destination::ReplyQueue(name) => {
             exchange.is_empty() && *name == key
         }
-        // Nothing can be sent to one.
+        // A SEND cannot target a `/temp-queue`.
         Destination::TempQueue(_) => false,
     }
 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_send_keeps_its_spelling_where_every_version_can_carry_it() {
+    fn destination_is_kept_if_every_version_can_represent_it() {
         for (destination, exchange, key, expected) in [
             ("name", "", "name", "name"),
             ("/queue/caf\u{e9}", "", "caf\u{e9}", "/queue/caf\u{e9}"),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spelling_counts_only_for_the_way_that_it_names() {
+    fn spelling_must_match_the_route() {
         for (spelling, exchange, key, leads) in [
             ("name", "", "name", true),
             ("name", "", "other", false),

@@ -1,5 +1,5 @@
-//! What stands between a session and the backend: notices become answers, and, in `requests`, events
-//! become jobs.
+//! Connects a session to the backend. This module turns notices into frames, and `requests` turns
+//! events into jobs.
 
 mod refusals;
 mod requests;
@@ -27,13 +27,13 @@ use crate::transport::{Access, Closing};
 
 type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
 
-/// Bytes in the outbox from which on the backend's messages wait where they are: in their queues.
+/// The outbox size in bytes at which further messages stay in their queues.
 const OUTBOX_FULL: usize = 256 << 10;
 
 pub(crate) struct Gateway<C: Channel> {
     session: String,
     record: Arc<Record>,
-    /// Who the client says that it is.
+    /// The `login` header of CONNECT.
     user: Option<Arc<str>>,
     channel: C,
     planner: Planner,
@@ -41,48 +41,48 @@ pub(crate) struct Gateway<C: Channel> {
     missing_id: MissingIdOn1_0,
     ack_ids: AckIds,
     selectors: Selectors,
-    /// CONNECT, while the backend has to let the client in.
+    /// The responder of CONNECT while the backend checks the login.
     connecting: Option<ConnectResponder>,
     is_accepted: bool,
-    /// The requests under way in the backend, oldest first.
+    /// The requests pending in the backend, oldest first.
     pending: VecDeque<Responder>,
-    /// What the session ends with when they were answered, and the request that it answers.
+    /// The ERROR to send after the pending requests are answered, with the request that caused it.
     deferred_error: Option<(Option<Responder>, ErrorResponse)>,
     consumers: BTreeMap<SubscriptionId, ConsumerTag>,
     subscriptions: BTreeMap<ConsumerTag, SubscriptionId>,
-    /// Open deliveries a session may have.
+    /// The session's limit on unacknowledged messages.
     max_unacknowledged: usize,
-    /// What the session left open.
+    /// The deliveries that were unacknowledged when the session closed.
     unacknowledged: Vec<C::Token>,
-    /// The client has said DISCONNECT.
+    /// Whether the client has sent DISCONNECT.
     is_leaving: bool,
     stage: Stage,
     closing: Closing,
 }
 
-/// How near the session is to its end.
+/// The progress of a session towards its end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Open,
-    /// It takes no more messages, but answers are still owed.
+    /// The session accepts no more messages, but requests are still pending.
     Answering,
-    /// It takes nothing more.
+    /// The session accepts nothing from the backend.
     Over,
-    /// `Closed` has come.
+    /// The session has reported `Event::Closed`.
     Ended,
 }
 
-/// What a client of 1.2 acknowledges a delivery by.
+/// The source of the `ack` header in STOMP 1.2.
 #[derive(Clone, Copy)]
 enum AckIds {
-    /// What the session numbers it by.
+    /// The session's default ids.
     Generated,
-    /// A UUID of its own.
+    /// A random UUID for each delivery.
     Uuid,
 }
 
 impl AckIds {
-    /// The dialect that writes one in every mode is that of KubeMQ, which writes a UUID.
+    /// Only the KubeMQ dialect writes `ack` in `auto` mode, and KubeMQ uses UUIDs.
     fn of(dialect: Dialect) -> Self {
         match dialect.ack_in_auto {
             AckInAuto::Omitted => Self::Generated,
@@ -134,15 +134,15 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// Whether the session may be polled.
+    /// Whether the gateway can handle another event.
     pub(crate) fn is_ready(&self) -> bool {
-        // Whoever leaves hears of all that is under way, even if it has ended its stream.
+        // After DISCONNECT the client gets all pending answers, even if it has half-closed.
         let is_ending =
             self.deferred_error.is_some() || (self.is_leaving && !self.pending.is_empty());
         !self.is_open() || (!is_ending && self.channel.is_ready())
     }
 
-    /// What the backend has to say next.
+    /// Waits for the backend's next notice. Cancel-safe.
     pub(crate) async fn next_notice(&mut self, wanted: Wanted) -> Notice<C::Token> {
         self.channel.next_notice(wanted).await
     }
@@ -152,12 +152,12 @@ impl<C: Channel> Gateway<C> {
         self.stage == Stage::Ended
     }
 
-    /// Whether it matters to the session what the backend has to say.
+    /// Whether the session still needs notices from the backend.
     pub(crate) fn is_open(&self) -> bool {
         self.stage < Stage::Over
     }
 
-    /// No message unless the session can keep the books on one more delivery, and hold what it is.
+    /// Asks for messages only while the session can track and buffer another one.
     pub(crate) fn wanted(&self, server: &mut Server<C>) -> Wanted {
         let has_capacity = self.stage == Stage::Open
             && !self.is_leaving
@@ -166,7 +166,7 @@ impl<C: Channel> Gateway<C> {
         if has_capacity { Wanted::All } else { Wanted::NoMessage }
     }
 
-    /// Brings the backend and the record of the session up to date.
+    /// Flushes the channel and updates the statistics for the admin API.
     pub(crate) fn flush(&mut self, server: &Server<C>) {
         self.channel.flush();
         let stats = server.stats();
@@ -182,12 +182,13 @@ impl<C: Channel> Gateway<C> {
         });
     }
 
-    /// What the client is told of the end by means of its transport.
+    /// Returns the close code and reason for the transport.
     pub(crate) fn closing(&self) -> &Closing {
         &self.closing
     }
 
-    /// Waits no longer for what is under way, of which nobody knows what becomes of it.
+    /// Sends the deferred ERROR, if there is one. The outcome of requests still pending stays
+    /// unknown.
     pub(crate) fn send_deferred_error(&mut self, server: &mut Server<C>) {
         if let Some((responder, failure)) = self.deferred_error.take() {
             self.end(server, responder, &failure);
@@ -205,7 +206,7 @@ impl<C: Channel> Gateway<C> {
                 None => self.confirm_oldest(server),
             },
             Notice::Failed(failure) => {
-                // Of several requests nobody can tell which one it was.
+                // With several requests pending, the failed one cannot be identified.
                 let is_known = self.pending.len() == 1 && !self.channel.is_outcome_unknown();
                 let responder = if is_known { self.pending.pop_front() } else { None };
                 self.end(server, responder, &failure);
@@ -239,7 +240,7 @@ impl<C: Channel> Gateway<C> {
         };
         match server.deliver(subscription, &delivery, token) {
             Ok(delivered) => {
-                // In the mode auto it counts as consumed.
+                // In `auto` mode the message is consumed once it is in the outbox.
                 self.channel.settle(Outcome::Consumed, Vec::from_iter(delivered.settled));
             }
             Err(Refused { error, value: token }) => {
@@ -249,11 +250,11 @@ impl<C: Channel> Gateway<C> {
                 );
                 let outcome = if is_unrepresentable { Outcome::Rejected } else { Outcome::Unsent };
                 if is_unrepresentable {
-                    warn!(session = self.session, %error, "dropped a message");
+                    warn!(session = self.session, %error, "dropped a message that the session cannot encode");
                 } else {
-                    debug!(session = self.session, %error, "not delivered");
+                    debug!(session = self.session, %error, "message not delivered");
                 }
-                // It would come back at once, for ever.
+                // Stop taking messages, or the requeued one would be offered again in a loop.
                 if error == RequestError::Ended {
                     let stage =
                         if self.pending.is_empty() { Stage::Over } else { Stage::Answering };
@@ -273,7 +274,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// Ends the session, when the requests before that are under way were answered.
+    /// Ends the session with an ERROR, after the pending requests have been answered.
     pub(crate) fn fail(
         &mut self,
         server: &mut Server<C>,

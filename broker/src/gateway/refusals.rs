@@ -1,4 +1,4 @@
-//! What the gateway refuses, as an ERROR: in the words of RabbitMQ where those say what was wrong.
+//! The gateway's ERROR frames. They use RabbitMQ's wording where that names the problem.
 
 use stomp_proto::destination::{DestinationError, Kind, PlanError};
 use stomp_proto::frame::name;
@@ -7,7 +7,7 @@ use stomp_proto::server::ErrorResponse;
 pub(super) fn failure(error: &PlanError) -> ErrorResponse {
     let failure = ErrorResponse::new(error.message()).explanation(error.body());
     match error {
-        // RabbitMQ says "Processing error" and nothing else.
+        // RabbitMQ reports only "Processing error" here.
         PlanError::InvalidValue { name } => {
             let explanation = format!("header {name} {}\n", defect(name));
             ErrorResponse::new(format!("invalid {name}")).explanation(explanation)
@@ -19,7 +19,7 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
             }
             failure.explanation(error.body() + "Write a slash inside a name as %2F.\n")
         }
-        // Behind the letter is the id or, without one, the destination.
+        // A tag is a letter, `_`, and the subscription's id or else its destination.
         PlanError::Cancelled(tag) => match tag.as_str().split_once('_') {
             Some((_, subscription)) => failure.header(name::SUBSCRIPTION, subscription),
             None => failure,
@@ -30,23 +30,23 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
 
 pub(super) fn no_selectors() -> ErrorResponse {
     ErrorResponse::new("selectors are not supported").explanation(
-        "there are no selectors: every message would be delivered, those too that 'selector' leaves out\n",
+        "the broker cannot filter by 'selector'; with --ignore-selectors it delivers every message\n",
     )
 }
 
-/// With `browser:true` a client of ActiveMQ looks into a queue and leaves the messages there.
+/// Refuses `browser:true`, with which ActiveMQ clients read a queue without consuming it.
 pub(super) fn no_browsing() -> ErrorResponse {
     ErrorResponse::new("browsing is not supported")
         .explanation("a subscription with 'browser:true' would consume the messages of the queue\n")
 }
 
-/// What is wrong with the value of a header, without the value: it may be anything.
+/// Describes why a header value is invalid. The value is not quoted because it may be a secret.
 fn defect(name: &str) -> &'static str {
     match name {
         "persistent" | "durable" => "is neither true nor false",
-        "prefetch-count" | "priority" => "is not a whole number that fits",
+        "prefetch-count" | "priority" => "is not an integer in the valid range",
         name::ACK => "is none of auto, client and client-individual",
-        _ => "has a value that means nothing",
+        _ => "has an invalid value",
     }
 }
 
@@ -55,12 +55,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_that_cannot_be_read_is_named_by_its_header() {
+    fn invalid_value_error_names_the_header() {
         for (name, explanation) in [
             ("persistent", "header persistent is neither true nor false\n"),
-            ("prefetch-count", "header prefetch-count is not a whole number that fits\n"),
+            ("prefetch-count", "header prefetch-count is not an integer in the valid range\n"),
             ("ack", "header ack is none of auto, client and client-individual\n"),
-            ("reply-to", "header reply-to has a value that means nothing\n"),
+            ("reply-to", "header reply-to has an invalid value\n"),
         ] {
             let expected = ErrorResponse::new(format!("invalid {name}")).explanation(explanation);
             assert_eq!(failure(&PlanError::InvalidValue { name }), expected);

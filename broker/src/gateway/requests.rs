@@ -1,4 +1,4 @@
-//! What the client asks for: each event becomes jobs for the backend.
+//! Turns the events of a session into jobs for the backend.
 
 use alloc::borrow::Cow;
 
@@ -40,7 +40,7 @@ impl<C: Channel> Gateway<C> {
             Event::Commit { operations, responder, .. } => {
                 self.commit(server, operations, responder);
             }
-            // Behind all that is under way.
+            // The backend answers this after all pending requests.
             Event::Disconnect { responder, .. } => {
                 self.is_leaving = true;
                 let submitted = self.channel.leave();
@@ -55,7 +55,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// Whoever the backend lets in is let in.
+    /// Passes CONNECT to the backend, which decides whether to accept the client.
     fn log_in(
         &mut self,
         server: &mut Server<C>,
@@ -78,7 +78,7 @@ impl<C: Channel> Gateway<C> {
         let accept =
             ConnectResponse::new(&*self.session).server(SOFTWARE).heart_beat(self.heart_beat);
         if let Err(Refused { error, value }) = server.accept(responder, &accept) {
-            warn!(session = self.session, %error, "not accepted");
+            warn!(session = self.session, %error, "cannot send CONNECTED");
             server.fail(value, &ErrorResponse::new("internal error"));
         }
     }
@@ -90,7 +90,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// The job of a SEND. Replies to a temporary queue that is new come by a subscription of its own.
+    /// Plans a SEND, and opens a subscription for the replies if it names a new temporary queue.
     fn plan_send<'a>(
         &mut self,
         server: &mut Server<C>,
@@ -135,7 +135,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// What the subscription left open stays the client's, to settle while its session lasts.
+    /// Ends a subscription. The client can still settle its unacknowledged messages.
     fn unsubscribe(
         &mut self,
         server: &mut Server<C>,
@@ -150,8 +150,9 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// The session has found out which subscription ends. On 1.0 the frame may name it by its
-    /// destination although it has an id, which the planner does not take.
+    /// Plans an UNSUBSCRIBE. In STOMP 1.0 it may name a subscription that has an id by its
+    /// destination. The planner cannot resolve that, so this uses the subscription that the session
+    /// found.
     fn plan_unsubscribe(
         &mut self,
         frame: &UnsubscribeFrame,
@@ -174,8 +175,8 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// All of it is planned before any of it is done. What is sent does not meet what is settled, so
-    /// the order of the two does not count.
+    /// Plans a whole transaction before submitting it. SENDs and acknowledgements are independent,
+    /// so their relative order is not kept.
     fn commit(
         &mut self,
         server: &mut Server<C>,
@@ -211,8 +212,8 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// What asks to outlive its session and does not: RabbitMQ makes the queue of a durable subscription to
-    /// an exchange exclusive, and that to a topic auto-delete, unless the SUBSCRIBE says otherwise.
+    /// Warns about a durable subscription whose queue will not outlive it. As in RabbitMQ, the
+    /// queue defaults to exclusive for `/exchange` and to auto-delete for `/topic`.
     fn warn_if_not_durable(&self, plan: &[Action<'_>]) {
         if !plan.iter().any(|action| matches!(action, Action::Bind { .. })) {
             return;
@@ -226,7 +227,7 @@ impl<C: Channel> Gateway<C> {
             warn!(
                 session = self.session,
                 ?queue,
-                "durable, but gone with its consumers: what comes meanwhile is lost; say \
+                "this durable queue is deleted with its subscription, so later messages are lost; set \
                  exclusive:false and auto-delete:false to keep it"
             );
         }
@@ -247,7 +248,7 @@ impl<C: Channel> Gateway<C> {
         self.answer(server, submitted, responder);
     }
 
-    /// Answers a request as soon as it took effect, and not before.
+    /// Answers a request now if it has completed, or else records it as pending.
     fn answer(&mut self, server: &mut Server<C>, submitted: Submitted, responder: Responder) {
         match submitted {
             Submitted::Done => server.confirm(responder),
@@ -257,8 +258,8 @@ impl<C: Channel> Gateway<C> {
     }
 }
 
-/// Who the client says that it is: as CONNECT has it, which is what the text says, and then, if that is
-/// something else, without escapes, which some clients write there.
+/// Returns the credentials to try: the literal values, as the specification requires, and then the
+/// unescaped ones if they differ, because some clients escape CONNECT.
 fn logins(frame: &ConnectFrame) -> Vec<Login> {
     let literal = login(|name| frame.literal(name));
     let unescaped = login(|name| frame.unescaped(name)).filter(|it| Some(it) != literal.as_ref());
@@ -274,12 +275,12 @@ fn tokens<T>(entries: Vec<UnackedDelivery<T>>) -> Vec<T> {
     entries.into_iter().map(|entry| entry.value).collect()
 }
 
-/// Whether a SUBSCRIBE asks for some of the messages only.
+/// Whether a SUBSCRIBE has a non-empty selector.
 fn has_selector(headers: Headers<'_>) -> bool {
     headers.get(name::SELECTOR).is_some_and(|selector| !selector.is_empty())
 }
 
-/// What becomes of a message that was not consumed: it goes back, unless NACK says otherwise.
+/// Returns the outcome of a NACK: requeue, unless it has `requeue:false`.
 fn nack_outcome(headers: Headers<'_>) -> Outcome {
     match headers.get("requeue").as_deref() {
         Some("false" | "False") => Outcome::Rejected,
@@ -287,7 +288,7 @@ fn nack_outcome(headers: Headers<'_>) -> Outcome {
     }
 }
 
-/// What the client asks for, in whole seconds as RabbitMQ has it, but no faster than the broker likes.
+/// Rounds the client's intervals down to whole seconds, as RabbitMQ does, but not below `fastest`.
 fn answer_heart_beat(asked: HeartBeat, fastest: HeartBeat) -> HeartBeat {
     HeartBeat {
         outgoing: no_faster(asked.incoming, fastest.outgoing),
@@ -308,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_has_what_it_asks_for_within_bounds() {
+    fn heart_beats_are_rounded_and_limited() {
         let heart_beat = |outgoing, incoming| HeartBeat { outgoing, incoming };
         let second = heart_beat(1000, 1000);
         for (asked, fastest, answered) in [

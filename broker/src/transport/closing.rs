@@ -1,4 +1,4 @@
-//! Why a connection is closed, in the codes of WebSocket (RFC 6455, 7.4.1).
+//! Maps the end of a session to a WebSocket close code (RFC 6455, 7.4.1).
 
 use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::server::ErrorResponse;
@@ -9,10 +9,10 @@ use tokio_tungstenite::tungstenite::error::{
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-/// `message` of the ERROR that ends a session with the broker.
+/// The `message` header of the ERROR sent at shutdown.
 pub(crate) const SHUTTING_DOWN: &str = "broker is shutting down";
 
-/// What a Close frame says: a code, and a reason for people. TCP has no place for it.
+/// The code and reason of a Close frame. The TCP transport ignores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Closing {
     code: CloseCode,
@@ -20,17 +20,17 @@ pub(crate) struct Closing {
 }
 
 impl Closing {
-    /// Of a session that has ended.
+    /// Chooses the code for a session that has ended.
     ///
-    /// 1003 is not used, because text and binary are both fine; nor is 1010, which is for clients; nor
-    /// 1012, because the broker does not know whether it will be started again.
+    /// 1003 is not used because both text and binary are accepted, 1010 is for clients, and 1012
+    /// would promise a restart.
     pub(crate) fn of(reason: &CloseReason) -> Self {
         match reason {
-            // A peer that is gone does not read it.
+            // After `Eof` or `Lost` the peer does not see the code.
             CloseReason::Disconnected | CloseReason::Eof | CloseReason::Lost => Self::normal(),
             CloseReason::Protocol(error) => Self::new(code_of_fault(error), "STOMP protocol error"),
             CloseReason::Failed { message } => Self::new(code_of_failure(message), message),
-            // It was silent for longer than was agreed.
+            // The remaining reasons are timeouts.
             reason => Self::new(CloseCode::Policy, &reason.to_string()),
         }
     }
@@ -51,7 +51,7 @@ impl Closing {
     }
 }
 
-/// What the client's frames have against STOMP.
+/// Returns the close code for a STOMP protocol error.
 fn code_of_fault(error: &ProtocolError) -> CloseCode {
     use DecodeErrorKind::{BodyTooLong, HeadTooLong, TooManyHeaders};
 
@@ -65,15 +65,15 @@ fn code_of_fault(error: &ProtocolError) -> CloseCode {
     }
 }
 
-/// What the broker has told the client, by the `message` of its ERROR.
+/// Returns the close code for an ERROR with this `message` header.
 fn code_of_failure(message: &str) -> CloseCode {
     match message {
         SHUTTING_DOWN => CloseCode::Away,
-        // There is no room now, and may be later.
+        // A retry may find capacity.
         "queue is full" | "resource_error" | "too many sessions" | "broker is blocked" => {
             CloseCode::Again
         }
-        // It is neither the client's fault nor its choice.
+        // These are failures of the server.
         "internal error"
         | "internal_error"
         | "broker error"
@@ -81,12 +81,12 @@ fn code_of_failure(message: &str) -> CloseCode {
         | "broker does not answer"
         | "commit is incomplete"
         | "not confirmed" => CloseCode::Error,
-        // Whatever else is refused: a login, a destination, a header.
+        // Any other refusal, such as of a login, destination or header.
         _ => CloseCode::Policy,
     }
 }
 
-/// What is wrong with the WebSocket frames of a client, whatever is in them.
+/// A violation of the WebSocket protocol or its limits by the client.
 #[derive(Debug)]
 pub(crate) struct Fault {
     code: CloseCode,
@@ -95,7 +95,8 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    /// `None`: the connection is dead, and nothing can be told.
+    /// Classifies an error. Returns `None` if the connection is lost, so that nothing can be
+    /// reported.
     pub(super) fn of(error: &Error) -> Option<Self> {
         let (code, message) = match error {
             Error::Protocol(WebSocketError::ResetWithoutClosingHandshake) => return None,
@@ -105,7 +106,7 @@ impl Fault {
             _ => return None,
         };
         let explanation = match error {
-            // How long it is, is not known of a message in fragments.
+            // The full length of a fragmented message is unknown, so report only the limit.
             Error::Capacity(CapacityError::MessageTooLong { max_size, .. }) => {
                 format!("a WebSocket message may have up to {max_size} bytes\n")
             }
@@ -120,7 +121,7 @@ impl Fault {
         Self { code: CloseCode::Size, message: "WebSocket message too large", explanation }
     }
 
-    /// The ERROR that says so.
+    /// Returns the ERROR that reports the fault.
     pub(crate) fn failure(&self) -> ErrorResponse {
         ErrorResponse::new(self.message).explanation(&*self.explanation)
     }
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn each_end_of_a_session_has_its_code() {
+    fn close_reasons_map_to_close_codes() {
         let position = Position::Body { byte: 1 };
         let decode = |kind| ProtocolError::Decode(DecodeError { kind, offset: 7, position });
         let limit = LimitExceeded { kind: LimitKind::Transactions, max: 1 };

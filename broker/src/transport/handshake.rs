@@ -1,4 +1,4 @@
-//! The HTTP request that opens a WebSocket, and the answer to every other request (RFC 6455, 4.2).
+//! Performs the WebSocket handshake, and answers other HTTP requests with an error (RFC 6455, 4.2).
 
 use core::time::Duration;
 use std::io;
@@ -19,8 +19,8 @@ use tracing::warn;
 use crate::config::Subprotocol;
 use crate::origins::{Origin, is_allowed};
 
-/// How long, and for how many bytes, a refused client is read. A socket that is closed with unread bytes
-/// is reset, and the answer may be lost.
+/// Limits for draining a refused client. Closing a socket with unread bytes resets it, which can
+/// discard the response.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_LEN: u64 = 64 << 10;
 
@@ -28,8 +28,8 @@ const NO_SUBPROTOCOL: &str = "a subprotocol of STOMP is required, and Sec-WebSoc
     v10.stomp, v11.stomp or v12.stomp";
 const FOREIGN_ORIGIN: &str = "pages of this Origin may not use the broker: see --allow-origin";
 
-/// Answers the request. Returns the version of the subprotocol, if one was chosen. An error is for the
-/// log: the client has its answer.
+/// Answers the handshake and returns the version of the chosen subprotocol, if any. Errors are for
+/// the log; the client has already received a response.
 pub(crate) async fn accept(
     stream: &mut TcpStream,
     subprotocol: Subprotocol,
@@ -63,20 +63,20 @@ pub(crate) async fn accept(
         result = Ok(chosen);
         Ok(response)
     };
-    // The library refuses bytes behind the request, so none are dropped with its WebSocket.
+    // tungstenite refuses bytes after the request, so dropping its stream loses none.
     match accept_hdr_async(&mut *stream, check).await.map(drop) {
-        // It has written what `judge` returned.
+        // tungstenite has written the response that `check` returned.
         Ok(()) | Err(Error::Http(_)) => result.map_err(io::Error::other),
         Err(Error::Io(error)) => Err(error),
         Err(error) => {
-            // The log is to say what was wrong with the request, also if its client is gone.
+            // Log the problem with the request even if the response cannot be sent.
             let _ = timeout(LINGER, answer(stream, &malformed(&error))).await;
             Err(io::Error::other(error))
         }
     }
 }
 
-/// The answer to a request that is no WebSocket handshake.
+/// Builds the response to a request that is not a valid WebSocket handshake.
 fn malformed(error: &Error) -> ErrorResponse {
     let (status, why) = match error {
         Error::Protocol(ProtocolError::WrongHttpMethod) => {

@@ -1,4 +1,4 @@
-//! What the loop of a connection knows of its transport.
+//! The interface between the connection loop and its transport.
 
 use std::io;
 
@@ -6,7 +6,7 @@ use stomp_proto::Session;
 
 use super::closing::{Closing, Fault};
 
-/// Our end of the stream.
+/// The progress of closing the write side.
 #[derive(PartialEq, Eq)]
 pub(super) enum End {
     Open,
@@ -14,16 +14,16 @@ pub(super) enum End {
     Done,
 }
 
-/// Whether a session is to be read into now.
+/// Whether the transport should read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
     Wanted,
-    /// The peer has to wait.
+    /// The session applies back-pressure.
     Paused,
 }
 
 impl Reading {
-    /// As [`Io::Wait`](stomp_proto::Io::Wait) says.
+    /// Converts the `read` flag of [`Io::Wait`](stomp_proto::Io::Wait).
     pub(crate) fn when(read: bool) -> Self {
         if read { Self::Wanted } else { Self::Paused }
     }
@@ -40,10 +40,10 @@ pub(crate) enum Access {
 }
 
 pub(crate) trait Transport: Send {
-    /// Reads into a session, if that is wanted, and writes from it, if there is something, as soon as
-    /// one or the other can be done. A call that is given up has done nothing.
+    /// Waits until the transport can read (if wanted) or write (if there is output), and does both
+    /// as far as possible. Cancel-safe.
     ///
-    /// That the peer has ended its stream is no error: the session is told.
+    /// EOF is not an error; it is passed to the session.
     fn progress<S>(
         &mut self,
         session: &mut S,
@@ -52,21 +52,21 @@ pub(crate) trait Transport: Send {
     where
         S: Session + Send;
 
-    /// Nothing more will be written: the next `progress` ends our stream, and says why.
+    /// Makes the next call of `progress` close the write side with this reason.
     fn close_write(&mut self, closing: &Closing);
 
     /// Passes the state of the login to a transport that buffers input outside the session.
     fn set_access(&mut self, _access: Access) {}
 }
 
-/// What has gone wrong with a connection.
+/// A failure of the transport.
 #[derive(Debug)]
 pub(crate) enum Broken {
-    /// It is dead.
+    /// The connection can be neither read nor written.
     Lost,
     /// A write has failed. What the client sent before can still be read.
     Write,
-    /// What carries the frames is at fault. Frames can still be written. Said once.
+    /// The client violated the WebSocket protocol. Writing still works. Reported once.
     Fault(Fault),
 }
 

@@ -1,4 +1,4 @@
-//! What carries a session's bytes: TCP or WebSocket.
+//! The transports of a session: TCP and WebSocket.
 
 mod closing;
 mod handshake;
@@ -41,17 +41,17 @@ mod tests {
         (near.unwrap(), far.unwrap().0)
     }
 
-    /// The peer takes its time to end its own stream.
+    /// Checks that `progress` blocks after our close while the peer keeps its side open.
     async fn check_end(mut transport: impl Transport) {
         let mut session = Server::<_, ()>::new(ServerConfig::default(), Instant::now());
         transport.close_write(&Closing::normal());
         let turns = async {
-            // A few, because a socket may turn out not to be ready after all.
+            // Allow for spurious readiness.
             for _ in 0..10 {
                 transport.progress(&mut session, Reading::Wanted).await.unwrap();
             }
         };
-        assert!(timeout(Duration::from_millis(50), turns).await.is_err(), "it comes to rest");
+        assert!(timeout(Duration::from_millis(50), turns).await.is_err(), "progress must block");
     }
 
     /// The write timeout restarts only when the socket accepts bytes.
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn our_stream_is_ended_once() {
+    async fn write_side_is_closed_once() {
         let (_near, far) = sockets().await;
         check_end(Tcp::new(far, record())).await;
 

@@ -1,4 +1,4 @@
-//! A session over TCP: bytes straight into the inbox and out of the outbox.
+//! The TCP transport, which reads directly into the inbox and writes directly from the outbox.
 
 use alloc::sync::Arc;
 use core::future::{pending, poll_fn};
@@ -15,9 +15,9 @@ use super::closing::Closing;
 use super::interface::{Broken, End, Reading, Transport};
 use crate::records::Record;
 
-/// Chunks in one write. A message with a large body has two, and those of one turn are to fit.
+/// The number of slices per write. It fits a full batch of messages with two slices each.
 const SLICES: usize = 288;
-/// How much is read at a time from a quiet client, and from a busy one.
+/// The read sizes for a quiet and for a busy client, in bytes.
 const MIN_READ_LEN: usize = 2 << 10;
 const MAX_READ_LEN: usize = 64 << 10;
 
@@ -35,7 +35,7 @@ pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
 pub(crate) struct Tcp {
     stream: TcpStream,
     end: End,
-    /// Room for the next read. It is large only while the client fills it.
+    /// The capacity for the next read. It is large only while the client fills it.
     read_len: usize,
     record: Arc<Record>,
 }

@@ -1,4 +1,4 @@
-//! A session over WebSocket: one frame is one message, text when it is UTF-8.
+//! The WebSocket transport. Each STOMP frame is sent as one message, as text if it is valid UTF-8.
 
 use alloc::sync::Arc;
 use core::future::poll_fn;
@@ -22,11 +22,12 @@ use super::interface::{Access, Broken, End, Reading, Transport};
 use super::tracked::Tracked;
 use crate::records::Record;
 
-/// How much is read at a time.
+/// The size of one read, in bytes.
 const READ_LEN: usize = 16 << 10;
-/// The longest fragment. The library copies each one into its write buffer.
+/// The maximum fragment size. tungstenite copies each fragment into its write buffer.
 const FRAGMENT_LEN: usize = 256 << 10;
-/// A fragment goes in when nearly all before it has left. The rest is for pongs that nobody reads.
+/// The limit of tungstenite's write buffer. It holds about one fragment, and the rest is for unread
+/// pongs.
 const WRITE_BUFFER_LEN: usize = 2 << 20;
 /// The traffic, in bytes, after which tungstenite's buffers may have grown enough to be replaced.
 const RELEASE_AFTER: usize = 64 << 10;
@@ -36,36 +37,36 @@ pub(crate) struct WebSocket {
     /// Bytes sent and received since `socket` was created.
     traffic: usize,
     access: Access,
-    /// What is left of a piece that is longer than a fragment.
+    /// The remainder of a piece that is longer than a fragment.
     rest: Option<FramePiece>,
-    /// Whether something was handed over that may not have left.
+    /// Whether tungstenite may hold unwritten output.
     is_unflushed: bool,
     input: Input,
     end: End,
-    /// What our Close says. The first reason counts.
+    /// The contents of our Close frame. The first reason wins.
     closing: Option<Closing>,
     record: Arc<Record>,
 }
 
-/// The peer's end of the stream.
+/// The state of the read side.
 #[derive(PartialEq, Eq)]
 enum Input {
     Open,
-    /// It has said Close.
+    /// The peer has sent Close.
     Closed,
-    /// Nobody knows where its next frame begins, or it is not to be read.
+    /// After a fault, input is discarded without decoding.
     Faulty,
 }
 
 impl WebSocket {
-    /// On a connection whose handshake is done.
+    /// Wraps a socket whose handshake is complete.
     pub(crate) async fn new(stream: TcpStream, limits: &Limits, record: Arc<Record>) -> Self {
-        let most = limits.max_head_len + limits.max_body_len + 1;
+        let max = limits.max_head_len + limits.max_body_len + 1;
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_LEN)
             .max_write_buffer_size(WRITE_BUFFER_LEN)
-            .max_message_size(Some(most))
-            .max_frame_size(Some(most));
+            .max_message_size(Some(max))
+            .max_frame_size(Some(max));
         // Before login the session applies this limit to the head and again to the body.
         let stream = Tracked::new(stream, 2 * limits.max_connect_head_len);
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
@@ -83,7 +84,7 @@ impl WebSocket {
         }
     }
 
-    /// Whether a frame was handed over, or all of them have left.
+    /// Writes and flushes as much as possible. Returns whether tungstenite accepted a frame.
     fn poll_write(
         &mut self,
         session: &mut impl Session,
@@ -118,7 +119,7 @@ impl WebSocket {
         }
         let flush = self.is_unflushed.then(|| self.socket.poll_flush_unpin(context));
         if let Some(Poll::Ready(flushed)) = flush {
-            // Not tried again if it failed: a connection that is dead stays so.
+            // A failed flush is not retried, because the connection cannot recover.
             self.is_unflushed = false;
             flushed.map_err(|_| Broken::Write)?;
             if self.input == Input::Faulty && self.end == End::Done {
@@ -128,18 +129,18 @@ impl WebSocket {
             }
         }
         if !self.is_unflushed && !self.may_write() && session.outbox().has_remaining() {
-            // Too late: the peer has its answer and reads no more.
+            // The closing handshake is complete, so the remaining output cannot be delivered.
             return Err(Broken::Lost);
         }
         Ok(has_written)
     }
 
-    /// RFC 6455, 5.5.1: nothing is written behind the Close that answers that of the peer.
+    /// RFC 6455, 5.5.1: no data may follow our reply to the peer's Close.
     fn may_write(&self) -> bool {
         self.input != Input::Closed
     }
 
-    /// Whether something came. Pings are answered while looking for it.
+    /// Reads one message and answers pings. Returns whether it made progress.
     fn poll_read(
         &mut self,
         session: &mut impl Session,
@@ -160,7 +161,7 @@ impl WebSocket {
             Some(Ok(Message::Text(text))) => self.receive(session, text.as_bytes()),
             Some(Ok(Message::Binary(bytes))) => self.receive(session, &bytes),
             Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {}
-            // The library has its answer ready. The next look for a message ends the stream.
+            // tungstenite has queued the reply, and the next read ends the stream.
             Some(Ok(Message::Close(_))) => (self.input, self.is_unflushed) = (Input::Closed, true),
             Some(Err(error)) => return self.fail(Fault::of(&error).ok_or(Broken::Lost)?),
             None => session.handle_eof(),
@@ -205,8 +206,8 @@ impl WebSocket {
         session.receive(bytes);
     }
 
-    /// Reads behind a fault, where nothing means anything any more. If it were not read, the system would
-    /// take back what was written before.
+    /// Discards input after a fault. Closing with unread bytes would reset the connection and could
+    /// lose the ERROR.
     fn poll_skip(
         &mut self,
         session: &mut impl Session,
@@ -251,8 +252,8 @@ impl Transport for WebSocket {
     }
 }
 
-/// RFC 6455, 5.4. A large body has fragments of its own, so it is neither joined with its head nor checked
-/// for each subscriber.
+/// Wraps a piece in a fragment (RFC 6455, 5.4). A large body has its own fragments, so it is
+/// neither concatenated with its head nor validated again for each subscriber.
 fn fragment(FramePiece { bytes, is_text, is_first, is_last }: FramePiece) -> Message {
     let kind = match (is_first, is_text) {
         (false, _) => Data::Continue,

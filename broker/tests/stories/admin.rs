@@ -277,7 +277,7 @@ async fn another_address_is_warned_of() {
     program.listens("tcp");
     assert!(program.listens("http").ip().is_unspecified());
     let log = program.log_when_told_to_end();
-    assert!(log.contains("WARN") && log.contains("--admin tells everybody"), "{log}");
+    assert!(log.contains("WARN") && log.contains("--admin exposes"), "{log}");
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ async fn log_in(broker: &Running, login: &str, passcode: &str) -> (String, Strin
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn two_brokers_on_one_rabbitmq_are_one_service() {
     let (one, two) = (start().await, start().await);
     let (mut sender, mut receiver) = (one.client().await, two.client().await);
@@ -76,7 +76,7 @@ async fn two_brokers_on_one_rabbitmq_are_one_service() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn headers_become_properties_and_come_back() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -108,7 +108,7 @@ async fn headers_become_properties_and_come_back() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn what_other_clients_of_rabbitmq_put_into_a_header_table_is_told_as_text() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -147,7 +147,7 @@ async fn what_other_clients_of_rabbitmq_put_into_a_header_table_is_told_as_text(
 
 /// Whoever is no client of this broker may set the header too: it counts for the way that it names.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn what_came_over_amqp_is_spelled_as_rabbitmq_spells_it() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -178,7 +178,7 @@ async fn what_came_over_amqp_is_spelled_as_rabbitmq_spells_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_consumer_of_amqp_sees_the_spelling_as_a_header_where_rabbitmq_has_another() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -198,7 +198,7 @@ async fn a_consumer_of_amqp_sees_the_spelling_as_a_header_where_rabbitmq_has_ano
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn what_rabbitmq_refuses_is_told_in_its_words() {
     let broker = start().await;
     let none = "NOT_FOUND - no exchange 'none' in vhost '/'";
@@ -228,7 +228,7 @@ async fn what_rabbitmq_refuses_is_told_in_its_words() {
 
 /// A message that RabbitMQ took is never named as the one that failed: it would be sent again.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn an_error_does_not_name_another_request_than_that_which_failed() {
     let broker = start().await;
     for _ in 0..20 {
@@ -251,7 +251,7 @@ async fn an_error_does_not_name_another_request_than_that_which_failed() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn names_that_amqp_cannot_write_are_refused() {
     let broker = start().await;
     let long = "x".repeat(256);
@@ -266,7 +266,7 @@ async fn names_that_amqp_cannot_write_are_refused() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_client_is_whoever_rabbitmq_lets_it_be() {
     let broker = start().await;
     // The same, whatever was wrong; nobody repeats what may be a password in the place of a name.
@@ -281,7 +281,7 @@ async fn a_client_is_whoever_rabbitmq_lets_it_be() {
 /// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients do so all the same. RabbitMQ has to have
 /// that user; `tests/interop` adds it.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_client_that_escapes_connect_is_let_in_by_the_second_reading() {
     let broker = start().await;
     for (login, passcode) in [("es:caped", r"pa:ss\c"), (r"es\ccaped", r"pa\css\\c")] {
@@ -294,7 +294,7 @@ async fn a_client_that_escapes_connect_is_let_in_by_the_second_reading() {
 
 /// A missing exchange is found before anything is published, and what was acknowledged goes back.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_commit_that_rabbitmq_refuses_does_nothing() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -319,7 +319,7 @@ async fn a_commit_that_rabbitmq_refuses_does_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
     let broker = start().await;
     let mut peer = broker.client().await;
@@ -334,7 +334,7 @@ async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
 /// Newer releases refuse a queue that is neither durable nor exclusive, and one that is left behind
 /// gathers messages for nobody.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn under_the_original_scheme_the_queue_of_a_subscription_goes_with_it() {
     let connection = amqp().await;
     let broker = support::start_under(Scheme::Original).await;
@@ -356,7 +356,7 @@ async fn under_the_original_scheme_the_queue_of_a_subscription_goes_with_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_session_ends_when_rabbitmq_is_gone() {
     let target = uri();
     let (credentials, place) = target.rsplit_once('@').unwrap();

@@ -43,7 +43,7 @@ async fn refusal(broker: &Running, config: ClientConfig) -> (String, String) {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn host_header_chooses_the_virtual_host() {
     let broker = start().await;
     within(delete_queues(&uri_of(OPEN_IN_URI))).await;
@@ -60,7 +60,7 @@ async fn host_header_chooses_the_virtual_host() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn no_host_and_slash_are_the_virtual_host_of_the_uri() {
     let uri = uri_of(OPEN_IN_URI);
     within(delete_queues(&uri)).await;
@@ -76,7 +76,7 @@ async fn no_host_and_slash_are_the_virtual_host_of_the_uri() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn host_that_is_missing_or_forbidden_is_refused() {
     let broker = start().await;
     let long = "x".repeat(256);
@@ -105,7 +105,7 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn ignored_host_is_the_virtual_host_of_the_uri() {
     let plain = start().await;
     let amqp = Amqp::new(&uri()).unwrap();

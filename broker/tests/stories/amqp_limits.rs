@@ -22,7 +22,7 @@ async fn new_peer(broker: &Running) -> Peer {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn session_beyond_the_limit_is_refused_until_one_ends() {
     let limits = AmqpLimits { max_sessions: 1, ..AmqpLimits::default() };
     let broker = start_with(limits).await;
@@ -40,7 +40,7 @@ async fn session_beyond_the_limit_is_refused_until_one_ends() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn logins_beyond_the_limit_wait_for_their_turn() {
     let limits = AmqpLimits { max_pending_logins: 1, ..AmqpLimits::default() };
     let broker = start_with(limits).await;

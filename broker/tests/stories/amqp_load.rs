@@ -29,7 +29,7 @@ fn start_program() -> (Program, SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn no_confirmed_message_is_lost_with_a_broker_that_is_killed() {
     // It empties the queues.
     start().await;

@@ -10,7 +10,7 @@ use crate::support::{Wire, header, within};
 
 /// The address is only told to the backend: every socket is on loopback.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn guest_gets_in_from_loopback_only_unless_that_is_allowed() {
     let (guest, other) = (Some(("guest", "guest")), Some(("es:caped", r"pa:ss\c")));
     for (peer, login, is_allowed, gets_in) in [
@@ -40,7 +40,7 @@ async fn guest_gets_in_from_loopback_only_unless_that_is_allowed() {
 
 #[cfg(unix)]
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn the_log_says_who_gets_in_and_why_a_login_was_refused() {
     let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
     let address = program.listens("tcp");
@@ -83,7 +83,7 @@ async fn the_log_says_who_gets_in_and_why_a_login_was_refused() {
 
 /// The user `asker` may configure and read `amq.gen-*` and nothing else.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn permissions_for_the_reply_queues_of_the_plugin_are_enough() {
     let broker = start().await;
     let mut service = broker.wire().await.connected(Version::V1_2).await;

@@ -47,7 +47,7 @@ fn text(text: &str) -> AMQPValue {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
     let broker = start().await;
     declare(&[("x-max-length", AMQPValue::LongInt(2)), ("x-overflow", text("reject-publish"))])
@@ -80,7 +80,7 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
 
 #[cfg(unix)]
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn during_an_alarm_a_sender_waits_and_no_send_is_called_failed() {
     let patient = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
     let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(3))).await;
@@ -104,7 +104,7 @@ async fn during_an_alarm_a_sender_waits_and_no_send_is_called_failed() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
     for queue in ["/queue/a", "/amq/queue/a"] {
         let broker = start().await;
@@ -141,7 +141,7 @@ async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
 
 #[cfg(unix)]
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
     let set = async |timeout: u32, tick: u32| {
         rabbitmqctl(&format!(
@@ -173,7 +173,7 @@ async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
 
 /// A full queue causes the same negative confirm as one that is being deleted, without a race.
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn negative_confirm_for_a_topic_or_reply_ends_only_a_sender_that_asked_for_a_receipt() {
     let broker = start().await;
     declare(&[("x-max-length", AMQPValue::LongInt(0)), ("x-overflow", text("reject-publish"))])
@@ -206,7 +206,7 @@ async fn negative_confirm_for_a_topic_or_reply_ends_only_a_sender_that_asked_for
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
     const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\n\n\0";
     const DISCONNECT: &str = "DISCONNECT\n\n\0";
@@ -236,7 +236,7 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn prefetched_quorum_job_returns_when_the_older_one_is_acknowledged_after_unsubscribe() {
     let broker = start().await;
     let mut worker = broker.client().await;

@@ -27,7 +27,7 @@ async fn restart_rabbitmq() {
 }
 
 #[tokio::test]
-#[ignore = "needs a RabbitMQ"]
+#[ignore = "needs RabbitMQ"]
 async fn a_restart_keeps_persistent_messages_and_under_the_original_scheme_all_of_a_queue() {
     let current = start().await;
     let broker = support::start_under(Scheme::Original).await;

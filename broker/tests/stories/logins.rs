@@ -122,7 +122,7 @@ impl Drop for File {
     }
 }
 
-const EVERYBODY: &str = "everybody is let in";
+const EVERYBODY: &str = "any login is accepted";
 
 #[cfg(unix)]
 #[tokio::test]
@@ -185,7 +185,7 @@ async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named()
         }
         let log = program.log_when_told_to_end();
         assert!(
-            log.contains("line 4 of the users: the passcode begins or ends with a blank"),
+            log.contains("line 4 of the users: the passcode begins or ends with whitespace"),
             "{log}"
         );
         assert!(log.contains("line 5 of the users: the name has an accent"), "{log}");
@@ -209,12 +209,12 @@ async fn users_that_cannot_be_had_are_told_without_what_was_given() {
     let none = File::new("no-users", "# alice:secret\n");
     let latin = File::new("latin-users", b"alice:secret\nren\xe9:secret\n");
     for (arguments, expected) in [
-        (&["--user", "secret"][..], "--user: a user without a colon".to_owned()),
-        (&["--user", ":secret"], "--user: a user without a name".to_owned()),
-        (&["--user", "secret:"], "--user: a user without a passcode".to_owned()),
+        (&["--user", "secret"][..], "--user: the user has no colon".to_owned()),
+        (&["--user", ":secret"], "--user: the user name is empty".to_owned()),
+        (&["--user", "secret:"], "--user: the passcode is empty".to_owned()),
         (
             &["--user", "a:secret", "--user", "a:secret2"],
-            "--user: a user that was named before".into(),
+            "--user: the user name is a duplicate".into(),
         ),
         (&["--users", bad.path()], format!("--users: line 2 of {}: a user without", bad.path())),
         (&["--users", latin.path()], "line 2 is not UTF-8 text".to_owned()),
@@ -226,7 +226,7 @@ async fn users_that_cannot_be_had_are_told_without_what_was_given() {
         ),
         (
             &["--users", bad.path(), "--amqp", "amqp://guest:guest@127.0.0.1:1/%2f"],
-            "with --amqp the RabbitMQ says who may log in".to_owned(),
+            "with --amqp, RabbitMQ decides who may log in".to_owned(),
         ),
     ] {
         let ended = Program::start(&[&["--tcp", "127.0.0.1:0"], arguments].concat()).ended();

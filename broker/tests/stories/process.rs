@@ -132,7 +132,7 @@ async fn it_says_so_when_its_port_is_taken() {
 #[tokio::test]
 async fn it_says_so_when_its_rabbitmq_is_not_to_be_had() {
     for (uri, expected) in [
-        ("amqp://guest:secret@127.0.0.1:1/%2f", "no AMQP on 127.0.0.1:1: "),
+        ("amqp://guest:secret@127.0.0.1:1/%2f", "cannot use RabbitMQ at 127.0.0.1:1: "),
         ("amqps://guest:secret@127.0.0.1:1/%2f", "AMQP over TLS is not built in"),
         ("http://guest:secret@127.0.0.1:1/", "not an AMQP URI"),
     ] {
@@ -154,7 +154,7 @@ async fn it_does_not_wait_for_ever_for_a_rabbitmq_that_falls_silent() {
     });
     assert_eq!(
         checked.unwrap_err().to_string(),
-        format!("no AMQP on {address}: it does not answer")
+        format!("cannot use RabbitMQ at {address}: it does not answer")
     );
 }
 

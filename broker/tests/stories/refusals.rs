@@ -67,7 +67,7 @@ async fn a_header_with_a_value_that_means_nothing_is_named() {
         (
             format!("{subscribe}\nprefetch-count:1.0"),
             "invalid prefetch-count",
-            "header prefetch-count is not a whole number that fits\n",
+            "header prefetch-count is not an integer in the valid range\n",
         ),
         (
             format!("{subscribe}\ndurable:maybe"),

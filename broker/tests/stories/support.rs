@@ -200,7 +200,9 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) async fn connect(address: SocketAddr, config: ClientConfig) -> Self {
-        Self::try_connect(address, config).await.expect("no session")
+        Self::try_connect(address, config)
+            .await
+            .expect("connection closed before its session started")
     }
 
     /// `None`: nobody is there, or nobody who answers with CONNECTED.

@@ -1,4 +1,4 @@
-//! Which RabbitMQ has the queues, and who gets in to which of its virtual hosts.
+//! The settings of the AMQP backend, and its rules for logins.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -17,22 +17,32 @@ use super::login::{Connected, connect};
 use super::quorum::QuorumQueues;
 use crate::users::Login;
 
-/// Bytes in the name of a virtual host: AMQP writes its length in one byte.
+/// The maximum length of a virtual host name in bytes. AMQP encodes it in one byte.
 const MAX_VIRTUAL_HOST: usize = 255;
-/// How long what is under way may take when the session has ended.
+/// How long pending requests may take after their session has ended.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A longer timeout is taken for this one, which every clock can add: a year.
+/// Timeouts are capped at a year, so that adding them to an `Instant` cannot overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// The queues of a RabbitMQ.
+/// A backend that keeps its queues in RabbitMQ, over AMQP 0-9-1.
 ///
-/// Each session has an AMQP connection with up to 8 MiB of buffers.
-/// At most 256 requests or 1 MiB of a session wait for RabbitMQ.
-/// Not every allocator gives the buffers back: set jemalloc up as the program does in `allocator.rs`.
+/// Each session has its own AMQP connection with up to 8 MiB of buffers, and at most 256 requests
+/// or 1 MiB in flight. By default glibc keeps these buffers after the session ends. Set
+/// `MALLOC_MMAP_THRESHOLD_=1048576`, or configure the allocator as the binary does in
+/// `allocator.rs`.
 ///
-/// The `destination` of a SEND travels in the header `x-stomp-destination`. STOMP clients cannot set that, and
-/// it counts only if it leads to where the message went.
+/// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
+/// cannot set that header, and it is ignored unless it matches the route that the message took.
+///
+/// # Examples
+///
+/// ```
+/// use stomp_broker::backend::Amqp;
+///
+/// let backend = Amqp::new("amqp://guest:guest@127.0.0.1:5672/%2f")?.allow_anonymous(false);
+/// # Ok::<(), String>(())
+/// ```
 #[derive(Clone)]
 pub struct Amqp {
     uri: AMQPUri,
@@ -46,38 +56,39 @@ pub struct Amqp {
     pub(super) quorum_queues: QuorumQueues,
 }
 
-/// Who wants to get in, from where, and where to.
+/// A client's address, virtual host and credentials.
 #[derive(Debug)]
 pub(super) struct LoginRequest {
-    /// `None`: the program itself has opened the channel.
+    /// `None` if the channel was opened without a client address.
     pub(super) peer: Option<SocketAddr>,
-    /// `host` of its CONNECT.
+    /// The `host` header of CONNECT.
     pub(super) host: Option<String>,
-    /// The readings of its CONNECT, in the order in which they are tried.
+    /// The credentials to try, in order.
     pub(super) logins: Vec<Login>,
 }
 
-/// What the header `host` of CONNECT means.
+/// Selects how the AMQP backend interprets the `host` header of CONNECT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HostHeader {
-    /// The name of a virtual host, as it does to the STOMP plugin of RabbitMQ. `/` and no header mean the
-    /// virtual host of the URI.
+    /// The header names a virtual host, as in RabbitMQ's STOMP plugin. `/` or a missing header
+    /// selects the virtual host of the URI.
     #[default]
     VirtualHost,
-    /// Nothing: every client gets the virtual host of the URI. For clients that send the name of the
-    /// machine that they connect to, whatever they are told.
+    /// Every client gets the virtual host of the URI. Use this for clients that always send the
+    /// server's host name.
     Ignored,
 }
 
 impl Amqp {
-    /// The broker and virtual host that a URI names, `amqp://user:password@host:port/vhost`. Its user
-    /// stands for a client without login: see [`Amqp::allow_anonymous`].
+    /// Creates a backend for `amqp://user:password@host:port/vhost`, without connecting.
+    ///
+    /// Clients without a login act as the user of the URI; see [`Amqp::allow_anonymous`].
     ///
     /// # Errors
     ///
-    /// It is no such URI.
+    /// Fails if the URI is invalid, uses `amqps`, or names a virtual host longer than 255 bytes.
     pub fn new(uri: &str) -> Result<Self, String> {
-        // What the parser says may quote the password.
+        // The parser's error may quote the password.
         let (Ok(mut uri), Ok(url)) = (uri.parse::<AMQPUri>(), Url::parse(uri)) else {
             return Err("not an AMQP URI; expected amqp://user:password@host:port/vhost".into());
         };
@@ -107,65 +118,71 @@ impl Amqp {
         }
     }
 
-    /// Sets the bounds on sessions and logins.
+    /// Sets the limits on sessions and concurrent logins.
     #[must_use]
     pub fn limits(mut self, limits: AmqpLimits) -> Self {
         self.admission = Arc::new(Admission::new(limits));
         self
     }
 
-    /// Sets what the header `host` of CONNECT means.
+    /// Sets how the `host` header of CONNECT is interpreted. Default: [`HostHeader::VirtualHost`].
     #[must_use]
     pub fn host_header(mut self, host_header: HostHeader) -> Self {
         self.host_header = host_header;
         self
     }
 
-    /// Sets whether a client without login gets in, as the user of the URI. Default: it does. The program
-    /// `stomp-broker` turns that off unless it gets `--allow-anonymous`.
+    /// Sets whether a client without a login is accepted, as the user of the URI. Default: `true`.
+    ///
+    /// The `stomp-broker` binary disables this unless it is run with `--allow-anonymous`.
     #[must_use]
     pub fn allow_anonymous(mut self, is_allowed: bool) -> Self {
         self.allows_anonymous = is_allowed;
         self
     }
 
-    /// Sets whether `guest` gets in from other addresses than loopback. Default: it does not. RabbitMQ has
-    /// that rule too, but it sees only the address of this broker.
+    /// Sets whether `guest` may log in from addresses other than loopback. Default: `false`.
+    ///
+    /// RabbitMQ has the same rule, but it sees only the address of this broker.
     #[must_use]
     pub fn allow_remote_guest(mut self, is_allowed: bool) -> Self {
         self.allows_remote_guest = is_allowed;
         self
     }
 
-    /// Sets how long a request waits for RabbitMQ. Then its session ends with an ERROR that has
-    /// `outcome:unknown`. Default: 30 s.
+    /// Sets how long a request waits for RabbitMQ. Default: 30 s.
+    ///
+    /// After that the session ends with an ERROR that has the header `outcome:unknown`.
     #[must_use]
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout.min(MAX_TIMEOUT);
         self
     }
 
-    /// Tells the backend the `consumer_timeout` of the RabbitMQ, 1 s at least. A message that waits for a
-    /// paused subscriber in the mode `auto` is acknowledged within half of it. Default: 30 min, as there.
+    /// Sets the `consumer_timeout` that RabbitMQ is configured with. Default: 30 min; minimum: 1 s.
+    ///
+    /// A message that waits for a paused subscriber in `auto` mode is acknowledged within half of
+    /// this time, so that RabbitMQ does not close the channel.
     #[must_use]
     pub fn consumer_timeout(mut self, timeout: Duration) -> Self {
         self.consumer_timeout = timeout.clamp(Duration::from_secs(1), MAX_TIMEOUT);
         self
     }
 
-    /// Sets a function that the thread of each AMQP connection calls before it connects. The program
-    /// `stomp-broker` turns the allocator's cache off there.
+    /// Sets a function that the thread of each AMQP connection calls before it connects, for
+    /// example to disable the allocator's thread cache.
     #[must_use]
     pub fn on_thread_start(mut self, function: fn()) -> Self {
         self.on_thread_start = function;
         self
     }
 
-    /// Whether the broker can be had: connects to it and leaves again.
+    /// Checks that RabbitMQ is reachable, by opening and closing a connection as the user of the
+    /// URI.
     ///
     /// # Errors
     ///
-    /// It cannot.
+    /// Fails if the connection or the login is refused, or if either step takes more than 10 s.
     pub async fn check(&self) -> io::Result<()> {
         let connected = connect(&self.uri, &self.uri.vhost, None, self.on_thread_start)
             .await
@@ -190,7 +207,7 @@ impl Amqp {
         let mut connected =
             connect(&self.uri, virtual_host, logins.next(), self.on_thread_start).await;
         for login in logins {
-            // Only the name or the passcode may be right in another reading.
+            // Other credentials can help only if these were the reason for the refusal.
             if !connected.as_ref().is_err_and(is_access_refused) {
                 break;
             }
@@ -199,12 +216,12 @@ impl Amqp {
         connected.map_err(|error| Denial::of(&error, virtual_host))
     }
 
-    /// The rules that RabbitMQ cannot apply, because it does not see the client.
+    /// Applies the rules that RabbitMQ cannot, because it does not see the client.
     fn admit(&self, LoginRequest { peer, logins, .. }: &LoginRequest) -> Result<(), Denial> {
         let is_guest = match logins.as_slice() {
             [] if !self.allows_anonymous => return Err(Denial::Anonymous),
             [] => self.uri.authority.userinfo.username == "guest",
-            // SASL PLAIN parts its fields by NUL: RabbitMQ could read another name than we do.
+            // SASL PLAIN separates fields with NUL, so RabbitMQ could read a different name.
             logins
                 if logins.iter().any(|it| it.name.contains('\0') || it.passcode.contains('\0')) =>
             {
@@ -222,26 +239,27 @@ impl Amqp {
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {
         let (host, port) = (&self.uri.authority.host, self.uri.authority.port);
         let host = if host.contains(':') { &format!("[{host}]") } else { host };
-        io::Error::other(format!("no AMQP on {host}:{port}: {why}"))
+        io::Error::other(format!("cannot use RabbitMQ at {host}:{port}: {why}"))
     }
 }
 
 impl fmt::Debug for Amqp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Not the password.
+        // The full URI would reveal the password.
         f.debug_struct("Amqp").field("host", &self.uri.authority.host).finish_non_exhaustive()
     }
 }
 
-/// Bounds on the AMQP connections. lapin runs a thread for each, and gives it two buffers of 4 MiB that
-/// take up memory as far as they have been used.
+/// Limits on the connections of the [`Amqp`] backend.
+///
+/// Each connection has a thread and two 4 MiB buffers, which become resident as they are used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmqpLimits {
-    /// Sessions that are connected. One more is refused with `too many sessions`; 0 is taken for 1.
-    /// Default: 300, which may take up 2.4 GiB.
+    /// The maximum number of sessions. Further clients get the ERROR `too many sessions`. 0 is
+    /// treated as 1. Default: 300, which can use up to 2.4 GiB.
     pub max_sessions: usize,
-    /// Logins that RabbitMQ has not answered yet. One more waits for its turn, for 30 s at the most; 0
-    /// is taken for 1. Default: 32.
+    /// The maximum number of logins that RabbitMQ checks at a time. Further logins wait, up to
+    /// [`Amqp::request_timeout`]. 0 is treated as 1. Default: 32.
     pub max_pending_logins: usize,
 }
 
@@ -251,7 +269,7 @@ impl Default for AmqpLimits {
     }
 }
 
-/// Counts sessions and logins.
+/// Enforces [`AmqpLimits`].
 #[derive(Debug)]
 pub(super) struct Admission {
     limits: AmqpLimits,
@@ -259,10 +277,10 @@ pub(super) struct Admission {
     logins: Semaphore,
 }
 
-/// The right to log in, until it is dropped.
+/// Held while RabbitMQ checks a login.
 pub(super) type LoginPermit<'a> = SemaphorePermit<'a>;
 
-/// The right to have a session, until it is dropped.
+/// Held for the lifetime of a session.
 pub(super) type SessionPermit<'a> = SemaphorePermit<'a>;
 
 impl Admission {
@@ -273,8 +291,8 @@ impl Admission {
         Self { limits, sessions, logins }
     }
 
-    /// Waits for a turn to log in, and then takes a place: whoever has no password takes no more places
-    /// than there are turns.
+    /// Acquires a login permit and then a session permit. In this order, unauthenticated clients
+    /// cannot hold more session permits than there are login permits.
     pub(super) async fn enter(
         &self,
     ) -> Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse> {
@@ -337,17 +355,17 @@ mod tests {
     }
 
     #[test]
-    fn refused_session_keeps_no_turn() {
+    fn refused_session_releases_its_login_permit() {
         let admission = admission(1, 1);
         let (login_permit, _session) = enter(&admission).unwrap().unwrap();
         drop(login_permit);
         assert!(enter(&admission).unwrap().is_err());
-        // It would wait for ever.
+        // This would block if the refusal had kept the login permit.
         assert!(enter(&admission).unwrap().is_err());
     }
 
     #[test]
-    fn limits_of_zero_let_one_in() {
+    fn zero_limits_are_treated_as_one() {
         let admission = admission(0, 0);
         assert!(enter(&admission).unwrap().is_ok());
     }

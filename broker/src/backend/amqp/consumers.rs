@@ -1,8 +1,9 @@
-//! The messages that RabbitMQ has pushed, until the session has room for them.
+//! Buffers the messages that RabbitMQ has pushed until the session can send them.
 //!
-//! Every consumer acknowledges, in the mode auto when a message leaves: without that RabbitMQ would push
-//! without bound. But RabbitMQ closes a channel that keeps a message beyond its consumer timeout. So in the
-//! mode auto a message that has waited for a whole round is acknowledged, and kept here.
+//! Every AMQP consumer uses acknowledgements, because RabbitMQ would otherwise push without limit.
+//! In `auto` mode a message is acknowledged when it enters the outbox. RabbitMQ closes a channel
+//! that holds a message beyond its consumer timeout, so in that mode a message that has waited for
+//! a whole round is acknowledged early and kept here.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::future::pending;
@@ -19,13 +20,14 @@ use super::message::{Token, notice};
 use super::step::{ConsumerNumber, Leftovers, delivery_bytes};
 use crate::backend::interface::Notice;
 
-/// Bytes of waiting messages from which on none is acknowledged early: each makes RabbitMQ push another.
+/// The buffered bytes beyond which no message is acknowledged early. Each ACK makes RabbitMQ push
+/// another.
 const MAX_WAITING_LEN: usize = 16 << 20;
 
 /// A message, or `None` when RabbitMQ has ended the consumer.
 type Arrival = (ConsumerTag, Option<Delivery>);
 
-/// A consumer that runs.
+/// A consumer that RabbitMQ has confirmed.
 pub(super) struct Started {
     number: ConsumerNumber,
     tag: ConsumerTag,
@@ -33,7 +35,7 @@ pub(super) struct Started {
 }
 
 impl Started {
-    /// `note` sees each message.
+    /// Wraps a consumer, calling `note` for each message.
     pub(super) fn new(
         number: ConsumerNumber,
         tag: ConsumerTag,
@@ -44,7 +46,7 @@ impl Started {
             let mut consumer = consumer?;
             match consumer.next().await {
                 Some(Ok(delivery)) => Some((Some(delivery), Some(consumer))),
-                // The task tells, behind all that took effect before.
+                // The task reports the error, after the results of earlier requests.
                 Some(Err(_)) => pending().await,
                 None => Some((None, None)),
             }
@@ -58,22 +60,22 @@ impl Started {
 /// The consumers of a session.
 #[derive(Default)]
 pub(super) struct Consumers {
-    /// Those that were asked for and not ended.
+    /// The consumers that were requested and not cancelled.
     live: BTreeMap<ConsumerTag, (ConsumerNumber, AckMode)>,
     streams: StreamMap<ConsumerNumber, BoxStream<'static, Arrival>>,
-    /// What the last round found in the streams of the mode auto, and what is older.
+    /// Messages in `auto` mode that [`Self::round`] has taken out of their streams.
     waiting: VecDeque<(Arrival, Token)>,
     /// The messages that the session has taken and not settled.
     taken: Leftovers,
 }
 
 impl Consumers {
-    /// A consumer was asked for.
+    /// Records a consumer before RabbitMQ confirms it.
     pub(super) fn register(&mut self, tag: ConsumerTag, number: ConsumerNumber, mode: AckMode) {
         self.live.insert(tag, (number, mode));
     }
 
-    /// RabbitMQ has started a consumer, which the client may have ended meanwhile.
+    /// Starts reading a confirmed consumer, unless the client has unsubscribed in the meantime.
     pub(super) fn start(&mut self, Started { number, tag, arrivals }: Started) {
         if self.live.get(&tag).is_some_and(|(asked, _)| *asked == number) {
             self.streams.insert(number, arrivals);
@@ -121,7 +123,7 @@ impl Consumers {
         self.live.get(tag).map(|(number, _)| *number)
     }
 
-    /// The next message, or the end of a consumer. A call that is given up loses nothing.
+    /// Waits for the next message or the cancellation of a consumer. Cancel-safe.
     pub(super) async fn next(&mut self) -> Notice<Token> {
         let ((tag, delivery), token) = match self.waiting.pop_front() {
             Some(waiting) => waiting,
@@ -141,7 +143,7 @@ impl Consumers {
         notice(tag, delivery, token)
     }
 
-    /// Returns the messages that have waited since the round before, which are to be acknowledged.
+    /// Returns the messages that have waited since the previous round and must be acknowledged now.
     pub(super) fn round(&mut self) -> Vec<Token> {
         let (mut due, mut bytes) = (Vec::new(), 0);
         for ((_, delivery), Token(tag)) in &mut self.waiting {

@@ -1,4 +1,4 @@
-//! What went wrong with AMQP, in the words of an ERROR and of the log.
+//! Translates AMQP failures into ERROR frames and log messages.
 
 use core::fmt;
 
@@ -11,24 +11,24 @@ const TIMED_OUT: &str = "a request has timed out (--request-timeout)";
 const UNAVAILABLE: &str = "broker is unavailable";
 const MAY_HAPPEN: &str = "requests without a RECEIPT may have been carried out, or may still be";
 
-/// Why a session ends.
+/// The reason why a session ends.
 pub(super) enum Failure {
-    /// RabbitMQ has answered: no.
+    /// RabbitMQ refused the request.
     Refused(ErrorResponse),
-    /// It has not answered, so what is under way may take effect or not.
+    /// RabbitMQ did not answer, so pending requests may or may not take effect.
     Unknown(ErrorResponse),
 }
 
 impl Failure {
-    /// What RabbitMQ said, as its STOMP plugin says it: `NOT_FOUND - no exchange 'x'` is the body of an
-    /// ERROR `not_found`.
+    /// Converts an error as RabbitMQ's STOMP plugin does: `NOT_FOUND - no exchange 'x'` becomes the
+    /// body of the ERROR `not_found`.
     pub(super) fn of(error: &Error) -> Self {
-        info!(%error, "AMQP");
+        info!(%error, "AMQP operation failed");
         let ErrorKind::ProtocolError(error) = error.kind() else { return Self::gone() };
         let text = error.get_message().as_str();
         let name = text.split_once(" - ").map_or("broker error", |(name, _)| name);
         let response = ErrorResponse::new(name.to_ascii_lowercase()).explanation(text);
-        // These two come at any time, and answer no request.
+        // Consumer timeouts and connection errors can arrive at any time and refer to no request.
         if text.starts_with("PRECONDITION_FAILED - delivery acknowledgement") {
             warn!(
                 "RabbitMQ's consumer timeout has ended a session; for ack:auto see --consumer-timeout"
@@ -41,12 +41,12 @@ impl Failure {
         }
     }
 
-    /// The connection to RabbitMQ is gone.
+    /// The connection to RabbitMQ was lost.
     pub(super) fn gone() -> Self {
         Self::Unknown(ErrorResponse::new(UNAVAILABLE).explanation(format!("{MAY_HAPPEN}\n")))
     }
 
-    /// A request has waited too long. `alarm` is the reason of `connection.blocked`.
+    /// A request timed out. `alarm` is the reason given by `connection.blocked`.
     pub(super) fn overdue(alarm: Option<&str>) -> Self {
         Self::Unknown(match alarm {
             Some(alarm) => ErrorResponse::new("broker is blocked").explanation(format!(
@@ -57,7 +57,7 @@ impl Failure {
         })
     }
 
-    /// `basic.nack` for a message.
+    /// RabbitMQ sent a negative publisher confirm.
     pub(super) fn not_confirmed() -> Self {
         Self::Refused(ErrorResponse::new("not confirmed").explanation(
             "a queue refused the message: it is full or not available\n\
@@ -77,14 +77,14 @@ impl Failure {
         Self::Refused(response.header("published", published).header("refused", refused))
     }
 
-    /// The same failure, when something may have been done before it.
+    /// Marks the outcome as unknown, because part of the request may have taken effect.
     pub(super) fn midway(self) -> Self {
         let (Self::Refused(response) | Self::Unknown(response)) = self;
         Self::Unknown(response)
     }
 }
 
-/// Ascending numbers as `1-3,5`, or `none`.
+/// Formats ascending numbers as `1-3,5`, or as `none`.
 fn ranges(numbers: &[usize]) -> String {
     let runs = numbers.chunk_by(|one, next| one + 1 == *next).filter_map(|run| match run {
         [] => None,
@@ -94,16 +94,16 @@ fn ranges(numbers: &[usize]) -> String {
     runs.reduce(|all, run| all + "," + &run).unwrap_or_else(|| "none".into())
 }
 
-/// Whether RabbitMQ does not know such a user, or not with that password.
+/// Whether RabbitMQ rejected the user name or password.
 pub(super) fn is_access_refused(error: &Error) -> bool {
     let ErrorKind::ProtocolError(refusal) = error.kind() else { return false };
     *refusal.kind() == AMQPErrorKind::Soft(AMQPSoftError::ACCESSREFUSED)
 }
 
-/// Why a client is not let in. `Display` is for the log.
+/// The reason why a login is refused. `Display` is for the log.
 ///
-/// RabbitMQ's texts name the user, so they are not passed on: people type a password in the place of the
-/// name, and an ERROR is often logged where a CONNECT is not.
+/// RabbitMQ's own texts are not forwarded because they contain the user name. People sometimes type
+/// a password there, and an ERROR is often logged where a CONNECT is not.
 pub(super) enum Denial {
     Anonymous,
     RemoteGuest,

@@ -1,4 +1,4 @@
-//! The AMQP connection of a session: each step becomes a method of AMQP.
+//! Executes a session's steps as methods on its AMQP channel.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -29,19 +29,20 @@ const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
 pub(super) struct Link<'a> {
     connected: &'a Connected,
     quorum_queues: &'a QuorumQueues,
-    /// It confirms what is published.
+    /// The main channel, with publisher confirms.
     channel: Channel,
-    /// For trying the messages of a COMMIT: AMQP knows no channel for both confirms and transactions.
+    /// Validates the messages of a COMMIT. An AMQP channel cannot have both confirms and
+    /// transactions.
     transactions: Option<Channel>,
-    /// What the next consumers are started with.
+    /// The prefetch count for new consumers.
     prefetch_count: Option<u16>,
     consumers: BTreeMap<ConsumerTag, Subscription>,
     /// The leftovers of ended subscriptions to quorum queues. Their unsent messages are requeued only
     /// when the older, unacknowledged ones are settled. See [`Link::leave`].
     unsubscribed: Vec<Leftovers>,
-    /// The queues that are exclusive and auto-delete, such as those of topics.
+    /// The exclusive auto-delete queues: those of topic subscriptions and replies.
     own_queues: BTreeSet<ShortString>,
-    /// RabbitMQ's names of the reply queues, by the names in the plans.
+    /// Maps the planner's names of reply queues to the names that RabbitMQ assigned.
     reply_queues: BTreeMap<ShortString, ShortString>,
 }
 
@@ -52,19 +53,19 @@ struct Subscription {
     consumer: Consumer,
 }
 
-/// What was done for a request.
+/// A request that has been sent to RabbitMQ.
 #[derive(Default)]
 pub(super) struct Performed {
-    /// It takes effect when these come.
+    /// The request has taken effect when all of these are positive.
     confirms: Vec<PublisherConfirm>,
     /// Confirms that may be negative, each with its routing key for the log.
     best_effort: Vec<(ShortString, PublisherConfirm)>,
-    /// The consumers that run then.
+    /// The consumers that the request started.
     started: Vec<Started>,
 }
 
 impl Performed {
-    /// Waits until it took effect; the consumers that run then.
+    /// Waits for the confirms and returns the started consumers.
     pub(super) async fn effect(self) -> Result<Vec<Started>, Fault> {
         for confirm in self.confirms {
             if confirm.await?.is_nack() {
@@ -122,11 +123,11 @@ impl<'a> Link<'a> {
         Ok(performed)
     }
 
-    /// Carries out a COMMIT: first all that can be checked, then the messages, and last the settlements.
+    /// Executes a COMMIT: first the checks, then the messages, and last the acknowledgements.
     ///
-    /// `tx.commit` is not atomic, and does not say which messages a full queue refused. Confirms do. So
-    /// an AMQP transaction only tries the messages: RabbitMQ checks exchanges, permissions, sizes and
-    /// properties as they come, and the rollback leaves nothing.
+    /// `tx.commit` is not atomic and, unlike confirms, does not report which messages a full queue
+    /// refused. So an AMQP transaction serves only as a dry run: RabbitMQ checks exchanges,
+    /// permissions, sizes and properties as the messages arrive, and the rollback discards them.
     pub(super) async fn commit(&mut self, steps: Vec<Step>) -> Result<Performed, Fault> {
         let mut performed = Performed::default();
         let (mut messages, mut settlements) = (Vec::new(), Vec::new());
@@ -164,7 +165,7 @@ impl<'a> Link<'a> {
         Ok(performed)
     }
 
-    /// The channel for transactions.
+    /// Returns the transactional channel, opening it on first use.
     async fn transactions(&mut self) -> Result<Channel, Error> {
         if let Some(transactions) = &self.transactions {
             return Ok(transactions.clone());
@@ -184,7 +185,7 @@ impl<'a> Link<'a> {
                 self.quorum_queues
                     .note_declaration(&(self.connected.virtual_host.clone(), queue), &arguments);
             }
-            // Permissions are written for `amq.gen-*`, and only RabbitMQ can give such a name.
+            // Permissions usually cover `amq.gen-*`, and only RabbitMQ can assign such a name.
             Step::DeclareReplyQueue { planned, options } => {
                 let queue =
                     self.channel.queue_declare("".into(), options, FieldTable::default()).await?;
@@ -239,7 +240,8 @@ impl<'a> Link<'a> {
             .await
     }
 
-    /// The bound on what RabbitMQ pushes is a number. AMQP has one for bytes, but RabbitMQ does not.
+    /// Starts a consumer. Its prefetch is a message count, because RabbitMQ does not implement
+    /// AMQP's byte limit.
     async fn consume(&mut self, start: Start) -> Result<Started, Error> {
         let Start { number, tag, queue, mode, arguments } = start;
         let queue = self.reply_queues.get(&queue).cloned().unwrap_or(queue);
@@ -268,8 +270,8 @@ impl<'a> Link<'a> {
             subscription.collect_in_flight(leftovers).await?;
         }
         let queue = subscription.queue.clone();
-        // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and meanwhile refuses the
-        // messages of everybody who sends to the topic. `queue.delete` has the right order.
+        // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and in between
+        // rejects every message routed to it. `queue.delete` works in the right order.
         let is_last = self.consumers.values().all(|other| other.queue != queue);
         if is_last && self.own_queues.remove(&queue.1) {
             self.channel.queue_delete(queue.1, QueueDeleteOptions::default()).await?;
@@ -280,14 +282,15 @@ impl<'a> Link<'a> {
         subscription.collect_arrived(leftovers)
     }
 
-    /// Ends the consumers and the channel.
+    /// Cancels the consumers, requeues their messages in order, and closes the channel.
     ///
-    /// From RabbitMQ 4.3 on, `basic.nack` does not count towards the delivery limit of a quorum queue;
-    /// `basic.reject` and the end of a channel do. So what the session never took goes back by `basic.nack`.
+    /// Since RabbitMQ 4.3, `basic.nack` does not count towards the delivery limit of a quorum
+    /// queue, while `basic.reject` and closing the channel do. So messages that the client never
+    /// saw are requeued with `basic.nack`.
     ///
-    /// The queue delivers messages again in the order in which they came back, and one that is always
-    /// overtaken reaches the limit. So the open ones go first. If there are no others, the end of the
-    /// channel gives them back: after `basic.cancel` a message on its way here would overtake them.
+    /// A quorum queue redelivers in the order of requeueing, and a message that is always overtaken
+    /// reaches the limit. So the older, unacknowledged messages go first. If there are no others,
+    /// closing the channel requeues them, which avoids waiting for deliveries in flight.
     pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
         let mut has_quorum = !self.unsubscribed.is_empty();
         leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|it| it.unsent));
@@ -311,7 +314,8 @@ impl<'a> Link<'a> {
             }
             self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
         }
-        // RabbitMQ answers this behind all acknowledgements, so that the end overtakes none.
+        // RabbitMQ answers this after processing all acknowledgements, so closing the connection
+        // loses none.
         self.channel.close(200, "session is over".into()).await
     }
 

@@ -1,4 +1,4 @@
-//! The AMQP connection of a session, with the user that its client logs in as.
+//! Opens a session's AMQP connection with its client's credentials.
 
 use alloc::sync::Arc;
 use core::mem;
@@ -15,10 +15,10 @@ use tokio::time::timeout;
 
 use crate::users::Login;
 
-/// How long the broker has to answer.
+/// The time limit for connecting and logging in.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of an AMQP frame: RabbitMQ's own bound.
+/// The maximum AMQP frame size in bytes, which is RabbitMQ's default.
 const FRAME_MAX: u32 = 131_072;
 
 /// An AMQP connection. Its socket is shut down when this is dropped.
@@ -28,11 +28,11 @@ pub(super) struct Connected {
     _guard: Guard,
 }
 
-/// Connects to a virtual host, as somebody or as the user of the URI.
+/// Connects to a virtual host with `login`, or else as the user of the URI.
 ///
 /// # Panics
 ///
-/// In lapin, if the name of the virtual host is longer than AMQP can write.
+/// lapin panics if `virtual_host` is longer than 255 bytes.
 pub(super) async fn connect(
     uri: &AMQPUri,
     virtual_host: &str,
@@ -45,7 +45,7 @@ pub(super) async fn connect(
         uri.authority.userinfo.username = name;
         uri.authority.userinfo.password = passcode;
     }
-    // Without a bound of its own lapin makes room for 32 of the broker's frames twice, at once.
+    // Otherwise lapin allocates two buffers of 32 frames of whatever size the server proposes.
     uri.query.frame_max.get_or_insert(FRAME_MAX);
     let properties =
         ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
@@ -55,7 +55,8 @@ pub(super) async fn connect(
         uri,
         default_runtime()?,
         async move |uri: AMQPUri, runtime| {
-            // It has a thread of its own, which nobody can give up from outside.
+            // This runs on lapin's thread and cannot be cancelled from outside, so it needs its own
+            // timeout.
             on_thread_start();
             let connecting = uri.connect_async(&runtime);
             let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
@@ -74,10 +75,10 @@ fn timed_out(_: impl Sized) -> io::Error {
     ErrorKind::TimedOut.into()
 }
 
-/// Shuts the socket down when it is dropped.
+/// Shuts the socket down on drop.
 ///
-/// A connection of lapin that is blocked, or not answered while it logs in, waits for ever, and keeps a
-/// thread and 8 MiB. It only ends with its socket.
+/// A lapin connection that is blocked, or gets no answer to its login, keeps its thread and 8 MiB
+/// until the socket closes.
 #[derive(Default)]
 struct Guard(Arc<Mutex<Socket>>);
 
@@ -86,7 +87,7 @@ enum Socket {
     #[default]
     Unopened,
     Open(TcpStream),
-    /// No more use for one.
+    /// The guard was dropped, so a socket that connects late must be closed.
     Done,
 }
 
@@ -104,7 +105,7 @@ impl Socket {
 impl Drop for Guard {
     fn drop(&mut self) {
         if let Socket::Open(stream) = mem::replace(&mut *lock(&self.0), Socket::Done) {
-            // What is closed already need not be.
+            // This fails only if the socket is already closed.
             let _ = stream.shutdown(Shutdown::Both);
         }
     }
@@ -114,7 +115,7 @@ fn lock(socket: &Mutex<Socket>) -> MutexGuard<'_, Socket> {
     socket.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The same socket once more.
+/// Returns a second handle to the socket.
 #[cfg(unix)]
 fn duplicate(stream: &tokio::net::TcpStream) -> io::Result<TcpStream> {
     use std::os::fd::AsFd;
@@ -140,18 +141,18 @@ mod tests {
 
     use super::*;
 
-    /// The threads that lapin has.
+    /// Counts lapin's threads.
     fn threads() -> usize {
         let tasks = fs::read_dir("/proc/self/task").unwrap();
-        // One may end meanwhile.
+        // A thread may exit while the directory is read.
         let names =
             tasks.filter_map(|task| fs::read_to_string(task.unwrap().path().join("comm")).ok());
         names.filter(|name| name.starts_with("lapin")).count()
     }
 
     #[tokio::test]
-    async fn a_login_that_is_not_answered_leaves_nothing_behind() {
-        // The system accepts, and nobody ever says anything.
+    async fn unanswered_login_leaks_no_thread() {
+        // This server accepts connections and never answers.
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let uri = format!("amqp://guest:guest@{}/%2f", silent.local_addr().unwrap());
         let uri: AMQPUri = uri.parse().unwrap();

@@ -1,4 +1,4 @@
-//! A message as STOMP and as AMQP see it.
+//! Converts messages between STOMP and AMQP.
 
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
@@ -24,11 +24,11 @@ const PERSISTENT_MODE: u8 = 2;
 
 type With = fn(BasicProperties, ShortString) -> BasicProperties;
 
-/// A delivery of a RabbitMQ: its delivery tag, or none if it was acknowledged already.
+/// Identifies a delivery by its AMQP delivery tag. `None` if it was acknowledged early.
 #[derive(Clone, Copy, Debug)]
 pub struct Token(pub(super) Option<u64>);
 
-/// A name or property as AMQP writes it.
+/// Converts a name or property to an AMQP short string.
 pub(super) fn short(text: &str) -> Result<ShortString, ErrorResponse> {
     ShortString::try_new(text).map_err(|_| {
         let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
@@ -36,8 +36,8 @@ pub(super) fn short(text: &str) -> Result<ShortString, ErrorResponse> {
     })
 }
 
-/// The properties and header table of what a client sends; the spelling of its destination, where
-/// RabbitMQ would not spell it so.
+/// Builds the AMQP properties of a SEND. `spelling` is its destination, if that differs from the
+/// one that RabbitMQ would derive from the route.
 pub(super) fn properties(
     sent: &Properties<'_>,
     spelling: Option<&str>,
@@ -48,7 +48,7 @@ pub(super) fn properties(
     }
     for header in sent.headers().filter(|header| !is_reserved(&header.name())) {
         let value = AMQPValue::LongString(LongString::from(header.value().as_bytes()));
-        // Of repeated ones the first counts.
+        // For a repeated header the first value counts.
         table.entry(short(&header.name())?).or_insert(value);
     }
     let mut properties = BasicProperties::default().with_headers(table.into());
@@ -80,7 +80,7 @@ pub(super) fn properties(
     Ok(properties)
 }
 
-/// What a subscriber hears of a message.
+/// Converts an AMQP delivery to a MESSAGE for `consumer`.
 pub(super) fn notice(consumer: ConsumerTag, delivered: Delivered, token: Token) -> Notice<Token> {
     let Delivered { exchange, routing_key, redelivered, properties, data, .. } = delivered;
     let (exchange, key) = (exchange.as_str(), routing_key.as_str());
@@ -110,7 +110,7 @@ fn headers(mut builder: DeliveryBuilder, properties: &BasicProperties) -> Delive
     if let Some(to) = properties.reply_to() {
         builder = builder.header(REPLY_TO, message_reply_to(to.as_str()));
     }
-    // Under the original scheme it is the sender's own, and in the table.
+    // In the original scheme `persistent` is an ordinary header and travels in the table.
     let mut table = properties.headers().iter().flatten();
     let is_in_table = table.any(|(name, _)| name.as_str() == PERSISTENT);
     if *properties.delivery_mode() == Some(PERSISTENT_MODE) && !is_in_table {
@@ -122,7 +122,7 @@ fn headers(mut builder: DeliveryBuilder, properties: &BasicProperties) -> Delive
     if let Some(timestamp) = properties.timestamp() {
         builder = builder.header(TIMESTAMP, timestamp.to_string());
     }
-    // Whether it comes again, and how its destination is spelled, is ours to say.
+    // A publisher must not forge the headers that the broker sets.
     let is_ours = |name: &str| name == REDELIVERED || is_reserved(name);
     let table = properties.headers().iter().flatten();
     for (name, value) in table.filter(|(name, _)| !is_ours(name.as_str())) {
@@ -133,7 +133,7 @@ fn headers(mut builder: DeliveryBuilder, properties: &BasicProperties) -> Delive
     builder
 }
 
-/// How the SEND spelled the destination, if it came over STOMP and RabbitMQ would not spell it so.
+/// Returns the original destination of the SEND, if the message carries it.
 fn spelling(properties: &BasicProperties) -> Option<Cow<'_, str>> {
     let table = properties.headers().iter().flatten();
     let mut found = table.filter(|(name, _)| name.as_str() == X_STOMP_DESTINATION);
@@ -145,7 +145,7 @@ fn spelling(properties: &BasicProperties) -> Option<Cow<'_, str>> {
     }
 }
 
-/// An entry of the header table, which other clients than ours may have put there, as a header.
+/// Formats an AMQP table value as a header value. Native AMQP clients can use any type.
 fn text(value: &AMQPValue) -> Option<String> {
     Some(match value {
         AMQPValue::Boolean(it) => it.to_string(),
@@ -161,7 +161,7 @@ fn text(value: &AMQPValue) -> Option<String> {
         AMQPValue::Timestamp(it) => it.to_string(),
         AMQPValue::ShortString(it) => it.to_string(),
         AMQPValue::LongString(it) => String::from_utf8_lossy(it.as_bytes()).into_owned(),
-        // What has no form as text.
+        // These types have no text form.
         AMQPValue::DecimalValue(_)
         | AMQPValue::FieldArray(_)
         | AMQPValue::FieldTable(_)

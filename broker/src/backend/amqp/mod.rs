@@ -1,10 +1,11 @@
-//! Queues of a RabbitMQ: each session has an AMQP connection of its own, as its exclusive queues and
-//! its permissions want it.
+//! The RabbitMQ backend. Each session has its own AMQP connection, because exclusive queues and
+//! permissions belong to a connection.
 //!
 //! ```text
-//!   Gateway ──▶ AmqpChannel ──▶ Command ──▶ task: one step after the other ──▶ RabbitMQ
-//!      ▲             ▲                        │                                   │
-//!      └── Notice ───┴──── Told: took effect ─┘      Consumer: messages ◀─────────┘
+//! Gateway ──▶ AmqpChannel ──▶ Command ──▶ task ──▶ RabbitMQ
+//!    ▲           │  ▲  ▲                    │          │
+//!    └─ Notice ──┘  │  └────── Report ──────┘          │
+//!                   └───────── messages ───────────────┘
 //! ```
 
 mod config;
@@ -41,11 +42,11 @@ use crate::users::Login;
 
 pub use config::{Amqp, AmqpLimits, HostHeader};
 
-/// Requests of a session that may be under way. If there are more, the session is not polled.
+/// The number of requests in flight at which the broker stops polling a session.
 const MAX_IN_FLIGHT: usize = 256;
-/// Bytes in them, of heads and arguments as well.
+/// The size of the requests in flight, headers and arguments included, at which polling stops.
 const MAX_BYTES: usize = 1 << 20;
-/// Rounds of [`Consumers::round`] in one consumer timeout. A message waits for two at most.
+/// Calls of [`Consumers::round`] per consumer timeout. A message waits for at most two.
 const ROUNDS: u32 = 4;
 
 impl Backend for Amqp {
@@ -75,16 +76,16 @@ impl Backend for Amqp {
     }
 }
 
-/// What one session has of a RabbitMQ.
+/// One session's connection to RabbitMQ: the [`Channel`] of the [`Amqp`] backend.
 pub struct AmqpChannel {
     peer: Option<SocketAddr>,
     commands: UnboundedSender<Command>,
     reports: UnboundedReceiver<Report>,
     task: JoinHandle<()>,
     state: State,
-    /// The requests under way, oldest first.
+    /// Unanswered requests, oldest first.
     in_flight: VecDeque<InFlight>,
-    /// The bytes in all of them.
+    /// The total size of `in_flight`.
     bytes: usize,
     request_timeout: Duration,
     last_number: ConsumerNumber,
@@ -96,7 +97,7 @@ pub struct AmqpChannel {
 #[derive(Debug, PartialEq, Eq)]
 enum State {
     Open,
-    /// RabbitMQ has an alarm with this reason, and does not read.
+    /// RabbitMQ has stopped reading because of this alarm.
     Blocked(String),
     Failed {
         is_outcome_unknown: bool,
@@ -190,7 +191,7 @@ impl Channel for AmqpChannel {
                     self.settle(Outcome::Consumed, due);
                 }
                 () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
-                    // What has not reached RabbitMQ yet never will.
+                    // Prevents unsent requests from taking effect after the ERROR.
                     self.task.abort();
                     let alarm = match &self.state {
                         State::Blocked(reason) => Some(reason.as_str()),
@@ -210,10 +211,10 @@ impl Channel for AmqpChannel {
     async fn close(mut self, _open: Vec<Token>) {
         self.leave();
         let Self { commands, mut task, .. } = self;
-        // What was taken on is carried out; what is open goes back with the connection.
+        // The task finishes the queued commands, and closing the connection requeues the rest.
         drop(commands);
         if timeout(CLOSE_TIMEOUT, &mut task).await.is_err() {
-            warn!("the AMQP broker does not answer");
+            warn!("closing the AMQP connection timed out");
             task.abort();
         }
     }
@@ -228,7 +229,7 @@ impl AmqpChannel {
     }
 
     fn start(&mut self, command: Command, bytes: usize) -> Submitted {
-        // If the task is gone, the next notice says why.
+        // If the task has ended, the next notice reports why.
         let _ = self.commands.send(command);
         self.in_flight.push_back(InFlight { since: Instant::now(), bytes });
         self.bytes += bytes;
@@ -251,7 +252,7 @@ impl AmqpChannel {
                 self.state = State::Blocked(reason);
             }
             Report::Alarm(None) => {
-                info!(peer, "RabbitMQ reads the sender again");
+                info!(peer, "RabbitMQ has unblocked a sender");
                 self.state = State::Open;
             }
         }
@@ -260,7 +261,7 @@ impl AmqpChannel {
 
     fn fail(&mut self, failure: Failure) -> ErrorResponse {
         let (response, is_outcome_unknown) = match failure {
-            // Requests beside the refused one may have passed.
+            // Other requests in flight may have succeeded.
             Failure::Refused(response) => (response, self.in_flight.len() > 1),
             Failure::Unknown(response) => (response, true),
         };

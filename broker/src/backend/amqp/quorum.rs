@@ -1,8 +1,8 @@
-//! Which queues count deliveries, and how many messages a consumer gets in advance.
+//! Detects quorum queues and chooses the prefetch count of a consumer.
 //!
-//! A quorum queue of RabbitMQ 4 drops a message that came back more than 20 times. All that a consumer got
-//! in advance comes back when its session ends. AMQP cannot ask for the type of a queue, so the broker
-//! notes what it sees: the argument of a declaration, and the header of a redelivery.
+//! A quorum queue in RabbitMQ 4 drops a message that was requeued more than 20 times, and all
+//! prefetched messages are requeued when a session ends. AMQP cannot query a queue's type, so the
+//! broker infers it from declaration arguments and redelivery headers.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -15,15 +15,17 @@ use tracing::warn;
 
 /// RabbitMQ's default `delivery-limit`.
 const DELIVERY_LIMIT: u16 = 20;
-/// If each session takes one of n messages, one comes back about ln(n) times this often.
+/// If each session consumes one of n messages, a message is requeued up to about ln(n) times this
+/// often.
 const QUORUM_PREFETCH_COUNT: u16 = 2;
-/// In the mode auto only what was not written comes back.
+/// Can be higher because in `auto` mode only unsent messages are requeued.
 const QUORUM_AUTO_PREFETCH_COUNT: u16 = 10;
-/// Unsettled deliveries of a consumer that does not say `prefetch-count`.
+/// The default `prefetch-count` in the client modes.
 const PREFETCH_COUNT: u16 = 1000;
-/// Messages of a consumer in the mode auto that wait here for room at its connection.
+/// The number of messages buffered for a consumer in `auto` mode.
 const AUTO_PREFETCH_COUNT: u16 = 100;
-/// Quorum queues that are remembered. One that was forgotten is noted again at its next redelivery.
+/// The number of quorum queues to remember. A forgotten one is detected again at its next
+/// redelivery.
 const MAX_KNOWN: usize = 16_384;
 
 /// A virtual host, and the name of a queue in it.
@@ -46,7 +48,8 @@ impl QuorumQueues {
 
     pub(super) fn note_delivery(&self, queue: &QueueName, delivery: &Delivery) {
         let Some(headers) = delivery.properties.headers() else { return };
-        // A number: what a STOMP client has copied from another message is text.
+        // RabbitMQ writes a number. A header that a STOMP client copied from another message is
+        // text.
         let has = |name| matches!(headers.inner().get(name), Some(AMQPValue::LongLongInt(_)));
         if delivery.redelivered && (has("x-delivery-count") || has("x-acquired-count")) {
             self.insert(queue);
@@ -70,7 +73,7 @@ impl QuorumQueues {
         );
     }
 
-    /// How many messages a new consumer gets in advance. `asked` is the client's `prefetch-count`.
+    /// Returns the prefetch count for a new consumer. `asked` is the client's `prefetch-count`.
     pub(super) fn prefetch_count(
         &self,
         queue: &QueueName,
@@ -83,7 +86,7 @@ impl QuorumQueues {
             (_, None) if is_quorum => QUORUM_PREFETCH_COUNT,
             (AckMode::Auto, _) => AUTO_PREFETCH_COUNT,
             (_, None) => PREFETCH_COUNT,
-            // Any number, says the client; so many are too many for its session anyway.
+            // 0 means unlimited, but a session cannot track more than this anyway.
             (_, Some(0)) => u16::MAX,
             (_, Some(count)) => count,
         };

@@ -1,4 +1,4 @@
-//! Jobs in the words of AMQP, so that they can wait for their turn.
+//! Converts jobs to owned AMQP operations that can be queued for the connection's task.
 
 use alloc::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::message::{self, Token, short};
 use crate::backend::interface::{Job, Outcome, Outgoing};
 use crate::backend::spelling;
 
-/// What tells the consumers of a session apart: the id of a subscription may be used again.
+/// Identifies a consumer within a session. Unlike a subscription id, it is never reused.
 pub(super) type ConsumerNumber = u64;
 
 #[derive(Debug)]
@@ -27,7 +27,8 @@ pub(super) enum Step {
         options: QueueDeclareOptions,
         arguments: FieldTable,
     },
-    /// The queue of a `/temp-queue`. RabbitMQ names it; other steps know it by the name of the plan.
+    /// Declares the queue of a `/temp-queue`. RabbitMQ names it, and other steps use the planned
+    /// name.
     DeclareReplyQueue {
         planned: ShortString,
         options: QueueDeclareOptions,
@@ -75,7 +76,7 @@ impl Leftovers {
     }
 }
 
-/// A consumer that is to start.
+/// The parameters of `basic.consume`.
 #[derive(Debug)]
 pub(super) struct Start {
     pub(super) number: ConsumerNumber,
@@ -85,7 +86,7 @@ pub(super) struct Start {
     pub(super) arguments: FieldTable,
 }
 
-/// A message that is to be published.
+/// The parameters of `basic.publish`.
 #[derive(Clone, Debug)]
 pub(super) struct Publish {
     pub(super) exchange: ShortString,
@@ -94,17 +95,17 @@ pub(super) struct Publish {
     pub(super) body: Bytes,
     /// Whether a negative confirm is only logged. See [`is_best_effort`].
     pub(super) is_best_effort: bool,
-    /// What head and body take up.
+    /// The approximate size of the headers and body.
     bytes: usize,
 }
 
-/// What a step takes besides what may be long, about: its names, and what it is kept in.
+/// The approximate fixed size of a step, names included, in bytes.
 const OVERHEAD: usize = 1 << 10;
-/// What a header or an argument takes besides its bytes, about.
+/// The approximate overhead of a header or argument, in bytes.
 const ENTRY: usize = 128;
 
 impl Step {
-    /// The bytes that it holds, about.
+    /// Estimates the memory that the step holds, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let bytes = match self {
             Self::Publish(publish) => publish.bytes,
@@ -122,7 +123,7 @@ impl Step {
     }
 }
 
-/// The bytes that a message from RabbitMQ holds, about.
+/// Estimates the memory that a delivery holds, in bytes.
 pub(super) fn delivery_bytes(delivery: &Delivery) -> usize {
     delivery.data.len() + delivery.properties.headers().as_ref().map_or(0, table_bytes) + OVERHEAD
 }
@@ -136,7 +137,7 @@ fn value_bytes(value: &AMQPValue) -> usize {
         + match value {
             AMQPValue::LongString(text) => text.as_bytes().len(),
             AMQPValue::FieldArray(values) => values.as_slice().iter().map(value_bytes).sum(),
-            // The others are numbers.
+            // `ENTRY` covers numeric values.
             _ => 0,
         }
 }
@@ -146,7 +147,7 @@ fn message_bytes(message: Outgoing<'_>) -> usize {
     message.body.len() + message.headers.iter().map(header).sum::<usize>()
 }
 
-/// The steps of jobs that are to be carried out as one; the numbers of new consumers are drawn.
+/// Converts the jobs of one request to steps, numbering new consumers with `next_number`.
 pub(super) fn steps(
     jobs: Vec<Job<'_, Token>>,
     mut next_number: impl FnMut() -> ConsumerNumber,
@@ -156,7 +157,7 @@ pub(super) fn steps(
         match job {
             Job::Settle(outcome, deliveries) => steps.push(Step::Settle { outcome, deliveries }),
             Job::Carry { plan, message } => {
-                // A SEND consumes from nothing but its reply queue.
+                // The only queue that a SEND consumes from is its reply queue.
                 let reply_queue = plan.iter().find_map(|action| match action {
                     Action::Consume { queue, .. } if message.is_some() => Some(queue.clone()),
                     _ => None,
@@ -186,7 +187,7 @@ fn step(
     next_number: &mut impl FnMut() -> ConsumerNumber,
 ) -> Result<Option<Step>, ErrorResponse> {
     Ok(match action {
-        // RabbitMQ does, when the queue is bound.
+        // RabbitMQ checks this when the queue is bound.
         Action::CheckTopicRead { .. } => None,
         Action::Declare { queue, flags, arguments } => {
             let (queue, options) = (short(&queue)?, declare(flags));
@@ -198,7 +199,7 @@ fn step(
         }
         Action::Qos { prefetch_count } => Some(Step::Qos { prefetch_count }),
         Action::Consume { queue, tag, mode, arguments } => {
-            // AMQP is told a number, but a broker with its queues in memory has the same bound.
+            // AMQP sees only the number. The check keeps the limit the same for both backends.
             short(tag.as_str())?;
             let (queue, arguments) = (short(&queue)?, table(arguments)?);
             Some(Step::Consume(Start { number: next_number(), tag, queue, mode, arguments }))
@@ -231,7 +232,7 @@ fn is_best_effort(Outgoing { headers, .. }: Outgoing<'_>, exchange: &str) -> boo
         && headers.get(name::TRANSACTION).is_none()
 }
 
-/// What a scheme does not say is RabbitMQ's default.
+/// Converts queue flags, using RabbitMQ's defaults for those that the scheme leaves unset.
 fn declare(QueueFlags { durable, auto_delete, exclusive }: QueueFlags) -> QueueDeclareOptions {
     QueueDeclareOptions {
         durable: durable.unwrap_or_default(),
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_may_make_long_counts() {
+    fn step_size_includes_headers_body_and_arguments() {
         let long = "x".repeat(60_000);
         let send = || Frame::builder(Command::Send).header("destination", "/queue/a");
         let subscribe = || {

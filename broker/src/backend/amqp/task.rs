@@ -1,5 +1,5 @@
-//! The task that has a session's AMQP connection: it carries out one command after the other, and tells
-//! what became of each.
+//! The task that owns a session's AMQP connection. It executes commands in order and reports their
+//! results.
 
 use core::convert::Infallible;
 use core::future::pending;
@@ -22,45 +22,45 @@ use super::message::Token;
 use super::step::{Leftovers, Step};
 use crate::backend::interface::Outcome;
 
-/// How long the reason for the end of a channel may take.
+/// How long to wait for the reason why RabbitMQ closed a channel.
 const REASON_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the task is to do.
+/// An instruction from the session to the task.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Connect. It comes first, and nothing comes behind it until it is answered.
+    /// Connects. This is the first command, and no other follows until it is answered.
     LogIn(LoginRequest),
-    /// Carry out the steps of one request, and tell when they took effect.
+    /// Executes the steps of one request, and reports when they have taken effect.
     Perform(Vec<Step>),
-    /// Settle deliveries.
+    /// Settles deliveries without a report.
     Settle(Outcome, Vec<Token>),
-    /// Give back what is left, close the connection, and tell when that is done.
+    /// Requeues the leftovers, closes the connection, and reports when that is done.
     Leave(Leftovers),
 }
 
-/// What the task has to say.
+/// A message from the task to the session.
 pub(super) enum Report {
-    /// The oldest command that is to be told of took effect, and these consumers run.
+    /// The oldest pending command has taken effect and started these consumers.
     Done(Vec<Started>),
-    /// The task carries out nothing more.
+    /// A command or the connection failed. The task executes no further requests.
     Failed(Failure),
-    /// RabbitMQ has stopped reading, for this reason; `None`: it reads again.
+    /// RabbitMQ has stopped reading for this reason, or has resumed (`None`).
     Alarm(Option<String>),
 }
 
-/// Carries out commands until there will be no more, or one fails.
+/// Executes commands until the session ends or one fails.
 pub(super) async fn work(
     amqp: Amqp,
     mut commands: UnboundedReceiver<Command>,
     reports: UnboundedSender<Report>,
 ) {
-    // Whoever does not listen any more has nothing to hear.
+    // Sending fails only if the session has ended.
     let report = |what| drop(reports.send(what));
     let Some(Command::LogIn(entry)) = commands.recv().await else { return };
     let peer = entry.peer.map(field::display);
     let admitted = select! {
         admitted = amqp.admission.enter() => admitted,
-        // Its client has not waited.
+        // The client left while it waited.
         _ = commands.recv() => return,
     };
     let (login_permit, session_permit) = match admitted {
@@ -79,24 +79,24 @@ pub(super) async fn work(
     };
     drop(login_permit);
     let (error_sender, errors) = unbounded_channel();
-    // Beside each other: during an alarm a step does not return.
+    // These run concurrently because a step blocks during an alarm.
     let left = select! {
         never = watch(connected.connection.events_listener(), error_sender, report) => match never {},
         left = serve(&amqp, &connected, &mut commands, errors, report) => left,
     };
     if let Err(error) = connected.connection.close(200, "session is over".into()).await {
-        debug!(%error, "AMQP connection did not end in order");
+        debug!(%error, "AMQP connection did not close cleanly");
     }
     drop((connected, session_permit));
     report(match left {
         Ok(()) => Report::Done(Vec::new()),
         Err(error) => Report::Failed(Failure::of(&error).midway()),
     });
-    // The session would take the end of the task for a failure.
+    // The session would treat an early end of the task as a failure.
     while commands.recv().await.is_some() {}
 }
 
-/// Passes on what RabbitMQ says unasked.
+/// Forwards RabbitMQ's unsolicited events.
 async fn watch(
     events: impl Stream<Item = Event>,
     errors: UnboundedSender<Error>,
@@ -114,7 +114,7 @@ async fn watch(
     pending().await
 }
 
-/// The channel of a session, from its start to its end.
+/// Opens the session's AMQP channel and serves it until the session leaves.
 async fn serve(
     amqp: &Amqp,
     connected: &Connected,
@@ -133,7 +133,7 @@ async fn serve(
     report(Report::Failed(failure));
     while let Some(command) = commands.recv().await {
         if let Command::Leave(leftovers) = command {
-            // Most failures have closed the channel, and everything has gone back with it.
+            // Most failures have closed the channel, which has already requeued everything.
             let _ = link.leave(leftovers).await;
         }
     }
@@ -160,7 +160,7 @@ async fn run_commands(
         };
         let performed = match command {
             Some(Command::Perform(steps)) if is_transaction(&steps) => {
-                // So the ERROR of a COMMIT is about the oldest request without an answer.
+                // Finish earlier requests first, so that an ERROR can be attributed to the COMMIT.
                 while let Some(effect) = effects.next().await {
                     report(Report::Done(effect?));
                 }
@@ -187,7 +187,7 @@ async fn run_commands(
     end
 }
 
-/// Whether steps are several messages, or messages with settlements.
+/// Whether the steps contain several messages, or a message and an acknowledgement.
 fn is_transaction(steps: &[Step]) -> bool {
     let count = |is: fn(&Step) -> bool| steps.iter().filter(|step| is(step)).count();
     let messages = count(|step| matches!(step, Step::Publish(_)));
@@ -195,7 +195,8 @@ fn is_transaction(steps: &[Step]) -> bool {
     messages > 1 || (messages == 1 && settlements > 0)
 }
 
-/// On a channel that is being closed every step fails alike. Why it was closed comes as an event.
+/// Finds the cause of an error. On a closing channel every step fails alike, and the cause arrives
+/// as an event.
 async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> Failure {
     let cause = match error.kind() {
         ErrorKind::InvalidChannelState(..) => {
@@ -212,7 +213,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn client_that_leaves_does_not_wait_for_its_turn() {
+    async fn task_ends_when_a_queued_client_leaves() {
         let amqp = Amqp::new("amqp://guest:guest@127.0.0.1/%2f").unwrap();
         let amqp = amqp.limits(AmqpLimits { max_sessions: 2, max_pending_logins: 1 });
         let pending = amqp.admission.enter().await.unwrap();
@@ -223,7 +224,7 @@ mod tests {
             .send(Command::LogIn(LoginRequest { peer: None, host: None, logins: Vec::new() }))
             .unwrap();
         drop(commands);
-        // It would wait for ever.
+        // This would hang if the task kept waiting for a permit.
         task.await.unwrap();
         assert!(reports.recv().await.is_none());
         drop(pending);

@@ -1,4 +1,4 @@
-//! Exchanges: from a routing key to the queues that are bound with it.
+//! Exchanges, which map a routing key to the queues bound with it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,11 @@ use stomp_proto::SharedStr;
 use super::patterns::{Patterns, words};
 use super::queue::QueueId;
 
-/// The exchanges that are always there. None is ever declared.
+/// The built-in exchanges. Clients cannot declare others.
 #[derive(Debug)]
 pub(super) struct Exchanges {
     all: [(&'static str, Exchange); 5],
-    /// What each queue is bound to: it may be one of very many that end at a time.
+    /// The bindings of each queue, so that deleting one does not scan all exchanges.
     bound: BTreeMap<QueueId, BTreeSet<(usize, SharedStr)>>,
     bindings: usize,
 }
@@ -20,7 +20,7 @@ pub(super) struct Exchanges {
 struct Exchange {
     kind: Kind,
     bindings: Bindings,
-    /// Of a topic exchange, those whose key stands for others as well.
+    /// The wildcard bindings of a topic exchange.
     patterns: Patterns,
 }
 
@@ -41,7 +41,7 @@ impl Exchanges {
             ("amq.direct", exchange(Kind::Direct)),
             ("amq.topic", exchange(Kind::Topic)),
             ("amq.fanout", exchange(Kind::Fanout)),
-            // STOMP binds without arguments, and then every message fits.
+            // STOMP binds without arguments, so a headers exchange matches every message.
             ("amq.headers", exchange(Kind::Fanout)),
             ("amq.match", exchange(Kind::Fanout)),
         ];
@@ -52,7 +52,7 @@ impl Exchanges {
         self.all.iter().any(|(known, _)| *known == name)
     }
 
-    /// How many bindings there are.
+    /// Returns the total number of bindings.
     pub(super) fn bindings(&self) -> usize {
         self.bindings
     }
@@ -64,7 +64,7 @@ impl Exchanges {
         self.bound.get(&queue).is_some_and(|bound| bound.contains(&(index, SharedStr::new(key))))
     }
 
-    /// The queues that a message gets to, each once.
+    /// Returns the queues that match a routing key, without duplicates.
     pub(super) fn route(&self, name: &str, key: &str) -> Vec<QueueId> {
         let exchange = self.all.iter().find(|(known, _)| *known == name);
         exchange.map(|(_, exchange)| exchange.route(key)).unwrap_or_default()
@@ -84,7 +84,7 @@ impl Exchanges {
         self.bindings += 1;
     }
 
-    /// Forgets a queue.
+    /// Removes all bindings of a queue.
     pub(super) fn unbind(&mut self, queue: QueueId) {
         for (index, key) in self.bound.remove(&queue).unwrap_or_default() {
             let Some((_, exchange)) = self.all.get_mut(index) else { continue };
@@ -116,7 +116,7 @@ impl Exchange {
     }
 }
 
-/// Whether a key stands for others. Its words are between dots: `*` is for one, `#` for any number.
+/// Whether one of the dot-separated words is a wildcard.
 fn is_pattern(pattern: &str) -> bool {
     pattern.split('.').any(|word| matches!(word, "*" | "#"))
 }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_gets_a_message_once_however_often_it_is_bound() {
+    fn overlapping_bindings_route_once() {
         let exchanges = bound(&[
             ("amq.topic", "a.b", FIRST),
             ("amq.topic", "a.*", FIRST),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_is_a_word_of_its_own() {
+    fn wildcard_must_be_a_whole_word() {
         for (pattern, expected) in
             [("", false), ("a.b", false), ("a*.#b", false), ("*", true), ("a.#", true)]
         {

@@ -2,27 +2,35 @@
 
 use core::time::Duration;
 
-/// Bounds on what the queues hold.
+/// Limits on the queues of the [`Memory`](super::Memory) backend.
 ///
-/// A message counts its body, twice its headers, and 512 bytes. By default a queue's share is 16 KiB. A queue
-/// or binding too many, and a message that can never fit, get the ERROR `resource_error`.
+/// A message counts as its body, twice its headers and 512 bytes, plus 128 bytes for each further
+/// queue that holds it. Too many queues or bindings, or a message that can never fit, cause the
+/// ERROR `resource_error`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryLimits {
-    /// Bytes in one queue, with all that is delivered and not settled. Who sends to a full queue has
-    /// to wait; one of a single session drops the oldest messages that nobody has instead. Default:
-    /// 64 MiB.
+    /// The size at which a queue is full, in bytes, unacknowledged messages included. Default: 64
+    /// MiB.
+    ///
+    /// Senders wait for a full queue. An exclusive queue, such as that of a topic subscription,
+    /// drops its oldest messages instead if its client has a full outbox, has exhausted its
+    /// prefetch, or has stalled.
     pub max_queue_len: usize,
-    /// Bytes of all messages, which they never exceed. When half of it is taken, a queue is full that
-    /// would have more than its share, which is a quarter of it by [`MemoryLimits::max_queues`]; so that
-    /// whoever fills the memory does not keep out those who do not. Default: 1 GiB.
+    /// The maximum size of all messages together, in bytes. Default: 1 GiB.
+    ///
+    /// Any queue can use the first half. Messages for active consumers are accepted up to three
+    /// quarters. Beyond that, a queue can hold only its share, `max_len / 4 / max_queues` (16 KiB
+    /// by default). A client that fills queues therefore does not block the others.
     pub max_len: usize,
     /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
     pub max_wait: Duration,
-    /// Queues, and as many again that are of a single session each. Default: 16,384.
+    /// The maximum number of shared queues, and separately of exclusive queues (topic subscriptions
+    /// and reply queues). Default: 16,384.
     pub max_queues: usize,
-    /// Bindings. Default: 65,536.
+    /// The maximum number of bindings between exchanges and queues. Default: 65,536.
     pub max_bindings: usize,
-    /// Unsettled deliveries of a consumer that does not say `prefetch-count`. Default: 1,000.
+    /// The maximum number of unacknowledged messages for a subscription without `prefetch-count`.
+    /// Default: 1,000.
     pub prefetch_count: u16,
 }
 

@@ -1,4 +1,4 @@
-//! A message in a queue, and how it looks to a subscriber.
+//! Stored messages and the accounting of their memory.
 
 use alloc::borrow::Cow;
 use core::cell::LazyCell;
@@ -12,21 +12,21 @@ use stomp_proto::server::Delivery;
 use crate::backend::interface::Outgoing;
 use crate::backend::spelling;
 
-/// What a message takes besides its bytes, about, with its place in a queue.
+/// The approximate overhead of a message, including one queue entry, in bytes.
 const OVERHEAD: usize = 512;
-/// Of that, what its place in a queue takes: one message may be in very many.
+/// The size of one queue entry, in bytes. A topic message can have thousands.
 pub(super) const ENTRY_LEN: usize = 128;
 
-/// Shared by the queues that have it.
+/// A message, shared by all queues that hold it.
 #[derive(Debug)]
 pub(super) struct Message {
     first: Delivery,
     bytes: usize,
-    /// How many queues it is in.
+    /// The number of queues that hold the message.
     queues: AtomicUsize,
 }
 
-/// The bytes of all messages in queues, each once, and of all their places there.
+/// The bytes in use: each message once, plus each of its queue entries.
 #[derive(Debug, Default)]
 pub(super) struct MemoryUsage(usize);
 
@@ -35,20 +35,20 @@ impl MemoryUsage {
         self.0
     }
 
-    /// The message enters a queue.
+    /// Accounts for a message that enters a queue.
     pub(super) fn add(&mut self, message: &Message) {
         let is_first = message.queues.fetch_add(1, Ordering::Relaxed) == 0;
         self.0 += if is_first { message.bytes } else { ENTRY_LEN };
     }
 
-    /// The message leaves a queue.
+    /// Accounts for a message that leaves a queue.
     pub(super) fn remove(&mut self, message: &Message) {
         let was_last = message.queues.fetch_sub(1, Ordering::Relaxed) == 1;
         self.0 -= if was_last { message.bytes } else { ENTRY_LEN };
     }
 }
 
-/// Which time it is that a message is delivered.
+/// Whether a client has received the message before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attempt {
     First,
@@ -56,7 +56,7 @@ pub(super) enum Attempt {
 }
 
 impl Message {
-    /// A message that goes through an exchange with a routing key.
+    /// Builds the stored form of a SEND that is published to `exchange` with routing key `key`.
     pub(super) fn new(
         sent: Outgoing<'_>,
         exchange: &str,
@@ -65,16 +65,16 @@ impl Message {
     ) -> Self {
         let destination = spelling::of_send(sent.headers, exchange, key);
         let mut header_bytes = DESTINATION.len() + destination.len() + 2;
-        // It may wait for long, and must not keep the read buffer that it came in.
+        // Copy the body, so that a queued message does not keep the whole read buffer alive.
         let mut builder =
             Delivery::builder_with_body(destination, sent.body).header(REDELIVERED, "false");
-        // Under the original scheme it is a header like any other.
+        // In the original scheme `persistent` is an ordinary header.
         let is_property =
             LazyCell::new(|| !properties.headers().any(|header| header.name() == PERSISTENT));
         for header in sent.headers.iter() {
             let name = header.name();
             let value = match &*name {
-                // These are the broker's to say.
+                // The broker sets these itself.
                 DESTINATION | CONTENT_LENGTH | REDELIVERED => continue,
                 name if spelling::is_reserved(name) => continue,
                 PERSISTENT if *is_property => match properties.delivery_mode() {
@@ -87,17 +87,17 @@ impl Message {
             header_bytes += name.len() + value.len() + 2;
             builder = builder.header(name, value);
         }
-        // Headers are kept with spare room, or once for each version.
+        // Headers count twice because they are stored with spare capacity, or once per version.
         let bytes = sent.body.len() + 2 * header_bytes + OVERHEAD;
         Self { first: builder.build(), bytes, queues: AtomicUsize::new(0) }
     }
 
-    /// What it counts in a queue, its place included.
+    /// Returns the size that counts against a queue's limit.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// What a subscriber gets.
+    /// Returns the MESSAGE to send to a subscriber.
     pub(super) fn delivery(&self, attempt: Attempt) -> Delivery {
         match attempt {
             Attempt::First => self.first.clone(),

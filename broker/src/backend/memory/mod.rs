@@ -1,4 +1,4 @@
-//! Queues in memory, which are gone when the broker is.
+//! The in-memory backend.
 
 mod core;
 mod exchange;
@@ -35,7 +35,20 @@ use step::{Step, steps};
 
 pub use limits::MemoryLimits;
 
-/// Queues in memory.
+/// A backend that keeps its queues in memory. All messages are lost when it is dropped.
+///
+/// # Examples
+///
+/// ```
+/// use stomp_broker::Users;
+/// use stomp_broker::backend::{Memory, MemoryLimits};
+///
+/// let mut users = Users::default();
+/// users.add("alice:secret")?;
+/// let limits = MemoryLimits { max_len: 256 << 20, ..MemoryLimits::default() };
+/// let backend = Memory::new(limits).users(users);
+/// # Ok::<(), stomp_broker::UserError>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Memory {
     core: Arc<Mutex<Core>>,
@@ -45,12 +58,12 @@ pub struct Memory {
 }
 
 fn lock(core: &Mutex<Core>) -> MutexGuard<'_, Core> {
-    // Nothing in there panics; if it did, one session less would be no reason to lose the rest.
+    // A panic in one session must not take down the others.
     core.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Memory {
-    /// No queues yet. Everybody is let in, whatever `login` and `passcode` say.
+    /// Creates an empty backend that accepts any login. See [`Memory::users`].
     #[must_use]
     pub fn new(limits: MemoryLimits) -> Self {
         Self {
@@ -61,7 +74,7 @@ impl Memory {
         }
     }
 
-    /// Lets only those in that log in as one of `users`.
+    /// Accepts only clients that log in as one of `users`.
     #[must_use]
     pub fn users(mut self, users: Users) -> Self {
         self.users = Some(Arc::new(users));
@@ -104,18 +117,18 @@ impl Backend for Memory {
     }
 }
 
-/// What one session has of the queues.
+/// One session's handle to the [`Memory`] backend.
 ///
-/// All sessions share one lock. So a consumer fetches and settles in batches.
+/// All sessions share one lock, so it fetches and settles messages in batches.
 #[derive(Debug)]
 pub struct MemoryChannel {
     core: Arc<Mutex<Core>>,
     session: SessionId,
     peer: Option<SocketAddr>,
     wake: Arc<Notify>,
-    /// Mail that the session has not heard yet.
+    /// The rest of the current batch.
     fetched: VecDeque<Mail>,
-    /// Deliveries that the queues still count.
+    /// Consumed deliveries, to be settled at the next flush.
     consumed: Vec<Token>,
     waiting: Option<Waiting>,
     /// The last value reported to the core.
@@ -125,7 +138,7 @@ pub struct MemoryChannel {
     persistence_warning: Arc<Once>,
 }
 
-/// Steps that wait for room, and until when.
+/// A request that waits for capacity.
 #[derive(Debug)]
 struct Waiting {
     steps: Vec<Step>,
@@ -145,7 +158,7 @@ impl Channel for MemoryChannel {
         lock(&self.core).set_name(self.session, name);
     }
 
-    /// There is one virtual host.
+    /// Ignores `host`, because this backend has no virtual hosts.
     fn log_in(&mut self, _host: Option<&str>, logins: Vec<Login>) -> Submitted {
         match &self.users {
             Some(users) if !users.admit(&logins) => {
@@ -173,7 +186,7 @@ impl Channel for MemoryChannel {
         let steps = steps(jobs);
         let mut core = lock(&self.core);
         if self.waiting.is_some() {
-            // The connection is lost, or it would not have been polled.
+            // A session is polled while a request waits only if its connection was lost.
             let failure = core.timeout_error(self.session);
             core.abandon(self.session, steps);
             return Submitted::Failed(failure);
@@ -239,7 +252,7 @@ impl Channel for MemoryChannel {
                 Some(Mail::Cancelled(tag)) => return Notice::Cancelled(tag),
                 None => {}
             }
-            // What it is told of meanwhile is not missed.
+            // `Notify` stores a permit, so a wake-up since the check above is not lost.
             match &self.waiting {
                 Some(waiting) => drop(timeout_at(waiting.next_check, self.wake.notified()).await),
                 None => self.wake.notified().await,
@@ -257,7 +270,7 @@ impl Channel for MemoryChannel {
 }
 
 impl MemoryChannel {
-    /// Tries once more what waits for room.
+    /// Retries the waiting request, and returns its result if it has one now.
     fn retry(&mut self) -> Option<Notice<Token>> {
         let mut waiting = self.waiting.take()?;
         let now = Instant::now();

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_is_pattern_word_and_a_hash_any_number() {
+    fn star_matches_one_word_and_hash_any_number() {
         for (pattern, fitting, unfit) in [
             ("a.b", &["a.b"][..], &["a", "a.b.c", "a.c", "A.b", ""][..]),
             ("*", &["a", ""], &["a.b"]),
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn many_hashes_take_no_longer_than_pattern_times_key() {
+    fn many_hashes_cause_no_exponential_backtracking() {
         let pattern = vec!["#.a"; 2000].join(".") + ".b";
         let key = vec!["a"; 4000].join(".");
         assert!(!matches(&pattern, &key));

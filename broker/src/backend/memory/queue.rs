@@ -1,4 +1,4 @@
-//! A queue: messages in order, the consumers in turn, and who has what.
+//! A queue, which keeps messages in order and assigns them to its consumers in turn.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -10,21 +10,21 @@ use stomp_proto::frame::AckMode;
 use super::message::{Attempt, MemoryUsage, Message};
 use crate::backend::interface::{Outcome, QueueRecord};
 
-/// Names a queue; not used again when it is gone.
+/// Identifies a queue. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueId(pub(super) u64);
 
-/// Names a session of the backend.
+/// Identifies a session within the backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SessionId(pub(super) u64);
 
-/// The place of a message in its queue.
+/// The sequence number of a message in its queue.
 type Position = u64;
 
-/// Places for messages that a queue keeps when it no longer needs them.
+/// The number of entries below which a queue does not shrink its buffer.
 const SPARE: usize = 16;
 
-/// A delivery of a queue in memory.
+/// Identifies a delivery of the in-memory backend.
 #[derive(Clone, Copy, Debug)]
 pub struct Token {
     pub(super) queue: QueueId,
@@ -36,15 +36,15 @@ pub(super) struct Queue {
     pub(super) id: QueueId,
     pub(super) name: SharedStr,
     pub(super) flags: QueueFlags,
-    /// The session that an exclusive queue is of.
+    /// The session that owns the queue, if it is exclusive.
     pub(super) owner: Option<SessionId>,
-    /// What no consumer has had yet.
+    /// Messages that have never been assigned.
     fresh: VecDeque<Entry>,
-    /// What has come back. It is older than all that is fresh.
+    /// Requeued messages. All are older than those in `fresh`.
     returned: BTreeMap<Position, Entry>,
-    /// What consumers have and have not settled, each with the number of its [`Place`].
+    /// Assigned messages, each with the number of its consumer's [`Slot`].
     unsettled: BTreeMap<Position, (Entry, u64)>,
-    /// The next position, or number of a place.
+    /// The next message position or slot number.
     next: u64,
     bytes: usize,
     /// The part of `bytes` that is not assigned to a consumer.
@@ -52,7 +52,7 @@ pub(super) struct Queue {
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
     pub(super) activity: Activity,
-    /// The next in turn first.
+    /// In round-robin order.
     consumers: VecDeque<Slot>,
 }
 
@@ -66,7 +66,7 @@ pub(super) enum Activity {
     Stalled,
 }
 
-/// Names a consumer.
+/// Identifies a consumer across sessions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Consumer {
     pub(super) session: SessionId,
@@ -84,13 +84,13 @@ struct Entry {
 struct Slot {
     number: u64,
     consumer: Consumer,
-    /// Deliveries that it may have unsettled.
+    /// The maximum number of unsettled deliveries.
     credit: usize,
     mode: AckMode,
     unsettled: usize,
 }
 
-/// A message that is the turn of a consumer.
+/// A message that has been assigned to a consumer.
 #[derive(Debug)]
 pub(super) struct Assignment {
     pub(super) consumer: Consumer,
@@ -133,7 +133,7 @@ impl Queue {
         }
     }
 
-    /// What its messages count, those that are out as well.
+    /// Returns the size of all messages, unsettled ones included.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -155,7 +155,7 @@ impl Queue {
         self.next += 1;
     }
 
-    /// Takes the oldest message that nobody has.
+    /// Removes the oldest unassigned message.
     fn pop(&mut self) -> Option<Entry> {
         if self.fresh.capacity() > SPARE.max(4 * self.fresh.len()) {
             self.fresh.shrink_to(2 * self.fresh.len());
@@ -166,7 +166,7 @@ impl Queue {
         Some(entry)
     }
 
-    /// All its messages, those that are out as well.
+    /// Iterates over all messages, unsettled ones included.
     pub(super) fn messages(&self) -> impl Iterator<Item = &Message> {
         let unsettled = self.unsettled.values().map(|(entry, _)| entry);
         self.fresh
@@ -176,7 +176,8 @@ impl Queue {
             .map(|entry| &*entry.message)
     }
 
-    /// Drops messages from the front that nobody has; whether it had to for the first time.
+    /// Drops the oldest unassigned messages down to `bytes`. Returns whether this was the queue's
+    /// first drop.
     pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) -> bool {
         let had_dropped = self.dropped > 0;
         while self.bytes > bytes {
@@ -188,8 +189,8 @@ impl Queue {
         !had_dropped && self.dropped > 0
     }
 
-    /// The next message, if there is a consumer for it that may have one more, by its credit and by
-    /// what is said of its session.
+    /// Assigns the next message to the next consumer that has credit and whose session passes
+    /// `may_have`.
     pub(super) fn assign(
         &mut self,
         mut may_have: impl FnMut(SessionId) -> bool,
@@ -209,8 +210,7 @@ impl Queue {
         Some(Assignment { consumer: slot.consumer.clone(), token, message, attempt })
     }
 
-    /// Settles what a consumer had. What is to be had again goes back to its place. Returns a message that
-    /// has left the queue.
+    /// Settles a delivery. A requeued message keeps its position, and a removed one is returned.
     pub(super) fn settle(
         &mut self,
         token: Token,
@@ -241,12 +241,12 @@ impl Queue {
         self.next += 1;
     }
 
-    /// Ends a consumer. What it has stays out until it is settled.
+    /// Removes a consumer. Its deliveries remain unsettled.
     pub(super) fn cancel(&mut self, consumer: &Consumer) {
         self.consumers.retain(|slot| slot.consumer != *consumer);
     }
 
-    /// Ends all consumers of a session.
+    /// Removes all consumers of a session.
     pub(super) fn cancel_all(&mut self, session: SessionId) {
         self.consumers.retain(|slot| slot.consumer.session != session);
     }

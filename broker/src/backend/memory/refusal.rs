@@ -1,10 +1,10 @@
-//! Why a step is not carried out, in the words of RabbitMQ.
+//! The ERROR frames of the in-memory backend, worded like RabbitMQ's where it has one.
 
 use stomp_proto::server::ErrorResponse;
 
 use super::limits::MemoryLimits;
 
-/// Nobody is let in. It does not say whom, nor whether there is such a user, as with a RabbitMQ.
+/// The login was refused. The text reveals neither the name nor whether that user exists.
 pub(super) fn access() -> ErrorResponse {
     ErrorResponse::new("Bad CONNECT").explanation("access refused\n")
 }
@@ -15,13 +15,13 @@ pub(super) fn not_found(what: &str, name: &str) -> ErrorResponse {
     ErrorResponse::new("not_found").explanation(explanation)
 }
 
-/// A name that AMQP could not carry.
+/// A name is too long for AMQP. Both backends apply the same limit.
 pub(super) fn too_long() -> ErrorResponse {
     let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
     ErrorResponse::new("Processing error").explanation(explanation)
 }
 
-/// The queue is of one session, and not of this one; or it is not, and this one wants it to be.
+/// The queue is exclusive to another session, or was declared with a different `exclusive` flag.
 pub(super) fn locked(queue: &str) -> ErrorResponse {
     let explanation = format!(
         "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue '{queue}' in vhost '/'. It could \
@@ -31,7 +31,7 @@ pub(super) fn locked(queue: &str) -> ErrorResponse {
     ErrorResponse::new("resource_locked").explanation(explanation)
 }
 
-/// The queue is there with another value of a property.
+/// A declaration that differs from the existing queue in one property.
 pub(super) struct Inequivalent {
     pub(super) property: &'static str,
     pub(super) wanted: bool,

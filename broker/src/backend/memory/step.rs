@@ -1,4 +1,4 @@
-//! Jobs in the backend's own words, so that they can wait for room.
+//! Converts jobs to owned steps, which can be kept while a sender waits.
 
 use alloc::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// The names and keys in it.
+    /// Returns the names and routing keys that the step contains.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         let names: [&str; 3] = match self {
             Self::Declare { queue, .. } | Self::Delete { queue } => [queue, "", ""],
@@ -37,7 +37,7 @@ impl Step {
     }
 }
 
-/// The steps of jobs that are to be carried out as one.
+/// Converts the jobs of one request to steps.
 pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<Step> {
     let mut steps = Vec::new();
     for job in jobs {
@@ -46,7 +46,7 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<Step> {
             Job::Carry { plan, message } => {
                 for action in plan {
                     steps.extend(match action {
-                        // Everybody may read everything, and arguments are not looked at.
+                        // This backend has no permissions and ignores queue arguments.
                         Action::CheckTopicRead { .. } => None,
                         Action::Declare { queue, flags, arguments: _ } => {
                             Some(Step::Declare { queue, flags })

@@ -1,4 +1,4 @@
-//! What steps would come to, all of them together: whether one fails, and what they need room for.
+//! Validates the steps of a request and computes their memory demand, without changing anything.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -12,18 +12,18 @@ use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
 use crate::backend::memory::step::Step;
 
-/// Bytes of a name or key, as in AMQP.
+/// The maximum length of a name or routing key in bytes, as in AMQP.
 const MAX_NAME_LEN: usize = 255;
 
-/// What there would be behind the steps that were looked at. Nothing of it is done.
+/// The changes that the steps checked so far would make.
 struct DryRun<'a> {
     core: &'a Core,
     session: SessionId,
-    /// The queues that are not there yet.
+    /// The queues that would be created.
     declared: BTreeMap<&'a str, Declaration>,
-    /// Of them those that are of a single session.
+    /// The number of exclusive queues in `declared`.
     owned: usize,
-    /// The bindings that are not there yet, each with its queue.
+    /// The bindings that would be created, each with its queue.
     bound: BTreeSet<(Binding<'a>, &'a str)>,
     /// The bytes that the steps add to the memory in use.
     total: usize,
@@ -31,7 +31,7 @@ struct DryRun<'a> {
     added: BTreeMap<&'a str, usize>,
 }
 
-/// An exchange and a key.
+/// An exchange name and a routing key.
 type Binding<'a> = (&'a str, &'a str);
 
 #[derive(Clone, Copy)]
@@ -60,10 +60,10 @@ impl Core {
         Some((route, admission))
     }
 
-    /// Whether steps can all be carried out, and whether there is room for what they send.
+    /// Checks that all steps would succeed and that their messages fit.
     ///
-    /// What is found out here is what makes them one: each alone might be within the limits, and those
-    /// behind it not.
+    /// This makes a request atomic: each step alone may be within the limits while all together are
+    /// not.
     pub(super) fn check(
         &self,
         session: SessionId,
@@ -89,7 +89,7 @@ impl Core {
 
 impl<'a> DryRun<'a> {
     fn check(&mut self, step: &'a Step) -> Result<(), ErrorResponse> {
-        // They are kept, and patterns are matched with them: by what they are short.
+        // This bounds the memory of stored names and the cost of pattern matching.
         if step.names().any(|name| name.len() > MAX_NAME_LEN) {
             return Err(refusal::too_long());
         }
@@ -98,14 +98,14 @@ impl<'a> DryRun<'a> {
             Step::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
             Step::Consume { queue, .. } => self.find(queue),
             Step::Publish { exchange, key, message } => self.publish((exchange, key), message),
-            // What is not there any more need not be settled, ended or deleted.
+            // These succeed even if their target no longer exists.
             Step::Qos { .. } | Step::Cancel { .. } | Step::Delete { .. } | Step::Settle { .. } => {
                 Ok(())
             }
         }
     }
 
-    /// A queue that is there or would be.
+    /// Looks up a queue that exists or would be created.
     fn known(&self, name: &str) -> Option<Declaration> {
         let declared = self.declared.get(name).copied();
         declared.or_else(|| {
@@ -119,7 +119,7 @@ impl<'a> DryRun<'a> {
         if let Some(known) = self.known(name) {
             return check_same(name, known, Declaration { flags, owner });
         }
-        // Those that last do not keep out those that go with their sessions.
+        // Counted separately, so that shared queues cannot use up the limit of topic subscriptions.
         let count = match owner {
             Some(_) => self.core.owned + self.owned,
             None => self.core.shared() + self.declared.len() - self.owned,
@@ -147,7 +147,7 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    /// Whether there is a queue that the session may use for itself.
+    /// Checks that a queue exists and is not exclusive to another session.
     fn find(&self, name: &str) -> Result<(), ErrorResponse> {
         let known = self.known(name).ok_or_else(|| refusal::not_found("queue", name))?;
         if known.owner.is_some_and(|owner| owner != self.session) {
@@ -157,7 +157,7 @@ impl<'a> DryRun<'a> {
     }
 
     fn check_exchange(&self, exchange: &str) -> Result<(), ErrorResponse> {
-        // Empty: the default exchange.
+        // The empty name is the default exchange.
         if exchange.is_empty() || self.core.exchanges.exists(exchange) {
             return Ok(());
         }
@@ -172,7 +172,7 @@ impl<'a> DryRun<'a> {
         for queue in existing.iter().filter_map(|id| self.core.queues.get(id)) {
             *self.added.entry(&queue.name).or_default() += message.bytes();
         }
-        // No plan that publishes binds with a pattern.
+        // Exact matching is enough, because no plan that publishes binds a pattern.
         let bound = self.bound.range((binding, "")..).take_while(|(bound, _)| *bound == binding);
         let by_name = exchange.is_empty().then_some(key).into_iter();
         for name in bound.map(|(_, queue)| *queue).chain(by_name) {
@@ -191,7 +191,7 @@ impl<'a> DryRun<'a> {
     }
 }
 
-/// Whether a queue may be declared once more.
+/// Checks that a repeated declaration matches the existing queue.
 fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(), ErrorResponse> {
     if current.owner != wanted.owner {
         return Err(refusal::locked(name));

@@ -1,4 +1,4 @@
-//! All queues, exchanges and consumers, under one lock: sessions, and what they ask for.
+//! The queues, exchanges and sessions of the in-memory backend, which share one lock.
 
 mod capacity;
 mod dry_run;
@@ -26,10 +26,10 @@ use super::queue::{Consumer, Queue, QueueId, SessionId, Token};
 use super::step::Step;
 use crate::backend::interface::{Outcome, Queues};
 
-/// Messages that a consumer in the mode auto is given ahead.
+/// The number of messages assigned in advance to a consumer in `auto` mode.
 const AUTO_CREDIT: usize = 16;
 
-/// The queues that a message gets to.
+/// The queues that a message is routed to.
 type Route = SmallVec<[QueueId; 2]>;
 
 #[derive(Debug)]
@@ -40,10 +40,10 @@ pub(super) struct Core {
     names: BTreeMap<Box<str>, QueueId>,
     sessions: BTreeMap<SessionId, Session>,
     next_id: u64,
-    /// Of them those that are of a single session.
+    /// The number of exclusive queues.
     owned: usize,
     usage: MemoryUsage,
-    /// Those who wait for room.
+    /// The senders that wait for capacity.
     waiting: BTreeMap<SessionId, Shortage>,
     last_stall_check: Option<Instant>,
 }
@@ -55,19 +55,19 @@ struct Session {
     mailbox: Mailbox,
     /// Whether the connection takes no messages, usually because its outbox is full.
     is_congested: bool,
-    /// Told when there is mail, or room for what it waits with.
+    /// Notified when mail arrives, or when a waiting request should be retried.
     wake: Arc<Notify>,
     consumers: BTreeMap<ConsumerTag, QueueId>,
-    /// For consumers that start from now on.
+    /// The prefetch count for new consumers.
     prefetch_count: Option<u16>,
 }
 
-/// What became of steps that are to be carried out as one.
+/// The result of executing the steps of one request.
 #[derive(Debug)]
 pub(super) enum Performed {
     Done,
     Failed(ErrorResponse),
-    /// There is no room. Nothing was done, and the session is told when to try again.
+    /// The sender must wait. Nothing has changed, and the session is woken when it should retry.
     Full(Vec<Step>),
 }
 
@@ -87,7 +87,7 @@ impl Core {
         }
     }
 
-    /// So many queues in the order of their names, from the one with that number on.
+    /// Lists up to `count` queues in name order, starting at offset `from`.
     pub(super) fn queues(&self, from: usize, count: usize) -> Queues {
         let some = self.names.values().skip(from).take(count);
         let queues = some.filter_map(|id| self.queues.get(id)).map(Queue::record);
@@ -140,17 +140,17 @@ impl Core {
         self.sessions.get_mut(&id).map(|session| &mut session.mailbox)
     }
 
-    /// Takes back what a session has fetched and not heard.
+    /// Returns mail that the session fetched but did not use.
     pub(super) fn put_back(&mut self, id: SessionId, fetched: VecDeque<Mail>) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         session.mailbox.put_back(fetched);
     }
 
-    /// Ends a session: its consumers and exclusive queues go, and what it left open goes back.
+    /// Cancels a session's consumers, deletes its exclusive queues and requeues its messages.
     pub(super) fn close(&mut self, id: SessionId, open: &[Token]) {
         let Some(session) = self.sessions.remove(&id) else { return };
         self.waiting.remove(&id);
-        // All at once: what one of its consumers gives back must not go to the next one.
+        // Cancel all consumers first, so that a requeued message does not go to another of them.
         let mut queues: Vec<_> = session.consumers.into_values().collect();
         queues.sort_unstable();
         queues.dedup();
@@ -178,7 +178,7 @@ impl Core {
 
     // ---- steps
 
-    /// Carries out steps, all or none.
+    /// Executes all of the steps or none.
     pub(super) fn perform(
         &mut self,
         session: SessionId,
@@ -215,7 +215,7 @@ impl Core {
         Performed::Done
     }
 
-    /// Gives back what steps would have settled that are not carried out.
+    /// Discards a request, and requeues the deliveries that it would have settled.
     pub(super) fn abandon(&mut self, session: SessionId, steps: Vec<Step>) {
         self.waiting.remove(&session);
         for step in steps {
@@ -226,7 +226,7 @@ impl Core {
         self.wake_senders();
     }
 
-    /// Carries out a step, which cannot fail: it was looked at.
+    /// Executes a step that has passed the dry run and therefore cannot fail.
     fn apply(&mut self, session: SessionId, step: Step, trims: &Trims) {
         match step {
             Step::Declare { queue, flags } => self.declare(session, queue, flags),
@@ -270,14 +270,15 @@ impl Core {
 
     // ---- deliveries
 
-    /// Returns the messages that have left their queues, so that they can be freed outside the lock.
+    /// Settles deliveries. Returns the removed messages, so that they can be freed outside the
+    /// lock.
     pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
         let gone = self.apply_outcome(outcome, deliveries);
         self.wake_senders();
         gone
     }
 
-    /// Settles, and leaves it to others to look for those who wait for room.
+    /// Settles deliveries without waking senders.
     fn apply_outcome(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
         let (mut touched, mut gone) = (BTreeSet::new(), Vec::with_capacity(deliveries.len()));
         for token in deliveries {
@@ -285,14 +286,14 @@ impl Core {
             gone.extend(queue.settle(*token, outcome, &mut self.usage));
             touched.insert(token.queue);
         }
-        // When all are back in their places.
+        // Dispatch only after all are requeued, to keep their order.
         for queue in touched {
             self.dispatch(queue);
         }
         gone
     }
 
-    /// Gives messages to the consumers that may have one more, in turn.
+    /// Assigns messages in turn to the consumers that have capacity.
     fn dispatch(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         while assign_next(queue, &mut self.sessions) {}
@@ -319,18 +320,18 @@ fn assign_next(queue: &mut Queue, sessions: &mut BTreeMap<SessionId, Session>) -
     true
 }
 
-/// Which queues there are, and who consumes from them.
+/// Creates and removes queues and consumers.
 impl Core {
     fn queue_named(&self, name: &str) -> Option<&Queue> {
         self.names.get(name).and_then(|id| self.queues.get(id))
     }
 
-    /// How many queues there are that are not of a single session.
+    /// Returns the number of queues that are not exclusive.
     fn shared(&self) -> usize {
         self.queues.len() - self.owned
     }
 
-    /// Makes a queue, if it is not there.
+    /// Creates a queue unless it exists.
     fn declare(&mut self, session: SessionId, name: SharedStr, flags: QueueFlags) {
         if self.names.contains_key(&*name) {
             return;
@@ -346,7 +347,7 @@ impl Core {
         let Some(&queue_id) = self.names.get(queue) else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let credit = match (mode, session.prefetch_count) {
-            // Settled as soon as it is in the outbox.
+            // Such a delivery is settled as soon as it enters the outbox.
             (AckMode::Auto, _) => AUTO_CREDIT,
             (_, None) => self.limits.prefetch_count.into(),
             (_, Some(0)) => u16::MAX.into(),
@@ -359,7 +360,7 @@ impl Core {
         self.dispatch(queue_id);
     }
 
-    /// Ends a consumer. What it was to have and did not fetch goes back unseen.
+    /// Cancels a consumer and requeues the messages that it has not fetched.
     fn cancel(&mut self, id: SessionId, tag: &ConsumerTag) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let Some(queue_id) = session.consumers.remove(tag) else { return };
@@ -378,7 +379,7 @@ impl Core {
         self.consumer_left(queue_id);
     }
 
-    /// Sees to a queue that has lost a consumer.
+    /// Deletes an auto-delete queue without consumers, or dispatches to the remaining ones.
     fn consumer_left(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get(&id) else { return };
         if queue.flags.auto_delete == Some(true) && queue.consumers().next().is_none() {
@@ -388,7 +389,7 @@ impl Core {
         }
     }
 
-    /// Deletes a queue, if the session may.
+    /// Deletes a queue unless it is exclusive to another session.
     fn delete_as(&mut self, session: SessionId, name: &str) {
         let Some(&id) = self.names.get(name) else { return };
         let queue = self.queues.get(&id);

@@ -58,18 +58,18 @@ fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
 
 /// Commits to queues that nobody reads, and to topics whose subscribers settle now and then.
 #[test]
-fn no_more_is_ever_held_than_may_be() {
+fn memory_limit_is_never_exceeded() {
     let mut core = core();
     let sender = core.open(Arc::new(Notify::new()));
     let topics = ["/topic/a", "/topic/a", "/topic/b"];
     let subscribers = topics.map(|topic| subscribe(&mut core, topic));
-    // Of Knuth, the same in every run.
+    // Knuth's linear congruential generator, with a fixed seed.
     let mut state: u64 = 1;
-    let mut random = |most: usize| {
+    let mut random = |max: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        usize::try_from(state >> 40).unwrap() % most
+        usize::try_from(state >> 40).unwrap() % max
     };
-    let (mut done, mut waiting, mut most) = (0, 0, 0);
+    let (mut done, mut waiting, mut max) = (0, 0, 0);
     let start = Instant::now();
     let mut open = Vec::new();
     for _ in 0..20_000 {
@@ -108,10 +108,10 @@ fn no_more_is_ever_held_than_may_be() {
                 }
             }
         }
-        most = most.max(core.usage.bytes());
+        max = max.max(core.usage.bytes());
         assert!(core.usage.bytes() <= MAX_LEN, "{}", core.usage.bytes());
     }
-    assert!(done > 1000 && waiting > 1000 && most > MAX_LEN / 2, "{done} {waiting} {most}");
+    assert!(done > 1000 && waiting > 1000 && max > MAX_LEN / 2, "{done} {waiting} {max}");
     for session in subscribers {
         core.close(session, &[]);
     }
@@ -125,7 +125,7 @@ fn no_more_is_ever_held_than_may_be() {
 }
 
 #[test]
-fn a_message_counts_once_and_its_places_each() {
+fn shared_message_counts_once_plus_its_entries() {
     let mut core = core();
     let sender = core.open(Arc::new(Notify::new()));
     let first = subscribe(&mut core, "/topic/a");
