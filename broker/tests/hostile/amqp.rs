@@ -37,7 +37,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         name: "amqp-wrong-passcodes",
         does: "three times logs in 300 times at once with a wrong `passcode`",
         answer: "ERROR Bad CONNECT",
-        logged: "failed by the application",
+        logged: "session closed by the application",
         ceiling: 64,
         waits: 10,
         rounds: 0,

@@ -77,7 +77,7 @@ async fn the_version_that_was_negotiated_is_in_the_record_of_a_connection() {
 }
 
 #[tokio::test]
-async fn a_connection_is_told_with_all_that_is_known_of_it() {
+async fn connection_is_listed_with_its_statistics() {
     let mut users = Users::default();
     users.add("alice:hush").unwrap();
     let memory = Memory::new(MemoryLimits::default()).users(users);
@@ -160,7 +160,7 @@ async fn over_websocket_the_bytes_of_stomp_are_counted() {
 }
 
 #[tokio::test]
-async fn a_queue_is_told_with_its_messages_and_consumers() {
+async fn queue_is_listed_with_its_messages_and_consumers() {
     let broker = start_with(Config::default(), MemoryLimits::default()).await;
     assert_eq!(get(&broker, "/queues").await, json!({ "total": 0, "queues": [] }));
     let mut peer = broker.client().await;
@@ -210,7 +210,7 @@ async fn an_answer_holds_1000_queues_at_the_most() {
 }
 
 #[tokio::test]
-async fn queues_in_a_rabbitmq_are_not_told() {
+async fn rabbitmq_queues_are_not_listed() {
     let amqp = Amqp::new("amqp://guest:hush@127.0.0.1:1/%2f").unwrap();
     let broker = start_on(Config::default(), amqp).await;
     let (status, body) = request(broker.admin, "GET /queues").await;
@@ -248,7 +248,7 @@ async fn no_answer_holds_a_passcode() {
 }
 
 #[tokio::test]
-async fn a_head_without_end_is_not_read_on() {
+async fn oversized_request_head_is_cut_off() {
     let broker = start().await;
     let mut stream = TcpStream::connect(broker.admin).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
@@ -272,7 +272,7 @@ async fn a_bare_port_is_one_on_loopback() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn another_address_is_warned_of() {
+async fn non_loopback_address_logs_a_warning() {
     let program = Program::start(&["--tcp", "127.0.0.1:0", "--admin", "0.0.0.0:0"]);
     program.listens("tcp");
     assert!(program.listens("http").ip().is_unspecified());

@@ -109,7 +109,7 @@ async fn headers_become_properties_and_come_back() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn what_other_clients_of_rabbitmq_put_into_a_header_table_is_told_as_text() {
+async fn amqp_table_values_become_text_headers() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -199,7 +199,7 @@ async fn a_consumer_of_amqp_sees_the_spelling_as_a_header_where_rabbitmq_has_ano
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn what_rabbitmq_refuses_is_told_in_its_words() {
+async fn rabbitmq_errors_keep_their_wording() {
     let broker = start().await;
     let none = "NOT_FOUND - no exchange 'none' in vhost '/'";
     for (destination, message, explanation) in [
@@ -267,7 +267,7 @@ async fn names_that_amqp_cannot_write_are_refused() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_client_is_whoever_rabbitmq_lets_it_be() {
+async fn rabbitmq_checks_the_login() {
     let broker = start().await;
     // The same, whatever was wrong; nobody repeats what may be a password in the place of a name.
     for (login, passcode) in [("guest", "wrong"), ("nobody", "guest"), ("passcode", "")] {
@@ -282,7 +282,7 @@ async fn a_client_is_whoever_rabbitmq_lets_it_be() {
 /// that user; `tests/interop` adds it.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_client_that_escapes_connect_is_let_in_by_the_second_reading() {
+async fn escaped_credentials_are_tried_second() {
     let broker = start().await;
     for (login, passcode) in [("es:caped", r"pa:ss\c"), (r"es\ccaped", r"pa\css\\c")] {
         let config = ClientConfig::new("/").login(login).passcode(passcode);

@@ -218,7 +218,7 @@ async fn a_broker_that_ends_closes_with_1001() {
 }
 
 #[tokio::test]
-async fn a_rabbitmq_that_is_not_there_closes_with_1011() {
+async fn unreachable_rabbitmq_closes_with_1011() {
     let amqp = Amqp::new("amqp://guest:guest@127.0.0.1:1/%2f").unwrap();
     let broker = start_on(Config::default(), amqp).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
@@ -238,7 +238,7 @@ async fn a_queue_that_stays_full_closes_with_1013() {
 
 /// What came before the fault took effect, and that is said first.
 #[tokio::test]
-async fn a_fault_does_not_take_back_what_was_done() {
+async fn requests_before_a_websocket_error_take_effect() {
     let broker = start().await;
     let send = frame(FIN | TEXT, b"SEND\ndestination:/queue/a\nreceipt:r\n\nkept\0");
     let seen = ending_of(&broker, &[&send, &frame(FIN | TEXT, b"\xff")[..]].concat()).await;
@@ -250,7 +250,7 @@ async fn a_fault_does_not_take_back_what_was_done() {
 
 /// Nothing behind the fault is looked at, not even what would be sound.
 #[tokio::test]
-async fn a_fault_is_the_last_that_is_read() {
+async fn input_after_a_websocket_error_is_ignored() {
     let broker = start().await;
     let send = frame(FIN | TEXT, b"SEND\ndestination:/queue/a\nreceipt:r\n\nlate\0");
     let seen = ending_of(&broker, &[&frame(FIN | TEXT, b"\xff"), &send[..]].concat()).await;
@@ -261,7 +261,7 @@ async fn a_fault_is_the_last_that_is_read() {
 }
 
 #[tokio::test]
-async fn a_fault_before_connect_is_told_as_well() {
+async fn websocket_error_before_connect_is_reported() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.raw(&frame(FIN | 0x3, b"")).await;

@@ -7,7 +7,7 @@ use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
 use crate::support::start;
 
 #[tokio::test]
-async fn a_request_behind_the_first_message_is_answered_before_the_backlog() {
+async fn request_is_answered_before_the_backlog_is_delivered() {
     // All of it would fit into the outbox at once.
     const BACKLOG: usize = 1500;
     let broker = start().await;

@@ -19,7 +19,7 @@ const CONNECT_1_0: &str = "CONNECT\n\n\0";
 const CONNECT_1_2: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
 #[tokio::test]
-async fn two_subscriptions_without_an_id_to_one_topic_are_two() {
+async fn subscriptions_without_id_to_one_topic_are_distinct() {
     for scheme in [Scheme::Current, Scheme::Original] {
         let broker = start_kubemq(scheme).await;
         let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:s\n\n\0".repeat(2);
@@ -46,7 +46,7 @@ async fn two_subscriptions_without_an_id_to_one_topic_are_two() {
 }
 
 #[tokio::test]
-async fn the_first_of_two_ends_and_the_second_goes_on() {
+async fn unsubscribe_by_destination_ends_the_oldest_subscription() {
     let broker = start_kubemq(Scheme::Current).await;
     // What tells them apart is how they acknowledge.
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nack:client\nreceipt:s\n\n\0\
@@ -69,7 +69,7 @@ async fn the_first_of_two_ends_and_the_second_goes_on() {
 }
 
 #[tokio::test]
-async fn a_number_is_an_id_that_nobody_else_may_take() {
+async fn generated_subscription_id_cannot_be_reused() {
     let broker = start_kubemq(Scheme::Current).await;
     let subscribe = "SUBSCRIBE\ndestination:/queue/a\nreceipt:s\n\n\0";
     let frames =

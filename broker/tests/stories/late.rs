@@ -34,7 +34,7 @@ async fn check_queue(broker: &Running) {
 }
 
 #[tokio::test]
-async fn a_send_behind_the_answer_to_disconnect_is_neither_stored_nor_confirmed() {
+async fn send_after_the_disconnect_receipt_is_ignored() {
     let broker = start().await;
     let frames = format!("{CONNECT}DISCONNECT\nreceipt:bye\n\n\0");
     let (mut stream, answer) = answers(broker.tcp, &frames).await;
@@ -50,7 +50,7 @@ async fn a_send_behind_the_answer_to_disconnect_is_neither_stored_nor_confirmed(
 }
 
 #[tokio::test]
-async fn a_send_behind_disconnect_in_one_write_is_neither_stored_nor_confirmed() {
+async fn send_pipelined_after_disconnect_is_ignored() {
     let broker = start().await;
     let frames = format!("{CONNECT}DISCONNECT\nreceipt:bye\n\n\0{LATE}");
     let (_stream, answer) = answers(broker.tcp, &frames).await;
@@ -59,7 +59,7 @@ async fn a_send_behind_disconnect_in_one_write_is_neither_stored_nor_confirmed()
 }
 
 #[tokio::test]
-async fn a_send_behind_an_error_is_neither_stored_nor_confirmed() {
+async fn send_after_an_error_is_ignored() {
     let broker = start().await;
     let frames = format!("{CONNECT}SEND\ndestination:/nowhere/a\nreceipt:r\n\n\0{LATE}");
     let (mut stream, answer) = answers(broker.tcp, &frames).await;
@@ -86,7 +86,7 @@ async fn what_a_client_sent_before_a_write_failed_is_stored() {
 
 /// RFC 6455, 5.5.1: nothing may be sent behind a Close; until it has come, something may.
 #[tokio::test]
-async fn over_websocket_a_send_behind_the_answer_is_neither_stored_nor_confirmed() {
+async fn websocket_send_after_the_disconnect_receipt_is_ignored() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &["v12.stomp"]).await;
     socket.send(CONNECT).await;

@@ -149,7 +149,7 @@ async fn users_come_from_the_command_line_and_from_a_file() {
         assert!(!log.contains(secret), "{log}");
     }
     assert!(log.contains("connected") && !log.contains(EVERYBODY), "{log}");
-    let reason = r#"reason=failed by the application: "Bad CONNECT""#;
+    let reason = r#"reason=session closed by the application: "Bad CONNECT""#;
     assert_eq!(log.matches(reason).count(), 3, "{log}");
     for why in ["the passcode is wrong", "there is no such user", "CONNECT has no login"] {
         assert_eq!(

@@ -13,7 +13,7 @@ use crate::support::{start, start_under, start_with, talk};
 const RESERVED: &str = "x-stomp-destination";
 
 #[tokio::test]
-async fn its_destination_is_that_of_the_send() {
+async fn message_keeps_the_destination_of_its_send() {
     let broker = start().await;
     for (subscribed, sent) in [
         ("/queue/a", "/amq/queue/a"),
@@ -109,7 +109,7 @@ async fn under_the_original_scheme_a_queue_keeps_its_name() {
 }
 
 #[tokio::test]
-async fn it_says_that_it_is_persistent_and_not_that_it_is_not() {
+async fn persistent_header_is_relayed_only_when_true() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/topic/a")).await;
@@ -123,7 +123,7 @@ async fn it_says_that_it_is_persistent_and_not_that_it_is_not() {
 }
 
 #[tokio::test]
-async fn it_comes_the_first_time_whatever_the_sender_says() {
+async fn first_delivery_is_not_marked_redelivered() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;

@@ -45,7 +45,7 @@ async fn sender(broker: &Running) -> Peer {
 }
 
 #[tokio::test]
-async fn who_sends_to_a_full_queue_waits_until_there_is_room() {
+async fn sender_waits_for_a_full_queue() {
     let broker = start_with(Config::default(), limits()).await;
     let mut sender = sender(&broker).await;
     sender.quiet().await;
@@ -60,7 +60,7 @@ async fn who_sends_to_a_full_queue_waits_until_there_is_room() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_ever() {
+async fn waiting_sender_times_out() {
     let limits = MemoryLimits { max_wait: Duration::from_millis(200), ..limits() };
     let broker = start_with(Config::default(), limits).await;
     let mut sender = sender(&broker).await;
@@ -70,7 +70,7 @@ async fn nobody_waits_for_ever() {
 
 /// It is not known what would have become of its message: no receipt is named.
 #[tokio::test]
-async fn who_waits_is_told_in_the_end_that_the_broker_ends() {
+async fn waiting_sender_gets_the_shutdown_error() {
     let mut broker = start_with(Config::default(), limits()).await;
     let mut sender = sender(&broker).await;
     sender.quiet().await;
@@ -111,7 +111,7 @@ async fn a_subscriber_to_a_topic_that_does_not_read_holds_up_nobody() {
 }
 
 #[tokio::test]
-async fn who_sends_itself_more_than_anything_holds_gets_it_all_in_order() {
+async fn client_that_floods_its_own_queue_receives_everything_in_order() {
     let broker = start_with(Config::default(), limits()).await;
     let mut peer = broker.client().await;
     peer.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
@@ -156,7 +156,7 @@ async fn a_consumer_that_does_not_read_leaves_the_rest_to_others() {
 /// A share that becomes free is told to who waits for it, though all that is there for whoever comes
 /// first is still taken.
 #[tokio::test]
-async fn who_waits_for_a_share_gets_it_as_soon_as_it_is_there() {
+async fn waiting_sender_resumes_when_its_share_is_free() {
     let limits = MemoryLimits {
         max_len: 22 * LARGE,
         max_queues: 4,
@@ -186,7 +186,7 @@ async fn who_waits_for_a_share_gets_it_as_soon_as_it_is_there() {
 
 /// What each message of a COMMIT has room for, all of them together may not.
 #[tokio::test]
-async fn a_commit_waits_for_room_for_all_of_it() {
+async fn commit_waits_until_all_its_messages_fit() {
     // Under the original one a queue is sent to by way of a binding, which is as new.
     for scheme in [Scheme::Current, Scheme::Original] {
         check_commits(Config { scheme, ..Config::default() }).await;
@@ -240,7 +240,7 @@ fn commit(peer: &mut Peer, numbers: Range<usize>) -> ReceiptId {
 
 /// Messages that all take up what they may together: who has little still gets through.
 #[tokio::test]
-async fn whoever_fills_the_memory_waits_and_does_not_keep_out_the_others() {
+async fn sender_that_fills_the_memory_does_not_block_others() {
     // A share is as much as two small messages are.
     let limits = MemoryLimits {
         max_len: 22 * LARGE,
@@ -274,7 +274,7 @@ async fn whoever_fills_the_memory_waits_and_does_not_keep_out_the_others() {
 
 /// One thread has all connections, so that nobody else looks whether anything has come for the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_client_that_is_never_done_leaves_the_others_their_turn() {
+async fn flooding_client_does_not_starve_others() {
     let broker = start_with(Config::default(), limits()).await;
     let mut peer = broker.client().await;
     let address = broker.tcp;

@@ -20,7 +20,7 @@ use crate::program::Program;
 use crate::support::{Peer, Wire, header, skip, within};
 
 #[tokio::test]
-async fn it_says_where_it_listens_and_ends_in_order_when_told_to() {
+async fn prints_its_addresses_and_shuts_down_on_a_signal() {
     for signal in ["-TERM", "-INT"] {
         let program = Program::start(&["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0"]);
         let (address, ws) = (program.listens("tcp"), program.listens("ws"));
@@ -36,7 +36,7 @@ async fn it_says_where_it_listens_and_ends_in_order_when_told_to() {
         assert!(ended.status.success());
         let log = ended.log;
         assert!(log.contains("shutting down") && !log.contains("not to be logged"), "{log}");
-        let reason = r#"reason=failed by the application: "broker is shutting down""#;
+        let reason = r#"reason=session closed by the application: "broker is shutting down""#;
         assert!(log.contains(reason), "{log}");
     }
 }
@@ -120,7 +120,7 @@ async fn it_lets_in_pages_of_its_own_and_of_listed_origins() {
 }
 
 #[tokio::test]
-async fn it_says_so_when_its_port_is_taken() {
+async fn exits_if_its_port_is_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let ended = Program::start(&["--tcp", &address]).ended();
@@ -130,7 +130,7 @@ async fn it_says_so_when_its_port_is_taken() {
 }
 
 #[tokio::test]
-async fn it_says_so_when_its_rabbitmq_is_not_to_be_had() {
+async fn exits_if_rabbitmq_is_unreachable() {
     for (uri, expected) in [
         ("amqp://guest:secret@127.0.0.1:1/%2f", "cannot use RabbitMQ at 127.0.0.1:1: "),
         ("amqps://guest:secret@127.0.0.1:1/%2f", "AMQP over TLS is not built in"),
@@ -144,7 +144,7 @@ async fn it_says_so_when_its_rabbitmq_is_not_to_be_had() {
 }
 
 #[tokio::test]
-async fn it_does_not_wait_for_ever_for_a_rabbitmq_that_falls_silent() {
+async fn startup_check_times_out_if_rabbitmq_stops_answering() {
     let (closing, is_closing) = oneshot::channel();
     let address = falling_silent(closing);
     let amqp = Amqp::new(&format!("amqp://guest:secret@{address}/%2f")).unwrap();

@@ -8,7 +8,7 @@ use stomp_proto::destination::Scheme;
 use crate::support::{body, start, start_under, start_with};
 
 #[tokio::test]
-async fn what_is_sent_waits_for_a_subscriber_and_comes_as_it_was_sent() {
+async fn queued_message_is_delivered_unchanged() {
     let broker = start_with(Config::default(), MemoryLimits::default()).await;
     let mut peer = broker.client().await;
     let request = SendRequest::new("/queue/a").header("b", "1").header("a", "x:y").header("b", "2");
@@ -75,7 +75,7 @@ async fn an_auto_delete_queue_goes_with_its_last_consumer() {
 
 /// Each is gone when its consumer is, and there again for the next one.
 #[tokio::test]
-async fn a_queue_that_went_with_its_consumer_is_made_anew_by_the_same_session() {
+async fn auto_deleted_queue_is_declared_again() {
     for scheme in [Scheme::Current, Scheme::Original] {
         let broker = start_under(scheme).await;
         let mut peer = broker.client().await;
@@ -128,7 +128,7 @@ async fn an_auto_delete_queue_stays_for_its_other_consumers() {
 }
 
 #[tokio::test]
-async fn an_exclusive_queue_is_of_one_session() {
+async fn exclusive_queue_belongs_to_one_session() {
     let broker = start().await;
     let (mut owner, mut other) = (broker.client().await, broker.client().await);
     let request = || SubscribeRequest::new("/queue/a").header("durable", "false");
@@ -141,7 +141,7 @@ async fn an_exclusive_queue_is_of_one_session() {
 }
 
 #[tokio::test]
-async fn what_the_queues_refuse_is_told_in_their_words() {
+async fn queue_errors_use_rabbitmq_wording() {
     let broker = start().await;
     for (destination, header, message, explanation) in [
         (
@@ -200,7 +200,7 @@ async fn the_original_scheme_goes_through_the_direct_exchange() {
 
 /// Those that last are not to keep out those that go with their sessions.
 #[tokio::test]
-async fn when_there_are_as_many_queues_as_there_may_be_topics_go_on() {
+async fn topics_work_at_the_limit_of_shared_queues() {
     let limits = MemoryLimits { max_queues: 2, ..MemoryLimits::default() };
     let broker = start_with(Config::default(), limits).await;
     let mut peer = broker.client().await;

@@ -36,7 +36,7 @@ async fn expect(peer: &mut Peer, expected: &[(&str, bool)]) {
 }
 
 #[tokio::test]
-async fn a_nack_brings_it_back_marked_and_at_its_place() {
+async fn nack_requeues_in_order_as_redelivered() {
     let broker = start().await;
     send(&broker, &["1", "2"]).await;
     let mut peer = broker.client().await;
@@ -60,7 +60,7 @@ async fn a_nack_without_requeue_drops_it() {
 }
 
 #[tokio::test]
-async fn what_was_open_when_it_was_unsubscribed_can_still_be_settled() {
+async fn messages_can_be_acknowledged_after_unsubscribe() {
     let broker = start().await;
     send(&broker, &["1", "2", "3", "4"]).await;
     let mut peer = broker.client().await;
@@ -81,7 +81,7 @@ async fn what_was_open_when_it_was_unsubscribed_can_still_be_settled() {
 }
 
 #[tokio::test]
-async fn disconnecting_gives_back_what_is_open_and_so_does_a_lost_connection() {
+async fn disconnect_and_connection_loss_requeue_messages() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
     let mut peer = receiver(&broker).await;
@@ -101,7 +101,7 @@ async fn disconnecting_gives_back_what_is_open_and_so_does_a_lost_connection() {
 }
 
 #[tokio::test]
-async fn what_is_open_comes_back_though_the_client_keeps_its_socket() {
+async fn messages_are_requeued_before_the_client_closes_its_socket() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
     for (farewell, number) in [
@@ -147,7 +147,7 @@ async fn a_cumulative_ack_settles_all_up_to_it() {
 }
 
 #[tokio::test]
-async fn what_the_sender_says_of_redelivery_does_not_count() {
+async fn sender_cannot_set_redelivered() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.request(SendRequest::new("/queue/a").header("redelivered", "false")).await;

@@ -24,7 +24,7 @@ fn parts(error: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn a_frame_without_what_it_needs() {
+async fn missing_required_header() {
     for (version, frame, message, body) in [
         ("1.2", "SEND", "missing destination", "SEND without destination"),
         ("1.0", "SUBSCRIBE", "missing destination", "SUBSCRIBE without destination"),
@@ -56,7 +56,7 @@ async fn a_frame_without_what_it_needs() {
 
 /// As people sent them, who were told "Processing error" and no more.
 #[tokio::test]
-async fn a_header_with_a_value_that_means_nothing_is_named() {
+async fn invalid_header_value_is_named() {
     let subscribe = "SUBSCRIBE\nid:1\ndestination:/queue/b\nack:client";
     for (frame, message, body) in [
         (
@@ -86,7 +86,7 @@ async fn a_header_with_a_value_that_means_nothing_is_named() {
 }
 
 #[tokio::test]
-async fn a_malformed_frame_is_told_its_line_and_its_receipt() {
+async fn malformed_frame_error_has_line_and_receipt_id() {
     let broker = start().await;
     let connect = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
     for (frame, receipt, body) in [
@@ -109,61 +109,61 @@ async fn a_malformed_frame_is_told_its_line_and_its_receipt() {
 }
 
 #[tokio::test]
-async fn a_frame_about_what_is_not_there_or_is_there_already() {
+async fn unknown_or_duplicate_name() {
     const UNKNOWN: &str = "unknown command at byte";
     let unknown = |byte, offset| format!("{UNKNOWN} {byte} of its line (stream offset {offset})");
-    let delivery = "acknowledges no open delivery: never made, or settled already";
+    let delivery = "the message was never delivered or is already acknowledged";
     for (version, frame, message, body) in [
         (
             "1.2",
             "SUBSCRIBE\nid:0\ndestination:/queue/b",
             "subscription id is in use",
-            "SUBSCRIBE with the id of a subscription that has not ended",
+            "SUBSCRIBE reuses the id of an active subscription",
         ),
         (
             "1.2",
             "UNSUBSCRIBE\nid:9",
             "no such subscription",
-            "UNSUBSCRIBE names no open subscription",
+            "UNSUBSCRIBE refers to an unknown subscription",
         ),
         (
             "1.0",
             "UNSUBSCRIBE\ndestination:/queue/b",
             "no such subscription",
-            "UNSUBSCRIBE names no open subscription",
+            "UNSUBSCRIBE refers to an unknown subscription",
         ),
         (
             "1.2",
             "UNSUBSCRIBE\nid:/temp-queue/a",
             "no such subscription",
-            "UNSUBSCRIBE names no open subscription",
+            "UNSUBSCRIBE refers to an unknown subscription",
         ),
         (
             "1.2",
             "ACK\nid:9",
             "unknown ack id",
-            &format!("ACK (frame 3 of the connection) {delivery}"),
+            &format!("ACK (frame 3 of the connection): {delivery}"),
         ),
         (
             "1.1",
             "NACK\nmessage-id:9\nsubscription:0",
             "unknown ack id",
-            &format!("NACK (frame 3 of the connection) {delivery}"),
+            &format!("NACK (frame 3 of the connection): {delivery}"),
         ),
         (
             "1.2",
             "COMMIT\ntransaction:t",
             "no such transaction",
-            "COMMIT (frame 3 of the connection) names a transaction that is not open",
+            "COMMIT (frame 3 of the connection): the transaction was never begun or has already ended",
         ),
         (
             "1.2",
             "SEND\ndestination:/queue/a\ntransaction:t",
             "no such transaction",
-            "SEND (frame 3 of the connection) names a transaction that is not open",
+            "SEND (frame 3 of the connection): the transaction was never begun or has already ended",
         ),
         ("1.2", "WRONG\nid:0", "unknown command", &unknown(1, 84)),
-        ("1.0", "MESSAGE", "unexpected MESSAGE", "MESSAGE is a command of servers"),
+        ("1.0", "MESSAGE", "unexpected MESSAGE", "MESSAGE can only be sent by a server"),
         (
             "1.2",
             "send\nid:0",
@@ -172,7 +172,12 @@ async fn a_frame_about_what_is_not_there_or_is_there_already() {
         ),
         // It may be a secret.
         ("1.2", "SENDhush\nid:0", "unknown command", &unknown(5, 88)),
-        ("1.2", "CONNECT", "already connected", "CONNECT in a session that is connected already"),
+        (
+            "1.2",
+            "CONNECT",
+            "already connected",
+            "CONNECT was sent in a session that is already connected",
+        ),
     ] {
         let refusal = refusal(version, &format!("{frame}\n\n\0")).await;
         assert_eq!(refusal, (message.into(), body.into()), "{version} {frame}");
@@ -237,7 +242,7 @@ async fn one_transaction_too_many() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_get_in() {
+async fn refused_handshake() {
     for (frame, message, body) in [
         (
             "CONNECT\naccept-version:9.9\nhost:h",

@@ -12,7 +12,7 @@ use crate::socket::Socket;
 use crate::support::start;
 
 #[tokio::test]
-async fn a_broker_that_ends_says_goodbye_on_every_connection() {
+async fn shutdown_sends_an_error_on_every_connection() {
     let mut broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -36,7 +36,7 @@ async fn a_broker_that_ends_says_goodbye_on_every_connection() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_told_plainly() {
+async fn bind_error_names_a_port_in_use() {
     let broker = start().await;
     let taken = [Address { protocol: Protocol::Tcp, address: broker.tcp.to_string() }];
     let memory = Memory::new(MemoryLimits::default());
@@ -47,7 +47,7 @@ async fn a_port_that_is_taken_is_told_plainly() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_hears_of_all_that_it_sent_though_messages_come() {
+async fn disconnect_waits_for_receipts_while_messages_arrive() {
     let broker = start().await;
     let mut sender = broker.client().await;
     for number in 0..2000 {

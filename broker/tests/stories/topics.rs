@@ -43,7 +43,7 @@ async fn a_queue_with_two_bindings_that_fit_gets_a_message_once() {
 }
 
 #[tokio::test]
-async fn a_direct_exchange_wants_the_very_key() {
+async fn direct_exchange_needs_the_exact_key() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/exchange/amq.direct/k")).await;

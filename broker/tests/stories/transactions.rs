@@ -25,7 +25,7 @@ async fn check_untouched(broker: &Running) {
 }
 
 #[tokio::test]
-async fn what_is_sent_in_a_transaction_comes_with_its_commit() {
+async fn transactional_sends_arrive_at_commit() {
     let broker = start().await;
     let (mut peer, mut other) = (broker.client().await, broker.client().await);
     other.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -39,7 +39,7 @@ async fn what_is_sent_in_a_transaction_comes_with_its_commit() {
 }
 
 #[tokio::test]
-async fn an_aborted_transaction_has_never_been() {
+async fn aborted_transaction_has_no_effect() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "open").await;

@@ -49,7 +49,7 @@ async fn on_1_0_a_subscription_may_have_no_id_and_ends_by_its_destination() {
 }
 
 #[tokio::test]
-async fn a_receipt_of_what_took_effect_comes_before_the_error_of_what_did_not() {
+async fn earlier_receipt_precedes_a_later_error() {
     let broker = start().await;
     let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:1\n\n\0SEND\ndestination:/nowhere/a\nreceipt:2\n\n\0";

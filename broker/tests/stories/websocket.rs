@@ -56,7 +56,7 @@ const TWO_LINES: &str =
     "Sec-WebSocket-Protocol: v10.stomp\r\nSec-WebSocket-Protocol: v12.stomp\r\n";
 
 #[tokio::test]
-async fn an_offer_may_be_of_several_lines() {
+async fn subprotocol_header_may_repeat() {
     let broker = start().await;
     let answer = head(&mut handshake(&broker, TWO_LINES).await).await;
     assert!(answer.contains("\r\nsec-websocket-protocol: v12.stomp\r\n"), "{answer}");
@@ -127,7 +127,7 @@ async fn either_transport_reaches_the_other() {
 }
 
 #[tokio::test]
-async fn a_close_is_answered_and_gives_back_what_is_open() {
+async fn close_is_answered_and_requeues_unacknowledged_messages() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0").await;
@@ -144,7 +144,7 @@ async fn a_close_is_answered_and_gives_back_what_is_open() {
 }
 
 #[tokio::test]
-async fn a_request_that_opens_no_websocket_is_told_why() {
+async fn invalid_handshake_gets_an_explanation() {
     let broker = start().await;
     let good = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";

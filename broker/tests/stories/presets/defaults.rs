@@ -50,7 +50,7 @@ async fn a_server_may_require_the_header_or_not() {
 
 /// RFC 6455, 4.1: a client fails the connection if the answer names what it did not offer.
 #[tokio::test]
-async fn what_is_offered_and_not_known_is_not_answered() {
+async fn unknown_subprotocol_is_not_selected() {
     let broker = start().await;
     for offered in ["stomp", "mqtt", "V12.STOMP", "v13.stomp"] {
         let mut stream = TcpStream::connect(broker.ws).await.unwrap();
@@ -71,7 +71,7 @@ async fn what_is_offered_and_not_known_is_not_answered() {
 }
 
 #[tokio::test]
-async fn what_came_with_1_1_is_there_from_1_1_on() {
+async fn features_of_1_1_work_in_1_1_and_1_2() {
     let broker = start().await;
     for version in [Version::V1_1, Version::V1_2] {
         let mut wire = broker.wire().await;
@@ -139,7 +139,7 @@ async fn stomp_opens_a_session_of_every_version() {
 
 /// STOMP 1.2, "Connection Lingering".
 #[tokio::test]
-async fn a_session_that_ends_says_all_before_its_stream_ends() {
+async fn output_is_flushed_before_the_stream_ends() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
@@ -222,7 +222,7 @@ async fn every_line_that_is_written_ends_with_lf_alone() {
 }
 
 #[tokio::test]
-async fn on_1_0_host_is_not_missed() {
+async fn host_is_optional_on_1_0() {
     let broker = start().await;
     for connect in ["CONNECT\n\n\0", "CONNECT\naccept-version:1.0\n\n\0"] {
         let mut wire = broker.wire().await;

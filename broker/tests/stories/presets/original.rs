@@ -11,7 +11,7 @@ async fn start() -> Running {
 }
 
 #[tokio::test]
-async fn no_custom_header_has_a_say_and_each_is_passed_on() {
+async fn custom_headers_have_no_effect_and_are_relayed() {
     let broker = start().await;
     let headers = [
         ("exchange", "amq.fanout"),
@@ -183,7 +183,7 @@ async fn a_topic_gives_a_copy_to_each_active_subscriber() {
 
 /// The scheme has `/queue`, `/topic` and `/exchange`, without percent-encoding.
 #[tokio::test]
-async fn what_the_document_does_not_name_is_refused() {
+async fn other_destination_prefixes_are_refused() {
     let broker = start().await;
     for destination in ["name", "/amq/queue/a", "/reply-queue/a", "/temp-queue/a", "/queue/a%2Fb"] {
         let mut wire = broker.wire().await.connected(Version::V1_2).await;

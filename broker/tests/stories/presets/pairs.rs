@@ -14,7 +14,7 @@ const DIALECTS: [(&str, Dialect); 3] =
 const SCHEMES: [(&str, Scheme); 2] = [("current", Scheme::Current), ("original", Scheme::Original)];
 
 #[tokio::test]
-async fn the_table_says_what_each_pair_does() {
+async fn manual_table_matches_each_dialect_and_scheme() {
     let mut table = TABLE.split_inclusive('\n').next().unwrap().to_owned();
     for (dialect_name, dialect) in DIALECTS {
         for (scheme_name, scheme) in SCHEMES {
