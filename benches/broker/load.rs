@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! load PORT idle CONNECTIONS
-//! load PORT pairs PAIRS BODY_BYTES ACK_MODE yes|no SECONDS
+//! load PORT pairs PAIRS BODY_BYTES ACK_MODE yes|no SENDS_PER_WRITE WINDOW SECONDS
 //! ```
 //!
 //! It prints `ready` when all are connected, and waits for a line. Then each pair sends through a queue of
@@ -27,11 +27,8 @@ use tokio::try_join;
 
 type Result<T> = core::result::Result<T, Box<dyn Error>>;
 
-/// Messages under way, of one pair and of all.
-const WINDOW: usize = 1000;
+/// The maximum number of messages in flight for all pairs together.
 const ALL_WINDOWS: usize = 10_000;
-/// Messages in one write.
-const BATCH: u32 = 50;
 /// Logins at a time.
 const LOGINS: usize = 40;
 
@@ -39,6 +36,9 @@ struct Job<'a> {
     body_len: usize,
     mode: &'a str,
     has_receipts: bool,
+    /// The number of SENDs in one write.
+    batch: u32,
+    /// The maximum number of messages in flight for one pair.
     window: usize,
     until: Instant,
 }
@@ -52,8 +52,9 @@ async fn main() -> Result<()> {
             let _open: Vec<_> = all.buffer_unordered(LOGINS).try_collect().await?;
             ready()
         }
-        [port, "pairs", count, body_len, mode, receipts, seconds] => {
-            let count = count.parse::<usize>()?.clamp(1, ALL_WINDOWS / BATCH as usize);
+        [port, "pairs", count, body_len, mode, receipts, batch, window, seconds] => {
+            let batch = batch.parse::<u32>()?.clamp(1, 1000);
+            let count = count.parse::<usize>()?.clamp(1, ALL_WINDOWS / batch as usize);
             let pairs = stream::iter(0..count).map(|number| Pair::open(port, number, mode));
             let pairs: Vec<_> = pairs.buffer_unordered(LOGINS).try_collect().await?;
             ready()?;
@@ -62,7 +63,8 @@ async fn main() -> Result<()> {
                 body_len: body_len.parse::<usize>()?.max(size_of::<u64>()),
                 mode,
                 has_receipts: receipts == "yes",
-                window: WINDOW.min(ALL_WINDOWS / count),
+                batch,
+                window: window.parse::<usize>()?.clamp(batch as usize, ALL_WINDOWS / count),
                 until: start + Duration::try_from_secs_f64(seconds.parse()?)?,
             };
             let runs = stream::iter(pairs).map(|pair| pair.run(&job)).buffer_unordered(count);
@@ -152,9 +154,9 @@ impl Pair {
             let head = format!("SEND\ndestination:{queue}\ncontent-length:{}\n", job.body_len);
             let (mut sent, mut bytes) = (0_u64, Vec::new());
             while sent < total.get() {
-                window.acquire_many(BATCH).await?.forget();
+                window.acquire_many(job.batch).await?.forget();
                 bytes.clear();
-                for _ in 0..BATCH {
+                for _ in 0..job.batch {
                     bytes.extend(head.as_bytes());
                     if job.has_receipts {
                         writeln!(bytes, "receipt:{sent}")?;
