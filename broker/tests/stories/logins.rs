@@ -195,7 +195,7 @@ async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named()
 
 #[cfg(unix)]
 #[tokio::test]
-async fn without_users_it_says_that_everybody_gets_in() {
+async fn warns_that_any_login_is_accepted_without_users() {
     let program = Program::start(&["--tcp", "127.0.0.1:0"]);
     let config = ClientConfig::new("h").login("anybody").passcode("anything");
     assert!(Peer::try_connect(program.listens("tcp"), config).await.is_some());
@@ -204,7 +204,7 @@ async fn without_users_it_says_that_everybody_gets_in() {
 }
 
 #[tokio::test]
-async fn users_that_cannot_be_had_are_told_without_what_was_given() {
+async fn invalid_users_are_reported_without_credentials() {
     let bad = File::new("bad-users", "alice:secret\nsecret\n");
     let none = File::new("no-users", "# alice:secret\n");
     let latin = File::new("latin-users", b"alice:secret\nren\xe9:secret\n");

@@ -252,3 +252,18 @@ fn read_frame(stream: &mut TcpStream) {
     let len = u32::from_be_bytes(head[3..].try_into().unwrap());
     stream.read_exact(&mut vec![0; len as usize + 1]).unwrap();
 }
+
+#[test]
+fn manual_lists_every_option() {
+    let manual = include_str!("../../../docs/broker.md");
+    let help = Program::start(&["-h"]).ended().lines;
+    let first_words = help.iter().filter_map(|line| line.split_whitespace().next());
+    let options: Vec<_> = first_words.filter(|word| word.starts_with("--")).collect();
+    assert!(options.contains(&"--max-queues"), "{help:?}");
+    for option in options {
+        assert!(
+            [' ', '`'].iter().any(|end| manual.contains(&format!("`{option}{end}"))),
+            "{option}"
+        );
+    }
+}

@@ -238,7 +238,10 @@ async fn one_transaction_too_many() {
     let begin = |number| format!("BEGIN\ntransaction:{number}\n\n\0");
     let begins: String = (0..17).map(begin).collect();
     let text = "more than 16 open transactions";
-    assert_eq!(refusal("1.2", &begins).await, (text.into(), text.into()));
+    assert_eq!(
+        refusal("1.2", &begins).await,
+        (text.into(), format!("limit exceeded: {text} (Limits::max_transactions)"))
+    );
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! What each pair of dialect and scheme does, seen from outside: a row of `dialects.tsv` for each.
+//! Checks the manual's tables of dialects and schemes against a broker for each pair.
 
 use stomp_broker::Config;
 use stomp_proto::Version;
@@ -7,7 +7,7 @@ use stomp_proto::server::Dialect;
 
 use crate::support::{Running, Wire, header, start_as};
 
-const TABLE: &str = include_str!("../../../dialects.tsv");
+const MANUAL: &str = include_str!("../../../../docs/broker.md");
 
 const DIALECTS: [(&str, Dialect); 3] =
     [("lenient", Dialect::LENIENT), ("spec", Dialect::SPEC), ("kubemq", Dialect::KUBEMQ)];
@@ -15,14 +15,11 @@ const SCHEMES: [(&str, Scheme); 2] = [("current", Scheme::Current), ("original",
 
 #[tokio::test]
 async fn manual_table_matches_each_dialect_and_scheme() {
-    let mut table = TABLE.split_inclusive('\n').next().unwrap().to_owned();
     for (dialect_name, dialect) in DIALECTS {
         for (scheme_name, scheme) in SCHEMES {
             let config = Config { dialect, scheme, ..Config::default() };
             let broker = start_as(config).await;
-            let cells = [
-                format!("`{dialect_name}`"),
-                format!("`{scheme_name}`"),
+            let of_dialect = [
                 without_host(&broker).await,
                 heart_beats(&broker).await,
                 nack(&broker).await,
@@ -30,14 +27,22 @@ async fn manual_table_matches_each_dialect_and_scheme() {
                 subscription(&broker).await,
                 ack_in_auto(&broker).await,
                 second_ack(&broker).await,
-                plain_name(&broker).await,
-                reached_from(&broker).await,
-                durable(&broker).await,
             ];
-            table += &(cells.join("\t") + "\n");
+            let of_scheme =
+                [plain_name(&broker).await, reached_from(&broker).await, durable(&broker).await];
+            assert_eq!(column("--dialect", dialect_name), of_dialect, "{scheme_name}");
+            assert_eq!(column("--scheme", scheme_name), of_scheme, "{dialect_name}");
         }
     }
-    assert_eq!(table, TABLE);
+}
+
+/// Returns the cells for `value` in the table whose first heading is `option`.
+fn column(option: &str, value: &str) -> Vec<&'static str> {
+    let table = MANUAL.lines().skip_while(|line| !line.starts_with(&format!("| `{option}` |")));
+    let mut rows =
+        table.take_while(|line| line.starts_with('|')).map(|line| line.split('|').map(str::trim));
+    let index = rows.next().unwrap().position(|cell| cell.trim_matches('`') == value).unwrap();
+    rows.skip(1).map(|mut row| row.nth(index).unwrap()).collect()
 }
 
 async fn connected(broker: &Running, version: Version) -> Wire {
@@ -51,7 +56,7 @@ async fn command(wire: &mut Wire, frames: &str) -> String {
 }
 
 fn passes(command: &str) -> String {
-    if command == "ERROR" { "ERROR".into() } else { "passes".into() }
+    if command == "ERROR" { "ERROR".into() } else { "accepted".into() }
 }
 
 async fn without_host(broker: &Running) -> String {
@@ -73,7 +78,7 @@ async fn nack(broker: &Running) -> String {
     let message = wire.hear().await;
     let id = header(&message, "message-id").unwrap_or_default();
     match &*command(&mut wire, &format!("NACK\nmessage-id:{id}\n\n\0")).await {
-        "MESSAGE" => "delivered again".into(),
+        "MESSAGE" => "redelivers".into(),
         other => other.into(),
     }
 }
@@ -84,7 +89,7 @@ async fn without_id(broker: &Running) -> String {
     wire.ask(subscribe).await;
     match &*command(&mut wire, subscribe).await {
         "RECEIPT" => "`auto-1`, `auto-2`".into(),
-        other => format!("the second: {other}"),
+        other => format!("{other} for the second"),
     }
 }
 
@@ -93,7 +98,11 @@ async fn subscription(broker: &Running) -> String {
     wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
     wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
     let message = wire.hear().await;
-    if header(&message, "subscription").is_some() { "with an id".into() } else { "never".into() }
+    if header(&message, "subscription").is_some() {
+        "if it has an id".into()
+    } else {
+        "never".into()
+    }
 }
 
 async fn ack_in_auto(broker: &Running) -> String {
@@ -134,10 +143,10 @@ async fn reached_from(broker: &Running) -> String {
     wire.say(&format!("{send}{other}")).await;
     let message = wire.hear().await;
     if message.ends_with("last") {
-        "its name alone".into()
+        "no".into()
     } else {
         assert!(wire.hear().await.ends_with("last"));
-        "`/exchange/amq.direct/name` too".into()
+        "yes".into()
     }
 }
 
@@ -147,7 +156,7 @@ async fn durable(broker: &Running) -> String {
     let mut other = connected(broker, Version::V1_2).await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0";
     match &*command(&mut other, subscribe).await {
-        "ERROR" => "makes it of the session".into(),
-        _ => "has no say".into(),
+        "ERROR" => "applied".into(),
+        _ => "ignored".into(),
     }
 }
