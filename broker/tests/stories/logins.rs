@@ -188,7 +188,7 @@ async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named()
             log.contains("line 4 of the users: the passcode begins or ends with whitespace"),
             "{log}"
         );
-        assert!(log.contains("line 5 of the users: the name has an accent"), "{log}");
+        assert!(log.contains("line 5 of the users: the name has a combining accent"), "{log}");
         assert_eq!(log.matches(" of the users: ").count(), 2, "{log}");
     }
 }
@@ -216,7 +216,10 @@ async fn invalid_users_are_reported_without_credentials() {
             &["--user", "a:secret", "--user", "a:secret2"],
             "--user: the user name is a duplicate".into(),
         ),
-        (&["--users", bad.path()], format!("--users: line 2 of {}: a user without", bad.path())),
+        (
+            &["--users", bad.path()],
+            format!("--users: line 2 of {}: the user has no colon", bad.path()),
+        ),
         (&["--users", latin.path()], "line 2 is not UTF-8 text".to_owned()),
         (&["--users", none.path()], format!("--users: there is no user in {}", none.path())),
         (&["--users", "/nowhere/at/all"], "--users: cannot read /nowhere/at/all: ".to_owned()),

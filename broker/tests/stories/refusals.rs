@@ -190,8 +190,7 @@ async fn a_selector_unless_it_is_to_be_ignored() {
     let selector = "SUBSCRIBE\nid:1\ndestination:/queue/b\nselector:kind = 'x' AND n > 3";
     for version in ["1.0", "1.1", "1.2"] {
         let refusal = refusal(version, &format!("{selector}\n\n\0")).await;
-        let body = "there are no selectors: every message would be delivered, those too that \
-                    'selector' leaves out\n";
+        let body = "the broker cannot filter by 'selector'; with --ignore-selectors it delivers every message\n";
         assert_eq!(refusal, ("selectors are not supported".into(), body.into()), "{version}");
     }
     let config = Config { selectors: Selectors::Ignored, ..Config::default() };
