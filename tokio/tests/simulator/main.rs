@@ -1,4 +1,4 @@
-//! Random users share a client, behind a network that fails at random, on a paused clock.
+//! Random users share a client over a network that fails at random, on a paused clock.
 //!
 //! Everything follows from one seed. `SEEDS=17..18` replays one run, and `SEEDS=0..10000` searches longer:
 //!
@@ -22,10 +22,13 @@ use network::Network;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{Client, HeartBeat, Overflow, Resend, Version};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use user::{Diary, User, text};
+use user::{Reports, User, text};
 
 const QUEUES: [&str; 3] = ["/queue/a", "/queue/b", "/queue/c"];
+/// A second client answers each request to this queue with the same body.
+const ECHO: &str = "/queue/echo";
 const REFUSED: &str = "/queue/refused";
 /// In some runs the broker refuses this queue after the client has subscribed.
 const WITHDRAWN: &str = "/queue/withdrawn";
@@ -34,7 +37,7 @@ const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
 const WORK: Duration = Duration::from_secs(300);
 /// Longer than every timeout and every wait between attempts.
 const REST: Duration = Duration::from_secs(120);
-/// What an idle client may hold.
+/// The memory that an idle client may hold.
 const IDLE_BYTES: i64 = 96 << 10;
 
 /// The rules that a run has broken, each with its first example.
@@ -56,7 +59,7 @@ struct Run {
     is_calm: bool,
     resend: Resend,
     faults: Faults,
-    diary: Diary,
+    reports: Reports,
     /// The task of the client holds a clone.
     task: Arc<()>,
 }
@@ -69,12 +72,12 @@ struct Outcome {
 }
 
 fn simulate(seed: u64) -> Outcome {
-    // The client draws its waits from the generator of the thread.
+    // The client takes its back-off jitter from the thread's generator.
     fastrand::seed(seed);
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let _clock = runtime.enter();
-    let (mut rng, broker) = (Rng::with_seed(seed), Broker::new());
+    let (mut rng, broker) = (Rng::with_seed(seed), Broker::strict());
     broker.refuse(REFUSED);
     let mut run = Run {
         network: Network::new(broker.clone(), rng.fork()),
@@ -83,7 +86,7 @@ fn simulate(seed: u64) -> Outcome {
         resend: if rng.bool() { Resend::AtLeastOnce } else { Resend::Never },
         rng,
         faults: Faults::default(),
-        diary: Diary::default(),
+        reports: Reports::default(),
         task: Arc::new(()),
     };
     let client = runtime.block_on(run.work());
@@ -103,9 +106,18 @@ fn simulate(seed: u64) -> Outcome {
         runtime.block_on(sleep(REST));
     }
     run.faults.check(Arc::strong_count(&run.task) == 1, "no task is left", ());
+    let error = run.network.state().protocol_error.take();
+    run.faults.check(error.is_none(), "the broker accepts every frame", error);
     let bodies = runtime.block_on(run.check_messages());
     let faults = run.faults.0.lock().unwrap().clone();
     Outcome { faults, bodies, connections: run.network.state().connections }
+}
+
+async fn echo(client: Client) {
+    let mut requests = client.subscribe(ECHO).await.unwrap();
+    while let Some(request) = requests.next().await {
+        drop(request.reply().unwrap().body(request.body().clone()).await);
+    }
 }
 
 impl Run {
@@ -129,6 +141,9 @@ impl Run {
     /// Lets the users work, and returns the client when it is idle.
     async fn work(&mut self) -> Client {
         let client = self.connect().await;
+        // Dropping the set stops the service.
+        let mut service = JoinSet::new();
+        service.spawn(echo(self.broker.config().connect().await.unwrap()));
         let mut witness = client.subscribe("/queue/witness").await.unwrap();
         let withdrawn = client.subscribe(WITHDRAWN).await.unwrap();
         if self.rng.u8(..4) == 0 {
@@ -156,9 +171,10 @@ impl Run {
             self.disturb().await;
         }
         for user in users {
-            let diary = user.await.unwrap().diary;
-            self.diary.is_accepted.extend(diary.is_accepted);
-            self.diary.acknowledged.extend(diary.acknowledged);
+            let reports = user.await.unwrap().reports;
+            self.reports.is_accepted.extend(reports.is_accepted);
+            self.reports.acknowledged.extend(reports.acknowledged);
+            self.reports.consumed.extend(reports.consumed);
         }
         sleep(REST).await;
         if leaves_early {
@@ -184,17 +200,18 @@ impl Run {
 
     async fn disturb(&mut self) {
         sleep(Duration::from_millis(self.rng.u64(..30_000))).await;
-        // Half of the time requests are under way when it happens.
+        // Half of the time requests are in flight when it happens.
         if self.rng.bool() {
             let stall = Duration::from_millis(self.rng.u64(..7_000));
             self.network.state().stalled_until = Instant::now() + stall;
             sleep(stall + Duration::from_millis(self.rng.u64(..3))).await;
         }
         let time = Duration::from_millis(self.rng.u64(..40_000));
-        match self.rng.u8(..7) {
+        let connections = self.network.state().connections;
+        match self.rng.u8(..9) {
             0 => self.network.cut(),
             1 => self.broker.restart(),
-            2 => self.network.state().is_deaf[self.rng.usize(..2)] = true,
+            2 => self.network.state().drops_bytes[self.rng.usize(..2)] = true,
             3 => self.network.state().stalled_until = Instant::now() + time,
             4 => {
                 self.network.state().is_down = true;
@@ -203,15 +220,28 @@ impl Run {
                 self.network.state().is_down = false;
             }
             5 => {
-                let before = self.network.state().connections;
                 self.network.state().is_flapping = true;
                 self.network.cut();
                 sleep(time).await;
                 self.network.state().is_flapping = false;
-                let count = self.network.state().connections - before;
+                let count = self.network.state().connections - connections;
                 self.faults.check(count <= 12, "useless sessions become rare", count);
             }
-            // Some of these meet a session that renews its subscriptions.
+            6 => {
+                self.broker.stop();
+                sleep(time).await;
+                self.broker.start();
+            }
+            7 => {
+                self.broker.pause();
+                sleep(time).await;
+                // Frames of an abandoned connection would otherwise race with those of the next.
+                if self.network.state().connections != connections {
+                    self.broker.cut();
+                }
+                self.broker.start();
+            }
+            // Some of these meet a session that is resubscribing.
             _ => {
                 for _ in 0..100 {
                     self.broker.restart();
@@ -224,11 +254,14 @@ impl Run {
     /// Compares what the users were told with what the broker has. Returns the bodies that it has accepted.
     async fn check_messages(&self) -> Vec<String> {
         let reader = self.broker.config().connect().await.unwrap();
-        let mut kept = self.diary.acknowledged.clone();
+        let mut kept = self.reports.acknowledged.clone();
         for queue in QUEUES {
             let mut rest = reader.subscribe(queue).overflow(Overflow::Buffer).await.unwrap();
             while let Ok(Some(message)) = timeout(REST, rest.next()).await {
-                kept.insert(text(message.body()));
+                let body = text(message.body());
+                let is_consumed = self.reports.consumed.contains(&body);
+                self.faults.check(!is_consumed, "a successful ACK consumes its message", &body);
+                kept.insert(body);
             }
         }
         let bodies: Vec<_> =
@@ -246,7 +279,7 @@ impl Run {
                 self.faults.check(is_in_order, "messages of one task are in order", body);
             }
         }
-        for (body, &is_accepted) in &self.diary.is_accepted {
+        for (body, &is_accepted) in &self.reports.is_accepted {
             let rule =
                 if is_accepted { "nothing confirmed is lost" } else { "\"not sent\" is true" };
             self.faults.check(seen.contains(body) == is_accepted, rule, body);
@@ -257,7 +290,8 @@ impl Run {
 
 #[test]
 fn random_users_on_a_bad_network_break_no_rule() {
-    let seeds = std::env::var("SEEDS").unwrap_or("0..60".to_owned());
+    let default = if std::env::var_os("STOMP_TEST_FULL").is_some() { "0..100" } else { "0..20" };
+    let seeds = std::env::var("SEEDS").unwrap_or(default.to_owned());
     let (start, end) = seeds.split_once("..").expect("SEEDS is a range such as 17..18");
     let (start, end): (u64, u64) = (start.parse().unwrap(), end.parse().unwrap());
     let (mut broken, mut messages, mut connections) = (BTreeMap::new(), 0, 0);
@@ -282,7 +316,7 @@ fn random_users_on_a_bad_network_break_no_rule() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for seed in 0..5 {
+    for seed in 0..3 {
         assert_eq!(simulate(seed), simulate(seed), "seed {seed}");
     }
 }

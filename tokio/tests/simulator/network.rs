@@ -1,4 +1,4 @@
-//! The way between client and broker. It delays, stalls, goes half open and is cut.
+//! The network between client and broker. It can delay, stall, go half-open and be cut.
 
 use core::time::Duration;
 use std::io;
@@ -10,6 +10,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHal
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
+const EXPECTED_ERRORS: [&str; 3] = ["access_refused", "shutting down", "timeout"];
+
 #[derive(Clone)]
 pub(crate) struct Network {
     broker: Broker,
@@ -18,17 +20,19 @@ pub(crate) struct Network {
 
 pub(crate) struct State {
     rng: Rng,
-    /// As with a RabbitMQ, no ERROR has a `receipt-id`.
+    /// As with RabbitMQ, no ERROR has a `receipt-id`.
     hides_receipt_ids: bool,
     pub(crate) is_down: bool,
     /// Each connection is cut after CONNECTED.
     pub(crate) is_flapping: bool,
     pub(crate) stalled_until: Instant,
     /// For each direction of the current connection: whether its bytes vanish.
-    pub(crate) is_deaf: [bool; 2],
+    pub(crate) drops_bytes: [bool; 2],
     pub(crate) connections: u32,
-    /// Of the current connection.
+    /// The number of transactions that are open on the current connection.
     pub(crate) open_transactions: i32,
+    /// The first ERROR that the simulation did not cause, such as one for a repeated ACK.
+    pub(crate) protocol_error: Option<String>,
     task: Option<AbortHandle>,
 }
 
@@ -40,9 +44,10 @@ impl Network {
             is_down: false,
             is_flapping: false,
             stalled_until: Instant::now(),
-            is_deaf: [false; 2],
+            drops_bytes: [false; 2],
             connections: 0,
             open_transactions: 0,
+            protocol_error: None,
             task: None,
         };
         Self { broker, state: Arc::new(Mutex::new(state)) }
@@ -66,7 +71,7 @@ impl Network {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         state.connections += 1;
-        (state.is_deaf, state.open_transactions) = ([false; 2], 0);
+        (state.drops_bytes, state.open_transactions) = ([false; 2], 0);
         let (theirs, ours) = tokio::io::duplex(1 << state.rng.u8(5..16));
         let (from_client, to_client) = tokio::io::split(ours);
         let (from_broker, to_broker) = tokio::io::split(self.broker.open());
@@ -74,15 +79,15 @@ impl Network {
         let task = tokio::spawn(async move {
             tokio::select! {
                 biased;
-                _ = network.carry(0, from_broker, to_client) => {}
-                _ = network.carry(1, from_client, to_broker) => {}
+                _ = network.forward(0, from_broker, to_client) => {}
+                _ = network.forward(1, from_client, to_broker) => {}
             }
         });
         state.task = Some(task.abort_handle());
         Ok(theirs)
     }
 
-    async fn carry(
+    async fn forward(
         &self,
         direction: usize,
         from: ReadHalf<DuplexStream>,
@@ -94,7 +99,7 @@ impl Network {
             from.read_until(if first == b'\n' { first } else { 0 }, &mut frame).await?;
             let (split, delay, stalled_until) = {
                 let mut state = self.state();
-                if state.is_deaf[direction] {
+                if state.drops_bytes[direction] {
                     continue;
                 }
                 state.inspect(&mut frame);
@@ -114,7 +119,7 @@ impl Network {
             }
         }
         // The end of the stream vanishes too.
-        if self.state().is_deaf[direction] {
+        if self.state().drops_bytes[direction] {
             core::future::pending::<()>().await;
         }
         Ok(())
@@ -123,6 +128,12 @@ impl Network {
 
 impl State {
     fn inspect(&mut self, frame: &mut [u8]) {
+        if frame.starts_with(b"ERROR") {
+            let error = String::from_utf8_lossy(frame);
+            if !EXPECTED_ERRORS.iter().any(|it| error.contains(it)) {
+                self.protocol_error.get_or_insert(error.into_owned());
+            }
+        }
         if frame.starts_with(b"BEGIN") {
             self.open_transactions += 1;
         } else if frame.starts_with(b"COMMIT") || frame.starts_with(b"ABORT") {

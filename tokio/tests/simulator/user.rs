@@ -1,16 +1,16 @@
-//! A task that uses the client at random, gives calls up, and writes down what it was told.
+//! A task that uses the client at random, cancels calls, and records their results.
 
 use core::future::IntoFuture;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
-use futures_util::FutureExt;
 use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::{AckMode, Client, Error, Message, SendError, Subscription, Transaction};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{Faults, QUEUES, RECEIPT_TIMEOUT, REFUSED};
+use crate::{ECHO, Faults, QUEUES, RECEIPT_TIMEOUT, REFUSED};
 
 pub(crate) struct User {
     name: usize,
@@ -20,17 +20,27 @@ pub(crate) struct User {
     is_calm: bool,
     faults: Faults,
     last_number: u32,
-    subscriptions: Vec<Subscription>,
-    messages: Vec<Message>,
+    subscriptions: Vec<(Subscription, Mode)>,
+    messages: Vec<(Message, Mode)>,
     transactions: Vec<(Transaction, Vec<String>)>,
-    pub(crate) diary: Diary,
+    pub(crate) reports: Reports,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mode {
+    Individual,
+    Cumulative,
+    OnTake,
 }
 
 #[derive(Default)]
-pub(crate) struct Diary {
-    /// For each body of which the client has said it: whether the broker has accepted it.
+pub(crate) struct Reports {
+    /// Whether the broker accepted a body, for each body whose outcome the client reported.
     pub(crate) is_accepted: BTreeMap<String, bool>,
+    /// The bodies that an ACK may have consumed.
     pub(crate) acknowledged: BTreeSet<String>,
+    /// The bodies whose ACK succeeded on a connection that never failed.
+    pub(crate) consumed: BTreeSet<String>,
 }
 
 impl User {
@@ -51,32 +61,36 @@ impl User {
             subscriptions: Vec::new(),
             messages: Vec::new(),
             transactions: Vec::new(),
-            diary: Diary::default(),
+            reports: Reports::default(),
         }
     }
 
     pub(crate) async fn work(mut self, until: Instant) -> Self {
         let client = self.client.clone();
         while Instant::now() < until {
-            match self.rng.u8(..16) {
+            match self.rng.u8(..19) {
                 0..=3 => self.send(&client).await,
                 4 => self.subscribe(&client).await,
                 5..=7 => self.read().await,
                 8 | 9 => self.settle().await,
                 10 if self.transactions.len() < 2 => {
                     let begun = self.call(client.begin()).await.and_then(Result::ok);
+                    let begun = begun.map(|it| if self.rng.bool() { it.hold_acks() } else { it });
                     self.transactions.extend(begun.map(|transaction| (transaction, Vec::new())));
                 }
                 10..=12 => self.use_transaction().await,
                 13 => drop(self.call(client.stats()).await),
                 14 => drop(take(&mut self.rng, &mut self.subscriptions)),
+                15 => self.drain().await,
+                16 => drop(self.call(client.flush()).await),
+                17 => self.request(&client).await,
                 _ => sleep(Duration::from_millis(self.rng.u64(..60_000))).await,
             }
         }
         self
     }
 
-    /// Awaits a call, or gives it up at some point.
+    /// Awaits a call, or cancels it at some point.
     async fn call<T>(
         &mut self,
         call: impl IntoFuture<Output = Result<T, Error>>,
@@ -97,7 +111,9 @@ impl User {
             }
         };
         if let Some(Err(error)) = &result {
-            self.faults.check(!self.is_calm, "no call fails on a healthy connection", error);
+            // Users acknowledge messages of subscriptions that they have dropped.
+            let is_expected = !self.is_calm || *error == Error::Stale;
+            self.faults.check(is_expected, "no call fails on a healthy connection", error);
         }
         result
     }
@@ -119,13 +135,19 @@ impl User {
         let is_burst = destination != REFUSED && self.rng.u8(..40) == 0;
         let count = if is_burst { 150 } else { self.rng.usize(1..4) };
         let bodies: Vec<_> = (0..count).map(|_| self.body("user")).collect();
+        let lifetime =
+            (self.rng.u8(..4) == 0).then(|| Duration::from_millis(1 << self.rng.u8(..14)));
         let sends = join_all(bodies.iter().map(|body| {
-            let send = client.send(destination).body(body.clone());
+            let mut send = client.send(destination).body(body.clone());
+            if let Some(lifetime) = lifetime {
+                send = send.expires(lifetime);
+            }
             if has_receipt { send } else { send.no_receipt() }.into_future()
         }));
         let Some(Ok(results)) = self.call(sends.map(Ok)).await else { return };
         for (body, result) in bodies.into_iter().zip(results) {
-            let is_right = result.is_ok() || !self.is_calm;
+            let has_expired = lifetime.is_some() && result == Err(SendError::Expired);
+            let is_right = result.is_ok() || has_expired || !self.is_calm;
             self.faults.check(is_right, "no call fails on a healthy connection", &result);
             let is_accepted = match &result {
                 Ok(()) if has_receipt || self.is_calm => true,
@@ -143,17 +165,31 @@ impl User {
                 }
                 Err(_) => false,
             };
-            self.diary.is_accepted.insert(body, is_accepted);
+            self.reports.is_accepted.insert(body, is_accepted);
+        }
+    }
+
+    async fn request(&mut self, client: &Client) {
+        // Without a space, the final count of queued messages ignores this body.
+        let body = self.body("request").replace(' ', "-");
+        let request = client.request(ECHO, body.clone()).timeout(RECEIPT_TIMEOUT);
+        if let Some(Ok(reply)) = self.call(request).await {
+            self.faults.check(reply.body() == &body, "a request gets its own reply", body);
         }
     }
 
     async fn subscribe(&mut self, client: &Client) {
         let destination = self.destination();
-        let subscribe = client.subscribe(destination).ack_mode(AckMode::ClientIndividual);
+        let subscribe = client.subscribe(destination);
+        let (subscribe, mode) = match self.rng.u8(..4) {
+            0 => (subscribe.ack_mode(AckMode::Client), Mode::Cumulative),
+            1 => (subscribe.ack_on_take(), Mode::OnTake),
+            _ => (subscribe.ack_mode(AckMode::ClientIndividual), Mode::Individual),
+        };
         let subscribe = subscribe.capacity(1 << self.rng.u8(..12));
         let subscribe = subscribe.header("prefetch-count", self.rng.u8(..30).to_string());
         match self.call(subscribe).await {
-            Some(Ok(subscription)) => self.subscriptions.push(subscription),
+            Some(Ok(subscription)) => self.subscriptions.push((subscription, mode)),
             Some(Err(error @ Error::Rejected { .. })) => {
                 self.faults.check(
                     destination == REFUSED,
@@ -166,25 +202,55 @@ impl User {
     }
 
     async fn read(&mut self) {
-        let Some(mut subscription) = take(&mut self.rng, &mut self.subscriptions) else { return };
+        let Some((mut subscription, mode)) = take(&mut self.rng, &mut self.subscriptions) else {
+            return;
+        };
         for _ in 0..self.rng.u8(1..20) {
             let next = timeout(Duration::from_millis(50), subscription.next()).await;
             let Ok(Some(message)) = next else { break };
-            self.messages.push(message);
+            self.keep(message, mode);
         }
-        self.subscriptions.push(subscription);
+        self.subscriptions.push((subscription, mode));
+    }
+
+    async fn drain(&mut self) {
+        let Some((mut subscription, mode)) = take(&mut self.rng, &mut self.subscriptions) else {
+            return;
+        };
+        subscription.drain();
+        let rest = timeout(RECEIPT_TIMEOUT, subscription.collect::<Vec<_>>()).await;
+        self.faults.check(rest.is_ok(), "a drained subscription ends", self.name);
+        for message in rest.unwrap_or_default() {
+            let is_usable = !self.is_calm || !message.is_stale();
+            self.faults.check(is_usable, "a drained message can be acknowledged", &message);
+            self.keep(message, mode);
+        }
+    }
+
+    fn keep(&mut self, message: Message, mode: Mode) {
+        // In the other modes a message can be consumed without a call of its own `ack`.
+        if mode != Mode::Individual {
+            self.reports.acknowledged.insert(text(message.body()));
+        }
+        self.messages.push((message, mode));
     }
 
     async fn settle(&mut self) {
         for _ in 0..self.rng.u8(1..30) {
-            let Some(message) = take(&mut self.rng, &mut self.messages) else { return };
+            let Some((message, mode)) = take(&mut self.rng, &mut self.messages) else { return };
             match self.rng.u8(..8) {
-                0 => drop(message),
+                0 => continue,
                 1 => drop(self.call(message.nack()).await),
                 _ => {
-                    self.diary.acknowledged.insert(text(message.body()));
-                    self.call(message.ack()).await;
+                    self.reports.acknowledged.insert(text(message.body()));
+                    if self.call(message.ack()).await == Some(Ok(())) && self.is_calm {
+                        self.reports.consumed.insert(text(message.body()));
+                    }
                 }
+            }
+            // Some messages are settled twice.
+            if self.rng.u8(..8) == 0 {
+                self.messages.push((message, mode));
             }
         }
     }
@@ -197,8 +263,8 @@ impl User {
         if self.call(transaction.send(QUEUES[0]).body(body.clone())).await == Some(Ok(())) {
             bodies.push(body);
         }
-        if let Some(message) = take(&mut self.rng, &mut self.messages) {
-            self.diary.acknowledged.insert(text(message.body()));
+        if let Some((message, _)) = take(&mut self.rng, &mut self.messages) {
+            self.reports.acknowledged.insert(text(message.body()));
             self.call(transaction.ack(&message)).await;
         }
         let is_committed = match self.rng.u8(..3) {
@@ -207,7 +273,7 @@ impl User {
             _ if self.call(transaction.commit()).await == Some(Ok(())) => true,
             _ => return,
         };
-        self.diary.is_accepted.extend(bodies.into_iter().map(|body| (body, is_committed)));
+        self.reports.is_accepted.extend(bodies.into_iter().map(|body| (body, is_committed)));
     }
 }
 
