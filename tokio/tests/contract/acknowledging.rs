@@ -1,0 +1,121 @@
+//! Which messages an acknowledgement removes from the server, and which come back.
+
+use futures_util::StreamExt;
+use stomp_tokio::AckMode::{Auto, Client as Cumulative, ClientIndividual};
+use tokio::time::sleep;
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, one_session};
+
+pub(crate) async fn ack_removes_one_message(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 10).await;
+    for job in f.take(&mut jobs, 10).await?.iter().step_by(2) {
+        job.ack().await.unwrap();
+    }
+    f.leaves(&client, [1, 3, 5, 7, 9]).await
+}
+
+pub(crate) async fn repeated_ack_is_harmless(f: &Fixture) -> Verdict {
+    for (mode, order) in [(Cumulative, [1, 0, 2, 2]), (ClientIndividual, [0, 0, 2, 1])] {
+        let (client, mut jobs) = f.worker(mode, 3).await;
+        let taken = f.take(&mut jobs, 3).await?;
+        for index in order {
+            let result = taken[index].ack().await;
+            ensure(result.is_ok(), "an ACK failed", result)?;
+        }
+        f.leaves(&client, []).await?;
+        one_session(&client)?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn cumulative_ack_covers_earlier(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(Cumulative, 10).await;
+    f.take(&mut jobs, 10).await?[6].ack().await.unwrap();
+    f.leaves(&client, 7..10).await
+}
+
+pub(crate) async fn lost_session_redelivers(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
+    let first = f.next(&mut jobs).await?;
+    assert!(!first.is_stale());
+    f.cut(&client).await;
+    let again = f.next(&mut jobs).await?;
+    let result = first.ack().await;
+    ensure(first.is_stale() && result.is_err(), "the old copy is not stale", result)?;
+    ensure(again.header("redelivered").as_deref() == Some("true"), "not marked", &again)?;
+    again.ack().await.unwrap();
+    f.leaves(&client, []).await
+}
+
+pub(crate) async fn late_ack_fails(f: &Fixture) -> Verdict {
+    for is_dropped in [false, true] {
+        let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+        let taken = f.take(&mut jobs, 2).await?;
+        taken[0].ack().await.unwrap();
+        if is_dropped {
+            drop(jobs);
+        } else {
+            jobs.unsubscribe().await.unwrap();
+        }
+        let result = taken[1].ack().await;
+        ensure(result.is_err() && taken[1].is_stale(), "the message is not stale", result)?;
+        f.leaves(&client, [1]).await?;
+        one_session(&client)?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn nack_redelivers(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
+    f.next(&mut jobs).await?.nack().await.unwrap();
+    f.next(&mut jobs).await?.ack().await.unwrap();
+    f.leaves(&client, []).await
+}
+
+pub(crate) async fn nack_can_discard(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    f.take(&mut jobs, 2).await?[0].nack_with(&[("requeue", "false")]).await.unwrap();
+    f.leaves(&client, [1]).await
+}
+
+pub(crate) async fn drain_waits_for_acks(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 20).await;
+    let mut taken = f.take(&mut jobs, 10).await?;
+    jobs.drain();
+    // Like `for_each_concurrent`, this drops the stream before its messages are acknowledged.
+    taken.extend(jobs.collect::<Vec<_>>().await);
+    sleep(QUIET).await;
+    for job in &taken {
+        let result = job.ack().await;
+        ensure(result.is_ok(), "an ACK failed", result)?;
+    }
+    f.leaves(&client, number(taken.last().unwrap()) + 1..20).await?;
+    one_session(&client)
+}
+
+pub(crate) async fn auto_drain_loses_nothing(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    fill(&client, &f.queue, 0..2000).await;
+    let mut jobs = client.subscribe(&f.queue).ack_mode(Auto).await.unwrap();
+    f.next(&mut jobs).await?;
+    jobs.drain();
+    let taken = 1 + u32::try_from(jobs.count().await).unwrap();
+    f.leaves(&client, taken..2000).await
+}
+
+pub(crate) async fn ack_on_take_loses_nothing(f: &Fixture) -> Verdict {
+    for is_drained in [false, true] {
+        let client = f.client().await;
+        fill(&client, &f.queue, 0..300).await;
+        let mut jobs = client.subscribe(&f.queue).ack_on_take().await.unwrap();
+        let mut taken = f.take(&mut jobs, 100).await?.len();
+        if is_drained {
+            jobs.drain();
+            taken += jobs.count().await;
+        } else {
+            drop(jobs);
+        }
+        f.leaves(&client, u32::try_from(taken).unwrap()..300).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! The sans-IO client with the blocking driver, on real brokers.
+
+use core::time::Duration;
+use std::net::TcpStream;
+use std::time::Instant;
+
+use stomp_proto::blocking::Driver;
+use stomp_proto::client::{Event, SubscribeRequest, UnsubscribeRequest};
+use stomp_proto::{AckMode, Client, ClientConfig, CloseReason, Command, HeartBeat};
+
+use crate::fixture::{Fixture, ensure, fill};
+use crate::network::Upstream;
+use crate::runner::run_only;
+use crate::server::Server::{ActiveMq, RabbitMq};
+
+fn config() -> ClientConfig {
+    ClientConfig::new("/").login("guest").passcode("guest")
+}
+
+fn connect(f: &Fixture, client: Client) -> Driver<Client> {
+    let Upstream::Tcp(address) = &f.upstream else { panic!("the blocking driver needs a socket") };
+    let mut driver = Driver::new(client, TcpStream::connect(address).unwrap()).unwrap();
+    assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+    driver
+}
+
+fn disconnect(mut driver: Driver<Client>) {
+    driver.session().disconnect(Instant::now()).unwrap();
+    let events: Vec<_> = core::iter::from_fn(|| driver.next_event()).collect();
+    assert!(
+        matches!(events[..], [Event::Closed(CloseReason::Disconnected)]),
+        "{:?}",
+        events.last()
+    );
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn repeated_unsubscribe_consumes_nothing() {
+    run_only(&[RabbitMq, ActiveMq], async |f| {
+        let mut driver = connect(f, Client::new(config(), Instant::now()).unwrap());
+        let client = driver.session();
+        let subscription = client.subscribe(&SubscribeRequest::new(&f.queue)).unwrap();
+        let receipt = client.next_receipt();
+        client.unsubscribe(UnsubscribeRequest::new(subscription).receipt(receipt)).unwrap();
+        // The frames vanish in transit, so this session cannot consume anything itself.
+        while !client.outbox().is_empty() {
+            client.outbox().write_to(&mut std::io::sink()).unwrap();
+        }
+        let mut client = driver.into_session();
+
+        let producer = f.client().await;
+        fill(&producer, &f.queue, 0..1000).await;
+        let unconfirmed = client.reconnect(config(), Instant::now()).unwrap();
+        assert_eq!(unconfirmed[0].command, Command::Unsubscribe);
+        let mut driver = connect(f, client);
+        let receipt = driver.session().next_receipt();
+        driver
+            .session()
+            .unsubscribe(UnsubscribeRequest::new(subscription).receipt(receipt))
+            .unwrap();
+        while !matches!(driver.next_event().unwrap(), Event::Receipt(_)) {}
+        disconnect(driver);
+        f.leaves(&producer, 0..1000).await
+    });
+}
+
+/// The backlog takes 12 s. The brokers close a connection that is silent for three intervals, 6 s.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn slow_worker_writes_acks_during_a_backlog() {
+    run_only(&[RabbitMq, ActiveMq], async |f| {
+        let producer = f.client().await;
+        fill(&producer, &f.queue, 0..120).await;
+        let config = config().heart_beat(HeartBeat::every(Duration::from_secs(2)));
+        let mut driver = connect(f, Client::new(config, Instant::now()).unwrap());
+        let request = SubscribeRequest::new(&f.queue).ack_mode(AckMode::ClientIndividual);
+        driver.session().subscribe(&request).unwrap();
+        for done in 0..120 {
+            let event = driver.next_event();
+            let Some(Event::Message(job)) = event else {
+                return Err(format!("after {done} jobs: {event:?}"));
+            };
+            std::thread::sleep(Duration::from_millis(100));
+            let result = driver.session().ack(&job.token().unwrap());
+            ensure(result.is_ok(), "an ACK failed", result)?;
+        }
+        disconnect(driver);
+        f.leaves(&producer, []).await
+    });
+}

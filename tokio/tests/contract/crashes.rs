@@ -1,0 +1,83 @@
+//! A transactional worker on a RabbitMQ node that is killed again and again.
+//!
+//! `tests/interop/run --only crashes` starts the node. It sends SIGKILL and restarts the node
+//! whenever this test prints [`KILL`].
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use futures_util::StreamExt;
+use stomp_tokio::{AckMode, Backoff, Client, Config, Error, Message};
+
+use crate::fixture::{fill, number};
+
+const JOBS: u32 = 100_000;
+const KILLS: u64 = 10;
+const KILL: &str = "kill the broker";
+const CONCURRENCY: u16 = 200;
+
+#[tokio::test]
+#[ignore = "needs tests/interop/run, which kills the broker"]
+async fn committed_results_survive_crashes() {
+    let url =
+        std::env::var("STOMP_CRASHING_RABBITMQ").expect("run tests/interop/run --only crashes");
+    let backoff = Backoff { longest: Duration::from_secs(1), ..Backoff::default() };
+    let client = Config::new(url.parse().unwrap()).backoff(backoff).connect().await.unwrap();
+    fill(&client, "/queue/jobs", 0..JOBS).await;
+
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
+    let jobs = jobs.prefetch(CONCURRENCY).await.unwrap();
+    // Each attempt has its own result, so that a redelivered job cannot hide a lost one.
+    let attempts = jobs.enumerate().map(async |(attempt, job)| {
+        ((number(&job), attempt), process(&client, &job, attempt).await)
+    });
+    let mut attempts = attempts.buffer_unordered(CONCURRENCY.into());
+    let (mut seen, mut committed, mut failed, mut kills) = (BTreeSet::new(), BTreeSet::new(), 0, 0);
+    while seen.len() < JOBS as usize {
+        let (result, outcome) = attempts.next().await.unwrap();
+        seen.insert(result.0);
+        match outcome {
+            Ok(()) => drop(committed.insert(result)),
+            Err(_) => failed += 1,
+        }
+        if kills < KILLS && seen.len() as u64 > (kills + 1) * u64::from(JOBS) / (KILLS + 1) {
+            kills += 1;
+            println!("{KILL}");
+        }
+    }
+    drop(attempts);
+    assert!(client.state().sessions > KILLS, "{:?}", client.state());
+
+    let stored = read_results(&client).await;
+    let missing = committed.difference(&stored).count();
+    let finished: BTreeSet<_> = stored.iter().map(|(job, _)| *job).collect();
+    println!(
+        "summary: {JOBS} jobs, {kills} kills, {} commits succeeded, {failed} attempts failed, \
+         {missing} committed results missing, {} jobs without a result",
+        committed.len(),
+        seen.difference(&finished).count(),
+    );
+    assert_eq!(missing, 0);
+    // Only the jobs in progress during a crash may fail.
+    assert!(failed <= 2 * KILLS * u64::from(CONCURRENCY));
+}
+
+async fn process(client: &Client, job: &Message, attempt: usize) -> Result<(), Error> {
+    let transaction = client.begin().await?;
+    let result = transaction.send("/queue/results").header("persistent", "true");
+    result.header("attempt", attempt.to_string()).body(job.body().clone()).await?;
+    transaction.ack(job).await?;
+    transaction.commit().await
+}
+
+/// Returns the job and attempt of each result. A message without an attempt marks the end.
+async fn read_results(client: &Client) -> BTreeSet<(u32, usize)> {
+    client.send("/queue/results").await.unwrap();
+    let (mut results, mut stored) =
+        (client.subscribe("/queue/results").await.unwrap(), BTreeSet::new());
+    loop {
+        let result = results.next().await.unwrap();
+        let Some(attempt) = result.header("attempt") else { return stored };
+        stored.insert((number(&result), attempt.parse().unwrap()));
+    }
+}

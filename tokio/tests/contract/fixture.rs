@@ -1,0 +1,224 @@
+//! What each check starts with: a server, fresh queues, and a network that it can break.
+
+use core::fmt::Debug;
+use core::ops::Range;
+use core::time::Duration;
+
+use futures_util::future::join_all;
+use stomp_proto::Limits;
+use stomp_tokio::{AckMode, Client, Config, Message, Receipt, State, Subscription};
+use tokio::time::timeout;
+
+use crate::network::{Condition, Network, Upstream};
+use crate::server::{Endpoint, Server};
+
+/// How long to watch for something that must not happen. A slow machine cannot fail a test by it.
+pub(crate) const QUIET: Duration = Duration::from_millis(300);
+/// Longer than the defaults, for a JVM that has just started on a busy machine.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
+const MARKER: &str = "marker";
+
+/// `Err` describes how the guarantee was broken. Any other failure of a check is a panic.
+pub(crate) type Verdict<T = ()> = Result<T, String>;
+
+pub(crate) fn ensure(holds: bool, what: &str, evidence: impl Debug) -> Verdict {
+    if holds { Ok(()) } else { Err(format!("{what}: {:.400}", format!("{evidence:?}"))) }
+}
+
+pub(crate) struct Fixture {
+    pub(crate) server: Server,
+    pub(crate) upstream: Upstream,
+    pub(crate) network: Network,
+    pub(crate) queue: String,
+    pub(crate) results: String,
+    /// Connects without the proxy.
+    pub(crate) direct: Config,
+    /// How long to wait for a message that must arrive.
+    timeout: Duration,
+}
+
+impl Fixture {
+    pub(crate) async fn new(server: Server, endpoint: Endpoint, timeout: Duration) -> Self {
+        let (config, upstream) = endpoint.start().await;
+        let limits = Limits { disconnect_timeout: HANDSHAKE_TIMEOUT, ..Limits::CLIENT };
+        let config = config.connect_timeout(HANDSHAKE_TIMEOUT).limits(limits);
+        let [queue, results] = [(); 2].map(|()| format!("/queue/contract-{:x}", fastrand::u64(..)));
+        let network = Network::new(upstream.clone());
+        Self {
+            server,
+            upstream,
+            network,
+            queue,
+            results,
+            direct: server.configure(config),
+            timeout,
+        }
+    }
+
+    /// Returns a configuration that connects through the proxy.
+    pub(crate) fn config(&self) -> Config {
+        let network = self.network.clone();
+        self.direct.clone().connector(move |_| network.clone().open())
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        self.config().connect().await.unwrap()
+    }
+
+    /// Connects a client that network failures do not affect.
+    pub(crate) async fn bystander(&self) -> Client {
+        self.direct.clone().connect().await.unwrap()
+    }
+
+    /// Subscribes a new client to the queue, and sends it the jobs `0..count`.
+    pub(crate) async fn worker(&self, mode: AckMode, count: u32) -> (Client, Subscription) {
+        let client = self.client().await;
+        let jobs = client.subscribe(&self.queue).ack_mode(mode).prefetch(100).await.unwrap();
+        fill(&client, &self.queue, 0..count).await;
+        (client, jobs)
+    }
+
+    pub(crate) async fn go_offline(&self, client: &Client) {
+        self.network.take_down();
+        client.watch().wait_for(|state| !state.is_connected()).await.unwrap();
+    }
+
+    pub(crate) async fn go_online(&self, client: &Client) {
+        self.network.set(Condition::Up);
+        client.watch().wait_for(State::is_connected).await.unwrap();
+    }
+
+    /// Cuts the connection and waits for the next session.
+    pub(crate) async fn cut(&self, client: &Client) {
+        self.go_offline(client).await;
+        self.go_online(client).await;
+    }
+
+    pub(crate) async fn next(&self, subscription: &mut Subscription) -> Verdict<Message> {
+        let next = timeout(self.timeout, subscription.next()).await.ok().flatten();
+        next.ok_or_else(|| format!("a message is missing: {subscription:?}"))
+    }
+
+    pub(crate) async fn take(
+        &self,
+        from: &mut Subscription,
+        count: usize,
+    ) -> Verdict<Vec<Message>> {
+        let mut messages = Vec::new();
+        for _ in 0..count {
+            messages.push(self.next(from).await?);
+        }
+        Ok(messages)
+    }
+
+    /// Prepares to count what a queue receives. Call it before sending, because Spring's simple
+    /// broker stores nothing: there, a subscriber has to collect the messages as they pass.
+    pub(crate) async fn audit<'a>(&'a self, queue: &'a str) -> Audit<'a> {
+        let (client, mut subscription) = (self.bystander().await, None);
+        if self.server == Server::Spring {
+            let subscription = subscription.insert(client.subscribe(queue).await.unwrap());
+            client.send(queue).body(MARKER).await.unwrap();
+            subscription.next().await.unwrap();
+        }
+        Audit { fixture: self, queue, client, subscription }
+    }
+
+    /// Disconnects the client, and checks that exactly these jobs are left in the queue.
+    pub(crate) async fn leaves(
+        &self,
+        client: &Client,
+        jobs: impl IntoIterator<Item = u32>,
+    ) -> Verdict {
+        client.disconnect().await;
+        self.audit(&self.queue).await.holds(jobs).await
+    }
+}
+
+/// Counts the messages of a queue by consuming them on a separate connection.
+pub(crate) struct Audit<'a> {
+    fixture: &'a Fixture,
+    queue: &'a str,
+    client: Client,
+    subscription: Option<Subscription>,
+}
+
+impl Audit<'_> {
+    /// Returns the numbers in the queue, in order of delivery.
+    ///
+    /// A marker shows where the queue ends. Brokers requeue the messages of a closed connection
+    /// asynchronously, so this also waits for the `expected` count, and then briefly for more.
+    pub(crate) async fn read(self, expected: usize) -> Vec<u32> {
+        let mut messages = match self.subscription {
+            Some(subscription) => subscription,
+            None => self.client.subscribe(self.queue).await.unwrap(),
+        };
+        self.client.send(self.queue).body(MARKER).await.unwrap();
+        let mut numbers = Vec::new();
+        loop {
+            let message = messages.next().await.unwrap();
+            if message.body() == MARKER {
+                break;
+            }
+            numbers.push(number(&message));
+        }
+        let limit = |count| if count < expected { self.fixture.timeout } else { QUIET };
+        while let Ok(message) = timeout(limit(numbers.len()), messages.next()).await {
+            numbers.push(number(&message.unwrap()));
+        }
+        one_session(&self.client).unwrap();
+        self.client.disconnect().await;
+        numbers
+    }
+
+    /// Checks that the queue holds exactly these ascending numbers, in any order.
+    pub(crate) async fn holds(self, expected: impl IntoIterator<Item = u32>) -> Verdict {
+        let expected = Vec::from_iter(expected);
+        let mut found = self.read(expected.len()).await;
+        found.sort_unstable();
+        let what =
+            format!("expected {} messages, the server holds {}", expected.len(), found.len());
+        ensure(found == expected, &what, found)
+    }
+}
+
+/// Parses a body that is a number, perhaps padded with spaces.
+pub(crate) fn number(message: &Message) -> u32 {
+    String::from_utf8_lossy(message.body()).trim().parse().unwrap()
+}
+
+pub(crate) fn padded(number: u32, len: usize) -> String {
+    format!("{number}{}", " ".repeat(len))
+}
+
+pub(crate) async fn start_sending(
+    client: &Client,
+    queue: &str,
+    numbers: Range<u32>,
+) -> Vec<Receipt> {
+    let mut receipts = Vec::new();
+    for number in numbers {
+        let send = client.send(queue).header("persistent", "true").body(number.to_string());
+        receipts.push(send.start().await);
+    }
+    receipts
+}
+
+pub(crate) async fn all_confirmed(receipts: Vec<Receipt>) -> Verdict {
+    let errors: Vec<_> = join_all(receipts).await.into_iter().filter_map(Result::err).collect();
+    ensure(errors.is_empty(), &format!("{} sends failed", errors.len()), errors.first())
+}
+
+pub(crate) async fn fill(client: &Client, queue: &str, numbers: Range<u32>) {
+    all_confirmed(start_sending(client, queue, numbers).await).await.unwrap();
+}
+
+pub(crate) fn one_session(client: &Client) -> Verdict {
+    let State { sessions, last_error, .. } = client.state();
+    let error = last_error.map(|error| error.to_string());
+    ensure(sessions == 1 && error.is_none(), "the session failed", error)
+}
+
+pub(crate) async fn stays_empty(subscription: &mut Subscription) -> Verdict {
+    let next = timeout(QUIET, subscription.next()).await;
+    ensure(next.is_err(), "expected no further message", next)
+}

@@ -1,0 +1,127 @@
+//! The guarantees in the client's documentation, and which servers give them.
+
+use crate::runner::Support::{self, No, Racy, Skip, Yes, YesIf};
+use crate::server::Server::{self, ActiveMq, Artemis, RabbitMq, Relay, Spring};
+
+pub(crate) struct Guarantee {
+    pub(crate) text: &'static str,
+    pub(crate) support: fn(Server) -> Support,
+}
+
+/// Defines a test and a table row for each check. A server that is not listed gives the guarantee.
+macro_rules! guarantees {
+    ($($(#[$meta:meta])* $module:ident::$check:ident: $text:literal
+        $(, $server:pat => $support:expr)*;)*) => {
+        pub(crate) const ALL: &[Guarantee] = &[$(Guarantee {
+            text: $text,
+            support: |server| match server { $($server => $support,)* _ => Yes },
+        }),*];
+
+        $(#[test] $(#[$meta])* fn $check() {
+            let guarantee = ALL.iter().find(|it| it.text == $text).unwrap();
+            crate::runner::run(guarantee.support, crate::$module::$check);
+        })*
+    };
+}
+
+const NO_RECEIPTS: &str =
+    "Spring's simple broker sends no receipts, so `Ok` does not show that a frame arrived.";
+const NO_QUEUES: &str = "Spring's simple broker stores nothing, and ignores acknowledgements, prefetch and transactions.";
+const SPRING_ORDER: &str = "Only if the Spring application preserves the order of frames.";
+const NOT_SCRIPTED: &str = "The scripted peer does not model this.";
+const NO_TEMP_QUEUES: &str = "There is no `/temp-queue/`. Set `Config::reply_queue`. Spring's \
+    `@SendToUser` does not copy `correlation-id`, so it cannot answer `request`.";
+const NACK_REMOVES: &str = "NACK removes the message. ActiveMQ moves a persistent one to \
+    `/queue/ActiveMQ.DLQ`; Artemis deletes it.";
+const AUTO_LOSES: &str =
+    "UNSUBSCRIBE in `auto` mode can destroy the messages in flight. Use `ack_on_take`.";
+const BYTE_WINDOW: &str = "Artemis limits bytes, not messages, so the count is approximate.";
+const NOT_ATOMIC: &str = "The broker can apply the other frames of the transaction.";
+const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction. Use `hold_acks`.";
+
+guarantees! {
+    sending::ok_means_received: "`send` returns `Ok` only if the server has the message",
+        Spring => No(NO_RECEIPTS);
+    sending::order_is_kept: "Messages keep their order, including those sent while offline",
+        Spring | Relay => YesIf(SPRING_ORDER);
+    sending::content_is_unchanged: "Headers and 60 kB text or binary bodies arrive unchanged";
+    sending::lost_receipt_is_unknown: "A lost receipt gives `Unknown` and no duplicate",
+        Spring => Skip(NO_RECEIPTS);
+    sending::at_least_once_resends: "`AtLeastOnce` resends after a lost connection",
+        Spring => No(NO_RECEIPTS);
+    sending::refused_send_is_rejected: "A refused `send` is `Rejected`, and later ones work",
+        Spring => No(NO_RECEIPTS), Artemis => Skip(NOT_SCRIPTED);
+    sending::unsent_message_never_arrives: "`Refused`, `Expired` and `Closed` mean not sent";
+    sending::expires_while_blocked: "`expires` works while the server is not reading";
+    sending::flush_reports_loss: "`flush` reports an unwritten message to its sender";
+    sending::disconnect_waits_for_receipts: "`disconnect` waits for pending receipts",
+        Spring => Skip(NO_RECEIPTS);
+    sending::disconnect_writes_queued_sends: "`disconnect` delivers queued `no_receipt` messages";
+
+    subscribing::subscription_survives_reconnect: "A subscription continues after a reconnect";
+    subscribing::refused_subscribe_is_rejected:
+        "A refused `subscribe` is `Rejected`, and other subscriptions continue",
+        Spring => No(NO_RECEIPTS), Artemis => Skip(NOT_SCRIPTED);
+    subscribing::unsubscribe_stops_delivery: "Unsubscribing or dropping stops deliveries";
+    subscribing::topic_wildcard_matches: "Each matching topic subscription gets a copy",
+        Artemis => Skip(NOT_SCRIPTED);
+    subscribing::prefetch_is_reached: "`prefetch(n)` lets n small messages arrive";
+    subscribing::prefetch_is_not_exceeded: "`prefetch(n)` leaves the rest to other consumers",
+        Spring => No(NO_QUEUES), Artemis => No(BYTE_WINDOW);
+    subscribing::unread_subscription_blocks_nothing: "An unread subscription blocks no other call";
+    #[ignore = "takes 45 s"]
+    subscribing::slow_job_keeps_session: "With `prefetch`, a 45 s job keeps the session",
+        Spring => Skip(NO_QUEUES);
+    #[ignore = "takes 70 s"]
+    subscribing::idle_client_keeps_session: "An idle client keeps its session";
+    subscribing::replies_reach_their_requests: "Each `request` gets its own reply",
+        Spring | Relay | Artemis => YesIf(NO_TEMP_QUEUES);
+    subscribing::temporary_queue_is_private: "A temporary queue is private",
+        Spring | Relay | Artemis => Skip(NO_TEMP_QUEUES);
+    subscribing::request_fails_with_its_session: "A `request` fails when its temporary queue is lost",
+        Spring | Relay | Artemis => Skip(NO_TEMP_QUEUES);
+
+    acknowledging::ack_removes_one_message: "`ack` removes a message, and dropping it does not",
+        Spring => No(NO_QUEUES);
+    acknowledging::cumulative_ack_covers_earlier: "In `client` mode, `ack` covers earlier messages",
+        Spring => Skip(NO_QUEUES);
+    acknowledging::repeated_ack_is_harmless: "A repeated or covered `ack` is harmless";
+    acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
+        Spring => No(NO_QUEUES);
+    acknowledging::late_ack_fails: "`ack` fails after unsubscribing, and the message is kept",
+        Spring => Skip(NO_QUEUES);
+    acknowledging::nack_redelivers: "`nack` redelivers the message",
+        Spring => No(NO_QUEUES), ActiveMq | Artemis => No(NACK_REMOVES);
+    acknowledging::nack_can_discard: "`nack_with` and `requeue:false` remove the message",
+        Spring => Skip(NO_QUEUES);
+    acknowledging::drain_waits_for_acks: "`ack` works after a drained stream has ended",
+        Spring => Skip(NO_QUEUES);
+    acknowledging::auto_drain_loses_nothing: "`drain` loses nothing in `auto` mode",
+        RabbitMq | Relay => Racy(AUTO_LOSES),
+        Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
+    acknowledging::ack_on_take_loses_nothing: "`ack_on_take` removes only the messages taken",
+        Spring => Skip(NO_QUEUES);
+
+    transactions::commit_applies_everything: "`commit` applies sends and acknowledgements",
+        Spring => Skip(NO_QUEUES);
+    transactions::transaction_exceeds_max_pending: "A transaction can exceed `max_pending`",
+        Spring => Skip(NO_QUEUES);
+    transactions::commit_works_after_drain: "`commit` applies an `ack` after `drain`",
+        Spring => Skip(NO_QUEUES);
+    transactions::refused_send_fails_commit: "`commit` fails if one of its sends is refused",
+        Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
+    transactions::failed_commit_applies_nothing: "Such a failed `commit` applies nothing",
+        RabbitMq | ActiveMq | Relay => Racy(NOT_ATOMIC),
+        Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
+    transactions::lost_session_aborts: "A lost session aborts its transactions",
+        Spring => Skip(NO_QUEUES);
+    transactions::abort_discards_sends: "An abort discards sends",
+        Spring => No(NO_QUEUES);
+    transactions::abort_undoes_acks: "An abort undoes acknowledgements",
+        Spring => Skip(NO_QUEUES), Artemis => No(EARLY_ACK);
+    transactions::held_acks_apply_only_on_commit:
+        "With `hold_acks`, only a commit applies acknowledgements",
+        Spring => Skip(NO_QUEUES);
+    transactions::ack_works_after_abort: "A message can be acknowledged again after an abort",
+        Spring => Skip(NO_QUEUES), Artemis => Skip(EARLY_ACK);
+}

@@ -1,0 +1,26 @@
+//! The contract suite: one test for each guarantee in the client's documentation.
+//!
+//! Each test runs on every available server, and ends by counting what the server still holds.
+//! `testing::Broker` and stomp-broker are always available. `tests/interop/run` starts the others
+//! and passes their URLs in the environment; see `tests/interop/README.md`.
+
+#![cfg(test)]
+
+mod fixture;
+mod network;
+mod runner;
+mod server;
+
+// The table of guarantees and its checks.
+mod acknowledging;
+mod guarantees;
+mod sending;
+mod subscribing;
+mod table;
+mod transactions;
+
+// Tests for particular servers.
+mod blocking;
+mod crashes;
+mod test_broker;
+mod vendors;

@@ -1,0 +1,81 @@
+//! Runs a check on each available server, and compares the verdict with the recorded one.
+
+use core::time::Duration;
+use std::thread;
+
+use crate::fixture::{Fixture, Verdict};
+use crate::server::{Endpoint, Server};
+
+/// The time limit for a whole check. The longest one idles for 70 s.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(150);
+
+/// Whether a server gives a guarantee. The text becomes a footnote of the table.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Support {
+    Yes,
+    /// The check must pass, but the guarantee has a condition.
+    YesIf(&'static str),
+    /// The check must find the guarantee broken.
+    No(&'static str),
+    /// The server breaks the guarantee depending on timing, so either verdict is accepted.
+    Racy(&'static str),
+    /// The check does not apply, and is not run.
+    Skip(&'static str),
+}
+
+pub(crate) fn run(
+    support: impl Fn(Server) -> Support,
+    check: impl AsyncFn(&Fixture) -> Verdict + Sync,
+) {
+    let (check, mut failures) = (&check, Vec::new());
+    thread::scope(|scope| {
+        let mut runs = Vec::new();
+        for server in Server::ALL {
+            let support = support(server);
+            if matches!(support, Support::Skip(_)) {
+                continue;
+            }
+            for endpoint in server.endpoints() {
+                let name = format!("{} at {}", server.title(), endpoint.name());
+                let thread = thread::Builder::new().name(name.clone());
+                let run =
+                    thread.spawn_scoped(scope, move || run_on(server, endpoint, support, check));
+                runs.push((name, support, run.unwrap()));
+            }
+        }
+        assert!(!runs.is_empty(), "the environment names no server for this test");
+        for (name, support, run) in runs {
+            match (support, run.join()) {
+                (_, Err(_)) => failures.push(format!("{name}: the check panicked")),
+                (Support::Yes | Support::YesIf(_), Ok(Err(why))) => {
+                    failures.push(format!("{name}: {why}"))
+                }
+                (Support::No(_), Ok(Ok(()))) => {
+                    failures.push(format!("{name}: the guarantee holds, but is recorded as broken"))
+                }
+                (_, Ok(verdict)) => println!("checked {name}: {verdict:?}"),
+            }
+        }
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Runs a check that is not in the table, and that must pass on these servers.
+pub(crate) fn run_only(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
+    run(|server| if servers.contains(&server) { Support::Yes } else { Support::Skip("") }, check);
+}
+
+fn run_on(
+    server: Server,
+    endpoint: Endpoint,
+    support: Support,
+    check: &impl AsyncFn(&Fixture) -> Verdict,
+) -> Verdict {
+    // Do not wait long for messages that the server is known to lose.
+    let seconds = if matches!(support, Support::No(_) | Support::Racy(_)) { 3 } else { 30 };
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
+        let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;
+        tokio::time::timeout(CHECK_TIMEOUT, check(&fixture)).await.expect("the check hangs")
+    })
+}

@@ -1,0 +1,174 @@
+//! The life of a subscription, flow control, and requests with a reply.
+
+use core::future::IntoFuture;
+use core::time::Duration;
+
+use stomp_tokio::AckMode::{Auto, ClientIndividual};
+use stomp_tokio::{Error, HeartBeat};
+use tokio::time::sleep;
+
+use crate::fixture::{Fixture, Verdict, ensure, fill, number, one_session, padded, stays_empty};
+use crate::server::Server;
+
+pub(crate) async fn subscription_survives_reconnect(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 0).await;
+    f.cut(&client).await;
+    fill(&client, &f.queue, 0..5).await;
+    for job in f.take(&mut jobs, 5).await? {
+        job.ack().await.unwrap();
+    }
+    stays_empty(&mut jobs).await?;
+    f.leaves(&client, []).await
+}
+
+pub(crate) async fn refused_subscribe_is_rejected(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 0).await;
+    // ActiveMQ accepts every destination, but refuses this selector.
+    let result = client.subscribe(f.server.forbidden()).header("selector", "((").await;
+    ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
+    fill(&client, &f.queue, 0..1).await;
+    f.next(&mut jobs).await?.ack().await.unwrap();
+    f.leaves(&client, []).await
+}
+
+pub(crate) async fn unsubscribe_stops_delivery(f: &Fixture) -> Verdict {
+    let audit = f.audit(&f.queue).await;
+    let (client, jobs) = f.worker(Auto, 0).await;
+    drop(client.subscribe(&f.queue).await.unwrap());
+    jobs.unsubscribe().await.unwrap();
+    // Without receipts, only a round trip shows that the server has processed those frames.
+    let mut echo = client.subscribe(&f.results).await.unwrap();
+    fill(&client, &f.results, 0..1).await;
+    f.next(&mut echo).await?;
+    let before = client.stats().await.unwrap().frames_received;
+    for number in 0..10 {
+        client.send(&f.queue).body(number.to_string()).no_receipt().await.unwrap();
+    }
+    audit.holds(0..10).await?;
+    let frames = client.stats().await.unwrap().frames_received - before;
+    ensure(frames == 0, "frames arrived after UNSUBSCRIBE", frames)
+}
+
+pub(crate) async fn topic_wildcard_matches(f: &Fixture) -> Verdict {
+    let (client, topic) = (f.client().await, f.queue.replace("/queue/", "/topic/"));
+    let mut all = client.subscribe(format!("{topic}.*")).await.unwrap();
+    let mut one = client.subscribe(format!("{topic}.b")).await.unwrap();
+    fill(&client, &format!("{topic}.a"), 0..1).await;
+    fill(&client, &format!("{topic}.b"), 1..2).await;
+    fill(&client, &format!("{topic}-other.b"), 2..3).await;
+    f.take(&mut all, 2).await?;
+    let message = f.next(&mut one).await?;
+    ensure(number(&message) == 1, "wrong message", message)?;
+    stays_empty(&mut all).await
+}
+
+pub(crate) async fn prefetch_is_reached(f: &Fixture) -> Verdict {
+    for mode in [Auto, ClientIndividual] {
+        let client = f.client().await;
+        let mut jobs = client.subscribe(&f.queue).ack_mode(mode).prefetch(20).await.unwrap();
+        fill(&client, &f.queue, 0..200).await;
+        for _ in 0..10 {
+            for job in f.take(&mut jobs, 20).await? {
+                job.ack().await.unwrap();
+            }
+        }
+        f.leaves(&client, []).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn prefetch_is_not_exceeded(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(5).await.unwrap();
+    fill(&client, &f.queue, 0..20).await;
+    let _unacknowledged = f.take(&mut jobs, 5).await?;
+    stays_empty(&mut jobs).await?;
+    // Another consumer gets all the others while this one is still connected.
+    f.audit(&f.queue).await.holds(5..20).await?;
+    f.leaves(&client, 0..5).await
+}
+
+pub(crate) async fn unread_subscription_blocks_nothing(f: &Fixture) -> Verdict {
+    let (client, mut unread) = f.worker(Auto, 200).await;
+    let mut other = client.subscribe(&f.results).await.unwrap();
+    fill(&client, &f.results, 0..1).await;
+    f.next(&mut other).await?;
+    f.take(&mut unread, 200).await?;
+    f.leaves(&client, []).await
+}
+
+pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
+    let config = match f.server {
+        Server::Spring | Server::Relay | Server::Artemis => f.config().reply_queue(&f.results),
+        _ => f.config(),
+    };
+    let client = config.connect().await.unwrap();
+    // The first job proves that the subscription exists, even without receipts.
+    let (service, mut requests) = f.worker(Auto, 1).await;
+    f.next(&mut requests).await?;
+    let serve = async {
+        for request in f.take(&mut requests, 2).await.unwrap().iter().rev() {
+            request.reply().unwrap().body(request.body().clone()).await.unwrap();
+        }
+    };
+    let ask = |body| client.request(&f.queue, body).into_future();
+    let (first, second, ()) = tokio::join!(ask("1"), ask("2"), serve);
+    let replies = [first, second].map(|reply| reply.map(|reply| number(&reply)));
+    ensure(replies == [Ok(1), Ok(2)], "wrong replies", replies)?;
+    f.leaves(&service, []).await
+}
+
+pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
+    let (service, mut requests) = f.worker(Auto, 0).await;
+    let client = f.client().await;
+    let mut foreign = service.subscribe("/temp-queue/replies").await.unwrap();
+    let mut own = client.subscribe("/temp-queue/replies").await.unwrap();
+    client.send(&f.queue).header("reply-to", "/temp-queue/replies").await.unwrap();
+    let request = f.next(&mut requests).await?;
+    for _ in 0..4 {
+        request.reply().unwrap().await.unwrap();
+    }
+    f.take(&mut own, 4).await?;
+    stays_empty(&mut foreign).await?;
+    f.leaves(&service, []).await
+}
+
+pub(crate) async fn request_fails_with_its_session(f: &Fixture) -> Verdict {
+    let (service, client) = (f.bystander().await, f.client().await);
+    let mut requests = service.subscribe(&f.queue).await.unwrap();
+    let (result, ()) = tokio::join!(client.request(&f.queue, "0").into_future(), async {
+        f.next(&mut requests).await.unwrap();
+        f.cut(&client).await;
+    });
+    ensure(matches!(result, Err(Error::ConnectionLost)), "expected ConnectionLost", result)?;
+    stays_empty(&mut requests).await?;
+    f.leaves(&service, []).await
+}
+
+/// RabbitMQ closes a connection whose socket has been blocked for 30 s. The backlog is larger than
+/// the socket's buffers.
+pub(crate) async fn slow_job_keeps_session(f: &Fixture) -> Verdict {
+    let config = f.direct.clone().heart_beat(HeartBeat::every(Duration::from_secs(10)));
+    let client = config.connect().await.unwrap();
+    for number in 0..400 {
+        client.send(&f.queue).body(padded(number, 50_000)).await.unwrap();
+    }
+    let mut jobs =
+        client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(400).await.unwrap();
+    sleep(Duration::from_secs(45)).await;
+    for _ in 0..400 {
+        let result = f.next(&mut jobs).await?.ack().await;
+        ensure(result.is_ok(), "an ACK failed", result)?;
+    }
+    f.leaves(&client, []).await?;
+    one_session(&client)
+}
+
+/// Artemis closes a connection without heart-beats after 60 idle seconds.
+pub(crate) async fn idle_client_keeps_session(f: &Fixture) -> Verdict {
+    let (audit, client) = (f.audit(&f.queue).await, f.client().await);
+    sleep(Duration::from_secs(70)).await;
+    fill(&client, &f.queue, 0..1).await;
+    one_session(&client)?;
+    audit.holds([0]).await
+}

@@ -1,0 +1,194 @@
+//! The test broker itself: it refuses what real brokers refuse, and it simulates outages.
+
+use core::time::Duration;
+use std::io::ErrorKind;
+
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, ConnectError, HeartBeat, SendError};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::time::sleep;
+
+use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
+use crate::runner::run_only;
+use crate::server::Server::{ActiveMq, RabbitMq, Testing};
+
+const QUEUE: &str = "/queue/a";
+
+#[derive(Clone, Copy, Debug)]
+enum BadAck {
+    Repeated,
+    Covered,
+    Late,
+}
+
+impl BadAck {
+    const ALL: [Self; 3] = [Self::Repeated, Self::Covered, Self::Late];
+
+    /// Uses raw frames, because the client never writes such an ACK. The queue needs two messages.
+    async fn is_refused(self, stream: DuplexStream, queue: &str) -> bool {
+        let mut wire = BufReader::new(stream);
+        exchange(
+            &mut wire,
+            "CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0",
+        )
+        .await;
+        let subscribe = format!("SUBSCRIBE\nid:1\ndestination:{queue}\nack:client\n\n\0");
+        let messages = [exchange(&mut wire, &subscribe).await, exchange(&mut wire, "").await];
+        let [first, second] = messages
+            .each_ref()
+            .map(|it| it.lines().find_map(|line| line.strip_prefix("ack:")).unwrap());
+        let before = match self {
+            Self::Repeated => format!("ACK\nid:{first}"),
+            Self::Covered => format!("ACK\nid:{second}"),
+            Self::Late => "UNSUBSCRIBE\nid:1".to_owned(),
+        };
+        let answer = exchange(&mut wire, &format!("{before}\nreceipt:1\n\n\0")).await;
+        assert!(answer.starts_with("RECEIPT"), "{answer}");
+        // RabbitMQ confirms an ACK before it checks it, so ask for the receipt of a later SEND.
+        let frames =
+            format!("ACK\nid:{first}\n\n\0SEND\ndestination:{queue}-other\nreceipt:2\n\n\0");
+        !exchange(&mut wire, &frames).await.starts_with("RECEIPT")
+    }
+}
+
+/// Writes frames and returns the next one from the server, or nothing if it closes the connection.
+async fn exchange(wire: &mut BufReader<DuplexStream>, frames: &str) -> String {
+    wire.write_all(frames.as_bytes()).await.unwrap();
+    let mut frame = Vec::new();
+    wire.read_until(0, &mut frame).await.unwrap();
+    String::from_utf8_lossy(&frame).trim_start().to_owned()
+}
+
+#[test]
+fn strict_and_real_brokers_refuse_bad_acks() {
+    for ack in BadAck::ALL {
+        let servers: &[_] = match ack {
+            // ActiveMQ ignores a late ACK, and delivers the message again.
+            BadAck::Late => &[Testing, RabbitMq],
+            _ => &[Testing, RabbitMq, ActiveMq],
+        };
+        run_only(servers, async |f| {
+            fill(&f.client().await, &f.queue, 0..2).await;
+            let stream = f.network.clone().open().await.unwrap();
+            ensure(ack.is_refused(stream, &f.queue).await, "the ACK was accepted", ack)
+        });
+    }
+}
+
+#[test]
+fn strict_and_real_brokers_allow_many_transactions() {
+    run_only(&[Testing, RabbitMq, ActiveMq], async |f| {
+        let (client, mut open) = (f.client().await, Vec::new());
+        for _ in 0..32 {
+            open.push(client.begin().await.unwrap());
+        }
+        for (number, transaction) in open.into_iter().enumerate() {
+            transaction.send(&f.queue).body(number.to_string()).await.unwrap();
+            transaction.commit().await.unwrap();
+        }
+        f.leaves(&client, 0..32).await
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn lenient_broker_accepts_bad_acks() {
+    for ack in BadAck::ALL {
+        let broker = Broker::new();
+        broker.put(QUEUE, "0");
+        broker.put(QUEUE, "1");
+        assert!(!ack.is_refused(broker.open(), QUEUE).await, "{ack:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_strict_broker_matches_wildcards() {
+    for (pattern, topic, matches) in [
+        ("a.*", "a.b", true),
+        ("a.*", "a", false),
+        ("a.*", "a.b.c", false),
+        ("a*", "ab", false),
+        ("a.#", "a", true),
+        ("a.#", "b.a", false),
+        ("a.>", "a.b.c", true),
+        ("#.b.*", "b.b.b.c", true),
+        ("#.b", "b.c", false),
+    ] {
+        for (broker, expected) in [(Broker::strict(), matches), (Broker::new(), false)] {
+            let client = broker.config().connect().await.unwrap();
+            let mut messages = client.subscribe(format!("/topic/{pattern}")).await.unwrap();
+            broker.put(&format!("/topic/{topic}"), "0");
+            assert_eq!(stays_empty(&mut messages).await.is_err(), expected, "{pattern} {topic}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn temporary_queue_is_deleted_with_its_connection() {
+    let broker = Broker::strict();
+    let client = broker.config().connect().await.unwrap();
+    let mut requests = client.subscribe(QUEUE).await.unwrap();
+    client.send(QUEUE).header("reply-to", "/temp-queue/a").await.unwrap();
+    let request = requests.next().await.unwrap();
+    for expected in [1, 0] {
+        request.reply().unwrap().await.unwrap();
+        assert_eq!(broker.waiting(&request.header("reply-to").unwrap()), expected);
+        broker.cut();
+        sleep(QUIET).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_broker_continues_where_it_stopped() {
+    let broker = Broker::strict();
+    // Only the client sends heart-beats. Those that arrive during the pause must count.
+    let heart_beat = HeartBeat { incoming: HeartBeat::NONE.incoming, ..HeartBeat::every(QUIET) };
+    let client = broker.config().heart_beat(heart_beat).connect().await.unwrap();
+    let mut messages = client.subscribe(QUEUE).await.unwrap();
+    broker.pause();
+    broker.put(QUEUE, "0");
+    let receipt = client.send(QUEUE).body("1").start().await;
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!((broker.waiting(QUEUE), broker.received().len()), (1, 0));
+    broker.start();
+    receipt.await.unwrap();
+    assert_eq!(messages.next().await.unwrap().body(), "0");
+    one_session(&client).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn cut_works_while_paused() {
+    let broker = Broker::strict();
+    let client = broker.config().connect().await.unwrap();
+    broker.pause();
+    let receipt = client.send(QUEUE).start().await;
+    sleep(QUIET).await;
+    broker.cut();
+    assert_eq!(receipt.await, Err(SendError::Unknown { received: false }));
+    assert!(matches!(broker.config().connect().await, Err(ConnectError::TimedOut)));
+    assert_eq!(broker.waiting(QUEUE), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stopped_broker_refuses_connections_and_keeps_messages() {
+    let broker = Broker::strict();
+    let client = broker.config().connect().await.unwrap();
+    let mut jobs = client.subscribe(QUEUE).ack_mode(AckMode::ClientIndividual).await.unwrap();
+    let counts = || (broker.waiting(QUEUE), broker.unacknowledged(QUEUE));
+    broker.put(QUEUE, "0");
+    jobs.next().await.unwrap();
+    assert_eq!(counts(), (0, 1));
+
+    broker.stop();
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(counts(), (1, 0));
+    let result = broker.config().connect().await;
+    assert!(
+        matches!(result, Err(ConnectError::Io(it)) if it.kind() == ErrorKind::ConnectionRefused)
+    );
+    assert_eq!(broker.open().read(&mut [0]).await.unwrap(), 0);
+
+    broker.start();
+    jobs.next().await.unwrap().ack().await.unwrap();
+    client.disconnect().await;
+    assert_eq!(counts(), (0, 0));
+}

@@ -1,0 +1,122 @@
+//! What a transaction leaves on the server after a commit, an abort or a lost session.
+
+use stomp_tokio::AckMode::ClientIndividual;
+use stomp_tokio::{Client, Error};
+use tokio::time::timeout;
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session};
+
+pub(crate) async fn commit_applies_everything(f: &Fixture) -> Verdict {
+    let results = f.audit(&f.results).await;
+    let (client, mut jobs) = f.worker(ClientIndividual, 10).await;
+    for job in f.take(&mut jobs, 8).await? {
+        let transaction = client.begin().await.unwrap();
+        transaction.send(&f.results).body(job.body().clone()).await.unwrap();
+        transaction.ack(&job).await.unwrap();
+        transaction.commit().await.unwrap();
+    }
+    f.leaves(&client, 8..10).await?;
+    results.holds(0..8).await
+}
+
+pub(crate) async fn transaction_exceeds_max_pending(f: &Fixture) -> Verdict {
+    let client = f.config().max_pending(4).connect().await.unwrap();
+    let transaction = client.begin().await.unwrap();
+    for number in 0..50 {
+        transaction.send(&f.queue).body(number.to_string()).await.unwrap();
+    }
+    fill(&client, &f.queue, 50..60).await;
+    transaction.commit().await.unwrap();
+    f.leaves(&client, 0..60).await
+}
+
+pub(crate) async fn refused_send_fails_commit(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let result = commit_with_refused_send(f, &client).await;
+    ensure(result.is_err(), "the commit succeeded", result)?;
+    fill(&client, &f.queue, 0..1).await;
+    f.leaves(&client, [0]).await
+}
+
+pub(crate) async fn failed_commit_applies_nothing(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    drop(commit_with_refused_send(f, &client).await);
+    client.disconnect().await;
+    f.audit(&f.results).await.holds([]).await
+}
+
+async fn commit_with_refused_send(f: &Fixture, client: &Client) -> Result<(), Error> {
+    let transaction = client.begin().await.unwrap();
+    transaction.send(&f.results).body("0").await.unwrap();
+    // ActiveMQ accepts every destination, but refuses this header.
+    transaction.send(f.server.forbidden()).header("amq-msg-type", "none").await?;
+    transaction.commit().await
+}
+
+pub(crate) async fn abort_discards_sends(f: &Fixture) -> Verdict {
+    let (audit, client) = (f.audit(&f.queue).await, f.client().await);
+    let transaction = client.begin().await.unwrap();
+    transaction.send(&f.queue).body("1").await.unwrap();
+    drop(transaction);
+    fill(&client, &f.queue, 0..1).await;
+    // RabbitMQ never sends the receipt of an aborted SEND, so nothing may wait for it.
+    timeout(QUIET * 100, client.flush()).await.unwrap().unwrap();
+    client.disconnect().await;
+    one_session(&client)?;
+    audit.holds([0]).await
+}
+
+pub(crate) async fn abort_undoes_acks(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let transaction = client.begin().await.unwrap();
+    for job in f.take(&mut jobs, 2).await? {
+        transaction.ack(&job).await.unwrap();
+    }
+    drop(transaction);
+    f.leaves(&client, 0..2).await
+}
+
+pub(crate) async fn ack_works_after_abort(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+    transaction.ack(&job).await.unwrap();
+    drop(transaction);
+    job.ack().await.unwrap();
+    f.leaves(&client, [1]).await?;
+    one_session(&client)
+}
+
+pub(crate) async fn commit_works_after_drain(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+    jobs.drain();
+    transaction.ack(&job).await.unwrap();
+    drop((job, jobs));
+    client.flush().await.unwrap();
+    let result = transaction.commit().await;
+    ensure(result.is_ok(), "the commit failed", result)?;
+    f.leaves(&client, [1]).await
+}
+
+pub(crate) async fn lost_session_aborts(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let transaction = client.begin().await.unwrap();
+    transaction.send(&f.queue).body("1").await.unwrap();
+    fill(&client, &f.queue, 0..1).await;
+    f.cut(&client).await;
+    let result = transaction.commit().await;
+    ensure(result == Err(Error::ConnectionLost), "expected ConnectionLost", result)?;
+    f.leaves(&client, [0]).await
+}
+
+pub(crate) async fn held_acks_apply_only_on_commit(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    for is_committed in [false, true] {
+        let transaction = client.begin().await.unwrap().hold_acks();
+        transaction.ack(&f.next(&mut jobs).await?).await.unwrap();
+        if is_committed {
+            transaction.commit().await.unwrap();
+        }
+    }
+    f.leaves(&client, [0]).await
+}

@@ -1,0 +1,159 @@
+//! Features that only some servers have.
+
+use core::time::Duration;
+
+use stomp_tokio::{Client, Config, HeartBeat, Profile};
+use tokio::time::sleep;
+
+use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
+use crate::runner::{Support, run, run_only};
+use crate::server::Server::{ActiveMq, Artemis, RabbitMq, Relay, Spring, StompBroker, Testing};
+
+#[test]
+fn profile_is_detected() {
+    for (server, profile) in [
+        (Testing, Profile::Generic),
+        (StompBroker, Profile::StompBroker),
+        (RabbitMq, Profile::RabbitMq),
+        (ActiveMq, Profile::ActiveMq),
+        (Artemis, Profile::Artemis),
+    ] {
+        if server.endpoints().next().is_some() {
+            run_only(&[server], async |f| {
+                let state = f.client().await.state();
+                ensure(state.profile == profile, "wrong profile", state)
+            });
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn durable_subscription_keeps_messages_until_deleted() {
+    run_only(&[RabbitMq, ActiveMq], async |f| {
+        let topic = f.queue.replace("/queue/", "/topic/");
+        let headers: &[_] = match f.server {
+            RabbitMq => &[("durable", "true"), ("auto-delete", "false")],
+            _ => &[("activemq.subscriptionName", "feed")],
+        };
+        let client = f.config().header("client-id", &topic).connect().await.unwrap();
+        let subscribe = || {
+            let request = client.subscribe(&topic).id("feed").ack_on_take();
+            headers.iter().fold(request, |request, &(name, value)| request.header(name, value))
+        };
+        let mut feed = subscribe().await.unwrap();
+        f.go_offline(&client).await;
+        fill(&f.bystander().await, &topic, 0..5).await;
+        f.go_online(&client).await;
+        f.take(&mut feed, 5).await?;
+        feed.unsubscribe_with(headers).await.unwrap();
+
+        fill(&client, &topic, 5..10).await;
+        let mut feed = subscribe().await.unwrap();
+        stays_empty(&mut feed).await?;
+        feed.unsubscribe_with(headers).await.map_err(|error| error.to_string())
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn subscription_outlasts_a_locked_queue() {
+    run_only(&[RabbitMq], async |f| {
+        let name = f.queue.replace("/queue/", "locked-");
+        let topic = format!("/topic/{name}");
+        let lock = async |client: &Client| {
+            client.subscribe(&topic).header("x-queue-name", &name).header("exclusive", "true").await
+        };
+        let (client, rival) = (f.client().await, f.bystander().await);
+        let mut news = lock(&client).await.unwrap();
+        f.go_offline(&client).await;
+        let _locked = loop {
+            if let Ok(subscription) = lock(&rival).await {
+                break subscription;
+            }
+        };
+        f.go_online(&client).await;
+        // Each refused SUBSCRIBE ends a session.
+        client.watch().wait_for(|state| state.sessions > 3).await.unwrap();
+        rival.disconnect().await;
+        let publisher = f.bystander().await;
+        while stays_empty(&mut news).await.is_ok() {
+            // RabbitMQ can refuse a message while it deletes the rival's queue.
+            drop(publisher.send(&topic).await);
+        }
+        ensure(news.end_reason().is_none(), "the subscription ended", news)
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING or STOMP_SPRING_RELAY"]
+fn spring_application_and_user_destinations_work() {
+    run_only(&[Spring, Relay], async |f| {
+        let client = f.client().await;
+        let mut snapshot = client.subscribe("/app/snapshot").receipt(false).await.unwrap();
+        assert_eq!(f.next(&mut snapshot).await?.body(), "all so far");
+
+        let mut replies = client.subscribe("/user/queue/replies").await.unwrap();
+        client.send("/app/upper").body("a".repeat(60_000)).receipt(false).await.unwrap();
+        assert!(f.next(&mut replies).await?.body() == &"A".repeat(60_000));
+        client.disconnect().await;
+        one_session(&client)
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING or STOMP_SPRING_RELAY"]
+fn unsubscribing_from_the_application_ends_only_a_relayed_session() {
+    let support = |server| match server {
+        Spring => Support::Yes,
+        Relay => Support::No("The broker gets the UNSUBSCRIBE, but never saw the SUBSCRIBE."),
+        _ => Support::Skip("Only Spring has `/app`."),
+    };
+    run(support, async |f| {
+        let client = f.client().await;
+        let mut snapshot = client.subscribe("/app/snapshot").receipt(false).await.unwrap();
+        snapshot.next().await.unwrap();
+        snapshot.unsubscribe().await.unwrap();
+        drop(client.send(&f.queue).await);
+        client.disconnect().await;
+        one_session(&client)
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING"]
+fn message_confirms_subscribe_without_the_spring_profile() {
+    run_only(&[Spring], async |f| {
+        let client = Config::new(Spring.url().unwrap().parse().unwrap()).connect().await.unwrap();
+        f.next(&mut client.subscribe("/app/snapshot").await.unwrap()).await.map(drop)
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING"]
+fn sockjs_endpoint_error_suggests_a_path_that_works() {
+    run_only(&[Spring], async |_| {
+        let url = Spring.url().unwrap();
+        let connect = |path| Config::new(url.replace("/ws", path).parse().unwrap()).connect();
+        let error = connect("/sockjs").await.unwrap_err().to_string();
+        connect("/sockjs/websocket").await.unwrap();
+        ensure(error.contains("/websocket"), "no suggestion", error)
+    });
+}
+
+/// Frames for `/app` never reach the broker, which closes a connection after three silent intervals.
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn busy_client_sends_heart_beats_through_the_relay() {
+    run_only(&[Relay], async |f| {
+        let config = f.config().heart_beat(HeartBeat::every(Duration::from_secs(3)));
+        let client = config.connect().await.unwrap();
+        for _ in 0..45 {
+            client.send("/app/position").body("here").receipt(false).await.unwrap();
+            sleep(QUIET).await;
+        }
+        fill(&client, &f.queue, 0..1).await;
+        one_session(&client)?;
+        f.leaves(&client, [0]).await
+    });
+}
