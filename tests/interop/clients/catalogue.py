@@ -4,6 +4,7 @@ import sys
 from dataclasses import dataclass
 
 from harness import place
+from peers import spring
 
 ALL = ("1.0", "1.1", "1.2")
 # One after the other, and then all of them in one offer.
@@ -66,6 +67,11 @@ CLIENTS = (
     Client(
         "java", ("java", "-cp", JARS, place.CLIENTS / "java" / "Story.java"), {"tcp": ALL},
         packages=("activemq", "openjdk-17-jdk-headless"),
+    ),
+    # It always offers 1.1 and 1.2.
+    Client(
+        "spring", (*spring.JAVA, place.CLIENTS / "java" / "SpringStory.java"), {"ws": ("1.2",)},
+        is_quick=True,
     ),
     Client(
         "chromium", (sys.executable, place.INTEROP / "browser" / "run.py"), {"ws": AND_ANY},

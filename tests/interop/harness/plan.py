@@ -1,21 +1,24 @@
 """What a run consists of: what is installed, which servers start, who plays against whom."""
 
 import itertools
+import shutil
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from clients.catalogue import CLIENTS, NODE, OWN, PYTHON
-from harness import place, probe
+from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
 from harness.ports import Ports
-from harness.process import allow_many_files, ensure_servers_run
+from harness.process import allow_many_files, ensure_servers_run, output_of
 from harness.stories import attack, tell_stories
 from harness.table import table
 from peers import install
-from peers.activemq import activemq, install_activemq
+from peers.activemq import activemq
 from peers.broker import broker, build
-from peers.rabbitmq import install_rabbitmq, rabbitmq
+from peers.rabbitmq import install_rabbitmq, rabbitmq, rabbitmq_packages
+from peers.spring import build_spring
 
 # How long our own client hears nothing but heart-beats: a real minute, or several beats.
 MINUTE = 60
@@ -23,6 +26,12 @@ BEATS = 4
 TIMEOUT = 60
 # Checks at a time. Each has its own queue, and mostly waits for heart-beats.
 PLAYERS = 3
+
+# What a run checks in addition to the clients.
+QUICK_PARTS = ("broker", "contract", "recipes")
+PARTS = (*QUICK_PARTS, "chat", "crashes")
+# Programs that may come from anywhere, and the Debian package of each.
+TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "xz": "xz-utils"}
 
 
 class CheckError(Exception):
@@ -35,16 +44,24 @@ class Run:
 
     is_quick: bool
     only: str
+    guarantees: str = ""
     results: list = field(default_factory=list)
     own_results: list = field(default_factory=list)
     queues: object = field(default_factory=lambda: itertools.count(1))
 
-    def prepare(self):
+    def prepare(self, may_install):
         """Installs what the run needs, and builds what it is about."""
+        clients = list(self._wanted(CLIENTS))
+        if not (clients or any(self._wanted(OWN)) or self.only in PARTS):
+            raise CheckError("there is nothing of that name to run")
+        packages = {"activemq", *rabbitmq_packages()}
+        packages.update(package for tool, package in TOOLS.items() if not shutil.which(tool))
+        packages.update(name for client in clients for name in client.packages)
+        if self._includes("chat"):
+            packages.add("chromium")
+        install.apt(sorted(packages), may_install)
         install_rabbitmq()
-        if not self.is_quick:
-            install_activemq()
-        install.apt(sorted({name for client in self._wanted(CLIENTS) for name in client.packages}))
+        build_spring()
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
         install.node_modules(place.CLIENTS / "node" / "package.json", NODE)
         # It builds the broker and the examples too, and nothing after `cargo test --workspace`.
@@ -60,20 +77,43 @@ class Run:
             servers.callback(self.players.shutdown, cancel_futures=True)
             start, ports = servers.enter_context, Ports()
             rabbit = start(rabbitmq(folder, ports))
-            if not self.only:
+            if self._includes("broker"):
                 self._tell_stories(rabbit)
-            theirs = [rabbit] if self.is_quick else [rabbit, start(activemq(folder, ports))]
+            classic = start(activemq(folder, ports))
+            theirs = [rabbit] if self.is_quick else [rabbit, classic]
             ours = [
                 start(broker("memory", folder, ports)),
                 start(broker("AMQP", folder, ports, rabbit.amqp)),
             ]
             self._play_all(CLIENTS, ours, FEATURES, self.results)
             self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
-            results = self.results + self.own_results
-            if not results:
-                raise CheckError("there is nothing of that name to run")
-            if any(result.failed for result in results):
+            if self._includes("contract") or self._includes("recipes"):
+                urls = start(contract.servers(folder, ports, rabbit.tcp, classic.tcp, ours[1].tcp))
+                if self._includes("contract"):
+                    self.guarantees = contract.check_guarantees(urls, self.is_quick)
+                if self._includes("recipes"):
+                    contract.check_recipes(urls)
+            if self._includes("chat"):
+                self._check_chat()
+            if self._includes("crashes"):
+                contract.check_crashes(folder, ports)
+            if any(result.failed for result in self.results + self.own_results):
                 raise CheckError("not all checks passed")
+
+    def _includes(self, part):
+        if self.only:
+            return self.only == part
+        return part in QUICK_PARTS or not self.is_quick
+
+    def _check_chat(self):
+        build(["build", "-p", "stomp-programs", "--bin", "chat"])
+        script = place.INTEROP / "browser" / "chat.py"
+        env = {"NODE_PATH": str(NODE / "node_modules"), "TMPDIR": str(self.folder)}
+        command = [sys.executable, script, place.TARGET / "debug" / "chat"]
+        status, out, err = output_of(command, env, 3 * TIMEOUT)
+        if status != 0:
+            raise CheckError(f"the chat example failed in Chromium:\n{out}{err}")
+        print("ok    the chat example  Chromium", flush=True)
 
     def _tell_stories(self, rabbit):
         fault = tell_stories(rabbit, self.is_quick)
@@ -88,7 +128,8 @@ class Run:
     def tables(self):
         """All results in Markdown."""
         groups = (self.results, FEATURES), (self.own_results, OWN_FEATURES)
-        return "\n\n".join(table(results, features) for results, features in groups if results)
+        tables = [table(results, features) for results, features in groups if results]
+        return "\n\n".join([*tables, self.guarantees]).strip()
 
     def _wanted(self, clients):
         for client in clients:

@@ -8,7 +8,8 @@ class Ports:
     """Hands out ports from a range that nobody listens at, none of them twice."""
 
     def __init__(self):
-        self._next = int(os.environ.get("INTEROP_PORT", "52000"))
+        # Below Linux's ephemeral range, where an outgoing connection could take a port first.
+        self._next = int(os.environ.get("INTEROP_PORT", "25500"))
 
     def take(self):
         while True:

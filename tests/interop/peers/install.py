@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -20,11 +21,20 @@ class InstallError(Exception):
     """A peer that is not there after all tries."""
 
 
-def apt(packages):
-    """Installs those of the Debian packages that are missing."""
+def apt(packages, may_install=False):
+    """Installs the missing Debian packages if `may_install` or `CI=true`. Otherwise names them."""
+    if packages and not shutil.which("dpkg-query"):
+        raise InstallError(f"this needs Debian, with the packages {' '.join(packages)}")
     missing = [package for package in packages if not apt_version(package)]
     if not missing:
         return
+    if not may_install and os.environ.get("CI") != "true":
+        raise InstallError(
+            f"missing Debian packages: {' '.join(missing)}\n"
+            "Install them with apt-get, or run `tests/interop/run --install` as root."
+        )
+    if os.geteuid() != 0:
+        raise InstallError(f"installing {' '.join(missing)} needs root")
     env = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
     install = ["apt-get", "install", "--yes", "--no-install-recommends", *missing]
     had_policy = POLICY.exists()
@@ -32,7 +42,7 @@ def apt(packages):
         POLICY.write_text(NOTHING_STARTS)
         POLICY.chmod(0o755)
     try:
-        _retry([["apt-get", "update"], install], env)
+        retry([["apt-get", "update"], install], env)
     finally:
         if not had_policy:
             POLICY.unlink()
@@ -50,7 +60,7 @@ def conda(package, folder):
     """An environment in `folder` with a package of conda-forge; the folder."""
     mark = folder / "installed"
     if not mark.exists() or mark.read_text() != package:
-        _retry([["micromamba", "create", "-y", "-p", str(folder), "-c", "conda-forge", package]])
+        retry([["micromamba", "create", "-y", "-p", str(folder), "-c", "conda-forge", package]])
         mark.write_text(package)
     return folder
 
@@ -61,7 +71,7 @@ def venv(requirements, folder):
     if not _is_done(requirements, folder):
         create = [sys.executable, "-m", "venv", "--clear", str(folder)]
         pip = [str(python), "-m", "pip", "install", "--disable-pip-version-check"]
-        _retry([create, [*pip, "--requirement", str(requirements)]])
+        retry([create, [*pip, "--requirement", str(requirements)]])
         _mark_done(requirements, folder)
     return python
 
@@ -72,12 +82,12 @@ def node_modules(manifest, folder):
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "package.json").write_bytes(manifest.read_bytes())
         npm = ["npm", "install", "--no-audit", "--no-fund", "--prefix", str(folder)]
-        _retry([npm])
+        retry([npm])
         _mark_done(manifest, folder)
     return folder / "node_modules"
 
 
-def _retry(commands, env=None):
+def retry(commands, env=None):
     """Runs the commands one after the other; all of them again if one fails."""
     for attempt in range(1, TRIES + 1):
         failure = _first_failure(commands, env)

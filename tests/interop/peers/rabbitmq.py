@@ -53,13 +53,19 @@ class RabbitMq:
         return self.tcp
 
 
+def rabbitmq_packages():
+    """The Debian packages that `install_rabbitmq` needs."""
+    has_other_source = "INTEROP_RABBITMQ" in os.environ or shutil.which("micromamba")
+    return [] if has_other_source else ["rabbitmq-server"]
+
+
 def install_rabbitmq():
     """The folder with `bin/rabbitmq-server`: RabbitMQ 4 of conda-forge, or without micromamba Debian's."""
     if "INTEROP_RABBITMQ" in os.environ:
         return Path(os.environ["INTEROP_RABBITMQ"]).resolve()
     if shutil.which("micromamba"):
         return install.conda("rabbitmq-server=4.2", place.CACHE / "rabbitmq")
-    install.apt(["rabbitmq-server"])
+    install.apt(rabbitmq_packages())
     return DEBIAN
 
 
@@ -69,7 +75,7 @@ def rabbitmq(folder, ports):
     programs = install_rabbitmq() / "bin"
     base = folder / "rabbitmq"
     for name in ("home", "mnesia", "log"):
-        (base / name).mkdir(parents=True)
+        (base / name).mkdir(parents=True, exist_ok=True)
     amqp, stomp, mapper, distribution = (ports.take() for _ in range(4))
     (base / "enabled_plugins").write_text("[rabbitmq_stomp].\n")
     definitions = base / "definitions.json"

@@ -1,0 +1,104 @@
+"""Runs stomp-tokio's contract suite, its crash test and its recipes against real servers."""
+
+import copy
+import os
+import re
+import signal
+import sys
+import time
+import urllib.parse
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from harness import place
+from harness.ports import Ports
+from harness.process import ProcessError, accepts, output_of, running
+from peers.rabbitmq import rabbitmq
+from peers.spring import spring
+
+# With `--workspace`, cargo reuses the build of `cargo test --workspace`.
+CARGO_TEST = ("cargo", "test", "--locked", "--workspace", "--manifest-path", str(place.REPOSITORY / "Cargo.toml"))
+SUITE = (*CARGO_TEST, "--test", "contract", "--", "--include-ignored")
+TIMEOUT = 900
+KILL_REQUEST = "kill the broker"
+
+
+def stomp_url(port: int) -> str:
+    return f"stomp://guest:guest@127.0.0.1:{port}/%2F"
+
+
+@contextmanager
+def servers(folder: Path, ports: Ports, rabbit: int, activemq: int, gateway: int) -> Iterator[dict[str, str]]:
+    """Starts Spring and the scripted Artemis. Yields the URLs of all servers, as environment variables."""
+    default, prefixed = ports.take(), ports.take()
+    artemis = [sys.executable, place.INTEROP / "peers" / "artemis.py", default, prefixed]
+    with (
+        running(artemis, folder / "artemis.log", lambda: accepts(prefixed)),
+        spring(folder, ports.take()) as simple,
+        spring(folder, ports.take(), relay=rabbit) as relay,
+    ):
+        yield {
+            "STOMP_ACTIVEMQ": stomp_url(activemq),
+            "STOMP_ARTEMIS": stomp_url(prefixed),
+            "STOMP_ARTEMIS_MULTICAST": stomp_url(default),
+            "STOMP_GATEWAY": stomp_url(gateway),
+            "STOMP_RABBITMQ": stomp_url(rabbit),
+            "STOMP_SPRING": simple,
+            "STOMP_SPRING_RELAY": relay,
+        }
+
+
+def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
+    """Runs the contract suite, and returns its table."""
+    # The tests mostly wait, so they can outnumber the cores.
+    options = ["--show-output", "--test-threads=6", "--skip", "crashes::"]
+    if is_quick:
+        options += ["--skip", "keeps_session"]
+    status, out, err = output_of([*SUITE, *options], urls, TIMEOUT)
+    table = re.search(r"^\| guarantee .*?\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
+    if status != 0 or not table:
+        failures = out.partition("\nfailures:\n")[2] or out + err
+        raise ProcessError(f"the contract suite failed:\n{failures}")
+    for variable, url in urls.items():
+        # The suite silently leaves out a server whose variable it does not know.
+        count = out.count(f" at 127.0.0.1:{urllib.parse.urlsplit(url).port}: ")
+        if not count and variable != "STOMP_ARTEMIS_MULTICAST":
+            raise ProcessError(f"the contract suite did not use {variable}")
+        if count:
+            print(f"ok    contract suite  {variable}  {count} checks", flush=True)
+    return table[0]
+
+
+def check_recipes(urls: dict[str, str]) -> None:
+    """Runs the programs of the guide. The Artemis recipe must work without an anycast prefix."""
+    env = {**urls, "STOMP_ARTEMIS": urls["STOMP_ARTEMIS_MULTICAST"]}
+    status, out, err = output_of([*CARGO_TEST, "--test", "readme", "--", "--ignored"], env, TIMEOUT)
+    passed = re.findall(r"^test (\S+) \.\.\. ok$", out, re.MULTILINE)
+    if status != 0 or not passed:
+        raise ProcessError(f"the recipes failed:\n{out}{err}")
+    print("ok    recipes ", *passed, flush=True)
+
+
+def check_crashes(folder: Path, ports: Ports) -> None:
+    """Runs the transactional worker on a node of its own, and kills the node whenever the worker asks."""
+    base = folder / "crashes"
+    log = base / "worker.log"
+    with ExitStack() as node:
+        # Each copy hands out the same ports, so the node comes back with its name and its data.
+        rabbit = node.enter_context(rabbitmq(base, copy.copy(ports)))
+        env = {"STOMP_CRASHING_RABBITMQ": stomp_url(rabbit.tcp)}
+        command = [*SUITE, "--nocapture", "crashes::"]
+        with running(command, log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
+            kills, deadline = 0, time.monotonic() + TIMEOUT
+            while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
+                if output.count(KILL_REQUEST) > kills:
+                    os.kill(rabbit.pid, signal.SIGKILL)
+                    node.close()
+                    rabbit = node.enter_context(rabbitmq(base, copy.copy(ports)))
+                    kills, deadline = kills + 1, time.monotonic() + TIMEOUT
+                time.sleep(0.05)
+    summary = re.search("summary: (.*)", output)
+    if "test result: ok" not in output or not summary:
+        raise ProcessError(f"the transactional worker failed after {kills} kills:\n{output}")
+    print(f"ok    crashes  {rabbit.name}  {summary[1]}", flush=True)
