@@ -49,6 +49,7 @@ public_types! {
     Refused<u64>,
     RequestError,
     client::Tolerance,
+    frame::ParseCommandError,
     ParseVersionError,
     UsageError,
     Version,
@@ -172,7 +173,7 @@ fn the_list_names_every_public_type() {
 }
 
 const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeError, \
-    ForeignProtocol, LimitKind, Notice, Pair, ParseVersionError, PlanError, Position, \
+    ForeignProtocol, LimitKind, Notice, Pair, ParseCommandError, ParseVersionError, PlanError, Position, \
     ProtocolError, Stats, Subscription, UsageError";
 
 const MUST_USE: &str = "AckRequest, ClientConfig, ConnectResponder, ConnectResponse, \
