@@ -1,12 +1,12 @@
-//! Faults of real STOMP software in `content-length`: how many bytes a body has.
+//! Decoding `content-length`, including mistakes seen in other STOMP software.
 
 use crate::prelude::*;
 
-/// The commands whose bodies `content-length` frames.
+/// The commands that may have a body.
 const FRAMED: [Command; 3] = [Command::Send, Command::Message, Command::Error];
 
 #[test]
-fn a_nul_inside_a_counted_body_does_not_end_it() {
+fn body_with_content_length_may_contain_nul() {
     for version in ANY {
         for command in FRAMED {
             for body in [&b"a\0b\0c"[..], b"\0\0\0\0\0", b"abcd\0", b"\n\n\0\n\n"] {
@@ -20,7 +20,7 @@ fn a_nul_inside_a_counted_body_does_not_end_it() {
 }
 
 #[test]
-fn the_nul_behind_a_counted_body_does_not_leak_into_the_next_command() {
+fn terminating_nul_is_consumed_with_its_frame() {
     let message = |id, len, body: &[u8]| {
         frame(Command::Message, &[("message-id", id), ("content-length", len)], body)
     };
@@ -34,14 +34,14 @@ fn the_nul_behind_a_counted_body_does_not_leak_into_the_next_command() {
 }
 
 #[test]
-fn no_nul_where_the_length_says_is_fatal_and_nothing_behind_is_delivered() {
+fn missing_nul_after_the_body_is_fatal() {
     for version in ANY {
         for command in FRAMED {
             let head = format!("RECEIPT\n\n\0{command}\ncontent-length:3\n\n");
             let nul = head.len() as u64 + 3;
             let before = [frame(Command::Receipt, &[], b"")];
-            for behind in 1..=u8::MAX {
-                let bytes = [head.as_bytes(), b"hel", &[behind]].concat();
+            for byte in (1..=u8::MAX).step_by(quick_or_full(9, 1)) {
+                let bytes = [head.as_bytes(), b"hel", &[byte]].concat();
                 assert_eq!(either(version, &bytes), failed(before.clone(), MissingNul, nul));
             }
             let bytes = [head.as_bytes(), b"hello\0RECEIPT\n\n\0"].concat();
@@ -51,7 +51,7 @@ fn no_nul_where_the_length_says_is_fatal_and_nothing_behind_is_delivered() {
 }
 
 #[test]
-fn a_length_beyond_what_was_sent_waits_and_the_end_of_the_stream_is_a_truncated_frame() {
+fn short_body_waits_and_is_truncated_at_eof() {
     for version in ANY {
         let bytes = b"SEND\ndestination:/queue/a\ncontent-length:10\n\nabc\0";
         assert_eq!(either(version, bytes), waiting([], bytes, bytes.len() as u64));
@@ -83,7 +83,7 @@ fn a_negative_length_is_malformed_on_every_command() {
 }
 
 #[test]
-fn a_length_is_digits_only_and_the_number_may_be_too_large() {
+fn length_must_be_decimal_and_within_the_limit() {
     const LINE: &str = "SEND\ndestination:/q\ncontent-length:";
     let at = LINE.len() as u64;
     for version in ANY {
@@ -120,7 +120,7 @@ fn a_length_is_digits_only_and_the_number_may_be_too_large() {
 }
 
 #[test]
-fn a_length_copied_from_a_message_does_not_frame_a_command_without_body() {
+fn length_is_ignored_on_a_bodyless_command() {
     for version in ANY {
         for command in Command::ALL.into_iter().filter(|command| !command.may_have_body()) {
             for len in ["5", "0", "18446744073709551616"] {
@@ -140,16 +140,16 @@ fn a_length_copied_from_a_message_does_not_frame_a_command_without_body() {
 }
 
 #[test]
-fn the_nul_is_not_counted_and_a_peer_that_counts_it_is_not_guessed_at() {
+fn length_excludes_the_terminating_nul() {
     let headers = |len| [("content-length", len), ("message", "m")];
     for version in ANY {
         let expected = whole([frame(Command::Error, &headers("4"), b"body")]);
         assert_eq!(either(version, b"ERROR\ncontent-length:4\nmessage:m\n\nbody\0"), expected);
         let counted = b"ERROR\ncontent-length:5\nmessage:m\n\nbody\0";
         assert_eq!(either(version, counted), waiting([], counted, counted.len() as u64));
-        for behind in [&b"\n"[..], b"ERROR\n\n\0"] {
+        for after in [&b"\n"[..], b"ERROR\n\n\0"] {
             let expected = failed([], MissingNul, counted.len() as u64);
-            assert_eq!(either(version, [counted, behind].concat()), expected);
+            assert_eq!(either(version, [counted, after].concat()), expected);
         }
     }
 }
@@ -175,7 +175,7 @@ fn limits_are_per_frame_and_not_per_connection() {
 }
 
 #[test]
-fn of_two_lengths_that_differ_the_first_counts_or_both_are_fatal() {
+fn conflicting_lengths_follow_the_malformed_header_policy() {
     let first = "SEND\ncontent-length:3\ncontent-length:";
     let bytes = format!("{first}5\n\nabc\0");
     for version in ANY {

@@ -1,9 +1,9 @@
-//! Faults of real STOMP software when writing frames: what is escaped, what is refused, what length is announced.
+//! Encoding: escapes, rejected frames and `content-length`.
 
 use crate::prelude::*;
 
 #[test]
-fn on_1_0_nothing_is_escaped_and_what_would_need_it_is_refused() {
+fn version_1_0_rejects_headers_that_need_escapes() {
     let ack = Frame::builder(Command::Ack).header("message-id", "ID:host-1:2:1\\c").build();
     assert_eq!(written(&ack, V1_0), Ok("ACK\nmessage-id:ID:host-1:2:1\\c\n\n\0".into()));
     let values = ["a\nb", "a\rb", "a\0b", " a", "\ta"].map(|value| ("k", value));
@@ -16,7 +16,7 @@ fn on_1_0_nothing_is_escaped_and_what_would_need_it_is_refused() {
 }
 
 #[test]
-fn one_encoder_serves_every_transport_by_the_version_alone() {
+fn escaping_depends_on_the_version() {
     let message = Frame::builder(Command::Message).header("k", "a:b\\c\nd").build();
     for version in [V1_1, V1_2] {
         assert_eq!(written(&message, version), Ok("MESSAGE\nk:a\\cb\\\\c\\nd\n\n\0".into()));
@@ -66,7 +66,7 @@ fn no_header_can_smuggle_in_another_line_or_frame() {
                 ("pass\rcode", "x"),
                 ("pass\0code", "x"),
                 ("pass:code", "x"),
-                ("a value behind a long name", "0123456789abcdef\n"),
+                ("a value after a long name", "0123456789abcdef\n"),
             ] {
                 assert_refused(command, (name, value), version);
             }
@@ -79,7 +79,7 @@ fn no_header_can_smuggle_in_another_line_or_frame() {
 }
 
 #[test]
-fn the_length_is_announced_unless_it_is_to_be_left_out() {
+fn content_length_is_written_unless_omitted() {
     let send = |body| Frame::builder(Command::Send).header("destination", "/q").body(body).build();
     for version in Version::ALL {
         let bytes = "SEND\ndestination:/q\ncontent-length:5\n\nhello\0";
@@ -99,9 +99,9 @@ fn the_length_is_announced_unless_it_is_to_be_left_out() {
     }
 }
 
-/// The case: the headers of a MESSAGE copied into its ACK
+/// Some clients copy the headers of a MESSAGE into its ACK.
 #[test]
-fn a_length_that_does_not_match_never_reaches_the_wire() {
+fn wrong_content_length_is_rejected() {
     for version in Version::ALL {
         for command in Command::ALL {
             let body = if command.may_have_body() { "twenty-four bytes, truly" } else { "" };
@@ -123,10 +123,10 @@ fn a_length_that_does_not_match_never_reaches_the_wire() {
     }
 }
 
-/// What is passed on is written by the rules of the session that it goes to, whatever it was read by.
+/// A relayed frame follows the version of the outgoing connection, not of the incoming one.
 #[test]
-fn a_frame_that_was_read_is_written_by_the_rules_of_its_new_version() {
-    // Of a line of some length, bytes that would have to change are counted exactly.
+fn decoded_frame_is_re_encoded_for_the_target_version() {
+    // Long lines take the word-at-a-time path that counts special bytes.
     let k = |line: &str| format!("MESSAGE\nlengthy-{line}\n\n\0");
     for (from, line, to, expected) in [
         (V1_0, "k: a", V1_0, Some("k:a")),
@@ -150,7 +150,7 @@ fn a_frame_that_was_read_is_written_by_the_rules_of_its_new_version() {
     }
 }
 
-/// What the decoder kept apart is no header, and is not passed on as one.
+/// Lines that `MalformedHeader::Keep` set aside must not be relayed as headers.
 #[test]
 fn a_malformed_line_is_not_written() {
     for line in [&b":v"[..], b"k:\xff", b"k", b"k:\\t", b"k:a\rb"] {

@@ -1,8 +1,8 @@
-//! Errors of the codec: which byte each names, what it says, and which of several comes first.
+//! The position, message and priority of codec errors.
 
 use crate::prelude::*;
 
-/// What is delivered before each error.
+/// Valid input that precedes each error.
 const BEFORE: &[u8] = b"RECEIPT\n\n\0\r\n";
 
 #[test]
@@ -24,10 +24,10 @@ fn nul_in_head() {
         for (bytes, at, byte) in
             [("SEND\nk:v\0", 8, 4), ("BEGIN\na:\0b\n\n\0", 8, 3), ("ABORT\r\n\0", 7, 1)]
         {
-            let outcome = either(version, behind(bytes));
-            let says =
+            let outcome = either(version, prefixed(bytes));
+            let message =
                 format!("header line 1 has a NUL at byte {byte}, before the end of the head");
-            assert_failed(&outcome, NulInHead, at, &says);
+            assert_failed(&outcome, NulInHead, at, &message);
         }
     }
 }
@@ -42,14 +42,14 @@ fn head_too_long() {
             None => (usize::MAX, limit),
         };
         for bytes in ["SEND\nkkkkkkk", "SEND\nk:vvvvvvvvv", "SEND\nk:vvv\n\n\0", "SEND\nk:vvvv\0"] {
-            let outcome = setup.outcome(&behind(bytes));
+            let outcome = setup.outcome(&prefixed(bytes));
             let line = if bytes.contains("\n\n") { 2 } else { 1 };
-            let says = format!("head exceeds 11 bytes in header line {line}");
-            assert_failed(&outcome, HeadTooLong { limit }, 11, &says);
+            let message = format!("head exceeds 11 bytes in header line {line}");
+            assert_failed(&outcome, HeadTooLong { limit }, 11, &message);
         }
         let fits = setup.outcome(b"SEND\nk:vv\n\n\0");
         assert_eq!(fits, whole([frame(Command::Send, &[("k", "vv")], b"")]));
-        // The byte that is one too many is seen when it comes.
+        // A head that is exactly at the limit does not fail until another byte arrives.
         assert_eq!(setup.outcome(b"SEND\nk:vvvv"), waiting([], b"SEND\nk:vvvv", 11));
     }
 }
@@ -67,12 +67,12 @@ fn body_too_long() {
             let too_long = BodyTooLong { limit };
             let line = format!("{command}\ncontent-length:");
             let at = line.len() as u64;
-            let announced = setup.outcome(&behind(line + "41\n\n"));
-            let says = "body exceeds 40 bytes according to header line 1 (content-length)";
-            assert_failed(&announced, too_long, at, says);
+            let announced = setup.outcome(&prefixed(line + "41\n\n"));
+            let message = "body exceeds 40 bytes according to header line 1 (content-length)";
+            assert_failed(&announced, too_long, at, message);
             let head = format!("{command}\n\n");
             let at = head.len() as u64 + 40;
-            let outcome = setup.outcome(&behind(head.clone() + &"x".repeat(41)));
+            let outcome = setup.outcome(&prefixed(head.clone() + &"x".repeat(41)));
             assert_failed(&outcome, too_long, at, "body exceeds 40 bytes");
             let fits = setup.outcome((head + &"x".repeat(40) + "\0").as_bytes());
             assert_eq!(fits, whole([frame(command, &[], &[b'x'; 40])]));
@@ -103,10 +103,10 @@ fn truncated() {
             ("SEND\n\nbody", "byte 5 of its body"),
         ] {
             let end = 12 + bytes.len() as u64;
-            let outcome = either(version, behind(bytes));
+            let outcome = either(version, prefixed(bytes));
             assert_eq!(outcome, waiting(before(), bytes.as_bytes(), end));
-            let says = "stream ended inside a frame, before";
-            assert_says(&outcome, &format!("{says} {place} (stream offset {end})"));
+            let message = "stream ended inside a frame, before";
+            assert_message(&outcome, &format!("{message} {place} (stream offset {end})"));
         }
         assert_eq!(either(version, BEFORE), whole(before()));
         let mut decoder = Setup::of(version).decoder();
@@ -118,7 +118,7 @@ fn truncated() {
 }
 
 #[test]
-fn a_line_with_several_errors_reports_the_gravest() {
+fn errors_in_one_line_have_a_fixed_priority() {
     let mut setup = Setup::of(V1_2);
     setup.config.limits.max_headers = 0;
     for (line, kind, at) in [
@@ -156,7 +156,7 @@ fn a_stream_with_several_errors_reports_the_first() {
 }
 
 #[test]
-fn body_on_a_command_that_has_none() {
+fn encoder_rejects_a_body_on_a_bodyless_command() {
     for version in Version::ALL {
         for command in Command::ALL.into_iter().filter(|command| !command.may_have_body()) {
             let refusal = written(&Frame::builder(command).body("x").build(), version);
@@ -177,7 +177,7 @@ fn a_head_of_more_than_16_mib_is_not_written() {
 
 #[test]
 fn each_kind_has_its_own_text() {
-    for (kind, says) in [
+    for (kind, message) in [
         (UnknownCommand, "unknown command"),
         (MissingColon, "header line without a colon"),
         (EmptyName, "header line without a name"),
@@ -195,17 +195,17 @@ fn each_kind_has_its_own_text() {
         (TooManyEols { limit: 3 }, "more than 3 line endings before the handshake"),
         (Truncated, "stream ended inside a frame"),
     ] {
-        assert_eq!(kind.to_string(), says);
+        assert_eq!(kind.to_string(), message);
     }
     let mismatch = EncodeError::ContentLengthMismatch { body_len: 2 };
-    for (error, says) in [
+    for (error, message) in [
         (EncodeError::EmptyName, "header name is empty"),
         (mismatch, "content-length does not match the 2 bytes of the body"),
         (EncodeError::NulWithoutContentLength, "body contains a NUL and needs a content-length"),
         (EncodeError::UnexpectedBody { command: Command::Ack }, "ACK frame must not have a body"),
         (EncodeError::HeadTooLong { limit: 9 }, "head exceeds 9 bytes"),
     ] {
-        assert_eq!(error.to_string(), says);
+        assert_eq!(error.to_string(), message);
     }
 }
 
@@ -213,12 +213,12 @@ fn before() -> Vec<Item> {
     vec![frame(Command::Receipt, &[], b""), Eol]
 }
 
-fn behind(bytes: impl AsRef<[u8]>) -> Vec<u8> {
+fn prefixed(bytes: impl AsRef<[u8]>) -> Vec<u8> {
     [BEFORE, bytes.as_ref()].concat()
 }
 
-/// That what is before the error was delivered, and that the error is this one, `at` bytes behind.
-fn assert_failed(outcome: &Outcome, kind: DecodeErrorKind, at: u64, says: &str) {
+/// Asserts that `BEFORE` was decoded, and that this error occurred `at` bytes after it.
+fn assert_failed(outcome: &Outcome, kind: DecodeErrorKind, at: u64, message: &str) {
     let offset = BEFORE.len() as u64 + at;
     assert_eq!(*outcome, failed(before(), kind, offset));
     let before = "max_connect_head_len before the handshake (set_version)";
@@ -227,14 +227,14 @@ fn assert_failed(outcome: &Outcome, kind: DecodeErrorKind, at: u64, says: &str) 
         BodyTooLong { .. } => format!("; the limit is max_body_len, or {before}"),
         _ => String::new(),
     };
-    assert_says(outcome, &format!("{says} (stream offset {offset}){setting}"));
+    assert_message(outcome, &format!("{message} (stream offset {offset}){setting}"));
 }
 
-fn assert_says(outcome: &Outcome, says: &str) {
-    assert_eq!(outcome.finish.map_err(|error| error.to_string()), Err(says.to_owned()));
+fn assert_message(outcome: &Outcome, message: &str) {
+    assert_eq!(outcome.finish.map_err(|error| error.to_string()), Err(message.to_owned()));
 }
 
-/// Asserts that a header line is fatal at its byte `at`, or is kept apart from its neighbours.
+/// Asserts that `Reject` fails at byte `at` of a header line, and that `Keep` sets the line aside.
 pub(crate) fn assert_malformed(
     versions: &[Option<Version>],
     line: &[u8],
@@ -248,13 +248,13 @@ pub(crate) fn assert_malformed(
         NotUtf8 => format!("is not UTF-8 at byte {}", at + 1),
         _ => format!("has a carriage return at byte {} that ends no line", at + 1),
     };
-    // A CR at the end of the line would become a part of an LF behind it.
+    // A trailing CR followed by LF would be read as CRLF.
     let eols = if line.ends_with(b"\r") { &["\r\n"][..] } else { &["\r\n", "\n"] };
     for &version in versions {
         for eol in eols {
             let (start, end) = (format!("SEND{eol}a:1{eol}"), format!("{eol}b:2{eol}{eol}x\0"));
             let bytes = [start.as_bytes(), line, end.as_bytes()].concat();
-            let outcome = reject(version, behind(&bytes));
+            let outcome = reject(version, prefixed(&bytes));
             assert_failed(
                 &outcome,
                 kind,

@@ -1,4 +1,4 @@
-//! Faults of real STOMP software in escapes: which there are, where they hold, how they are undone.
+//! Header escapes in each version, including mistakes seen in other STOMP software.
 
 use crate::prelude::*;
 
@@ -26,7 +26,7 @@ fn backslash_r_is_an_escape_on_1_2_only() {
 }
 
 #[test]
-fn a_peer_that_never_escapes_is_understood_until_it_writes_an_undefined_escape() {
+fn unescaped_colons_are_accepted_but_undefined_escapes_are_not() {
     let destination = ("destination", "/topic/a:b");
     for version in [None, Some(V1_0)] {
         let send = frame(Command::Send, &[destination, ("k", "C:\\temp")], b"x");
@@ -55,7 +55,7 @@ fn a_peer_that_never_escapes_is_understood_until_it_writes_an_undefined_escape()
 }
 
 #[test]
-fn escapes_are_undone_in_one_pass_in_names_and_values() {
+fn names_and_values_are_unescaped_in_one_pass() {
     for version in [V1_1, V1_2] {
         for (escaped, plain) in [
             ("a\\\\cb", "a\\cb"),
@@ -76,7 +76,7 @@ fn escapes_are_undone_in_one_pass_in_names_and_values() {
 }
 
 #[test]
-fn frames_that_open_a_session_know_no_escapes_in_any_version() {
+fn handshake_frames_have_no_escapes() {
     for command in EXEMPT {
         for passcode in ["p\"w\\9x:y\\c", "a\\tb", "\\", "\\n\\r\\\\", "C:\\temp\\"] {
             let bytes = format!("{command}\nhost:/\npasscode:{passcode}\n\n\0");
@@ -94,7 +94,7 @@ fn frames_that_open_a_session_know_no_escapes_in_any_version() {
 }
 
 #[test]
-fn an_error_before_login_is_read_literally_and_never_becomes_a_second_error() {
+fn error_frame_before_the_handshake_is_not_unescaped() {
     for message in ["bad CONNECT\\c no such host", "bad \\x", "no\\", "a\\nb"] {
         let bytes = format!("ERROR\nversion:1.0,1.1,1.2\nmessage:{message}\n\nwhy\\q\0");
         let headers = [("version", "1.0,1.1,1.2"), ("message", message)];

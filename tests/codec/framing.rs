@@ -1,10 +1,10 @@
-//! Faults of real STOMP software in framing: where a frame starts, what stands between frames, what has a body.
+//! Frame boundaries, heart-beats and bodies, including mistakes seen in other STOMP software.
 
 use crate::prelude::*;
 
-/// Whoever took bytes away that were looked at gets no frame made of what is gone.
+/// Removing bytes that were already scanned must not produce a frame from stale positions.
 #[test]
-fn a_buffer_that_has_become_shorter_is_read_from_its_start() {
+fn shortened_buffer_is_scanned_again() {
     for before in ["SEND\ndestination:/q", "SEND\ncontent-length:9\n\nab", "SEND\n\nabcdef"] {
         let mut scanner = Scanner::new(DecoderConfig::default());
         assert!(matches!(scanner.advance(before.as_bytes()), Ok(Step::NeedMore)));
@@ -19,7 +19,7 @@ fn a_buffer_that_has_become_shorter_is_read_from_its_start() {
 }
 
 #[test]
-fn eols_behind_a_frame_are_taken_at_once_and_never_written() {
+fn trailing_line_endings_are_decoded_but_not_encoded() {
     for version in ANY {
         let counted = [("content-length", "4")];
         for (head, headers) in [("\n\n", &[][..]), ("\ncontent-length:4\n\n", &counted[..])] {
@@ -43,14 +43,14 @@ fn stray_nuls_between_frames_are_skipped_but_not_before_a_version_is_agreed() {
     assert_eq!(either(None, between), failed([connect(), Eol], UnknownCommand, 18));
     for version in Version::ALL {
         assert_eq!(either(version, bytes), whole([connect()]));
-        let behind = [bytes, &b"\0\0\0\n\0\r\n\0"[..], bytes].concat();
-        assert_eq!(either(version, &behind), whole([connect(), Eol, Eol, connect()]));
+        let after = [bytes, &b"\0\0\0\n\0\r\n\0"[..], bytes].concat();
+        assert_eq!(either(version, &after), whole([connect(), Eol, Eol, connect()]));
         assert_eq!(either(version, [0; 40]), whole([]));
     }
 }
 
 #[test]
-fn a_line_end_alone_in_a_read_is_part_of_the_frame_it_is_in() {
+fn lone_line_ending_inside_a_frame_is_not_a_heart_beat() {
     let reads = ["MESSAGE", "\n", "a:1", "\n", "\n", "body", "\n", "\0", "\n"].map(str::as_bytes);
     let expected = whole([frame(Command::Message, &[("a", "1")], b"body\n"), Eol]);
     for setup in ANY.map(Setup::of) {
@@ -60,7 +60,7 @@ fn a_line_end_alone_in_a_read_is_part_of_the_frame_it_is_in() {
 }
 
 #[test]
-fn a_heart_beat_alone_is_an_item_and_no_frame() {
+fn heart_beat_decodes_as_eol() {
     for version in ANY {
         for eol in ["\n", "\r\n"] {
             assert_eq!(either(version, eol), whole([Eol]));
@@ -73,7 +73,7 @@ fn a_heart_beat_alone_is_an_item_and_no_frame() {
 }
 
 #[test]
-fn crlf_is_taken_from_the_first_byte_on() {
+fn crlf_is_accepted_from_the_first_frame() {
     for command in [Command::Connect, Command::Stomp, Command::Connected] {
         for eols in
             [["\r\n"; 4], ["\n"; 4], ["\r\n", "\n", "\r\n", "\n"], ["\n", "\r\n", "\n", "\r\n"]]
@@ -121,7 +121,7 @@ fn a_carriage_return_inside_a_header_is_data_until_1_1_and_malformed_on_1_2() {
 }
 
 #[test]
-fn a_body_where_none_may_be_is_fatal_dropped_on_1_0_and_before_login_for_the_session_to_judge() {
+fn unexpected_body_is_handled_according_to_the_version() {
     for command in Command::ALL.into_iter().filter(|command| !command.may_have_body()) {
         let head = format!("{command}\nid:0\ndestination:/q\n\n");
         let bytes = format!("{head}junk\0RECEIPT\n\n\0");
@@ -167,7 +167,7 @@ fn commands_are_matched_byte_for_byte() {
 }
 
 #[test]
-fn another_protocol_is_told_by_its_first_impossible_byte() {
+fn other_protocols_fail_at_the_first_invalid_byte() {
     let greetings: [(&[u8], u64); 14] = [
         (b"\0\0\x01\xf0\x01ActiveMQ\0\0", 0),
         (b"GET / HTTP/1.1\r\nHost: x\r\nAccept: */*\r\n\r\n", 0),
@@ -196,7 +196,7 @@ fn another_protocol_is_told_by_its_first_impossible_byte() {
 }
 
 #[test]
-fn a_character_cut_by_a_read_stays_whole() {
+fn utf_8_character_may_span_reads() {
     for version in ANY {
         let bytes = "MESSAGE\nk\u{20ac}:\u{20ac}\u{1f600}\n\n\u{20ac}\0";
         let message =
@@ -206,7 +206,7 @@ fn a_character_cut_by_a_read_stays_whole() {
 }
 
 #[test]
-fn a_body_is_bytes_whatever_they_are() {
+fn body_may_contain_arbitrary_bytes() {
     for version in ANY {
         let gzip = b"\x1f\x8b\x08\0";
         let bytes = [&b"MESSAGE\ncontent-length:4\n\n"[..], gzip, b"\0"].concat();

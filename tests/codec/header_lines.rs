@@ -1,9 +1,9 @@
-//! Faults of real STOMP software in header lines: how one splits, what is malformed, which of two counts.
+//! Splitting header lines, and handling malformed and repeated ones.
 
 use crate::prelude::*;
 
 #[test]
-fn a_carriage_return_before_a_line_end_is_stripped_in_every_version() {
+fn crlf_ends_a_header_line_in_every_version() {
     for version in ANY {
         let send = frame(Command::Send, &[("destination", "/queue/a"), ("x", "y")], b"body");
         for bytes in [
@@ -20,7 +20,7 @@ fn a_carriage_return_before_a_line_end_is_stripped_in_every_version() {
 }
 
 #[test]
-fn a_line_without_colon_is_never_skipped_or_glued_to_its_neighbour() {
+fn line_without_a_colon_is_malformed() {
     for line in ["broken", "\r", " ", "content-length"] {
         assert_malformed(&ANY, line.as_bytes(), MissingColon, line.len());
     }
@@ -42,7 +42,7 @@ fn a_header_without_a_name_is_malformed() {
 }
 
 #[test]
-fn an_empty_value_is_a_value() {
+fn header_value_may_be_empty() {
     for version in ANY {
         for eol in ["\n", "\r\n"] {
             let bytes = format!("MESSAGE{eol}type:{eol}correlation-id:{eol}{eol}x\0");
@@ -54,7 +54,7 @@ fn an_empty_value_is_a_value() {
 }
 
 #[test]
-fn blanks_belong_to_names_and_values_save_before_a_value_on_1_0() {
+fn whitespace_is_kept_except_before_a_1_0_value() {
     let bytes = b"ERROR\nmessage:malformed frame received\nmy key: \tpadded \t\n\n\0";
     let error = |padded| {
         let headers = [("message", "malformed frame received"), ("my key", padded)];
@@ -67,7 +67,7 @@ fn blanks_belong_to_names_and_values_save_before_a_value_on_1_0() {
 }
 
 #[test]
-fn of_repeated_headers_the_first_counts_and_all_are_kept_in_order() {
+fn repeated_headers_are_kept_and_the_first_applies() {
     let bytes =
         b"MESSAGE\nreply-to:/queue/temp.x\nid:1\nreply-to:/temp-queue/local\nreply-to:\n\n\0";
     let all = ["/queue/temp.x", "/temp-queue/local", ""];

@@ -1,4 +1,4 @@
-//! Faults of real STOMP software in limits: floods end early, honest peers fit in.
+//! Decoder limits stop floods early and admit ordinary traffic.
 
 use crate::prelude::*;
 
@@ -6,7 +6,7 @@ const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
 #[test]
-fn a_flood_of_headers_ends_at_the_limit_whatever_they_are() {
+fn every_header_line_counts_towards_max_headers() {
     for version in ANY {
         for line in ["h1:v\n", "k:\n", "key:value\r\n", "content-length:5\n"] {
             let flood = format!("CONNECT\n{}", line.repeat(129));
@@ -28,7 +28,7 @@ fn a_flood_of_headers_ends_at_the_limit_whatever_they_are() {
 }
 
 #[test]
-fn a_head_without_an_end_ends_at_the_limit() {
+fn unterminated_head_fails_at_max_head_len() {
     for version in ANY {
         let outcome = either(version, b"SENDSENDSENDSENDSENDSENDSENDSENDSENDSENDSEND");
         assert_eq!(outcome, failed([], UnknownCommand, 4));
@@ -54,7 +54,7 @@ fn a_head_without_an_end_ends_at_the_limit() {
 }
 
 #[test]
-fn before_login_the_budget_is_smaller_however_it_is_spent() {
+fn pre_handshake_limit_applies_to_head_and_body() {
     let too_long = HeadTooLong { limit: 16 * KIB };
     let one_line = format!("CONNECT\nx-pad:{}", "a".repeat(70_000));
     assert_eq!(outcome(None, one_line.as_bytes()), failed([], too_long, 16 << 10));
@@ -70,7 +70,7 @@ fn before_login_the_budget_is_smaller_however_it_is_spent() {
 }
 
 #[test]
-fn the_defaults_hold_what_honest_peers_send_and_can_be_changed() {
+fn default_limits_fit_typical_frames_and_can_be_raised() {
     for len in [4096, 15 * KIB] {
         let token = "a".repeat(len);
         let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
@@ -99,7 +99,7 @@ fn the_defaults_hold_what_honest_peers_send_and_can_be_changed() {
     assert_eq!(setup.decode(once(bytes.as_bytes())), expected);
 }
 
-/// What becomes of a long stream, whole and in reads of several sizes.
+/// Decodes a long stream in reads of several sizes, and checks that the outcomes agree.
 fn outcome(version: impl Into<Option<Version>>, bytes: &[u8]) -> Outcome {
     let setup = Setup { version: version.into(), ..Setup::default() };
     let whole = setup.decode(once(bytes));

@@ -1,4 +1,4 @@
-//! What the tests of this suite use.
+//! Imports and helpers shared by this suite.
 
 pub(crate) use core::iter::once;
 
@@ -15,7 +15,7 @@ pub(crate) fn written(frame: &Frame, version: Version) -> Result<String, EncodeE
     written_as(frame, version, ContentLength::Automatic)
 }
 
-/// What is written behind what was there before; if it is refused, that is all there is.
+/// Encodes into a non-empty buffer, and checks that an error leaves the buffer unchanged.
 pub(crate) fn written_as(
     frame: &Frame,
     version: Version,
@@ -23,7 +23,7 @@ pub(crate) fn written_as(
 ) -> Result<String, EncodeError> {
     let mut out = BytesMut::from("before");
     let result = encode(frame.as_frame_ref(), version, content_length, &mut out);
-    let behind = out.strip_prefix(b"before");
-    assert_eq!(behind.is_some_and(<[u8]>::is_empty), result.is_err(), "{out:?}");
-    result.map(|()| String::from_utf8_lossy(behind.unwrap_or_default()).into_owned())
+    let after = out.strip_prefix(b"before");
+    assert_eq!(after.is_some_and(<[u8]>::is_empty), result.is_err(), "{out:?}");
+    result.map(|()| String::from_utf8_lossy(after.unwrap_or_default()).into_owned())
 }

@@ -12,7 +12,7 @@ use proptest::sample::select;
 use proptest::test_runner::Config;
 
 pub(crate) fn cases(cases: u32) -> Config {
-    let cases = stomp_test::quick_or_full(cases.div_ceil(10), cases);
+    let cases = quick_or_full(cases.div_ceil(10), cases);
     Config { cases, failure_persistence: None, ..Config::default() }
 }
 
@@ -62,7 +62,7 @@ proptest! {
 
     /// requirements H-013, H-014, H-016, B-004, B-012
     #[test]
-    fn encode_refuses_exactly_what_it_cannot_carry(
+    fn encode_rejects_exactly_the_unrepresentable_frames(
         version in versions(),
         mut frame in any_frames(),
         announced in select(&[None, None, Some(0), Some(1)]),
@@ -99,7 +99,7 @@ proptest! {
 proptest! {
     #![proptest_config(cases(6000))]
 
-    /// A relay writes what it has read, line ends apart.
+    /// Relaying preserves a frame, except for its line endings.
     #[test]
     fn a_relayed_frame_decodes_to_the_received_one(
         (version, stream) in versions().prop_flat_map(|v| (Just(v), mutated_streams(v))),
@@ -119,7 +119,7 @@ proptest! {
     }
 
     #[test]
-    fn nasty_bytes_decode_as_in_the_reference_decoder(setup in setups(), bytes in nasty_bytes()) {
+    fn malformed_streams_match_the_reference_decoder(setup in setups(), bytes in nasty_bytes()) {
         prop_assert_eq!(setup.outcome(&bytes), naive::decode(&bytes, &setup));
     }
 
@@ -209,7 +209,7 @@ proptest! {
     }
 
     #[test]
-    fn no_misuse_of_the_inbox_panics(
+    fn modifying_the_input_buffer_does_not_panic(
         setup in setups(),
         calls in vec((0..14, nasty_bytes(), 0..40usize, versions()), 1..24),
     ) {
@@ -263,7 +263,7 @@ proptest! {
     }
 }
 
-/// What a peer can send without an end.
+/// Input that a peer can repeat forever.
 const FLOODS: &[&[u8]] = &[
     b"x",
     b"\n",
@@ -292,7 +292,7 @@ fn only(frame: Plain) -> Outcome {
     Outcome { items: vec![Item::Frame(frame)], rest: Ok(Vec::new()), finish: Ok(()) }
 }
 
-/// Why a frame without a body where none may be cannot be written.
+/// Returns the error that encoding should report. The frame must not have an unexpected body.
 fn refusal(frame: &Plain, version: Version, content_length: ContentLength) -> Option<EncodeError> {
     let Plain { command, ref headers, ref body, .. } = *frame;
     for (name, value) in headers {
@@ -315,7 +315,7 @@ fn refusal(frame: &Plain, version: Version, content_length: ContentLength) -> Op
     (omitted && body.contains(&0)).then_some(EncodeError::NulWithoutContentLength)
 }
 
-/// Reads a frame in every way there is.
+/// Calls every accessor of a frame.
 fn read_all_of(frame: &Frame) {
     let compact = frame.to_compact();
     assert_eq!(&compact, frame);
@@ -328,9 +328,9 @@ fn read_all_of(frame: &Frame) {
     assert!(format!("{frame:?}").starts_with(frame.command().as_str()));
 }
 
-/// Wherever the CRs stand, a frame leaves without them.
+/// Any mix of LF and CRLF is encoded with LF only.
 #[test]
-fn a_relayed_frame_has_lf_line_ends() {
+fn relayed_frame_has_lf_line_endings() {
     let lines = ["SEND", "a:b", "content-length:2", "c:d", ""];
     for with_cr in 0..1 << lines.len() {
         let end = |line| if with_cr >> line & 1 == 1 { "\r\n" } else { "\n" };

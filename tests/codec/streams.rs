@@ -1,4 +1,4 @@
-//! Generates frames, bytes that nearly are frames, and the rules to read them by.
+//! Strategies for valid frames, nearly valid streams and decoder settings.
 
 use core::ops::Range;
 
@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-/// Bytes that mean something inside a header line, or that one easily gets wrong there.
+/// Bytes that are special, or easily mishandled, in a header line.
 const INSIDE: &[&[u8]] = &[
     b"a",
     b"k",
@@ -29,7 +29,7 @@ const INSIDE: &[&[u8]] = &[
     b"so-long-that-it-fills-some-of-the-words-that-are-looked-at-together",
 ];
 
-/// Bytes that mean something to the framing.
+/// Bytes that affect framing.
 const FRAMING: &[&[u8]] = &[
     b"\n",
     b"\r\n",
@@ -54,7 +54,7 @@ const FRAMING: &[&[u8]] = &[
     b"RECEIPT\n\n\0",
 ];
 
-/// How a head can end and go on, for better or worse.
+/// Valid and invalid endings of a head.
 const ENDS: &[&[u8]] = &[
     b"",
     b"\0",
@@ -72,7 +72,7 @@ pub(crate) fn versions() -> impl Strategy<Value = Version> {
     select(&Version::ALL)
 }
 
-/// Every version and none, both ways with malformed lines, ample and tight limits.
+/// Any version or none, either malformed-header policy, and generous or tight limits.
 pub(crate) fn setups() -> impl Strategy<Value = Setup> {
     let malformed = select(&[MalformedHeader::Reject, MalformedHeader::Keep]);
     let limits = prop_oneof![2 => Just(Limits::SERVER), 1 => tight_limits()];
@@ -130,7 +130,7 @@ pub(crate) fn can_carry(version: Version, command: Command, byte: char) -> bool 
     !matches!(byte, '\0' | '\n' | '\r' | ':') || escapes.contains(byte)
 }
 
-/// Frames with anything in their headers, but a body only where one may be.
+/// Frames with arbitrary headers, and a body only if the command allows one.
 pub(crate) fn any_frames() -> impl Strategy<Value = Plain> {
     let headers = vec((any_texts(), any_texts()), 0..4);
     let body =
@@ -147,8 +147,8 @@ fn any_texts() -> impl Strategy<Value = String> {
     prop_oneof!["[a-c:\\\\ \té€]{0,12}", "[a-d\\\\:\n\r\t 😀]{0,9}", "[a-z\0:-]{0,3}"]
 }
 
-/// Streams of frames and what stands between them, as a peer that follows `version` writes them.
-pub(crate) fn sound_streams(version: Version) -> impl Strategy<Value = Vec<u8>> {
+/// Valid streams of frames and filler for `version`.
+pub(crate) fn valid_streams(version: Version) -> impl Strategy<Value = Vec<u8>> {
     let eols = select(&["", "", "\n", "\n\n", "\r\n"]);
     vec((carried_frames(version), eols), 1..4).prop_map(move |frames| {
         let mut stream = BytesMut::new();
@@ -163,18 +163,18 @@ pub(crate) fn sound_streams(version: Version) -> impl Strategy<Value = Vec<u8>> 
     })
 }
 
-/// The frame that reads as `plain`.
+/// Builds the frame that `plain` describes.
 pub(crate) fn built(plain: &Plain) -> Frame {
     let frame = Frame::builder(plain.command).body(plain.body.clone());
     let headers = plain.headers.iter();
     headers.fold(frame, |frame, (name, value)| frame.header(name, value)).build()
 }
 
-/// The streams of [`sound_streams`] with some bytes changed, put in or taken out.
+/// The streams of [`valid_streams`] with some bytes changed, put in or taken out.
 pub(crate) fn mutated_streams(version: Version) -> impl Strategy<Value = Vec<u8>> {
     let put = prop_oneof![Just(&b""[..]), select(INSIDE), select(FRAMING)];
     let mutations = vec((any::<Index>(), 0..3usize, put), 0..4);
-    (sound_streams(version), mutations).prop_map(|(mut stream, mutations)| {
+    (valid_streams(version), mutations).prop_map(|(mut stream, mutations)| {
         for (index, taken, put) in mutations {
             let at = index.index(stream.len() + 1);
             let end = stream.len().min(at + taken);
@@ -184,7 +184,7 @@ pub(crate) fn mutated_streams(version: Version) -> impl Strategy<Value = Vec<u8>
     })
 }
 
-/// Bytes that look like frames, of which many are none.
+/// Bytes that resemble frames, and are often malformed.
 pub(crate) fn nasty_bytes() -> impl Strategy<Value = Vec<u8>> {
     let frame = (command_lines(), vec(header_lines(), 0..4), select(ENDS))
         .prop_map(|(command, lines, end)| [command, lines.concat(), end.to_vec()].concat());
@@ -215,7 +215,7 @@ fn fragments(
     vec(select(kinds), count).prop_map(|fragments| fragments.concat())
 }
 
-/// The sizes of reads, to be gone through in turn.
+/// Read sizes to cycle through.
 pub(crate) fn read_sizes() -> impl Strategy<Value = Vec<usize>> {
     vec(prop_oneof![1..4usize, 1..40usize], 1..6)
 }

@@ -1,4 +1,4 @@
-//! Faults of real STOMP software in WebSocket: messages are no frames, subprotocols are chosen with care.
+//! STOMP over WebSocket: message boundaries, text or binary, and subprotocols.
 
 use stomp_proto::VersionSet;
 use stomp_proto::client::SendRequest;
@@ -9,7 +9,7 @@ use stomp_test::end::End;
 use crate::prelude::*;
 
 #[test]
-fn one_message_can_hold_several_frames_and_one_frame_take_several_messages() {
+fn frame_boundaries_are_independent_of_websocket_messages() {
     let bytes = b"MESSAGE\nmessage-id:21\ncontent-length:1\n\n0\0\n\
         MESSAGE\nmessage-id:22\ncontent-length:1\n\n1\0";
     for version in ANY {
@@ -34,7 +34,7 @@ fn text_and_binary_messages_can_mix_inside_a_frame() {
 }
 
 #[test]
-fn a_frame_goes_as_text_if_all_of_it_is_utf_8_and_as_binary_if_not() {
+fn only_utf_8_frames_are_sent_as_text() {
     let mut client = ClientEnd::connected(V1_2).client;
     for (k, body, is_text) in [
         ("v", &b"hi"[..], true),
@@ -50,7 +50,7 @@ fn a_frame_goes_as_text_if_all_of_it_is_utf_8_and_as_binary_if_not() {
 }
 
 #[test]
-fn a_message_that_lost_its_nul_is_incomplete_and_is_not_mended() {
+fn message_without_nul_is_an_incomplete_frame() {
     for version in ANY {
         let cut = b"CONNECTED\nversion:1.2\n\n";
         assert_eq!(either(version, cut), waiting([], cut, cut.len() as u64));
@@ -60,7 +60,7 @@ fn a_message_that_lost_its_nul_is_incomplete_and_is_not_mended() {
 }
 
 #[test]
-fn a_subprotocol_is_one_that_was_offered_the_best_both_speak_or_none() {
+fn highest_common_subprotocol_is_selected() {
     let all = VersionSet::ALL;
     assert_eq!(offer(all), "v12.stomp, v11.stomp, v10.stomp");
     for (lines, chosen) in [
@@ -92,20 +92,20 @@ fn a_subprotocol_is_one_that_was_offered_the_best_both_speak_or_none() {
 }
 
 #[test]
-fn the_wrappers_of_sockjs_are_no_stomp() {
+fn sockjs_framing_is_rejected() {
     for version in ANY {
         for message in
             ["o", "h", "a[\"CONNECTED\\nversion:1.2\\n\\n\\u0000\"]", "c[3000,\"Go away!\"]"]
         {
             assert_eq!(either(version, message.as_bytes()), failed([], UnknownCommand, 0));
-            let behind = [b"\n", message.as_bytes()].concat();
-            assert_eq!(either(version, &behind), failed([Eol], UnknownCommand, 1));
+            let after = [b"\n", message.as_bytes()].concat();
+            assert_eq!(either(version, &after), failed([Eol], UnknownCommand, 1));
         }
     }
 }
 
 #[test]
-fn a_beat_is_a_message_that_holds_a_line_end_and_messages_without_bytes_are_none() {
+fn line_ending_is_a_heart_beat_but_an_empty_message_is_not() {
     let mut app = ClientEnd::beating(config().heart_beat(beats(1000, 1000)), "1000,1000");
     for (turn, message) in (1..).zip([["\n"; 10], ["\r\n"; 10]].concat().into_iter().chain([""; 2]))
     {

@@ -1,4 +1,4 @@
-//! `FrameWriter`: what `encode` does, from parts and into each kind of buffer.
+//! `FrameWriter` with each kind of buffer.
 
 use crate::prelude::*;
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ proptest! {
     #![proptest_config(crate::properties::cases(600))]
 
     #[test]
-    fn a_writer_writes_and_refuses_what_encode_does(
+    fn frame_writer_matches_encode(
         version in versions(),
         mut frame in prop_oneof![any_frames(), carried_frames(V1_2)],
         announced in select(&[None, None, Some(0), Some(1)]),
@@ -56,12 +56,12 @@ fn a_slice_of_any_size_holds_only_whole_frames() {
 }
 
 #[test]
-fn a_head_goes_on_without_the_headers_that_were_refused() {
+fn writer_can_continue_after_a_rejected_header() {
     const LIMIT: usize = 16 << 20;
     let (command, version) = (Command::Send, V1_2);
     let mut out = BytesMut::new();
     let mut frame = send(&mut out).unwrap();
-    // One byte too many, with the line that is there.
+    // Together with the line already written, this is one byte over the limit.
     let long = "x".repeat(LIMIT + 1 - "passcode:a:b\nk:\n".len());
     for (name, value, error) in [
         ("", "v", EncodeError::EmptyName),
@@ -76,7 +76,7 @@ fn a_head_goes_on_without_the_headers_that_were_refused() {
 }
 
 #[test]
-fn a_writer_that_does_not_finish_leaves_nothing_and_shows_no_header() {
+fn unfinished_writer_rolls_back_and_hides_headers_from_debug() {
     let mut memory = [0; 64];
     let mut out = SliceBuffer::new(&mut memory);
     assert_eq!(format!("{:?}", send(&mut out).unwrap()), "FrameWriter { command: Send, .. }");
