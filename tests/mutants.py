@@ -28,7 +28,7 @@ ROOT = Path(__file__).resolve().parent.parent
 WORK = ROOT / "target" / "mutants"
 TREE = WORK / "tree"
 # The suites with a virtual clock. On a real socket, a mutant makes a test wait for minutes.
-# So src/blocking.rs gets no mutants.
+# So src/blocking and src/driver get no mutants.
 SUITES = "allocations api client codec destinations every_order guide pair replay server transcripts".split()
 # Every run of a property has the same cases, and a failing case need not be the smallest.
 PROPERTIES = {"PROPTEST_RNG_SEED": "1", "PROPTEST_MAX_SHRINK_ITERS": "0", "PROPTEST_DISABLE_FAILURE_PERSISTENCE": "1"}
@@ -101,7 +101,7 @@ def copy_with_mutants(paths):
     parser, mutants = Parser(Language(tree_sitter_rust.language())), []
     for path in sorted((TREE / "src").rglob("*.rs")):
         file = path.relative_to(TREE)
-        if any(map(file.is_relative_to, paths)) and not {"blocking.rs", "guide", "tests.rs"} & set(file.parts):
+        if any(map(file.is_relative_to, paths)) and not {"blocking", "driver", "guide", "tests.rs"} & set(file.parts):
             path.write_text(mutated(parser.parse(path.read_bytes()).root_node, file, mutants))
     lib = TREE / "src/lib.rs"
     lib.write_text(lib.read_text().replace("#![forbid(unsafe_code)]", "#![allow(warnings)]") + SWITCH)

@@ -223,7 +223,7 @@ const COMMANDS: [&[&str]; 2] = [
 /// Cuts one direction off at one byte in so many, from the first on.
 fn cut_at(bytes: [usize; 2], setup: &Setup, answers: Answers, fault: Fault) {
     let [connected, whole] = lengths(setup, answers);
-    let step = bytes[1] * stomp_test::quick_or_full(23, 1);
+    let step = bytes[1] * quick_or_full(23, 1);
     for direction in [0, 1] {
         for cut in (bytes[0]..=whole[direction]).step_by(step) {
             let mut cuts = [None; 2];

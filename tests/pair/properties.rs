@@ -10,7 +10,7 @@ use crate::model::play;
 use crate::prelude::*;
 
 pub(crate) fn cases(cases: u32) -> ProptestConfig {
-    let cases = stomp_test::quick_or_full(cases.div_ceil(10), cases);
+    let cases = quick_or_full(cases.div_ceil(10), cases);
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
