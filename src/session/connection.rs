@@ -37,14 +37,14 @@ pub(crate) struct Connection<I> {
     known_written: u64,
     frames_received: u64,
     frames_queued: u64,
-    errors: u32,
+    errors: u64,
     activity: Activity,
     /// Whether an end or a deadline has made an event, of which the driver does not know yet.
     must_poll: bool,
     /// Whether the last `poll_event` took a frame, so that more events can wait.
     has_taken_frame: bool,
     /// In a box, because a session has none for most of its life.
-    end: Option<Box<End>>,
+    end: Option<End>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -170,7 +170,7 @@ impl<I: Instant> Connection<I> {
             bytes_written: self.outbox.written(),
             line_ends_received: self.inbox.decoder.line_ends(),
             heart_beats_queued: self.outbox.beats(),
-            errors: self.errors.into(),
+            errors: self.errors,
             max_inbox_len: self.inbox.max_len(),
             max_outbox_len: self.outbox.max_len(),
             max_unacknowledged: 0,
@@ -273,7 +273,6 @@ impl<I: Instant> Connection<I> {
         }
         self.inbox.shrink();
         self.outbox.shrink();
-        self.clock.shrink();
         true
     }
 }
@@ -493,11 +492,8 @@ impl<I: Instant> Connection<I> {
         };
         self.inbox.discard();
         self.clock.stop_all();
-        self.end = Some(Box::new(End {
-            reason: Some(reason),
-            half_close: HalfClose::NotRequested,
-            rejected,
-        }));
+        self.end =
+            Some(End { reason: Some(reason), half_close: HalfClose::NotRequested, rejected });
         self.must_poll = true;
     }
 

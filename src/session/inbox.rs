@@ -1,7 +1,5 @@
 //! The inbox: the bytes that were received and are no event yet, and the memory that they take.
 
-use alloc::boxed::Box;
-
 use bytes::{Buf, BytesMut};
 
 use super::outbox::BURST;
@@ -20,15 +18,15 @@ pub(crate) struct Inbox {
     dropped: u64,
     /// How many of the buffered bytes contain no whole frame.
     examined: usize,
-    /// The most bytes that were buffered. It does not count beyond 4 GiB.
-    max_len: u32,
+    /// The most bytes that were buffered.
+    max_len: usize,
     /// Whether the buffer has grown for more than [`BURST`] bytes.
     has_grown: bool,
     /// Whether the last read filled only a small part of a large buffer.
     is_sparse: bool,
     /// Small frames of a sparse buffer are copied here. A frame keeps its whole buffer in memory, and each
     /// read would need a new one while the application keeps the frames.
-    copies: Option<Box<BytesMut>>,
+    copies: BytesMut,
 }
 
 impl Inbox {
@@ -41,7 +39,7 @@ impl Inbox {
             max_len: 0,
             has_grown: false,
             is_sparse: false,
-            copies: None,
+            copies: BytesMut::new(),
         }
     }
 
@@ -53,7 +51,7 @@ impl Inbox {
         let new = usize::try_from(new).unwrap_or(usize::MAX);
         if new > 0 {
             let buffer = self.decoder.buffer();
-            self.max_len = self.max_len.max(u32::try_from(buffer.len()).unwrap_or(u32::MAX));
+            self.max_len = self.max_len.max(buffer.len());
             self.has_grown |= buffer.len() > BURST;
             self.is_sparse = is_small_part(new, buffer);
         }
@@ -94,10 +92,9 @@ impl Inbox {
     pub(super) fn take_frame(&mut self, layout: Layout) -> Frame {
         let (buffer, len) = (self.decoder.buffer(), layout.consumed());
         let bytes = if self.is_sparse && is_small_part(len, buffer) {
-            let copies = self.copies.get_or_insert_default();
-            copies.extend_from_slice(buffer.get(..len).unwrap_or_default());
+            self.copies.extend_from_slice(buffer.get(..len).unwrap_or_default());
             buffer.advance(len);
-            copies.split()
+            self.copies.split()
         } else {
             buffer.split_to(len)
         };
@@ -108,7 +105,7 @@ impl Inbox {
     pub(super) fn shrink(&mut self) {
         if self.decoder.buffered() == 0 {
             self.decoder.shrink();
-            (self.copies, self.has_grown) = (None, false);
+            (self.copies, self.has_grown) = (BytesMut::new(), false);
         }
     }
 
@@ -125,7 +122,7 @@ impl Inbox {
     }
 
     pub(super) fn max_len(&self) -> usize {
-        self.max_len as usize
+        self.max_len
     }
 }
 

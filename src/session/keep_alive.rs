@@ -10,7 +10,6 @@
 //! | the driver is late                                             | it gets `LOOK` to look        |
 //! | it was late for `MAX_LOOKS` looks in a row                     | the peer is overdue           |
 
-use alloc::boxed::Box;
 use core::any::Any;
 use core::ops::Add;
 use core::time::Duration;
@@ -80,6 +79,8 @@ pub(crate) enum Timer {
     Silence,
 }
 
+const TIMERS: usize = Timer::Silence as usize + 1;
+
 /// The state of a timer.
 #[derive(Clone, Copy, Debug)]
 enum Owed<I> {
@@ -118,9 +119,8 @@ pub(crate) struct KeepAlive<I> {
     /// Whether the last call has moved `now`.
     pub(super) has_moved: bool,
     beats: Beats<I>,
-    silence: Owed<I>,
-    /// One for each other [`Timer`]. In a box, because an idle session has none.
-    others: Option<Box<[Owed<I>; Timer::Silence as usize]>>,
+    /// Indexed by [`Timer`].
+    timers: [Owed<I>; TIMERS],
     /// Until when the last `poll_io` told the driver to wait for the peer. `None`: the wait ended early.
     told: Option<I>,
     /// Whether it told the driver to read meanwhile.
@@ -133,8 +133,7 @@ impl<I: Instant> KeepAlive<I> {
             now,
             has_moved: false,
             beats: Beats::Offered(timing),
-            silence: Owed::Nothing,
-            others: None,
+            timers: [Owed::Nothing; TIMERS],
             told: None,
             told_to_read: true,
         }
@@ -202,21 +201,14 @@ impl<I: Instant> KeepAlive<I> {
     }
 
     pub(crate) fn stop(&mut self, timer: Timer) {
-        if self.is_set(timer) {
-            self.put(timer, Owed::Nothing);
-        }
+        self.put(timer, Owed::Nothing);
     }
 
     /// Stops all timers and the heart-beats.
     pub(super) fn stop_all(&mut self) {
         self.stop_heart_beats();
         self.ignore_silence();
-        self.others = None;
-    }
-
-    /// Frees the memory of timers that do not run.
-    pub(super) fn shrink(&mut self) {
-        self.others.take_if(|others| others.iter().all(|owed| matches!(owed, Owed::Nothing)));
+        self.timers = [Owed::Nothing; TIMERS];
     }
 
     #[inline]
@@ -265,8 +257,7 @@ impl<I: Instant> KeepAlive<I> {
 
     /// The deadline for the driver. It is remembered, with whether the driver reads until then.
     pub(super) fn tell(&mut self, read: bool) -> Option<I> {
-        let others = self.others.as_deref().into_iter().flatten();
-        let deadlines = others.chain([&self.silence]).filter_map(|owed| match owed {
+        let deadlines = self.timers.iter().filter_map(|owed| match owed {
             Owed::Until { due, .. } => Some(*due),
             Owed::Nothing | Owed::Overdue => None,
         });
@@ -326,22 +317,12 @@ impl<I: Instant> KeepAlive<I> {
 
     #[inline]
     fn get(&self, timer: Timer) -> Owed<I> {
-        if timer == Timer::Silence {
-            return self.silence;
-        }
-        let owed = self.others.as_ref().and_then(|others| others.get(timer as usize));
-        owed.copied().unwrap_or(Owed::Nothing)
+        self.timers.get(timer as usize).copied().unwrap_or(Owed::Nothing)
     }
 
     #[inline]
     fn put(&mut self, timer: Timer, owed: Owed<I>) {
-        if timer == Timer::Silence {
-            self.silence = owed;
-            return;
-        }
-        let others =
-            self.others.get_or_insert_with(|| Box::new([Owed::Nothing; Timer::Silence as usize]));
-        if let Some(entry) = others.get_mut(timer as usize) {
+        if let Some(entry) = self.timers.get_mut(timer as usize) {
             *entry = owed;
         }
     }

@@ -37,10 +37,10 @@ pub struct Outbox {
     len: usize,
     /// How many bytes were handed out since the session began.
     written: u64,
-    /// The largest `len` so far. It does not count beyond 4 GiB.
-    max_len: u32,
-    /// How many heart-beats were queued, modulo 2^32.
-    beats: u32,
+    /// The largest `len` so far.
+    max_len: usize,
+    /// How many heart-beats were queued.
+    beats: u64,
     /// Whether LF follows the NUL of a frame, because the peer needs it.
     ends_with_eol: bool,
 }
@@ -215,12 +215,12 @@ impl Outbox {
 
     /// The most bytes that were queued.
     pub(crate) fn max_len(&self) -> usize {
-        self.max_len as usize
+        self.max_len
     }
 
     /// How many heart-beats were queued.
     pub(crate) fn beats(&self) -> u64 {
-        self.beats.into()
+        self.beats
     }
 
     /// How many bytes will have been handed out when the outbox is empty.
@@ -317,7 +317,7 @@ impl Outbox {
         self.len += len;
         // Shared bodies are not the memory of the outbox. Their places in the queues are.
         self.has_grown |= self.tail.len() > BURST || self.frames.len() > BURST_FRAMES;
-        self.max_len = self.max_len.max(u32::try_from(self.len).unwrap_or(u32::MAX));
+        self.max_len = self.max_len.max(self.len);
     }
 
     fn put_shared(&mut self, bytes: &Bytes) {
@@ -600,6 +600,13 @@ mod tests {
         assert_eq!((held, outbox.written()), (0, count as u64));
         assert_eq!((outbox.max_len(), outbox.beats()), counts);
         assert_eq!(counts, (count, 1));
+    }
+
+    #[test]
+    fn heart_beat_count_exceeds_32_bits() {
+        let mut outbox = Outbox { beats: u32::MAX.into(), ..Outbox::new() };
+        outbox.beat();
+        assert_eq!(outbox.beats(), 1 << 32);
     }
 
     #[test]
