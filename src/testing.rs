@@ -1,4 +1,4 @@
-//! A client and a server in memory with a virtual clock, for tests of your own code.
+//! An in-memory client and server with a virtual clock, for testing your own code.
 //!
 //! ```
 //! use core::time::Duration;
@@ -9,7 +9,7 @@
 //!
 //! let mut pair = Pair::<_>::new(ClientConfig::new("/"), ServerConfig::new(), Duration::ZERO)?;
 //! let mut orders = Vec::new();
-//! // An hour passes at once.
+//! // The clock is virtual, so this hour takes no real time.
 //! while let Some(event) = pair.next_event(Duration::from_secs(3600)) {
 //!     match event {
 //!         PairEvent::Server(server::Event::Connect { responder, .. }) => {
@@ -36,46 +36,48 @@ use crate::server::{self, Server, ServerConfig};
 use crate::session::connection::Connection;
 use crate::session::{Instant, Io, UsageError};
 
-/// The two ends of one connection. Bytes take no time on it.
+/// A client and a server, connected in memory without latency.
 ///
-/// `I` is the clock, which is never read: `std::time::Instant` serves as well as `Duration`. To break the
-/// connection, call `handle_lost` on one end. To connect again, call [`Client::reconnect`] and put a new
-/// [`Server`] in.
+/// `I` is the time type. The pair never reads a real clock, so `std::time::Instant` works as well
+/// as `Duration`. To break the connection, call `handle_lost` on one end. To reconnect, call
+/// [`Client::reconnect`] and replace the [`Server`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Pair<I, T = ()> {
-    /// The client.
+    /// The client end of the connection.
     pub client: Client<I>,
-    /// The server.
+    /// The server end of the connection.
     pub server: Server<I, T>,
-    /// The virtual time. Moving it forward pauses both ends. To play one end that hangs, set `is_stalled`.
+    /// The virtual time. Advancing it yourself simulates a pause of both ends.
     pub now: I,
-    /// While this is set, nothing gets from one end to the other, and neither end is told so.
+    /// While `true`, no bytes are transferred, which simulates a peer or a network that hangs.
     pub is_stalled: bool,
 }
 
 /// An event of one end of a [`Pair`].
 #[derive(Debug)]
 pub enum PairEvent<T = ()> {
-    /// Of the client.
+    /// An event of the client.
     Client(client::Event),
-    /// Of the server.
+    /// An event of the server.
     Server(server::Event<T>),
 }
 
 impl<I: Instant, T> Pair<I, T> {
-    /// A connection on which the client is about to send CONNECT.
+    /// Creates a pair whose client has queued CONNECT.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::new`].
+    /// Fails if [`Client::new`] rejects the configuration.
     pub fn new(client: ClientConfig, server: ServerConfig, now: I) -> Result<Self, UsageError> {
         let (client, server) = (Client::new(client, now)?, Server::new(server, now));
         Ok(Self { client, server, now, is_stalled: false })
     }
 
-    /// Moves bytes, and the clock from deadline to deadline, until one end has an event. `None`: there is none
-    /// until the time `until`, and the clock has come there. Pass [`now`](Self::now) to let no time pass.
+    /// Transfers bytes and advances the clock until either end has an event.
+    ///
+    /// Returns `None` once the clock reaches `until` without one. Pass [`now`](Self::now) to keep
+    /// the clock still.
     pub fn next_event(&mut self, until: I) -> Option<PairEvent<T>> {
         loop {
             if let Some(event) = self.client.poll_event(self.now) {
@@ -106,7 +108,7 @@ impl<I: Instant, T> Pair<I, T> {
     }
 }
 
-/// Does in one direction what two drivers and their sockets would do. `false`: there was nothing to do.
+/// Transfers bytes, an EOF or a write error in one direction. Returns whether anything happened.
 fn carry<I: Instant>(
     from: &mut Connection<I>,
     writer: Io<I>,
@@ -119,7 +121,8 @@ fn carry<I: Instant>(
             from.outbox.advance(from.outbox.chunk().len());
         }
         (Io::Wait { write: true, .. }, Io::Finished) => from.handle_write_failed(),
-        // Not at `CloseWrite`, which is said once and can fall into a stall.
+        // `CloseWrite` cannot trigger the EOF, because it is returned only once, perhaps during a
+        // stall.
         (_, Io::Wait { read: true, .. }) if from.is_closed() => to.handle_eof(),
         _ => return false,
     }

@@ -58,7 +58,7 @@ impl<I: Instant> ReceiptDeadlines<I> {
         let is_reading = connection.wants_read();
         // The timer restarts while reading is paused. Restarting it with zero would spin.
         let retry_after = self.timeout.max(GRACE_PERIOD);
-        if connection.clock.judge_input(Timer::Receipt, retry_after, is_reading) {
+        if connection.clock.check_input(Timer::Receipt, retry_after, is_reading) {
             self.expire(|due| connection.clock.has_passed(due));
             self.update(connection);
             connection.require_poll();

@@ -51,7 +51,7 @@ impl<I: Instant> Client<I> {
         }
         check_headers(Command::Send, request.headers.names())?;
         self.check_transaction(request.transaction)?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         let body = &request.body;
         self.queue(version, Command::Send, request.receipt, &[body], |head| request.write(head))
     }
@@ -76,7 +76,7 @@ impl<I: Instant> Client<I> {
             return Err(UsageError::MissingDestination.into());
         }
         check_headers(Command::Subscribe, request.headers.names())?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         let max = self.connection.limits().max_subscriptions;
         let subscription = self.subscriptions.prepare(request, max)?;
         self.queue(version, Command::Subscribe, request.receipt, &[], |head| {
@@ -130,7 +130,7 @@ impl<I: Instant> Client<I> {
             ready => ready?,
         };
         check_headers(Command::Unsubscribe, request.headers.names())?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         let repeated = self.resubscriptions.repeatable_unsubscribe(request.subscription);
         let is_repeated = repeated.is_some();
         let mut subscription =
@@ -201,7 +201,7 @@ impl<I: Instant> Client<I> {
     /// and [`RequestError::Full`] if the outbox is full.
     pub fn begin(&mut self) -> Result<Transaction, RequestError> {
         let version = self.ready()?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         let number = self.last_transaction.saturating_add(1);
         let transaction = Transaction::new(self.session, number);
         self.queue(version, Command::Begin, None, &[], |head| {
@@ -313,7 +313,7 @@ impl<I: Instant> Client<I> {
         self.session.check(request.token.session)?;
         check_headers(command, request.headers.names())?;
         self.check_transaction(request.transaction)?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         self.queue(version, command, request.receipt, &[], |head| request.write(head))
     }
 
@@ -413,7 +413,7 @@ impl<I: Instant> Client<I> {
             | Command::Unsubscribe
             | Command::Ack
             | Command::Nack
-            | Command::Begin => self.connection.check_room()?,
+            | Command::Begin => self.connection.check_capacity()?,
             Command::Commit | Command::Abort => {}
             Command::Connect
             | Command::Stomp

@@ -177,7 +177,7 @@ impl<I: Instant, T> Server<I, T> {
         delivery: &'a Delivery,
     ) -> Result<Queued<'a>, RequestError> {
         let version = self.deliverable()?;
-        self.connection.check_room()?;
+        self.connection.check_capacity()?;
         let Some(to) = self.subscriptions.get(subscription).filter(|it| it.stage == Stage::Active)
         else {
             return Err(self.subscriptions.refusal(subscription).into());

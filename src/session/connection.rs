@@ -1,5 +1,6 @@
-//! One connection, as either end sees it: what is read, what is written, and how it ends.
+//! The state of one connection that clients and servers share: input, output and deadlines.
 
+mod closing;
 mod hooks;
 
 use alloc::boxed::Box;
@@ -16,14 +17,12 @@ use super::keep_alive::{Instant, KeepAlive, LONGEST_TIMEOUT, Timer};
 use super::outbox::Outbox;
 use super::{Io, Stats};
 use crate::codec::DecodeErrorKind::UnknownCommand;
-use crate::codec::{DecodeError, DecoderConfig, DecodingFailed, Layout, Limits};
+use crate::codec::{DecoderConfig, DecodingFailed, Layout, Limits};
 use crate::frame::{Frame, Role};
 use crate::version::Version;
 
-/// How many bytes are kept of what is not STOMP.
-const REJECTED_LEN: usize = 128;
-
-/// What client and server share. It has no `Debug`, because its bytes can contain credentials.
+/// The state that clients and servers share. It has no `Debug`, because its buffers can contain
+/// credentials.
 pub(crate) struct Connection<I> {
     pub(crate) inbox: Inbox,
     pub(crate) outbox: Outbox,
@@ -33,17 +32,17 @@ pub(crate) struct Connection<I> {
     transport: Transport,
     /// The intervals that were agreed.
     heart_beat: HeartBeat,
-    /// How many bytes were written at the last call of the driver.
+    /// The outbox's count of written bytes at the last poll, to detect new writes.
     known_written: u64,
     frames_received: u64,
     frames_queued: u64,
     errors: u64,
     activity: Activity,
-    /// Whether an end or a deadline has made an event, of which the driver does not know yet.
+    /// Whether the next `poll_io` must return an expired deadline, because an event is ready.
     must_poll: bool,
-    /// Whether the last `poll_event` took a frame, so that more events can wait.
+    /// Whether the last `poll_event` decoded a frame, in which case more may be buffered.
     has_taken_frame: bool,
-    /// In a box, because a session has none for most of its life.
+    /// Set when the session ends.
     end: Option<End>,
 }
 
@@ -75,7 +74,7 @@ enum Transport {
     Lost,
 }
 
-/// Whether the small buffers are worth their memory.
+/// Tracks whether the session is idle, so that it can free its buffers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Activity {
     /// The transport has received bytes that are not in the inbox yet.
@@ -83,20 +82,20 @@ enum Activity {
     Working,
     /// `poll_event` has found nothing since bytes last moved.
     Drained,
-    /// After that, the driver has come back later without bytes.
+    /// The driver has polled again at a later time, and still no bytes have moved.
     Idle,
 }
 
 /// A session that has ended. Its output is still written.
 struct End {
-    /// Until the event `Closed` has it.
+    /// Moved into the `Closed` event.
     reason: Option<CloseReason>,
     half_close: HalfClose,
-    /// The first bytes of what is not STOMP.
+    /// The start of the input, if it was not STOMP.
     rejected: Box<[u8]>,
 }
 
-// The handshake, and what can be asked.
+// The handshake and getters.
 impl<I: Instant> Connection<I> {
     pub(crate) fn new(
         peer: Role,
@@ -178,7 +177,7 @@ impl<I: Instant> Connection<I> {
     }
 }
 
-// Bytes in, and frames out of them.
+// Input.
 impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
@@ -195,13 +194,14 @@ impl<I: Instant> Connection<I> {
         matches!(self.transport, Transport::Open | Transport::ReadOnly)
     }
 
-    /// After a total limit nothing more is read: a peer that goes on sending could delay the end for ever.
+    /// Reading stops when `Timer::Answer` expires. Otherwise a peer could postpone the timeout
+    /// indefinitely by sending more frames.
     pub(crate) fn wants_read(&self) -> bool {
         self.can_read() && !self.inbox.is_full() && !self.clock.is_overdue(Timer::Answer)
     }
 
-    /// Finds the next frame; [`take_frame`](Self::take_frame) takes it. `None`: no whole frame has come. The
-    /// error says how the session ends, and comes after all frames.
+    /// Finds the next complete frame, for [`take_frame`](Self::take_frame). After the last frame,
+    /// returns the close reason as an error.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the result is large, and matched at once")]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, CloseReason> {
@@ -221,17 +221,17 @@ impl<I: Instant> Connection<I> {
         self.inbox.take_frame(layout)
     }
 
-    /// How the session ends if the peer is overdue.
+    /// Returns the close reason if the peer has missed a deadline.
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {
         if self.clock.is_overdue(Timer::Answer) || self.clock.is_overdue(Timer::Progress) {
-            // After a failed write, the peer may never have got the question.
+            // After a failed write, the peer may never have received the request.
             return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
         }
         if self.clock.is_overdue(Timer::Silence) { Some(CloseReason::PeerSilent) } else { None }
     }
 
-    /// How the stream of the peer has ended, if it has.
+    /// Returns the close reason if the peer's stream has ended.
     pub(crate) fn input_end(&self) -> Option<CloseReason> {
         match self.transport {
             Transport::Open | Transport::ReadOnly => None,
@@ -241,7 +241,7 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    /// The stream has ended, between two frames or in the middle of one.
+    /// Like `input_end`, but reports a truncated frame as a protocol error.
     #[cold]
     fn end_of_stream(&self) -> Option<CloseReason> {
         Some(match (self.input_end()?, self.inbox.decoder.finish()) {
@@ -250,7 +250,7 @@ impl<I: Instant> Connection<I> {
         })
     }
 
-    /// What the peer sent in the place of a frame. `None`: the next bytes will tell which protocol it speaks.
+    /// Describes invalid input. Returns `None` if more bytes are needed to identify the protocol.
     #[cold]
     fn decoding_error(&mut self) -> Option<ProtocolError> {
         let error = self.inbox.decoder.error();
@@ -263,8 +263,8 @@ impl<I: Instant> Connection<I> {
             .then(|| protocol.map_or(error.into(), ProtocolError::Foreign))
     }
 
-    /// Notes that `poll_event` has found nothing. An idle session gives back even the small buffers that a
-    /// working one uses again. The result is whether it is idle.
+    /// Called when `poll_event` finds nothing. If the session is idle, frees the buffers that a
+    /// busy session reuses, and returns `true`.
     #[inline]
     pub(crate) fn release_idle_memory(&mut self) -> bool {
         if self.activity != Activity::Idle {
@@ -277,7 +277,7 @@ impl<I: Instant> Connection<I> {
     }
 }
 
-// Frames out.
+// Output.
 impl<I: Instant> Connection<I> {
     pub(crate) fn can_write(&self) -> bool {
         matches!(self.transport, Transport::Open | Transport::WriteOnly)
@@ -290,7 +290,7 @@ impl<I: Instant> Connection<I> {
 
     /// Refuses a request or delivery if the outbox is full.
     #[inline]
-    pub(crate) fn check_room(&self) -> Result<(), LimitExceeded> {
+    pub(crate) fn check_capacity(&self) -> Result<(), LimitExceeded> {
         LimitExceeded::check(
             LimitKind::OutboxBytes,
             self.outbox.remaining(),
@@ -314,9 +314,10 @@ impl<I: Instant> Connection<I> {
     }
 }
 
-// The polls of the driver. `poll_io` is `advance`, then the timers of one end, then `next_io`.
+// Polling. `poll_io` calls `advance`, checks the client's or server's own timers, and calls
+// `next_io`.
 impl<I: Instant> Connection<I> {
-    /// Tells the clock the time, and what was read and written since the last call. It judges nothing.
+    /// Updates the time, and restarts timers if bytes have moved. It checks no deadline.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "every poll begins with it")]
     pub(crate) fn advance(&mut self, now: I) {
@@ -344,20 +345,20 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    /// `advance` for `poll_event`: the application polls, so the driver need not be told to.
+    /// Starts a `poll_event`, which makes a pending reminder to poll unnecessary.
     #[inline]
     pub(crate) fn begin_poll(&mut self, now: I) {
         self.advance(now);
         (self.must_poll, self.has_taken_frame) = (false, false);
     }
 
-    /// Makes the next `poll_io` say that there is an event.
+    /// Makes the next `poll_io` report that an event is ready.
     pub(crate) fn require_poll(&mut self) {
         self.must_poll = true;
     }
 
-    /// Server: gives up a client that takes nothing of a full outbox while we do not read it. Its silence
-    /// cannot be seen then.
+    /// Applies the server's `write_timeout` while both the outbox and the inbox are full. The
+    /// heart-beat timeout cannot detect a dead client then, because nothing is read.
     pub(crate) fn watch_writes(&mut self, limit: Duration) {
         if self.clock.is_overdue(Timer::Write) {
             return;
@@ -366,14 +367,14 @@ impl<I: Instant> Connection<I> {
             return self.clock.stop(Timer::Write);
         }
         self.clock.start(Timer::Write, limit);
-        if self.clock.judge(Timer::Write) {
+        if self.clock.check(Timer::Write) {
             self.handle_lost();
         }
     }
 
-    /// Acts on the deadlines that have passed, and says what the driver does next.
+    /// Checks the deadlines and returns what the driver should do next.
     pub(crate) fn next_io(&mut self) -> Io<I> {
-        self.judge_peer();
+        self.check_deadlines();
         let must_beat = match self.clock.take_due_beat() {
             None => false,
             // Output that waits will serve as the heart-beat once it is written.
@@ -395,9 +396,10 @@ impl<I: Instant> Connection<I> {
                 return Io::Finished;
             }
         }
-        let deadline = self.clock.tell(read);
+        let deadline = self.clock.begin_wait(read);
         if core::mem::take(&mut self.has_taken_frame) && self.end.is_none() {
-            // No input will wake a driver that takes one event a turn, and `Closed` is still to come.
+            // `Closed` is still to come, but no input will wake a driver that polls one event per
+            // turn.
             self.must_poll |= !self.can_read() || self.timeout().is_some();
         }
         // Only once, so that a driver whose application is busy does not spin.
@@ -409,113 +411,16 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    fn judge_peer(&mut self) {
+    fn check_deadlines(&mut self) {
         let is_reading = self.wants_read();
         if let Some(limit) = self.clock.silent_after() {
-            self.must_poll |= self.clock.judge_input(Timer::Silence, limit, is_reading);
+            self.must_poll |= self.clock.check_input(Timer::Silence, limit, is_reading);
         }
         let limit = self.limits().disconnect_timeout;
-        self.must_poll |= self.clock.judge_input(Timer::Progress, limit, is_reading);
-        self.must_poll |= self.clock.judge(Timer::Answer);
-        if self.clock.judge(Timer::Close) {
+        self.must_poll |= self.clock.check_input(Timer::Progress, limit, is_reading);
+        self.must_poll |= self.clock.check(Timer::Answer);
+        if self.clock.check(Timer::Close) {
             self.handle_lost();
         }
-    }
-}
-
-// The end.
-impl<I: Instant> Connection<I> {
-    /// Client: DISCONNECT was queued, and its answer is owed.
-    pub(crate) fn disconnecting(&mut self, now: I) {
-        self.advance(now);
-        self.phase = Phase::Disconnecting;
-        let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
-        self.clock.stop_heart_beats();
-        self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
-        self.clock.start(Timer::Progress, disconnect_timeout);
-    }
-
-    pub(crate) fn handle_eof(&mut self) {
-        self.set_transport(if self.can_write() { Transport::WriteOnly } else { Transport::Lost });
-    }
-
-    pub(crate) fn handle_write_failed(&mut self) {
-        self.set_transport(if self.can_read() { Transport::ReadOnly } else { Transport::Lost });
-    }
-
-    pub(crate) fn handle_lost(&mut self) {
-        self.set_transport(Transport::Lost);
-    }
-
-    fn set_transport(&mut self, transport: Transport) {
-        self.must_poll |= transport != self.transport;
-        self.transport = transport;
-        self.stop_dead_directions();
-    }
-
-    fn stop_dead_directions(&mut self) {
-        if self.transport != Transport::Open {
-            self.clock.ignore_silence();
-        }
-        if !self.can_write() {
-            self.clock.stop_heart_beats();
-            self.outbox.discard();
-        }
-    }
-
-    /// Limits the time of a connection whose session has ended, or that works in one direction only.
-    #[cold]
-    fn linger(&mut self) {
-        if self.end.is_some() {
-            self.inbox.discard();
-        }
-        if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
-            self.clock.start(Timer::Close, self.limits().close_timeout);
-        } else {
-            self.clock.stop(Timer::Close);
-        }
-    }
-
-    /// Ends the session: queued output is still written, and received bytes are dropped. Only the first reason
-    /// counts.
-    pub(crate) fn close(&mut self, reason: CloseReason) {
-        if self.end.is_some() {
-            return;
-        }
-        // After other errors the bytes can be a part of a frame, with a passcode.
-        let rejected = match reason {
-            CloseReason::Protocol(
-                ProtocolError::Foreign(_)
-                | ProtocolError::Decode(DecodeError { kind: UnknownCommand, .. }),
-            ) => self.inbox.decoder.buffer().iter().copied().take(REJECTED_LEN).collect(),
-            _ => Box::default(),
-        };
-        self.inbox.discard();
-        self.clock.stop_all();
-        self.end =
-            Some(End { reason: Some(reason), half_close: HalfClose::NotRequested, rejected });
-        self.must_poll = true;
-    }
-
-    fn is_close_pending(&self) -> bool {
-        self.can_write() && self.end.as_ref().is_some_and(|it| it.half_close == HalfClose::Pending)
-    }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        self.end.is_some()
-    }
-
-    /// The reason, for the event `Closed`. The second call returns `None`.
-    pub(crate) fn take_close_reason(&mut self) -> Option<CloseReason> {
-        let reason = self.end.as_mut()?.reason.take();
-        self.must_poll = false;
-        // The time of the peer starts with the last event, and not with the next call.
-        self.linger();
-        reason
-    }
-
-    /// The first bytes of what is not STOMP, if the session ended because of it.
-    pub(crate) fn rejected_bytes(&self) -> &[u8] {
-        self.end.as_ref().map_or(&[], |end| &end.rejected)
     }
 }

@@ -1,4 +1,4 @@
-//! Heart-beats: the agreement, when to beat, when the peer counts as silent.
+//! Heart-beat negotiation and timing.
 //!
 //! STOMP 1.2, "Heart-beating".
 
@@ -10,7 +10,7 @@ use bytes::{BufMut, BytesMut};
 use crate::codec::put_decimal;
 use crate::version::BLANKS;
 
-/// What one end says about heart-beats in CONNECT or CONNECTED.
+/// The heart-beat intervals that one end offers in CONNECT or CONNECTED. The default is none.
 ///
 /// ```
 /// use stomp_proto::HeartBeat;
@@ -20,18 +20,22 @@ use crate::version::BLANKS;
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct HeartBeat {
-    /// The longest pause that this end guarantees, in milliseconds; 0: it sends none.
+    /// The shortest interval at which this end can send heart-beats, in milliseconds, or 0 if it
+    /// sends none.
     pub outgoing: u32,
-    /// The pause that this end would like of the other, in milliseconds; 0: it wants none.
+    /// The interval at which this end wants to receive heart-beats, in milliseconds, or 0 if it
+    /// wants none.
     pub incoming: u32,
 }
 
 impl HeartBeat {
-    /// Nothing in either direction, which is also what a missing header means.
+    /// No heart-beats in either direction. A missing `heart-beat` header means the same.
     pub const NONE: Self = Self { outgoing: 0, incoming: 0 };
 
-    /// Sends a heart-beat in each interval and wants one of the peer in each, in whole milliseconds,
-    /// rounded up. Zero is [`HeartBeat::NONE`]; an interval is at most `u32::MAX` milliseconds.
+    /// Offers and requests heart-beats at the same interval.
+    ///
+    /// The interval is rounded up to whole milliseconds and capped at `u32::MAX` of them. Zero
+    /// gives [`HeartBeat::NONE`].
     ///
     /// ```
     /// use core::time::Duration;
@@ -45,18 +49,18 @@ impl HeartBeat {
         Self { outgoing: milliseconds, incoming: milliseconds }
     }
 
-    /// Reads a `heart-beat` header value: two decimal numbers and a comma, nothing else.
+    /// Parses a `heart-beat` header value: exactly two decimal numbers, separated by a comma.
     ///
-    /// Numbers that no clock needs are taken as the largest that fits; one that is not even a 64-bit
-    /// number is no number.
+    /// A number above `u32::MAX` is capped. Returns `None` if the syntax is wrong or a number
+    /// exceeds `u64::MAX`.
     #[must_use]
     pub fn parse(value: &str) -> Option<Self> {
         let (outgoing, incoming) = value.split_once(',')?;
         Some(Self { outgoing: milliseconds(outgoing)?, incoming: milliseconds(incoming)? })
     }
 
-    /// Reads a `heart-beat` header value as [`HeartBeat::parse`] does, with blanks and tabs around each
-    /// number passed over: `10000, 10000`, as some peers write it. They are never written.
+    /// Parses like [`HeartBeat::parse`], but allows spaces and tabs around each number, which some
+    /// peers send.
     ///
     /// ```
     /// use stomp_proto::HeartBeat;
@@ -77,13 +81,13 @@ impl HeartBeat {
         put_decimal(self.incoming.into(), out);
     }
 
-    /// What an end that says `self` sends and expects, when the other one says `theirs`.
+    /// Returns the intervals that result from this end's offer and the peer's.
     #[must_use]
     pub fn agree(self, theirs: Self) -> HeartBeatIntervals {
         self.negotiate(theirs).intervals()
     }
 
-    /// The same in milliseconds.
+    /// Like `agree`, but in milliseconds.
     pub(super) fn negotiate(self, theirs: Self) -> Self {
         let interval =
             |one: u32, other: u32| if one == 0 || other == 0 { 0 } else { one.max(other) };
@@ -105,16 +109,16 @@ impl fmt::Display for HeartBeat {
     }
 }
 
-/// The heart-beats that two ends agreed on, as one of them sees it.
+/// The negotiated heart-beat intervals, from the point of view of one end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeartBeatIntervals {
-    /// The longest pause that this end may make.
+    /// The interval at which this end must send, or `None` if it sends no heart-beats.
     pub outgoing: Option<Duration>,
-    /// The longest pause that the other end may make.
+    /// The interval at which the peer must send, or `None` if it sends no heart-beats.
     pub incoming: Option<Duration>,
 }
 
-/// How early to beat, and how late the peer may be.
+/// Controls how early heart-beats are sent and when a silent peer times out.
 ///
 /// ```
 /// use stomp_proto::{HeartBeatPolicy, HeartBeatTiming};
@@ -123,30 +127,34 @@ pub struct HeartBeatIntervals {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartBeatTiming {
-    /// A beat is due that part of the interval early: 4 means a quarter. 0: not early.
+    /// Heart-beats are sent early by the interval divided by this number. The default is 4, and 0
+    /// disables the margin.
     pub send_margin_divisor: u32,
-    /// But never earlier than this.
+    /// The most by which a heart-beat is sent early. The default is 5 seconds.
     pub max_send_margin: Duration,
-    /// The peer is silent after that many intervals …
+    /// The number of intervals without input after which the peer times out, not counting
+    /// [`timeout_grace`](Self::timeout_grace). The default is 2.
     pub timeout_intervals: u32,
-    /// … and this.
+    /// Extra time that is added to the heart-beat timeout. The default is 500 ms.
     pub timeout_grace: Duration,
-    /// Whether frames make beats superfluous.
+    /// Whether heart-beats are also sent on a busy connection. The default is
+    /// [`HeartBeatPolicy::WhenIdle`].
     pub policy: HeartBeatPolicy,
 }
 
-/// When beats are sent.
+/// Selects when heart-beats are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HeartBeatPolicy {
-    /// When nothing else was, which is all that the text asks for.
+    /// Send a heart-beat only if nothing else was written, as the specification requires.
     #[default]
     WhenIdle,
-    /// In every interval, for peers that do not take a frame for a sign of life.
+    /// Send a heart-beat in every interval, for peers that do not count frames as activity.
     Always,
 }
 
 impl Default for HeartBeatTiming {
-    /// A beat a quarter early, at most 5 s; silence after two intervals and 500 ms.
+    /// Sends a quarter of an interval early, by at most 5 s, and times out after two intervals plus
+    /// 500 ms.
     ///
     /// Two intervals alone are too little: ActiveMQ was measured 1,994 ms late on an agreed 1,000.
     fn default() -> Self {
@@ -161,15 +169,14 @@ impl Default for HeartBeatTiming {
 }
 
 impl HeartBeatTiming {
-    /// How long after the last byte was sent a beat is due. Never at once, however early: the
-    /// next one would be due at once as well.
+    /// Returns the delay from the last write to the next heart-beat. It is never zero, which would
+    /// make the driver spin.
     pub(crate) fn beat_after(&self, interval: Duration) -> Duration {
         let early = interval.checked_div(self.send_margin_divisor).unwrap_or_default();
         interval.saturating_sub(early.min(self.max_send_margin)).max(SHORTEST)
     }
 
-    /// How long after the last byte was received the peer counts as silent. Not so long that a clock
-    /// could not add it.
+    /// Returns the heart-beat timeout, capped so that adding it to a time does not overflow.
     pub(crate) fn silent_after(&self, interval: Duration) -> Duration {
         let late =
             interval.saturating_mul(self.timeout_intervals).saturating_add(self.timeout_grace);
@@ -177,9 +184,9 @@ impl HeartBeatTiming {
     }
 }
 
-/// Every clock can tell it from nothing: one of milliseconds would add less than that for ever.
+/// A millisecond clock would round a shorter delay down to zero.
 const SHORTEST: Duration = Duration::from_millis(1);
-/// Of silence: several of the longest intervals that there are. Every clock can add it.
+/// The cap on the heart-beat timeout: several times the longest interval.
 const LONGEST: Duration = Duration::from_secs(400 * 24 * 3600);
 
 fn milliseconds(number: &str) -> Option<u32> {
@@ -200,7 +207,7 @@ mod tests {
 
     /// requirements HB-001, HB-017
     #[test]
-    fn every_rounds_up_to_milliseconds_and_stops_at_the_largest() {
+    fn every_rounds_up_and_saturates() {
         for (interval, milliseconds) in [
             (Duration::ZERO, 0),
             (Duration::from_nanos(1), 1),
@@ -288,7 +295,7 @@ mod tests {
 
     /// requirements HB-007, HB-010, HB-011
     #[test]
-    fn beats_are_early_and_silence_is_late() {
+    fn timing_applies_send_margin_and_timeout_grace() {
         let timing = HeartBeatTiming::default();
         assert_eq!(timing.beat_after(ms(1000)), ms(750));
         assert_eq!(timing.beat_after(ms(3000)), ms(2250));

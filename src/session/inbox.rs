@@ -1,4 +1,4 @@
-//! The inbox: the bytes that were received and are no event yet, and the memory that they take.
+//! Buffers received bytes until they are decoded, and manages that memory.
 
 use bytes::{Buf, BytesMut};
 
@@ -9,10 +9,10 @@ use crate::frame::Frame;
 /// A frame may keep a read buffer of this size in memory, however small the frame is.
 const SMALL_BUFFER: usize = 4 << 10;
 
-/// A decoder as a session uses it.
+/// A decoder with back-pressure and statistics.
 pub(crate) struct Inbox {
     pub(crate) decoder: Decoder,
-    /// How many bytes the decoder had received at the last call of the driver.
+    /// The decoder's count of received bytes at the last poll, to detect new input.
     known: u64,
     /// How many bytes were dropped because the session had ended.
     dropped: u64,
@@ -43,7 +43,8 @@ impl Inbox {
         }
     }
 
-    /// How many bytes have come since the last call. The driver can append them without telling the session.
+    /// Returns the number of bytes received since the last call. The driver can append to the
+    /// buffer directly, so they cannot be counted on arrival.
     #[inline]
     pub(super) fn take_new_len(&mut self) -> usize {
         let received = self.decoder.received();
@@ -60,7 +61,7 @@ impl Inbox {
 
     /// Whether the last `len` bytes are only heart-beats.
     pub(super) fn ends_with_beats(&mut self, len: usize) -> bool {
-        // Inside a frame, a line end is no heart-beat.
+        // Inside a frame, a line ending is not a heart-beat.
         let is_between_frames = self.decoder.is_between_frames();
         let mut last = self.decoder.buffer().iter().rev().take(len);
         is_between_frames && last.all(|byte| matches!(byte, b'\n' | b'\r' | 0))
@@ -71,7 +72,7 @@ impl Inbox {
         self.decoder.buffered().saturating_sub(self.examined) > self.decoder.limits().max_inbox_len
     }
 
-    /// Finds the next frame; `None`: no whole frame has come.
+    /// Finds the next complete frame.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the result is large, and matched at once")]
     pub(super) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
@@ -101,7 +102,7 @@ impl Inbox {
         self.decoder.found_frame(layout, bytes.freeze())
     }
 
-    /// Gives the memory back, if nothing is buffered.
+    /// Frees the buffers if they are empty.
     pub(super) fn shrink(&mut self) {
         if self.decoder.buffered() == 0 {
             self.decoder.shrink();
@@ -116,7 +117,7 @@ impl Inbox {
         self.shrink();
     }
 
-    /// How many bytes have come since the session began.
+    /// Returns the number of bytes received in this session.
     pub(super) fn received(&self) -> u64 {
         self.decoder.received().wrapping_add(self.dropped)
     }

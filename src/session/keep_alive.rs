@@ -1,14 +1,14 @@
-//! All that depends on the clock. No other file compares times.
+//! Timers and the heart-beat schedule.
 //!
-//! *Our* deadline, the next heart-beat, is acted on at once. A deadline of *the peer* takes effect only
-//! after the driver has looked at the socket, because what the peer owes may wait there unread:
+//! Our own heart-beat is queued as soon as it is due. A deadline of the peer takes effect only after
+//! the driver has read the socket, because the peer's answer may be waiting there:
 //!
-//! | when `poll_io` finds that the deadline has passed              | what happens                  |
-//! |----------------------------------------------------------------|-------------------------------|
-//! | the session itself does not read, so it cannot see the answer  | the time starts anew          |
-//! | the driver waited until the deadline, and at most `LOOK` more  | the peer is overdue           |
-//! | the driver is late                                             | it gets `LOOK` to look        |
-//! | it was late for `MAX_LOOKS` looks in a row                     | the peer is overdue           |
+//! | when `poll_io` finds that the deadline has passed           | result                    |
+//! |-------------------------------------------------------------|---------------------------|
+//! | the session has paused reading                              | the timer restarts        |
+//! | the driver waited for it, and is at most `GRACE` late       | the peer is overdue       |
+//! | the driver was busy, or is later than that                  | it is extended by `GRACE` |
+//! | it was already extended `MAX_EXTENSIONS` times              | the peer is overdue       |
 
 use core::any::Any;
 use core::ops::Add;
@@ -16,23 +16,25 @@ use core::time::Duration;
 
 use super::heart_beat::{HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
 
-/// How long a late driver reads and writes before the peer is judged.
-const LOOK: Duration = Duration::from_millis(100);
+/// How long a late driver gets to read and write before the deadline is checked again.
+const GRACE: Duration = Duration::from_millis(100);
 
 /// Without this bound, a driver that is always late would never find that its peer is gone.
-const MAX_LOOKS: u8 = 8;
+const MAX_EXTENSIONS: u8 = 8;
 
-/// A longer timeout of a configuration is shortened to this, which is the longest interval on the wire. Every
-/// clock can add it.
+/// Configured timeouts are capped at the longest heart-beat interval, so that adding them to a time
+/// does not overflow.
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_millis(u32::MAX as u64);
 
-/// A point in time on the clock of the caller: `std::time::Instant`, `tokio::time::Instant`, or a
-/// `Duration` since any start. Every type that is `Copy + Ord + Add<Duration, Output = Self> + 'static`
-/// implements it. Its resolution has to be a millisecond or better.
+/// A point in time on the caller's monotonic clock.
 ///
-/// A session adds up to 400 days to each `now`. A deadline beyond the end of a `Duration` or of a
-/// `std::time::Instant` is never reached. The `Add` of other types has to saturate or must not come to its
-/// end.
+/// Use `std::time::Instant`, `tokio::time::Instant`, or a `Duration` since any starting point. The
+/// trait is implemented for every type that satisfies its bounds. The resolution must be a
+/// millisecond or better.
+///
+/// A session adds up to 400 days to the times that you pass. For `Duration` and
+/// `std::time::Instant`, a deadline that would overflow never expires. For other types, `Add` must
+/// saturate or have enough range.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the clock of a session",
     label = "not a point in time",
@@ -44,10 +46,10 @@ pub trait Instant: Copy + Ord + Add<Duration, Output = Self> + 'static {}
 #[diagnostic::do_not_recommend]
 impl<I: Copy + Ord + Add<Duration, Output = I> + 'static> Instant for I {}
 
-/// The time that is so much later; `None`: the clock does not reach it.
+/// Adds a duration to a time. Returns `None` on overflow.
 #[inline]
 pub(crate) fn later<I: Instant>(since: I, by: Duration) -> Option<I> {
-    // `Add` cannot say that it will overflow, and both of these panic then.
+    // `Add` panics on overflow for these two types, and there is no trait for `checked_add`.
     let any: &dyn Any = &since;
     if let Some(since) = any.downcast_ref::<Duration>() {
         let sum: &dyn Any = &since.checked_add(by)?;
@@ -64,16 +66,16 @@ pub(crate) fn later<I: Instant>(since: I, by: Duration) -> Option<I> {
 /// What a session waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
-    /// An answer, within a total limit that never starts anew: in the handshake, to DISCONNECT, or of the
-    /// application to a client that has ended its stream.
+    /// A total limit that never restarts: for the handshake, for DISCONNECT, or for the
+    /// application's responses after a client's EOF.
     Answer,
     /// Client: progress towards the answer to DISCONNECT.
     Progress,
     /// Client: the oldest pending receipt.
     Receipt,
-    /// Server: that the socket takes a byte of a full outbox.
+    /// Server: progress in writing a full outbox.
     Write,
-    /// That the peer takes the last output and ends its stream.
+    /// The last write, and the peer's EOF.
     Close,
     /// Any byte of a peer that has promised heart-beats.
     Silence,
@@ -83,12 +85,12 @@ const TIMERS: usize = Timer::Silence as usize + 1;
 
 /// The state of a timer.
 #[derive(Clone, Copy, Debug)]
-enum Owed<I> {
-    Nothing,
-    /// `due` is the deadline or, after `looks` looks, the end of the last look.
-    Until {
+enum TimerState<I> {
+    Stopped,
+    /// `due` includes the grace periods, which `extensions` counts.
+    Running {
         due: I,
-        looks: u8,
+        extensions: u8,
     },
     Overdue,
 }
@@ -99,14 +101,14 @@ enum Beats<I> {
     /// Before CONNECTED.
     Offered(HeartBeatTiming),
     Agreed {
-        /// How long after the last written byte ours is due. `None`: we send none.
+        /// The delay from the last write to our next heart-beat, if we send any.
         beat_after: Option<Duration>,
-        /// When ours is due.
+        /// When our next heart-beat is due.
         next: Option<I>,
-        /// How long after its last byte the peer is silent. `None`: it may be silent.
+        /// The heart-beat timeout, if the peer sends heart-beats.
         silent_after: Option<Duration>,
         policy: HeartBeatPolicy,
-        /// The server agrees in a call that has no time, so the times start with the next call.
+        /// `Server::accept` has no `now` argument, so the timers start at the next poll.
         has_started: bool,
     },
 }
@@ -120,11 +122,11 @@ pub(crate) struct KeepAlive<I> {
     pub(super) has_moved: bool,
     beats: Beats<I>,
     /// Indexed by [`Timer`].
-    timers: [Owed<I>; TIMERS],
-    /// Until when the last `poll_io` told the driver to wait for the peer. `None`: the wait ended early.
-    told: Option<I>,
-    /// Whether it told the driver to read meanwhile.
-    told_to_read: bool,
+    timers: [TimerState<I>; TIMERS],
+    /// The peer's deadline that the driver is waiting for. `None` if the wait ended early.
+    awaited: Option<I>,
+    /// Whether the driver was asked to read during that wait.
+    was_reading: bool,
 }
 
 impl<I: Instant> KeepAlive<I> {
@@ -133,9 +135,9 @@ impl<I: Instant> KeepAlive<I> {
             now,
             has_moved: false,
             beats: Beats::Offered(timing),
-            timers: [Owed::Nothing; TIMERS],
-            told: None,
-            told_to_read: true,
+            timers: [TimerState::Stopped; TIMERS],
+            awaited: None,
+            was_reading: true,
         }
     }
 
@@ -143,7 +145,7 @@ impl<I: Instant> KeepAlive<I> {
         self.now
     }
 
-    /// Takes the time of a call, and whether bytes were read and written since the last one.
+    /// Updates the time, and reschedules heart-beats if bytes were read or written.
     #[inline]
     pub(super) fn advance(&mut self, now: I, has_read: bool, has_written: bool) {
         let before = self.now;
@@ -152,7 +154,7 @@ impl<I: Instant> KeepAlive<I> {
             self.now = now;
         }
         let now = self.now;
-        self.told.take_if(|told| now < *told);
+        self.awaited.take_if(|awaited| now < *awaited);
         let Beats::Agreed { beat_after, next, silent_after, policy, has_started } = &mut self.beats
         else {
             return;
@@ -161,7 +163,7 @@ impl<I: Instant> KeepAlive<I> {
         if is_starting {
             *next = beat_after.and_then(|after| later(now, after));
         } else if has_written && *policy == HeartBeatPolicy::WhenIdle {
-            // The bytes left after `before`. So the next heart-beat can be early, and never late.
+            // The write happened some time after `before`, so the next heart-beat is never late.
             *next = beat_after.and_then(|after| later(before, after));
         }
         if let Some(limit) = silent_after.filter(|_| has_read || is_starting) {
@@ -169,7 +171,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// The time `limit` from now; `None`: the clock does not reach it.
+    /// Returns the time `limit` from now, or `None` on overflow.
     pub(crate) fn after(&self, limit: Duration) -> Option<I> {
         later(self.now, limit)
     }
@@ -185,7 +187,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// Starts a timer anew, if it runs or is overdue. Its looks are forgotten.
+    /// Restarts a timer that is running or overdue, and resets its extensions.
     #[inline]
     pub(super) fn restart(&mut self, timer: Timer, limit: Duration) {
         if self.is_set(timer) {
@@ -195,78 +197,85 @@ impl<I: Instant> KeepAlive<I> {
 
     /// Lets a timer run until `time` at least.
     pub(crate) fn postpone(&mut self, timer: Timer, time: I) {
-        if !matches!(self.get(timer), Owed::Until { due, .. } if time <= due) {
+        if !matches!(self.get(timer), TimerState::Running { due, .. } if time <= due) {
             self.set(timer, Some(time));
         }
     }
 
     pub(crate) fn stop(&mut self, timer: Timer) {
-        self.put(timer, Owed::Nothing);
+        self.put(timer, TimerState::Stopped);
     }
 
     /// Stops all timers and the heart-beats.
     pub(super) fn stop_all(&mut self) {
         self.stop_heart_beats();
         self.ignore_silence();
-        self.timers = [Owed::Nothing; TIMERS];
+        self.timers = [TimerState::Stopped; TIMERS];
     }
 
     #[inline]
     pub(crate) fn is_set(&self, timer: Timer) -> bool {
-        !matches!(self.get(timer), Owed::Nothing)
+        !matches!(self.get(timer), TimerState::Stopped)
     }
 
     #[inline]
     pub(crate) fn is_overdue(&self, timer: Timer) -> bool {
-        matches!(self.get(timer), Owed::Overdue)
+        matches!(self.get(timer), TimerState::Overdue)
     }
 
-    /// Judges a timer that runs whether the session reads or not. `true`: it has become overdue now.
+    /// Checks a timer that also runs while reading is paused. Returns `true` if it has just
+    /// expired.
     #[inline]
-    pub(super) fn judge(&mut self, timer: Timer) -> bool {
-        let Owed::Until { due, looks } = self.get(timer) else { return false };
+    pub(super) fn check(&mut self, timer: Timer) -> bool {
+        let TimerState::Running { due, extensions } = self.get(timer) else { return false };
         if !self.has_passed(due) {
             return false;
         }
-        let is_overdue = self.has_waited(due) || looks == MAX_LOOKS;
-        let look = self.after(LOOK).filter(|_| !is_overdue);
-        self.put(timer, look.map_or(Owed::Overdue, |due| Owed::Until { due, looks: looks + 1 }));
-        look.is_none()
+        let is_overdue = self.has_waited(due) || extensions == MAX_EXTENSIONS;
+        let extended = self.after(GRACE).filter(|_| !is_overdue);
+        self.put(
+            timer,
+            extended.map_or(TimerState::Overdue, |due| TimerState::Running {
+                due,
+                extensions: extensions + 1,
+            }),
+        );
+        extended.is_none()
     }
 
-    /// Judges a timer that waits for input. If the session does not read, or did not during the last wait,
-    /// the peer is not to blame and gets its `limit` again.
+    /// Checks a timer that waits for input. If reading is paused, or was during the last wait, the
+    /// peer is not at fault and the timer restarts with `limit`.
     #[inline]
-    pub(crate) fn judge_input(&mut self, timer: Timer, limit: Duration, is_reading: bool) -> bool {
-        if is_reading && self.told_to_read {
-            return self.judge(timer);
+    pub(crate) fn check_input(&mut self, timer: Timer, limit: Duration, is_reading: bool) -> bool {
+        if is_reading && self.was_reading {
+            return self.check(timer);
         }
-        if matches!(self.get(timer), Owed::Until { due, .. } if self.has_passed(due)) {
+        if matches!(self.get(timer), TimerState::Running { due, .. } if self.has_passed(due)) {
             self.set(timer, self.after(limit));
         }
         false
     }
 
-    /// Whether the driver comes from a wait for the peer that lasted to its end.
+    /// Whether the driver has just waited for the peer until the deadline.
     fn has_waited(&self, due: I) -> bool {
-        let is_in_time = |told| later(told, LOOK).is_none_or(|latest| self.now <= latest);
-        // A virtual clock waits by a jump to the very deadline. After a slow handler, `poll_event` has
-        // brought the time first.
-        self.told.is_some_and(is_in_time) || (self.has_moved && self.now == due)
+        let is_in_time = |awaited| later(awaited, GRACE).is_none_or(|latest| self.now <= latest);
+        // A virtual clock jumps to exactly the deadline. A slow handler does not look like that,
+        // because `poll_event` advances the time first.
+        self.awaited.is_some_and(is_in_time) || (self.has_moved && self.now == due)
     }
 
-    /// The deadline for the driver. It is remembered, with whether the driver reads until then.
-    pub(super) fn tell(&mut self, read: bool) -> Option<I> {
-        let deadlines = self.timers.iter().filter_map(|owed| match owed {
-            Owed::Until { due, .. } => Some(*due),
-            Owed::Nothing | Owed::Overdue => None,
+    /// Returns the driver's next deadline, and records the wait for `has_waited`.
+    pub(super) fn begin_wait(&mut self, read: bool) -> Option<I> {
+        let deadlines = self.timers.iter().filter_map(|state| match state {
+            TimerState::Running { due, .. } => Some(*due),
+            TimerState::Stopped | TimerState::Overdue => None,
         });
-        (self.told, self.told_to_read) = (deadlines.min(), read);
+        (self.awaited, self.was_reading) = (deadlines.min(), read);
         match self.beats {
             Beats::Agreed { next: Some(beat), .. } => {
-                Some(self.told.map_or(beat, |it| it.min(beat)))
+                Some(self.awaited.map_or(beat, |it| it.min(beat)))
             }
-            Beats::Agreed { next: None, .. } | Beats::Offered(_) => self.told,
+            Beats::Agreed { next: None, .. } | Beats::Offered(_) => self.awaited,
         }
     }
 
@@ -282,7 +291,7 @@ impl<I: Instant> KeepAlive<I> {
         };
     }
 
-    /// If our heart-beat is due: plans the next one, and returns the policy for this one.
+    /// If our heart-beat is due, schedules the next one and returns the policy.
     pub(super) fn take_due_beat(&mut self) -> Option<HeartBeatPolicy> {
         let Beats::Agreed { beat_after, next, policy, .. } = &mut self.beats else { return None };
         next.take_if(|next| *next <= self.now)?;
@@ -296,7 +305,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// How long the peer may be silent; `None`: for ever.
+    /// Returns the heart-beat timeout, if there is one.
     pub(super) fn silent_after(&self) -> Option<Duration> {
         match self.beats {
             Beats::Offered(_) => None,
@@ -312,18 +321,21 @@ impl<I: Instant> KeepAlive<I> {
     }
 
     fn set(&mut self, timer: Timer, due: Option<I>) {
-        self.put(timer, due.map_or(Owed::Nothing, |due| Owed::Until { due, looks: 0 }));
+        self.put(
+            timer,
+            due.map_or(TimerState::Stopped, |due| TimerState::Running { due, extensions: 0 }),
+        );
     }
 
     #[inline]
-    fn get(&self, timer: Timer) -> Owed<I> {
-        self.timers.get(timer as usize).copied().unwrap_or(Owed::Nothing)
+    fn get(&self, timer: Timer) -> TimerState<I> {
+        self.timers.get(timer as usize).copied().unwrap_or(TimerState::Stopped)
     }
 
     #[inline]
-    fn put(&mut self, timer: Timer, owed: Owed<I>) {
+    fn put(&mut self, timer: Timer, state: TimerState<I>) {
         if let Some(entry) = self.timers.get_mut(timer as usize) {
-            *entry = owed;
+            *entry = state;
         }
     }
 }
@@ -337,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_behind_the_end_of_the_clock_is_none() {
+    fn duration_overflow_gives_no_deadline() {
         assert_eq!(later(Duration::MAX, Duration::from_nanos(1)), None);
         assert_eq!(later(Duration::MAX, Duration::ZERO), Some(Duration::MAX));
         assert_eq!(later(Duration::MAX.saturating_sub(ms(1)), ms(1)), Some(Duration::MAX));
@@ -345,7 +357,7 @@ mod tests {
 
     #[cfg(feature = "std")]
     #[test]
-    fn the_clock_of_the_system_has_an_end_as_well() {
+    fn system_clock_overflow_gives_no_deadline() {
         let mut last = std::time::Instant::now();
         for bit in (0..64).rev() {
             last = last.checked_add(Duration::from_secs(1 << bit)).unwrap_or(last);

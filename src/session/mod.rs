@@ -1,4 +1,4 @@
-//! The driver's view of either end of a session.
+//! What clients and servers share, and their interface to a driver.
 
 pub(crate) mod connection;
 mod error;
@@ -25,105 +25,78 @@ pub(crate) use keep_alive::Timer;
 pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};
 
-/// What a driver does with a session, be it a [`Client`](crate::Client) or a
-/// [`Server`](crate::Server).
+/// The interface between a driver and a [`Client`](crate::Client) or a [`Server`](crate::Server).
 ///
-/// One turn of the loop: poll events until there are none, ask [`Session::poll_io`] what to do, do it.
-/// Any method may be called at any time and any number of times; none of them panics.
+/// A driver repeatedly polls for an event, calls [`poll_io`](Self::poll_io), and performs the I/O
+/// that it returns. Most programs use a [ready-made driver](crate::guide::loops). Any method can be
+/// called at any time, and none panics.
 ///
-/// ```
-/// use core::time::Duration;
-/// use stomp_proto::{Io, Session};
-///
-/// /// What a driver needs of its socket and its clock.
-/// trait Driver<S: Session> {
-///     fn now(&self) -> S::Instant;
-///     /// Reads into the session if `read`, writes its outbox if `write`, until the deadline.
-///     fn exchange(&mut self, session: &mut S, read: bool, write: bool, deadline: Option<S::Instant>);
-///     fn close_write(&mut self);
-/// }
-///
-/// fn drive<S: Session>(
-///     session: &mut S,
-///     driver: &mut impl Driver<S>,
-///     mut handle: impl FnMut(&mut S, S::Event),
-/// ) {
-///     loop {
-///         while let Some(event) = session.poll_event(driver.now()) {
-///             handle(session, event);
-///         }
-///         match session.poll_io(driver.now()) {
-///             Io::Wait { read, write, deadline } => driver.exchange(session, read, write, deadline),
-///             Io::CloseWrite => driver.close_write(),
-///             Io::Finished => return,
-///         }
-///     }
-/// }
-/// ```
-///
-/// Both have these methods of their own as well. Import the trait only for code that drives either end.
-///
-/// The trait is sealed: [`Client`](crate::Client) and [`Server`](crate::Server) implement it, and nothing
-/// else can, so that methods can be added to it.
+/// Both types also have these methods as inherent ones, so you only need the trait for code that is
+/// generic over the two. The trait is sealed.
 pub trait Session: sealed::Sealed + sealed::Driven {
-    /// The clock of the driver.
+    /// The type of the time values that the driver passes in.
     type Instant: Instant;
-    /// What the session tells the application.
+    /// The type of the events that the session produces.
     type Event;
 
-    /// The next event; `None`: nothing more without new input, time, room in the outbox, or an answer
-    /// of the application.
+    /// Returns the next event, if there is one.
     ///
-    /// Reads frames up to and including the first that makes an event, so that the state of the
-    /// session is never ahead of the event in your hand. Not polling is back-pressure: soon
-    /// [`Session::poll_io`] says not to read, and the peer waits.
+    /// After `None`, a further event needs new input, a deadline, capacity in the outbox, or a
+    /// response from the application.
+    ///
+    /// Frames are decoded only up to the one that produces the event, so the session's state is
+    /// never ahead of it. If you stop polling, the inbox fills and the driver stops reading.
     fn poll_event(&mut self, now: Self::Instant) -> Option<Self::Event>;
 
-    /// Acts on the deadlines that have passed (queues a heart-beat, finds the peer silent), and says
-    /// what to do next.
+    /// Checks the deadlines, queues a heart-beat if one is due, and returns what to do next.
     ///
-    /// Early or late is fine. The answer holds until the next call of any other method: ask again
-    /// after each. Only this method finds that a time is over; [`Session::poll_event`] then has the event.
+    /// You can call this early or late. The result is valid until you call another method. Only
+    /// this method detects timeouts, which [`Session::poll_event`] then reports.
     ///
-    /// A deadline of the peer takes effect after the driver has waited until it, and has come back within
-    /// 100 ms. A driver that was busy instead is told to read and write for 100 ms more, eight times at
-    /// most, because the answer may wait in the socket. When your timer and your socket are both ready,
-    /// read first.
+    /// The peer times out only if the driver waited until the deadline and called within 100 ms
+    /// after it. A driver that was busy instead gets a grace period of 100 ms, up to eight times,
+    /// because the peer's answer may be in the socket.
+    ///
+    /// A call that advances the time to exactly the deadline counts as having waited, and gets no
+    /// grace period. This lets a virtual clock jump from one deadline to the next.
     fn poll_io(&mut self, now: Self::Instant) -> Io<Self::Instant>;
 
-    /// Copies bytes in that came from the peer.
+    /// Copies bytes received from the peer into the inbox.
     ///
-    /// What is received although [`Io::Wait`] said not to read is kept.
+    /// The bytes are accepted even if [`Io::Wait`] did not ask for input.
     fn receive(&mut self, bytes: &[u8]);
 
-    /// Where to read into without a copy, and what to write at the same time.
+    /// Returns the inbox and the outbox, for reading without a copy while writing.
     ///
-    /// Reserve room in the inbox, append to it, and leave alone what it holds.
+    /// You can reserve capacity in the inbox and append to it. Do not change its existing bytes.
     fn buffers(&mut self) -> (&mut BytesMut, &mut Outbox);
 
-    /// What to write.
+    /// Returns the bytes that are waiting to be written.
     fn outbox(&mut self) -> &mut Outbox;
 
-    /// The peer has ended its stream. What it sent before is still delivered.
+    /// Reports that the peer closed its sending direction. Earlier input is still delivered.
     fn handle_eof(&mut self);
 
-    /// A write has failed: what was to be written is discarded, and requests are refused with
-    /// [`RequestError::Ended`].
+    /// Reports that a write failed.
     ///
-    /// The peer is still read until its stream ends, for at most
-    /// [`close_timeout`](crate::Limits::close_timeout): a broker that refuses a frame sends its last receipts
-    /// and an ERROR before it closes. Without an ERROR the session ends with [`CloseReason::Lost`].
+    /// The outbox is discarded, and further requests fail with [`RequestError::Ended`].
+    ///
+    /// Reading continues until EOF, for at most [`close_timeout`](crate::Limits::close_timeout),
+    /// because a broker that refuses a frame sends its last receipts and an ERROR before it closes.
+    /// Without an ERROR, the session ends with [`CloseReason::Lost`].
     fn handle_write_failed(&mut self);
 
-    /// A read has failed, or the transport is dead in another way: nothing more is read or written. What
-    /// was received before is still delivered. After a failed write, call [`Session::handle_write_failed`].
+    /// Reports that a read failed, or that the connection is unusable for another reason.
+    ///
+    /// Nothing more is read or written, but earlier input is still delivered. After a failed write,
+    /// call [`Session::handle_write_failed`] instead.
     fn handle_lost(&mut self);
 
-    /// What the session has counted so far.
+    /// Returns the session's counters.
     fn stats(&self) -> Stats;
 }
 
-/// Gives a session the methods of [`Session`] as its own, for code that does not import the trait.
+/// Repeats the methods of [`Session`] as inherent ones, and implements the drivers' access.
 macro_rules! inherent_session_methods {
     (impl<I $(, $parameter:ident)*> $session:ty, $event:ty) => {
         impl<I: $crate::Instant $(, $parameter)*> $crate::session::sealed::Driven for $session {
@@ -133,54 +106,59 @@ macro_rules! inherent_session_methods {
         }
 
         impl<I: $crate::Instant $(, $parameter)*> $session {
-            /// The next event: [`Session::poll_event`](crate::Session::poll_event).
+            /// Returns the next event. See [`Session::poll_event`](crate::Session::poll_event).
             #[inline]
             pub fn poll_event(&mut self, now: I) -> Option<$event> {
                 $crate::Session::poll_event(self, now)
             }
 
-            /// What the driver does next: [`Session::poll_io`](crate::Session::poll_io).
+            /// Checks the deadlines and returns what to do next. See
+            /// [`Session::poll_io`](crate::Session::poll_io).
             #[inline]
             pub fn poll_io(&mut self, now: I) -> $crate::Io<I> {
                 $crate::Session::poll_io(self, now)
             }
 
-            /// Copies bytes from the peer in: [`Session::receive`](crate::Session::receive).
+            /// Copies received bytes into the inbox. See
+            /// [`Session::receive`](crate::Session::receive).
             #[inline]
             pub fn receive(&mut self, bytes: &[u8]) {
                 $crate::Session::receive(self, bytes);
             }
 
-            /// Where to read into and what to write: [`Session::buffers`](crate::Session::buffers).
+            /// Returns the inbox and the outbox. See [`Session::buffers`](crate::Session::buffers).
             #[inline]
             pub fn buffers(&mut self) -> (&mut bytes::BytesMut, &mut $crate::Outbox) {
                 $crate::Session::buffers(self)
             }
 
-            /// What to write: [`Session::outbox`](crate::Session::outbox).
+            /// Returns the bytes that are waiting to be written.
             #[inline]
             pub fn outbox(&mut self) -> &mut $crate::Outbox {
                 $crate::Session::outbox(self)
             }
 
-            /// The peer has ended its stream: [`Session::handle_eof`](crate::Session::handle_eof).
+            /// Reports that the peer closed its sending direction. See
+            /// [`Session::handle_eof`](crate::Session::handle_eof).
             #[inline]
             pub fn handle_eof(&mut self) {
                 $crate::Session::handle_eof(self);
             }
 
-            /// A write has failed: [`Session::handle_write_failed`](crate::Session::handle_write_failed).
+            /// Reports that a write failed. See
+            /// [`Session::handle_write_failed`](crate::Session::handle_write_failed).
             pub fn handle_write_failed(&mut self) {
                 $crate::Session::handle_write_failed(self);
             }
 
-            /// The transport is lost: [`Session::handle_lost`](crate::Session::handle_lost).
+            /// Reports that the connection is unusable. See
+            /// [`Session::handle_lost`](crate::Session::handle_lost).
             #[inline]
             pub fn handle_lost(&mut self) {
                 $crate::Session::handle_lost(self);
             }
 
-            /// What the session has counted so far: [`Session::stats`](crate::Session::stats).
+            /// Returns the session's counters.
             #[must_use]
             pub fn stats(&self) -> $crate::Stats {
                 $crate::Session::stats(self)
@@ -204,70 +182,89 @@ pub(crate) mod sealed {
     }
 }
 
-/// What a driver does next: the answer of [`Session::poll_io`].
+/// The I/O that a driver should perform next, returned by [`Session::poll_io`].
+///
+/// # Rules for drivers
+///
+/// The [ready-made drivers](crate::guide::loops) follow these rules, and a
+/// [hand-written one](crate::guide::loops#writing-a-driver-by-hand) must too.
+///
+/// * **Flush after writing.** TLS streams and WebSockets buffer their output. The session regards
+///   bytes as sent when they leave the [`Outbox`], and never asks for a flush.
+/// * **Set `TCP_NODELAY` or use vectored writes**, preferably both. See [`Outbox`].
+/// * **Keep reading while a write is blocked**, or two busy peers deadlock.
+/// * **Perform I/O between slow events**, and write until the transport blocks. Otherwise a backlog
+///   of events delays ACKs and heart-beats, or fills the outbox.
+/// * **Read first.** If the timer and the socket are both ready, the input may prevent a timeout.
+///   An EOF that is found only after DISCONNECT was written looks like the broker's answer.
+/// * **Keep reading after a failed write.** Call [`Session::handle_write_failed`], and keep the
+///   I/O error, because the session only reports [`CloseReason::Lost`].
+/// * **Continue after `Closed`** until [`Io::Finished`], so that the last frame reaches the peer.
+/// * **In an async server on Linux, set `TCP_NOTSENT_LOWAT`**, for example to 16 KiB. Otherwise the
+///   socket becomes writable so rarely that a slow but steady reader can exceed the
+///   [`write_timeout`](crate::ServerConfig::write_timeout).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use = "the driver does what it says"]
+#[must_use = "the driver must perform this I/O"]
 pub enum Io<I> {
-    /// Read if `read`, write the outbox if `write`, until `deadline`; then poll events and ask again.
+    /// Read and write as requested, or wait until `deadline`. Then poll the session again.
     ///
-    /// A deadline that has come already means that there is something to poll. Nothing to wait for
-    /// means that the application owes the session an answer, or has not polled all events; go on when
-    /// it has.
+    /// A deadline that has already passed means that an event is ready. If there is nothing to wait
+    /// for, the application has yet to poll an event or to respond to one.
     Wait {
-        /// Whether to read. `false` is back-pressure: the application does not poll, or has to answer
-        /// first; or the peer has ended its stream.
+        /// Whether to read. It is `false` while the inbox is full, while a server's application has
+        /// not answered CONNECT, and after EOF.
         read: bool,
-        /// Whether the outbox holds something.
+        /// Whether the outbox has bytes to write.
         write: bool,
-        /// When to ask again if nothing happens before.
+        /// When to call [`Session::poll_io`] again if nothing else happens.
         deadline: Option<I>,
     },
-    /// Everything is written and nothing will be: end our stream (half-close), then ask again. Said
-    /// once.
+    /// Flush and close the sending direction, then poll again. This is returned at most once.
     ///
-    /// The peer's stream is still read until it ends or has had its time: a socket that is closed with
-    /// unread input can take back the ERROR just written (STOMP 1.2, "Connection Lingering").
+    /// Reading continues until EOF or [`close_timeout`](crate::Limits::close_timeout), because
+    /// closing a socket with unread input can discard the ERROR that was just written (STOMP 1.2,
+    /// "Connection Lingering").
     CloseWrite,
-    /// Drop the socket. The last event was handed out, the output was written or lost, and the peer
-    /// has ended its stream or had its time. Said from then on, and nothing else.
+    /// Drop the connection. The last event was returned, the output was written or lost, and the
+    /// peer has closed or timed out. All later calls return this too.
     Finished,
 }
 
-/// What a session has counted since it began: the result of [`Session::stats`](crate::Session::stats).
+/// The counters of one session, returned by [`Session::stats`].
 ///
 /// A client that [reconnects](crate::Client::reconnect) begins a new session, and counts from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Frames that were read, without heart-beats.
+    /// The number of frames decoded, excluding heart-beats.
     pub frames_received: u64,
-    /// Frames that were queued, written or not, without heart-beats.
+    /// The number of frames queued for writing, excluding heart-beats.
     pub frames_queued: u64,
-    /// Bytes that were received.
+    /// The number of bytes received.
     pub bytes_received: u64,
-    /// Bytes that were taken from the outbox.
+    /// The number of bytes that the driver has taken from the outbox.
     pub bytes_written: u64,
-    /// Line ends between frames: heart-beats, and the line end that some brokers send after each frame.
-    /// Modulo 2^32.
+    /// The number of line endings received between frames. These are heart-beats, and the line
+    /// ending that some brokers send after each frame.
     pub line_ends_received: u64,
-    /// Heart-beats that were queued, modulo 2^32.
+    /// The number of heart-beats queued for writing.
     pub heart_beats_queued: u64,
-    /// ERROR frames that a client has received, or a server has queued.
+    /// The number of ERROR frames that a client has received or a server has queued.
     pub errors: u64,
-    /// The most bytes that were in the inbox at a poll.
+    /// The peak size of the inbox, in bytes.
     pub max_inbox_len: usize,
-    /// The most bytes that were in the outbox.
+    /// The peak size of the outbox, in bytes.
     pub max_outbox_len: usize,
-    /// Server: the most deliveries that were unacknowledged.
+    /// The peak number of unacknowledged messages of a server. Always 0 for a client.
     pub max_unacknowledged: usize,
 }
 
-/// Whether a deviation from the text is accepted or an error.
+/// Whether to accept a deviation from the STOMP specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tolerance {
-    /// It is accepted.
+    /// Accept the deviation.
     Accept,
-    /// It is an error.
+    /// Treat the deviation as an error.
     Refuse,
 }
 
@@ -277,8 +274,10 @@ impl Tolerance {
     }
 }
 
-/// A receipt: [`Client::next_receipt`](crate::Client::next_receipt) makes it, and any one request of
-/// the same session can ask for it.
+/// Identifies a receipt that a request can ask for.
+///
+/// Create one with [`Client::next_receipt`](crate::Client::next_receipt), and use it for one
+/// request of the same session.
 ///
 /// `Display` writes the value of the `receipt` header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

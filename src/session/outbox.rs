@@ -5,11 +5,18 @@ use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// The bytes that the driver writes to the peer, in order.
+/// The queue of bytes that are waiting to be written to the peer.
 ///
-/// It is a [`bytes::Buf`]: write its [`chunk`](Buf::chunk)s and [`advance`](Buf::advance) it by what was
-/// written. For a transport with messages (WebSocket), take whole frames with [`Outbox::next_frame`], or
-/// their pieces with [`Outbox::next_piece`].
+/// It implements [`bytes::Buf`]: write its [chunks](Buf::chunk), then [`advance`](Buf::advance) it
+/// by the number of bytes written. For a WebSocket, take whole frames with [`Outbox::next_frame`]
+/// or fragments with [`Outbox::next_piece`].
+///
+/// **Flush the transport after writing.** The session regards bytes as sent when they leave the
+/// outbox.
+///
+/// **Set `TCP_NODELAY` or use vectored writes.** A body of 1 KiB or more is a separate chunk. If
+/// each chunk gets its own write, Nagle's algorithm can delay the end of every such frame by about
+/// 40 ms. See also the other [rules for drivers](crate::Io#rules-for-drivers).
 ///
 /// ```
 /// use bytes::Buf;
@@ -32,10 +39,10 @@ pub struct Outbox {
     frames: VecDeque<Queued>,
     /// Whether the buffers have grown for more than [`BURST`] bytes or [`BURST_FRAMES`] frames.
     has_grown: bool,
-    /// Whether a part of the first frame was handed out.
+    /// Whether a part of the first frame was taken.
     is_within_frame: bool,
     len: usize,
-    /// How many bytes were handed out since the session began.
+    /// How many bytes were taken since the session began.
     written: u64,
     /// The largest `len` so far.
     max_len: usize,
@@ -45,35 +52,35 @@ pub struct Outbox {
     ends_with_eol: bool,
 }
 
-/// A buffer that has held more bytes gives its memory back as soon as it runs empty. A smaller one is used
-/// again, so that a working session does not allocate: not with reads of 64 KiB and the rest of a frame either.
+/// A buffer that has held more bytes than this is freed when it becomes empty. Smaller ones are
+/// reused, so that a busy session does not allocate, even for a 64 KiB read after a partial frame.
 pub(super) const BURST: usize = 128 << 10;
 
-/// The same for the queues of an outbox, which take up to 80 bytes for a frame.
+/// Like [`BURST`], for the outbox's queues, which take up to 80 bytes per frame.
 const BURST_FRAMES: usize = 1024;
 
-/// How many bytes most heads need.
-const ROOM: usize = 256;
+/// Enough bytes for the command and headers of most frames.
+const HEAD_CAPACITY: usize = 256;
 
-/// One frame or heart-beat: one message of a transport with messages.
+/// An encoded frame or heart-beat, to be sent as one WebSocket message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OutgoingFrame {
-    /// Its bytes.
+    /// The encoded frame or heart-beat.
     pub bytes: Bytes,
-    /// Whether they are valid UTF-8, so that they can be a text message.
+    /// Whether the bytes are valid UTF-8, so that they can be sent as a text message.
     pub is_text: bool,
 }
 
-/// A piece of a frame or heart-beat: one fragment of a WebSocket message (RFC 6455, section 5.4).
+/// A part of an encoded frame, to be sent as one WebSocket fragment (RFC 6455, section 5.4).
 #[derive(Clone, PartialEq, Eq)]
 pub struct FramePiece {
-    /// Its bytes; never empty.
+    /// The bytes of this piece, which are never empty.
     pub bytes: Bytes,
     /// Whether the whole frame is valid UTF-8, so that it can be a text message.
     pub is_text: bool,
-    /// Whether it begins the frame. Every other piece is a continuation.
+    /// Whether this is the first piece of its frame.
     pub is_first: bool,
-    /// Whether it ends the frame.
+    /// Whether this is the last piece of its frame.
     pub is_last: bool,
 }
 
@@ -81,7 +88,7 @@ pub struct FramePiece {
 struct Queued {
     /// How many of its bytes remain.
     len: usize,
-    /// Whether it is UTF-8. `None`: nobody has looked.
+    /// Whether the frame is valid UTF-8, if that has been checked.
     is_text: Option<bool>,
 }
 
@@ -104,34 +111,36 @@ impl Outbox {
         }
     }
 
-    /// Sets the end of the next frames: NUL, or NUL and LF (STOMP 1.2, "STOMP Frames").
+    /// Appends LF to each later frame (STOMP 1.2, "STOMP Frames").
     pub(crate) fn end_frames_with_eol(&mut self) {
         self.ends_with_eol = true;
     }
 
-    /// Whether there is nothing to write.
+    /// Returns `true` if there is nothing to write.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Takes the next frame or heart-beat whole; `None` if there is nothing to write.
+    /// Removes and returns the next frame or heart-beat, or `None` if the outbox is empty.
     ///
-    /// If a part of it was already taken, the rest is returned. A body of 1 KiB or more is copied behind its
-    /// head; [`Outbox::next_piece`] avoids that.
+    /// If a part of the frame was already taken, this returns the remainder. A body of 1 KiB or
+    /// more is copied, which [`Outbox::next_piece`] avoids.
     pub fn next_frame(&mut self) -> Option<OutgoingFrame> {
         let Queued { len, is_text } = *self.frames.front()?;
-        // A rest can begin inside a character.
+        // The remainder of a frame can begin in the middle of a character.
         let is_text = is_text.filter(|_| !self.is_within_frame);
         let bytes = self.copy_to_bytes(len);
         let is_text = is_text.unwrap_or_else(|| core::str::from_utf8(&bytes).is_ok());
         Some(OutgoingFrame { bytes, is_text })
     }
 
-    /// Takes the next piece of a frame or heart-beat without a copy; `None` if there is nothing to write.
+    /// Removes and returns the next piece of a frame without copying, or `None` if the outbox is
+    /// empty.
     ///
-    /// A small frame is one piece. A body of 1 KiB or more is a piece of its own, which all sessions share
-    /// that deliver it. Send the pieces of a frame as the fragments of one WebSocket message.
+    /// A small frame or a heart-beat is one piece. A body of 1 KiB or more is a separate piece,
+    /// shared by all sessions that deliver it. Send the pieces of a frame as the fragments of one
+    /// WebSocket message.
     ///
     /// ```
     /// use core::time::Duration;
@@ -174,15 +183,14 @@ impl Outbox {
         }
     }
 
-    /// Writes as much as the writer accepts in one call, many chunks at once. Returns the number of bytes, and
-    /// removes only these.
+    /// Performs one vectored write, removes the written bytes, and returns their number. It does
+    /// not flush.
     ///
     /// # Errors
     ///
-    /// Those of the writer, which is called once. After an error nothing was removed. Call again at once after
-    /// `ErrorKind::Interrupted`, and when the writer is ready after `ErrorKind::WouldBlock`; a loop with
-    /// [`Session::poll_io`](crate::Session::poll_io) does both by going on. After any other error,
-    /// call [`Session::handle_write_failed`](crate::Session::handle_write_failed).
+    /// Returns the writer's error, and removes nothing. Retry after `Interrupted` or `WouldBlock`.
+    /// After any other error, call
+    /// [`Session::handle_write_failed`](crate::Session::handle_write_failed).
     ///
     /// `Ok(0)` with a non-empty outbox means that the writer accepts nothing more, like a full slice.
     #[cfg(feature = "std")]
@@ -208,7 +216,7 @@ impl Outbox {
         write(slices.get(..filled).unwrap_or_default()).map_ok(|len| self.advance(len))
     }
 
-    /// How many bytes were handed out since the session began.
+    /// How many bytes were taken since the session began.
     pub(crate) fn written(&self) -> u64 {
         self.written
     }
@@ -223,7 +231,7 @@ impl Outbox {
         self.beats
     }
 
-    /// How many bytes will have been handed out when the outbox is empty.
+    /// How many bytes will have been taken when the outbox is empty.
     pub(crate) fn end(&self) -> u64 {
         self.written.wrapping_add(self.len as u64)
     }
@@ -237,10 +245,10 @@ impl Outbox {
         shared: &[&Bytes],
     ) -> Result<(), E> {
         let is_shared = |bytes: &&Bytes| bytes.len() >= SHARE_FROM;
-        if self.tail.capacity() < ROOM && shared.iter().any(is_shared) {
-            // The old capacity went with the last shared body. Without this, the tail would grow at each line.
-            // The longer the queue, the more heads share an allocation.
-            self.tail.reserve(ROOM * self.frames.len().clamp(1, 64));
+        if self.tail.capacity() < HEAD_CAPACITY && shared.iter().any(is_shared) {
+            // The tail was split off before the last shared body, and would now reallocate for each
+            // header. A longer queue reserves for more frames at once.
+            self.tail.reserve(HEAD_CAPACITY * self.frames.len().clamp(1, 64));
         }
         let start = self.tail.len();
         if let Err(error) = head(&mut self.tail) {
@@ -264,7 +272,7 @@ impl Outbox {
         Ok(())
     }
 
-    /// Queues a heart-beat. STOMP 1.2, "Heart-beating": one line end; LF is one in every version.
+    /// Queues a heart-beat. LF is a valid one in every version (STOMP 1.2, "Heart-beating").
     pub(crate) fn beat(&mut self) {
         self.beats = self.beats.wrapping_add(1);
         self.tail.put_u8(b'\n');
@@ -273,20 +281,20 @@ impl Outbox {
 
     /// Whether a heart-beat is queued last.
     pub(crate) fn ends_with_beat(&self) -> bool {
-        // A remaining length of 1 with LF is a heart-beat, or the LF behind a frame, which serves as one.
+        // A single LF is either a heart-beat or the end of a frame, which serves as one.
         self.frames.back().is_some_and(|it| it.len == 1) && self.tail.last() == Some(&b'\n')
     }
 
-    /// Drops everything, and gives the memory back.
+    /// Drops all output and frees the buffers.
     #[cold]
     pub(crate) fn discard(&mut self) {
         (self.chunks, self.tail, self.frames) = Default::default();
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
 
-    /// Drops the frames of which no byte was handed out.
+    /// Drops the frames of which no byte was taken.
     ///
-    /// The rest of a frame that was handed out in part stays. Without it the peer would read what follows as
+    /// The rest of a frame that was taken in part stays. Without it the peer would read what follows as
     /// a part of that frame.
     pub(crate) fn discard_unwritten(&mut self) {
         let rest = match self.frames.front() {
@@ -304,7 +312,7 @@ impl Outbox {
         self.tail.truncate(kept);
     }
 
-    /// Gives the memory back, if there is nothing to write.
+    /// Frees the buffers if they are empty.
     pub(crate) fn shrink(&mut self) {
         if self.len == 0 {
             self.discard();
@@ -315,7 +323,7 @@ impl Outbox {
     fn commit(&mut self, len: usize) {
         self.frames.push_back(Queued { len, is_text: None });
         self.len += len;
-        // Shared bodies are not the memory of the outbox. Their places in the queues are.
+        // Shared bodies do not count as the outbox's memory, but their queue entries do.
         self.has_grown |= self.tail.len() > BURST || self.frames.len() > BURST_FRAMES;
         self.max_len = self.max_len.max(self.len);
     }
@@ -329,7 +337,7 @@ impl Outbox {
         self.chunks.push_back(bytes.clone());
     }
 
-    /// Takes some of the bytes, not all.
+    /// Advances by less than the whole outbox.
     #[inline(never)]
     fn advance_within(&mut self, mut count: usize) {
         self.note_written(count);
@@ -343,7 +351,7 @@ impl Outbox {
         self.tail.advance(count);
     }
 
-    /// Notes that bytes were handed out, and removes the frames that are complete.
+    /// Notes that bytes were taken, and removes the frames that are complete.
     fn note_written(&mut self, count: usize) {
         self.len -= count;
         self.written = self.written.saturating_add(count as u64);
@@ -371,7 +379,7 @@ impl Buf for Outbox {
         self.chunks.front().map_or(&self.tail, |chunk| chunk)
     }
 
-    /// Notes that bytes were written. A number that is too large means all of them.
+    /// Removes `count` written bytes, or all bytes if there are fewer.
     #[inline]
     fn advance(&mut self, count: usize) {
         if count < self.len {
@@ -452,329 +460,4 @@ impl fmt::Debug for Outbox {
 }
 
 #[cfg(test)]
-mod tests {
-    use alloc::format;
-    use alloc::vec::Vec;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn put(outbox: &mut Outbox, head: &[u8], body: &Bytes) {
-        let head = |out: &mut BytesMut| {
-            out.put_slice(head);
-            Ok::<(), ()>(())
-        };
-        outbox.frame(head, &[body]).unwrap();
-    }
-
-    fn outbox() -> (Outbox, Bytes) {
-        let large = Bytes::from(alloc::vec![b'x'; 3000]);
-        let mut outbox = Outbox::new();
-        put(&mut outbox, b"SEND\n\n", &Bytes::from_static(b"hi"));
-        put(&mut outbox, b"SEND\n\n", &large);
-        outbox.beat();
-        put(&mut outbox, b"SEND\n\n", &Bytes::from_static(b"\xff"));
-        (outbox, large)
-    }
-
-    fn all(outbox: &mut Outbox) -> Vec<u8> {
-        outbox.copy_to_bytes(outbox.remaining()).to_vec()
-    }
-
-    #[test]
-    fn frames_come_out_one_by_one_with_their_kind() {
-        let (mut outbox, large) = outbox();
-        assert!(!outbox.is_empty());
-        let next = |outbox: &mut Outbox| outbox.next_frame().map(|it| (it.bytes, it.is_text));
-        assert_eq!(next(&mut outbox), Some((Bytes::from_static(b"SEND\n\nhi\0"), true)));
-        let expected = [b"SEND\n\n", &large[..], b"\0"].concat();
-        assert_eq!(next(&mut outbox), Some((expected.into(), true)));
-        assert_eq!(next(&mut outbox), Some((Bytes::from_static(b"\n"), true)));
-        assert_eq!(next(&mut outbox), Some((Bytes::from_static(b"SEND\n\n\xff\0"), false)));
-        assert_eq!(next(&mut outbox), None);
-        assert_eq!((outbox.remaining(), outbox.written()), (0, outbox.end()));
-        assert!(outbox.is_empty());
-    }
-
-    #[test]
-    fn pieces_end_with_their_frame_and_have_the_kind_of_all_of_it() {
-        let (mut outbox, _) = outbox();
-        put(&mut outbox, b"SEND\n\n", &alloc::vec![0xff; 2000].into());
-        let pieces = core::iter::from_fn(|| outbox.next_piece());
-        let pieces: Vec<_> =
-            pieces.map(|it| (it.bytes.len(), it.is_text, it.is_first, it.is_last)).collect();
-        let whole = |len, is_text| [(len, is_text, true, true)];
-        let three = |len, is_text| {
-            [(6, is_text, true, false), (len, is_text, false, false), (1, is_text, false, true)]
-        };
-        let expected = [
-            &whole(9, true)[..],
-            &three(3000, true),
-            &whole(1, true),
-            &whole(8, false),
-            &three(2000, false),
-        ];
-        assert_eq!(pieces, expected.concat());
-    }
-
-    #[test]
-    fn a_frame_whose_kind_was_noted_is_not_read_again_unless_only_its_rest_is_taken() {
-        let mut outbox = Outbox::new();
-        for _ in 0..3 {
-            put(&mut outbox, b"MESSAGE\n\n", &Bytes::from_static(b"hi"));
-            outbox.note_text(false);
-        }
-        assert!(!outbox.next_piece().unwrap().is_text && !outbox.next_frame().unwrap().is_text);
-        outbox.advance(1);
-        assert!(outbox.next_frame().unwrap().is_text);
-    }
-
-    #[test]
-    fn the_rest_of_a_frame_follows_what_was_taken_of_it() {
-        let (mut outbox, _) = outbox();
-        outbox.advance(3);
-        assert_eq!(outbox.next_frame().unwrap().bytes, "D\n\nhi\0");
-    }
-
-    #[test]
-    fn a_large_body_is_shared_and_a_small_one_copied() {
-        let (mut outbox, large) = outbox();
-        let shared = outbox.chunks.iter().any(|chunk| chunk.as_ptr() == large.as_ptr());
-        assert!(shared);
-        for (len, chunks) in [(SHARE_FROM - 1, 0), (SHARE_FROM, 2)] {
-            outbox.discard();
-            put(&mut outbox, b"SEND\n\n", &large.slice(..len));
-            assert_eq!(outbox.chunks.len(), chunks, "{len} bytes");
-        }
-        outbox.advance(6);
-        assert_eq!(outbox.copy_to_bytes(100).as_ptr(), large.as_ptr(), "nor when a part is taken");
-    }
-
-    #[test]
-    fn whoever_takes_chunk_by_chunk_or_all_at_once_leaves_nothing_behind() {
-        let expected = all(&mut outbox().0);
-        let (mut outbox, _) = outbox();
-        let mut taken = Vec::new();
-        while outbox.has_remaining() {
-            let chunk = outbox.chunk().len();
-            assert_ne!(chunk, 0, "there is a next byte");
-            taken.extend(outbox.copy_to_bytes(chunk));
-        }
-        assert_eq!(taken, expected);
-        let (mut outbox, _) = self::outbox();
-        outbox.advance(outbox.remaining());
-        assert_eq!(outbox.chunk(), b"");
-        outbox.beat();
-        assert_eq!(all(&mut outbox), b"\n");
-    }
-
-    /// A tail that goes with the body is gone for good; one that stays grows to what it needs.
-    #[test]
-    fn room_for_a_head_is_made_at_once_before_a_body_that_is_shared() {
-        let (large, small) = (Bytes::from(alloc::vec![b'x'; 3000]), Bytes::from_static(b"hi"));
-        for (before, body, after) in
-            [(0, &large, ROOM), (63, &large, ROOM), (300, &large, 300), (0, &small, 0)]
-        {
-            let mut outbox = Outbox::new();
-            outbox.tail = BytesMut::with_capacity(before);
-            let mut room = 0;
-            let head = |out: &mut BytesMut| {
-                room = out.capacity();
-                Ok::<(), ()>(())
-            };
-            outbox.frame(head, &[body]).unwrap();
-            assert_eq!(room, after, "{before}, {} bytes", body.len());
-        }
-    }
-
-    #[test]
-    fn an_idle_outbox_gives_its_memory_back_and_still_counts() {
-        let (mut outbox, _) = outbox();
-        let (count, counts) = (outbox.remaining(), (outbox.max_len(), outbox.beats()));
-        outbox.shrink();
-        assert_eq!(outbox.remaining(), count, "not while there is something to write");
-        outbox.advance(count);
-        outbox.shrink();
-        let held = outbox.chunks.capacity() + outbox.tail.capacity() + outbox.frames.capacity();
-        assert_eq!((held, outbox.written()), (0, count as u64));
-        assert_eq!((outbox.max_len(), outbox.beats()), counts);
-        assert_eq!(counts, (count, 1));
-    }
-
-    #[test]
-    fn heart_beat_count_exceeds_32_bits() {
-        let mut outbox = Outbox { beats: u32::MAX.into(), ..Outbox::new() };
-        outbox.beat();
-        assert_eq!(outbox.beats(), 1 << 32);
-    }
-
-    #[test]
-    fn a_beat_that_was_queued_alone_precedes_the_next_frame() {
-        let mut outbox = Outbox::new();
-        outbox.beat();
-        assert_eq!(outbox.copy_to_bytes(0), "", "nothing is taken");
-        assert_eq!(format!("{outbox:?}"), "Outbox { frames: 1, len: 1, written: 0, .. }");
-        put(&mut outbox, b"SEND\n\n", &Bytes::from_static(b"hi"));
-        assert_eq!(format!("{outbox:?}"), "Outbox { frames: 2, len: 10, written: 0, .. }");
-        assert_eq!(outbox.next_frame().unwrap().bytes, "\n");
-        assert_eq!(outbox.next_frame().unwrap().bytes, "SEND\n\nhi\0");
-        outbox.beat();
-        outbox.beat();
-        assert_eq!(all(&mut outbox), b"\n\n");
-    }
-
-    #[test]
-    fn neither_a_frame_nor_the_rest_of_one_is_a_beat() {
-        let (mut outbox, _) = outbox();
-        assert!(!outbox.ends_with_beat());
-        outbox.advance(outbox.remaining() - 1);
-        assert!(!outbox.ends_with_beat(), "but its NUL");
-        outbox.end_frames_with_eol();
-        put(&mut outbox, b"SEND\n\n", &Bytes::new());
-        assert!(!outbox.ends_with_beat(), "but the LF behind it");
-        outbox.beat();
-        assert!(outbox.ends_with_beat());
-    }
-
-    #[test]
-    fn a_head_that_fails_leaves_nothing_behind() {
-        let (mut outbox, _) = outbox();
-        let before = (outbox.remaining(), outbox.end());
-        let head = |out: &mut BytesMut| {
-            out.put_slice(b"half a head");
-            Err("no")
-        };
-        assert_eq!(outbox.frame(head, &[&Bytes::from_static(b"body")]), Err("no"));
-        assert_eq!((outbox.remaining(), outbox.end()), before);
-        assert!(all(&mut outbox).ends_with(b"SEND\n\n\xff\0"));
-    }
-
-    #[test]
-    fn only_the_rest_of_a_begun_frame_outlives_a_discard_of_the_unwritten() {
-        let (_, large) = outbox();
-        let second = [b"SEND\n\n", &large[..], b"\0"].concat();
-        // The first frame has 9 bytes, the second 3,007, and then there are a beat and 8 bytes.
-        for (taken, rest) in [
-            (0, &b""[..]),
-            (1, b"END\n\nhi\0"),
-            (8, b"\0"),
-            (9, b""),
-            (12, &second[3..]),
-            (15, &second[6..]),
-            (1000, &second[991..]),
-            (3015, b"\0"),
-            (3016, b""),
-            (3017, b""),
-            (3018, b"END\n\n\xff\0"),
-            (3025, b""),
-        ] {
-            let (mut outbox, _) = outbox();
-            outbox.advance(taken);
-            outbox.discard_unwritten();
-            let left = taken as u64;
-            assert_eq!(
-                (outbox.written(), outbox.end()),
-                (left, left + rest.len() as u64),
-                "{taken}"
-            );
-            assert_eq!(outbox.frames.iter().map(|it| it.len).sum::<usize>(), rest.len(), "{taken}");
-            outbox.discard_unwritten();
-            assert_eq!(all(&mut outbox), rest, "{taken}");
-            put(&mut outbox, b"ERROR\n\n", &Bytes::new());
-            assert_eq!(all(&mut outbox), b"ERROR\n\n\0", "{taken}: nothing dropped comes back");
-            outbox.beat();
-            outbox.discard_unwritten();
-            assert!(outbox.is_empty(), "nothing of the beat has left");
-        }
-    }
-
-    #[cfg(feature = "std")]
-    #[test]
-    fn many_chunks_are_written_in_one_call() {
-        let (mut outbox, _) = outbox();
-        let expected = all(&mut self::outbox().0);
-        let mut written = Vec::new();
-        assert_eq!(outbox.write_to(&mut written).unwrap(), expected.len());
-        assert_eq!(written, expected);
-        assert_eq!(outbox.remaining(), 0);
-    }
-
-    /// A writer that answers each call as it is told to.
-    #[cfg(feature = "std")]
-    struct Scripted {
-        answers: VecDeque<Result<usize, std::io::ErrorKind>>,
-        written: Vec<u8>,
-    }
-
-    #[cfg(feature = "std")]
-    impl std::io::Write for Scripted {
-        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-            let room = self.answers.pop_front().unwrap()?;
-            let taken = room.min(bytes.len());
-            self.written.extend_from_slice(&bytes[..taken]);
-            Ok(taken)
-        }
-
-        fn flush(&mut self) -> std::io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[cfg(feature = "std")]
-    #[test]
-    fn a_write_that_fails_takes_nothing_and_is_not_repeated() {
-        use std::io::ErrorKind::{BrokenPipe, Interrupted, WouldBlock};
-
-        let (mut outbox, _) = outbox();
-        let expected = all(&mut self::outbox().0);
-        let answers = [
-            Err(Interrupted),
-            Ok(3),
-            Err(WouldBlock),
-            Err(Interrupted),
-            Ok(0),
-            Ok(1),
-            Err(BrokenPipe),
-        ];
-        let mut writer = Scripted { answers: answers.into(), written: Vec::new() };
-        let mut gone = 0;
-        for (calls, answer) in answers.into_iter().enumerate() {
-            assert_eq!(writer.answers.len(), answers.len() - calls, "one call each");
-            let written = outbox.write_to(&mut writer).map_err(|error| error.kind());
-            assert_eq!(written, answer);
-            gone += answer.unwrap_or(0);
-            assert_eq!(outbox.remaining(), expected.len() - gone, "{answer:?}");
-            assert_eq!(outbox.written(), gone as u64);
-        }
-        // The rest follows what was taken, whatever came between.
-        writer.written.extend(all(&mut outbox));
-        assert_eq!(writer.written, expected);
-    }
-
-    proptest! {
-        #[test]
-        fn any_way_of_taking_gives_the_same_bytes(takes in prop::collection::vec(0..5000usize, 1..8)) {
-            let expected = all(&mut outbox().0);
-            let (mut outbox, _) = outbox();
-            let mut taken = Vec::new();
-            for (index, take) in takes.into_iter().enumerate() {
-                let take = take.min(outbox.remaining());
-                match index % 3 {
-                    0 => taken.extend_from_slice(&outbox.copy_to_bytes(take)),
-                    1 => {
-                        let take = take.min(outbox.chunk().len());
-                        taken.extend_from_slice(&outbox.chunk()[..take]);
-                        outbox.advance(take);
-                    }
-                    _ => taken.extend(outbox.next_frame().into_iter().flat_map(|it| it.bytes)),
-                }
-                prop_assert_eq!(outbox.written(), taken.len() as u64);
-                let frames: usize = outbox.frames.iter().map(|it| it.len).sum();
-                prop_assert_eq!(frames, outbox.remaining());
-            }
-            taken.extend(all(&mut outbox));
-            prop_assert_eq!(taken, expected);
-        }
-    }
-}
+mod tests;

@@ -7,7 +7,7 @@ const SEND: &str = "SEND\ndestination:/queue/a\n\nhi\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:d\n\n\0";
 
-/// What the client has said when it leaves, and how many messages wait when it is gone.
+/// What the client has sent before it leaves, and how many messages wait when it is gone.
 const SAID: [(&[&str], usize); 8] = [
     (&[], 0),
     (&["CONNECT\nacc"], 0),
@@ -84,7 +84,7 @@ fn session_ends_when_its_client_never_reads_nor_leaves() {
     }
 }
 
-/// What it does not read is not lost, and goes to one that reads.
+/// Messages that a stalled consumer cannot take go to another one.
 #[test]
 fn messages_wait_when_their_consumer_never_reads() {
     const COUNT: usize = 100;
@@ -136,7 +136,7 @@ fn act(broker: &mut Broker, now: Duration, reads: bool) {
     }
 }
 
-/// Goes on until the first session is over; when that is.
+/// Drives the first session until it is finished, and returns the time.
 fn finish(broker: &mut Broker) -> Duration {
     let mut now = Duration::ZERO;
     for _ in 0..100 {
@@ -153,7 +153,7 @@ fn finish(broker: &mut Broker) -> Duration {
     panic!("the session does not end");
 }
 
-/// Nobody subscribes any more, and so many messages wait.
+/// Asserts that no subscriber remains, and how many messages are queued.
 fn assert_waiting(broker: &Broker, waiting: usize, said: &[&str]) {
     assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{said:?}");
     let found: usize = broker.queues.values().map(|queue| queue.waiting.len()).sum();

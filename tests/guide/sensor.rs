@@ -1,4 +1,4 @@
-//! The sensor, which never waits: it is over, whatever its broker does.
+//! The sensor of the guide finishes whatever its broker does.
 
 use alloc::collections::VecDeque;
 
@@ -9,8 +9,8 @@ include!("../../src/guide/embedded/sensor.rs");
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:30000,30000\n\n\0";
 
-/// What the broker has said when it leaves.
-const SAID: [&[&str]; 5] = [
+/// What the broker has sent before it leaves.
+const SENT: [&[&str]; 5] = [
     &[],
     &["CONNECTED\nver"],
     &[CONNECTED],
@@ -58,39 +58,39 @@ impl Wire for Network {
 
 #[test]
 fn sensor_ends_when_the_broker_ends_its_stream() {
-    for said in SAID {
-        let (mut sensor, mut network) = after(said, Reads::All);
+    for sent in SENT {
+        let (mut sensor, mut network) = after(sent, Reads::All);
         network.has_ended = true;
-        assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{said:?}");
-        assert_eof(sensor.end, said);
-        assert_eq!(network.closed_write, 1, "{said:?}");
+        assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{sent:?}");
+        assert_eof(sensor.end, sent);
+        assert_eq!(network.closed_write, 1, "{sent:?}");
     }
 }
 
 #[test]
 fn sensor_ends_when_the_end_comes_with_the_last_frame() {
-    for said in SAID {
+    for sent in SENT {
         let (mut sensor, mut network) = after(&[], Reads::All);
-        network.incoming.extend(said.concat().bytes());
+        network.incoming.extend(sent.concat().bytes());
         network.has_ended = true;
-        assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{said:?}");
-        assert_eof(sensor.end, said);
+        assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{sent:?}");
+        assert_eof(sensor.end, sent);
     }
 }
 
 #[test]
 fn sensor_ends_when_the_broker_never_answers_nor_reads() {
-    for said in SAID {
+    for sent in SENT {
         for reads in [Reads::All, Reads::Nothing] {
-            let (mut sensor, mut network) = after(said, reads);
+            let (mut sensor, mut network) = after(sent, reads);
             finish(&mut sensor, &mut network);
-            let end = if said.concat().starts_with(CONNECTED) {
+            let end = if sent.concat().starts_with(CONNECTED) {
                 CloseReason::PeerSilent
             } else {
                 CloseReason::TimedOut
             };
-            assert_eq!(sensor.end, Some(end), "{said:?}, {reads:?}");
-            assert!(network.closed_write <= 1, "{said:?}, {reads:?}");
+            assert_eq!(sensor.end, Some(end), "{sent:?}, {reads:?}");
+            assert!(network.closed_write <= 1, "{sent:?}, {reads:?}");
         }
     }
 }
@@ -98,11 +98,11 @@ fn sensor_ends_when_the_broker_never_answers_nor_reads() {
 /// A broker that ends its stream, and does not read what is left to be written.
 #[test]
 fn sensor_ends_when_a_half_closed_broker_never_reads() {
-    for said in SAID {
-        let (mut sensor, mut network) = after(said, Reads::Nothing);
+    for sent in SENT {
+        let (mut sensor, mut network) = after(sent, Reads::Nothing);
         network.has_ended = true;
         finish(&mut sensor, &mut network);
-        assert_eof(sensor.end, said);
+        assert_eof(sensor.end, sent);
     }
 }
 
@@ -112,38 +112,38 @@ fn sensor_continues_when_the_broker_declines_heart_beats() {
     assert!(sensor.turn(Millis(100_000), &mut network).is_some());
 }
 
-/// A sensor with a value to send, whose broker has said this.
-fn after(said: &[&str], reads: Reads) -> (Sensor, Network) {
+/// A sensor with a value to send, whose broker has sent this.
+fn after(sent: &[&str], reads: Reads) -> (Sensor, Network) {
     let mut sensor = Sensor::new(Millis(0)).unwrap();
     let mut network =
         Network { incoming: VecDeque::new(), has_ended: false, reads, closed_write: 0 };
     sensor.measure(20);
-    for bytes in said {
+    for bytes in sent {
         network.incoming.extend(bytes.bytes());
-        assert!(sensor.turn(Millis(0), &mut network).is_some(), "{said:?}");
+        assert!(sensor.turn(Millis(0), &mut network).is_some(), "{sent:?}");
     }
-    let is_confirmed = reads == Reads::All && said.concat().contains("receipt-id:1\n\n\0");
-    assert_eq!(sensor.confirmed, u32::from(is_confirmed), "{said:?}");
+    let is_confirmed = reads == Reads::All && sent.concat().contains("receipt-id:1\n\n\0");
+    assert_eq!(sensor.confirmed, u32::from(is_confirmed), "{sent:?}");
     (sensor, network)
 }
 
 /// The end of a stream is an error in the middle of a frame, and nowhere else.
-fn assert_eof(end: Option<CloseReason>, said: &[&str]) {
-    let is_cut_off = said.last().is_some_and(|last| !last.ends_with('\0'));
+fn assert_eof(end: Option<CloseReason>, sent: &[&str]) {
+    let is_cut_off = sent.last().is_some_and(|last| !last.ends_with('\0'));
     match end {
         Some(CloseReason::Protocol(ProtocolError::Decode(DecodeError { kind, .. }))) => {
-            assert!(is_cut_off && kind == DecodeErrorKind::Truncated, "{said:?}: {kind:?}");
+            assert!(is_cut_off && kind == DecodeErrorKind::Truncated, "{sent:?}: {kind:?}");
         }
-        end => assert!(!is_cut_off && end == Some(CloseReason::Eof), "{said:?}: {end:?}"),
+        end => assert!(!is_cut_off && end == Some(CloseReason::Eof), "{sent:?}: {end:?}"),
     }
 }
 
-/// Goes on until the session is over; when that is.
+/// Drives the session until it is finished, and returns the time.
 fn finish(sensor: &mut Sensor, network: &mut Network) -> Millis {
     let mut now = Millis(0);
     for _ in 0..1000 {
         let Some(due) = sensor.turn(now, network) else {
-            // It is over for good.
+            // A finished session stays finished.
             for later in [now, now + Duration::from_secs(1), now + Duration::from_secs(3600)] {
                 assert_eq!(sensor.turn(later, network), None);
             }

@@ -13,13 +13,13 @@ use stomp_test::broker_app::BrokerApp;
 
 use crate::Outcome;
 
-/// Where nobody may send to.
+/// A destination that the broker refuses.
 pub(crate) const FORBIDDEN: &str = "/queue/forbidden";
 
-/// What every login is let in with.
+/// The passcode of every login.
 pub(crate) const PASSCODE: &str = "hush";
 
-/// Limits that no test is to run into.
+/// Limits that no test reaches.
 pub(crate) fn patient() -> Limits {
     const LONG: Duration = Duration::from_secs(3600);
     let mut limits = Limits::SERVER;
@@ -30,7 +30,7 @@ pub(crate) fn patient() -> Limits {
     limits
 }
 
-/// A server session for it.
+/// Creates a server session with these limits.
 pub(crate) fn server() -> Server<Instant, u64> {
     let config = ServerConfig::new().limits(patient());
     Server::new(config, Instant::now())
@@ -42,7 +42,7 @@ pub(crate) fn empty() -> BrokerApp {
     BrokerApp::new(ConnectResponse::new("1").heart_beat(heart_beat))
 }
 
-/// Holds a session over `socket`, from its start to its end.
+/// Runs a session over `socket`, from its start to its end.
 pub(crate) fn serve(mut broker: BrokerApp, socket: TcpStream) -> Outcome<BrokerApp> {
     let mut driver = Driver::new(server(), socket)?;
     while let Some(event) = driver.next_event() {

@@ -24,14 +24,14 @@ use crate::{Outcome, Thread, in_time, join};
 
 const QUEUE: &str = "/queue/a";
 
-/// Megabytes that are more than sockets hold for a peer that does not read.
+/// More megabytes than the socket buffers hold.
 const MEGABYTES: u8 = 48;
 
-/// A driver that wrote as long as it takes would hang here, and so would the one at the other end.
+/// Two drivers that did not read during a blocked write would deadlock here.
 #[test]
 fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
     in_time(|| {
-        // However early the client disconnects, that receipt comes behind all messages.
+        // However early the client disconnects, that receipt comes after all messages.
         for leaves_at in [0, MEGABYTES - 1] {
             let (mut driver, broker) = connected()?;
             driver.session().subscribe(&SubscribeRequest::new(QUEUE))?;
@@ -82,7 +82,7 @@ fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
 
 /// A server whose outbox is full reads no further frame, and goes on when it has been written.
 #[test]
-fn a_full_outbox_holds_nothing_up_for_good() -> Outcome<()> {
+fn server_resumes_after_a_full_outbox() -> Outcome<()> {
     in_time(|| {
         let (mut near, far) = sockets();
         let broker = thread::spawn(move || {
@@ -124,13 +124,13 @@ fn a_session_is_the_same_in_single_bytes() -> Outcome<()> {
             })?;
             Ok(broker)
         });
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         trickle(&mut client()?, &mut near, |event, client| {
-            told.push(tell(&event));
+            events.push(describe(&event));
             act(event, client)
         })?;
         assert_eq!(
-            told,
+            events,
             [
                 "CONNECTED 1.2",
                 "MESSAGE a\\x00\\n\\xff",
@@ -172,7 +172,7 @@ fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
     Ok(())
 }
 
-fn tell(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     words::client_event(event, |message| message.body().escape_ascii().to_string())
 }
 
@@ -194,7 +194,7 @@ fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> 
         assert!(error.starts_with("ERROR\nmessage:unknown command\n"), "{error}");
         assert!(error.ends_with(&format!("\n\n{explanation}\0")), "{error}");
         let Some(CloseReason::Protocol(ProtocolError::Decode(error))) = join(broker)?.closed else {
-            return Err("the broker did not mind".into());
+            return Err("the broker accepted the frame".into());
         };
         assert_eq!(error.kind, DecodeErrorKind::UnknownCommand);
         Ok(())
@@ -215,15 +215,15 @@ fn an_error_reaches_a_client_that_has_much_to_write() -> Outcome<()> {
 }
 
 #[test]
-fn a_broker_that_is_gone_is_a_lost_connection() -> Outcome<()> {
+fn reset_is_reported_as_lost() -> Outcome<()> {
     in_time(|| {
         let (near, far) = sockets();
         let mut driver = Driver::new(client()?, near)?;
         let broker = thread::spawn(move || Ok(far.peek(&mut [0])?));
-        let told = rest(&mut driver);
+        let events = rest(&mut driver);
         // It left CONNECT unread.
         assert_eq!(join(broker)?, 1);
-        assert_eq!(told, ["CLOSED Lost"]);
+        assert_eq!(events, ["CLOSED Lost"]);
         assert!(driver.error().is_some());
         Ok(())
     })
@@ -232,10 +232,10 @@ fn a_broker_that_is_gone_is_a_lost_connection() -> Outcome<()> {
 /// Other systems may throw away what was not read before the connection was reset.
 #[cfg(target_os = "linux")]
 #[test]
-fn the_last_words_of_a_broker_that_is_gone_are_heard() -> Outcome<()> {
+fn error_frame_is_read_after_a_reset() -> Outcome<()> {
     in_time(|| {
         let (near, mut far) = sockets();
-        // What waits for an acknowledgement would go down with the connection.
+        // The reset would discard bytes that Nagle's algorithm has delayed.
         far.set_nodelay(true)?;
         let mut driver = Driver::new(client()?, near)?;
         let receipt = driver.session().next_receipt();
@@ -258,7 +258,7 @@ fn the_last_words_of_a_broker_that_is_gone_are_heard() -> Outcome<()> {
         join(broker)?;
         driver.session().send(&SendRequest::new(QUEUE).body("to nobody"))?;
         assert_eq!(rest(&mut driver), ["CLOSED by ERROR: enough"]);
-        assert!(driver.error().is_some(), "it was writing that failed");
+        assert!(driver.error().is_some(), "the reset is kept as the I/O error");
         Ok(())
     })
 }
@@ -318,5 +318,5 @@ fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
 
 /// The events up to the end of the session.
 fn rest(driver: &mut Driver<Client>) -> Vec<String> {
-    core::iter::from_fn(|| driver.next_event()).map(|event| tell(&event)).collect()
+    core::iter::from_fn(|| driver.next_event()).map(|event| describe(&event)).collect()
 }

@@ -1,0 +1,107 @@
+//! How a connection ends: DISCONNECT, EOF, failures and the half-close.
+
+use alloc::boxed::Box;
+
+use super::{Connection, End, HalfClose, Phase, Transport};
+use crate::codec::DecodeErrorKind::UnknownCommand;
+use crate::codec::{DecodeError, Limits};
+use crate::session::{CloseReason, Instant, ProtocolError, Timer};
+
+/// How many bytes of non-STOMP input are kept for diagnostics.
+const REJECTED_LEN: usize = 128;
+
+impl<I: Instant> Connection<I> {
+    /// Starts the client's wait for the answer to DISCONNECT.
+    pub(crate) fn disconnecting(&mut self, now: I) {
+        self.advance(now);
+        self.phase = Phase::Disconnecting;
+        let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
+        self.clock.stop_heart_beats();
+        self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
+        self.clock.start(Timer::Progress, disconnect_timeout);
+    }
+
+    pub(crate) fn handle_eof(&mut self) {
+        self.set_transport(if self.can_write() { Transport::WriteOnly } else { Transport::Lost });
+    }
+
+    pub(crate) fn handle_write_failed(&mut self) {
+        self.set_transport(if self.can_read() { Transport::ReadOnly } else { Transport::Lost });
+    }
+
+    pub(crate) fn handle_lost(&mut self) {
+        self.set_transport(Transport::Lost);
+    }
+
+    fn set_transport(&mut self, transport: Transport) {
+        self.must_poll |= transport != self.transport;
+        self.transport = transport;
+        self.stop_dead_directions();
+    }
+
+    pub(super) fn stop_dead_directions(&mut self) {
+        if self.transport != Transport::Open {
+            self.clock.ignore_silence();
+        }
+        if !self.can_write() {
+            self.clock.stop_heart_beats();
+            self.outbox.discard();
+        }
+    }
+
+    /// Applies `close_timeout` once the session has ended or one direction has closed.
+    #[cold]
+    pub(super) fn linger(&mut self) {
+        if self.end.is_some() {
+            self.inbox.discard();
+        }
+        if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
+            self.clock.start(Timer::Close, self.limits().close_timeout);
+        } else {
+            self.clock.stop(Timer::Close);
+        }
+    }
+
+    /// Ends the session: queued output is still written, and received bytes are dropped. Only the first reason
+    /// counts.
+    pub(crate) fn close(&mut self, reason: CloseReason) {
+        if self.end.is_some() {
+            return;
+        }
+        // After other errors the bytes can be a part of a frame, with a passcode.
+        let rejected = match reason {
+            CloseReason::Protocol(
+                ProtocolError::Foreign(_)
+                | ProtocolError::Decode(DecodeError { kind: UnknownCommand, .. }),
+            ) => self.inbox.decoder.buffer().iter().copied().take(REJECTED_LEN).collect(),
+            _ => Box::default(),
+        };
+        self.inbox.discard();
+        self.clock.stop_all();
+        self.end =
+            Some(End { reason: Some(reason), half_close: HalfClose::NotRequested, rejected });
+        self.must_poll = true;
+    }
+
+    pub(super) fn is_close_pending(&self) -> bool {
+        self.can_write() && self.end.as_ref().is_some_and(|it| it.half_close == HalfClose::Pending)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.end.is_some()
+    }
+
+    /// Takes the reason for the `Closed` event. Later calls return `None`.
+    pub(crate) fn take_close_reason(&mut self) -> Option<CloseReason> {
+        let reason = self.end.as_mut()?.reason.take();
+        self.must_poll = false;
+        // `close_timeout` starts with the last event, not with the next poll.
+        self.linger();
+        reason
+    }
+
+    /// Returns the start of the input that ended the session by not being STOMP.
+    pub(crate) fn rejected_bytes(&self) -> &[u8] {
+        self.end.as_ref().map_or(&[], |end| &end.rejected)
+    }
+}
