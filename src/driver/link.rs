@@ -29,6 +29,9 @@ pub struct Link<T> {
     transport: T,
     /// Whether the last `poll_io` asked for input.
     is_reading: bool,
+    /// A failed read is reported in the next step. Frames that came just before it are then handled
+    /// as if they had arrived in a read of their own, and requests do not fail yet.
+    has_read_failed: bool,
     writer: Writer,
     /// The session's count of written bytes at the last completed flush.
     flushed: u64,
@@ -66,6 +69,7 @@ impl<T> Link<T> {
         Self {
             transport,
             is_reading: false,
+            has_read_failed: false,
             writer: Writer::Open,
             flushed: 0,
             is_ending: false,
@@ -131,6 +135,9 @@ impl<T: Transport> Link<T> {
         session: &mut S,
         now: S::Instant,
     ) -> Step<S::Instant> {
+        if self.has_read_failed {
+            session.handle_lost();
+        }
         // The answer that a deadline waits for may already be in the transport.
         let was_reading = self.is_reading;
         let mut has_progress = was_reading && self.read(cx, session);
@@ -184,7 +191,8 @@ impl<T: Transport> Link<T> {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
                     self.keep_error(error);
-                    session.handle_lost();
+                    self.has_read_failed = true;
+                    break;
                 }
             }
         }
@@ -193,7 +201,7 @@ impl<T: Transport> Link<T> {
 
     /// Writes, flushes and closes as far as possible. Returns whether anything happened.
     fn write<S: Session>(&mut self, cx: &mut Context<'_>, session: &mut S) -> bool {
-        if !S::driver_hooks(session).is_writable() {
+        if self.has_read_failed || !S::driver_hooks(session).is_writable() {
             return false;
         }
         let before = (session.outbox().written(), self.flushed, self.writer);
