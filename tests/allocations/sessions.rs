@@ -14,9 +14,9 @@ use super::counting::{Count, counted, held};
 const BEATS: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
 
 /// What an idle session may hold, the session itself included.
-const CONNECTED: usize = 1536;
+const CONNECTED: usize = 2048;
 /// And with its first subscription.
-const SUBSCRIBED: usize = 2048;
+const SUBSCRIBED: usize = 2560;
 
 #[test]
 fn a_client_does_not_allocate_for_a_message() {

@@ -152,10 +152,14 @@ public_types! {
 }
 
 /// These need `std`. A driver belongs to one thread at a time, so it is not `Sync`.
-const OF_BLOCKING: [&str; 2] = ["Driver", "Waker"];
+const OF_DRIVERS: [&str; 8] =
+    ["Driver", "Socket", "Waker", "Driver", "Link", "Next", "Received", "Step"];
 #[cfg(feature = "std")]
 const _: () = {
+    use stomp_proto::driver::{Driver, Link, Next, Received, Step};
     const fn check<T: Send + Unpin + Debug>() {}
+    check::<(Driver<client::Client, ()>, Link<()>, Next<(), ()>, Received, Step<Now>)>();
+    check::<stomp_proto::blocking::Socket>();
     check::<stomp_proto::blocking::Driver<client::Client>>();
     check::<(stomp_proto::blocking::Waker, &stomp_proto::blocking::Waker)>();
 };
@@ -166,7 +170,7 @@ fn the_list_names_every_public_type() {
     let mut listed: Vec<_> = PUBLIC_TYPES.iter().filter_map(|path| name_of(path)).collect();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut defined: Vec<_> = attributes_of_types(&source).into_iter().map(|it| it.0).collect();
-    listed.extend(OF_BLOCKING);
+    listed.extend(OF_DRIVERS);
     listed.sort_unstable();
     defined.sort_unstable();
     assert_eq!(listed, defined);
@@ -178,11 +182,11 @@ const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeErr
 
 const MUST_USE: &str = "AckRequest, ClientConfig, ConnectResponder, ConnectResponse, \
     DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, Io, \
-    Responder, SendRequest, ServerConfig, SubscribeRequest, Transaction, UnsubscribeRequest";
+    Responder, SendRequest, ServerConfig, Step, SubscribeRequest, Transaction, UnsubscribeRequest";
 
-const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, EndTransaction, \
-    Event, FrameWriter, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \
-    Step, Transaction, TransactionOperation";
+const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, Driver, EndTransaction, \
+    Event, FrameWriter, Link, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \
+    Socket, Step, Transaction, TransactionOperation";
 
 /// Whether a type with these attributes is in a list.
 type Rule = fn(&[String]) -> bool;
