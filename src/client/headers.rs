@@ -75,8 +75,7 @@ impl fmt::Debug for ExtraHeaders<'_> {
 }
 
 /// Rejects headers that the session writes itself. They are listed at `SendRequest`.
-#[inline(always)]
-#[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
+#[inline]
 pub(super) fn check_headers<'a>(
     command: Command,
     mut names: impl Iterator<Item = &'a str>,

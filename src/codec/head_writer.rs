@@ -218,8 +218,7 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
 
 impl HeadWriter<'_> {
     /// Returns `true` if a header has the same encoding in every STOMP version.
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "a constant name needs no check")]
+    #[inline]
     pub(crate) fn is_same_in_every_version(name: &[u8], value: &[u8]) -> bool {
         // `needs_no_escape` rejects tabs, so only a leading space remains to be checked.
         !name.is_empty()

@@ -70,8 +70,7 @@ pub(crate) const DEFINED: [&str; 20] = [
 ];
 
 /// Returns `true` if the session writes this header itself, so the application must not add it.
-#[inline(always)]
-#[expect(clippy::inline_always, reason = "with a known command only a few lengths are compared")]
+#[inline]
 pub(crate) fn is_owned(command: Command, name: &[u8]) -> bool {
     let owned: &[&str] = match command {
         Command::Connect | Command::Stomp => {

@@ -35,8 +35,7 @@ pub(super) enum Accepted<T> {
 }
 
 impl<T> Accepted<T> {
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "a call would copy the frame once more")]
+    #[inline]
     pub(super) fn into_event(self, frame: Frame, mut responder: Responder) -> Event<T> {
         match self {
             Self::Send => Event::Send { frame: SendFrame { frame }, responder },

@@ -98,16 +98,14 @@ const MAX_COPIED_BODY_LEN: usize = 64 << 10;
 
 impl Delivery {
     /// Starts building a message for `destination`.
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
+    #[inline]
     pub fn builder(destination: impl AsRef<str>) -> DeliveryBuilder {
         Self::builder_with_body(destination, &[])
     }
 
     /// Starts building a message with a copy of `body`, which shares one allocation with the
     /// headers.
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "the builder is large, and a call would move it")]
+    #[inline]
     pub fn builder_with_body(destination: impl AsRef<str>, body: &[u8]) -> DeliveryBuilder {
         let destination = destination.as_ref().as_bytes();
         let mut builder = DeliveryBuilder::new(body, destination.len() + HEADERS_LEN);
@@ -320,11 +318,7 @@ impl DeliveryBuilder {
 
     /// Encodes the headers for all STOMP versions and returns the finished message.
     #[must_use]
-    #[inline(always)]
-    #[expect(
-        clippy::inline_always,
-        reason = "builder and message are large, and a call would move both"
-    )]
+    #[inline]
     pub fn build(self) -> Delivery {
         let start = self.lines_start();
         let Self { mut buffer, is_plain, message_id, ack_id, content_length, body } = self;
@@ -362,8 +356,7 @@ impl DeliveryBuilder {
         }
     }
 
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "a constant name needs no check")]
+    #[inline]
     fn push(&mut self, name: &[u8], value: &[u8]) {
         let needed = name.len() + value.len() + END_LEN;
         if self.buffer.capacity() - self.buffer.len() < needed {
@@ -379,8 +372,7 @@ impl DeliveryBuilder {
         self.buffer.push(b'\n');
     }
 
-    #[inline(always)]
-    #[expect(clippy::inline_always, reason = "a call would build the header in memory")]
+    #[inline]
     fn push_relayed(&mut self, header: Header<'_>) {
         match header.literal_line() {
             Some(line)
@@ -473,8 +465,7 @@ fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Op
 }
 
 /// Writes `content-length` and the blank line, which are the same in all versions.
-#[inline(always)]
-#[expect(clippy::inline_always, reason = "the vector stays in registers")]
+#[inline]
 fn end_head(bytes: &mut Vec<u8>, length: Option<usize>) {
     let mut head = HeadWriter::resume(bytes, Command::Message, Version::V1_2);
     if let Some(length) = length {
