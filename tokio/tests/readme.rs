@@ -60,7 +60,7 @@ async fn the_first_program_receives_its_greeting() {
 }
 
 #[tokio::test]
-async fn the_worker_goes_on_after_its_broker_was_away() {
+async fn the_worker_survives_broker_restarts() {
     in_time(async {
         let mut broker = Broker::start().await;
         let mut worker = example("worker", &broker.url()).spawn().unwrap();

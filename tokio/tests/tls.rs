@@ -1,4 +1,4 @@
-//! `stomps://`: the same over TLS, and certificates that are not trusted.
+//! Sessions over `stomps://`, and certificate verification.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
@@ -17,7 +17,7 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-/// A TLS end in front of the broker; its port, and a configuration that trusts it.
+/// Starts a TLS proxy for the broker. Returns its port and a configuration that trusts it.
 async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let certificate = made.cert.der().clone();
@@ -40,7 +40,7 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
     let acceptor = TlsAcceptor::from(Arc::new(server));
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            // An error: the client does not trust the certificate.
+            // The handshake fails if the client does not trust the certificate.
             let Ok(mut socket) = acceptor.accept(socket).await else { continue };
             let mut broker = TcpStream::connect(broker).await.unwrap();
             tokio::spawn(async move { drop(copy_bidirectional(&mut socket, &mut broker).await) });
@@ -50,7 +50,7 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
 }
 
 #[tokio::test]
-async fn a_session_over_tls_is_like_any_other() {
+async fn messages_pass_over_tls() {
     in_time(async {
         let broker = Broker::start().await;
         let (port, tls) = encrypted(&broker).await;
@@ -66,7 +66,7 @@ async fn a_session_over_tls_is_like_any_other() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_not_trusted_or_of_another_machine_is_refused() {
+async fn untrusted_or_mismatched_certificates_are_refused() {
     in_time(async {
         let broker = Broker::start().await;
         let (port, tls) = encrypted(&broker).await;

@@ -35,7 +35,7 @@ async fn each_address_is_tried_and_max_attempts_counts_the_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waits_grow_after_useless_sessions_and_start_anew_after_a_receipt() {
+async fn back_off_grows_after_empty_sessions_and_resets_after_a_receipt() {
     let (client, mut peer, mut connection) = start(config()).await;
     for doublings in 0..8 {
         drop(connection);
@@ -49,7 +49,7 @@ async fn waits_grow_after_useless_sessions_and_start_anew_after_a_receipt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_recommended_client_waits_for_its_broker_beats_and_limits_its_calls() {
+async fn recommended_enables_waiting_heart_beats_and_a_call_timeout() {
     let (config, mut peer) = Peer::behind(Config::recommended("stomp://a".parse().unwrap()));
     let (client, connection) = tokio::join!(config.clone().connect(), async {
         drop(peer.stream().await);
@@ -62,7 +62,7 @@ async fn the_recommended_client_waits_for_its_broker_beats_and_limits_its_calls(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_login_ends_the_wait_with_the_words_of_the_broker_and_no_credential() {
+async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
     let (config, mut peer) =
         Peer::behind(Config::recommended("stomp://al:hush@a".parse().unwrap()));
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
@@ -81,7 +81,7 @@ async fn an_unreachable_broker_is_named_and_the_cause_is_the_source() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_state_says_whether_since_when_and_why_not() {
+async fn state_reports_status_time_and_last_error() {
     let (config, mut peer) = Peer::behind(config());
     let client = config.connect_in_background();
     let mut watch = client.watch();
@@ -104,7 +104,7 @@ async fn the_state_says_whether_since_when_and_why_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn headers_of_connect_are_asked_for_at_each_attempt() {
+async fn connect_headers_are_computed_for_each_attempt() {
     let count = AtomicU32::new(0);
     let config = config().headers_from(move || match count.fetch_add(1, Ordering::Relaxed) {
         1 => ready(Err("vault is sealed".to_owned())),

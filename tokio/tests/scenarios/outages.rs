@@ -15,7 +15,7 @@ fn runtime() -> Runtime {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_lost_for_certain_is_said_at_once() {
+async fn calls_bound_to_a_lost_session_fail_at_once() {
     let (client, peer, mut connection) = start(config()).await;
     let mut jobs = connection.grant(client.subscribe("/queue/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "a").await;
@@ -33,7 +33,7 @@ async fn what_is_lost_for_certain_is_said_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_timeout_counts_from_the_call_and_what_has_timed_out_is_never_sent() {
+async fn calls_time_out_during_an_outage_and_are_never_sent() {
     let (client, mut peer, _) = start(config().receipt_timeout(secs(2)).max_pending(1)).await;
     settle().await;
     let start = Instant::now();
@@ -64,7 +64,7 @@ async fn a_dropped_send_is_sent_unless_it_has_expired_or_was_beyond_max_pending(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_was_written_is_never_called_not_sent() {
+async fn a_written_message_is_never_reported_as_unsent() {
     let (client, peer, connection) = start(config().resend(Resend::AtLeastOnce)).await;
     let mut expiring = client.send("/a").expires(secs(1)).start().await;
     let lasting = client.send("/a").start().await;
@@ -78,7 +78,7 @@ async fn a_message_that_was_written_is_never_called_not_sent() {
 }
 
 #[test]
-fn calls_that_were_given_up_during_an_outage_keep_no_memory() {
+fn calls_cancelled_during_an_outage_leak_no_memory() {
     let runtime = runtime();
     let (client, ..) = runtime.block_on(start(config().max_pending(1).receipt_timeout(secs(3600))));
     let change = allocation_counter::measure(|| {
@@ -104,7 +104,7 @@ fn calls_that_were_given_up_during_an_outage_keep_no_memory() {
 }
 
 #[test]
-fn the_end_of_the_runtime_answers_all_that_wait() {
+fn runtime_shutdown_completes_pending_calls() {
     let (client, _connection, mut jobs, receipt) = runtime().block_on(async {
         let (client, _, mut connection) = start(config()).await;
         let jobs = connection.grant(client.subscribe("/a")).await;
@@ -132,7 +132,7 @@ async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_whose_receipts_never_come_is_replaced_at_their_limit() {
+async fn the_client_reconnects_when_missing_receipts_reach_their_limit() {
     let limits = Limits { max_pending_receipts: 3, ..Limits::CLIENT };
     let (client, mut peer, _connection) =
         start(config().limits(limits).receipt_timeout(secs(1))).await;

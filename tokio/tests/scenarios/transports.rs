@@ -72,7 +72,7 @@ async fn tls_checks_another_name_than_the_host_and_ends_with_close_notify() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_refuses_the_client_in_tls_is_no_lost_connection() {
+async fn a_missing_client_certificate_is_reported_as_a_tls_alert() {
     let (trust, acceptor) = tls(true);
     let (config, mut peer) =
         Peer::behind(Config::recommended("stomps://broker.test".parse().unwrap()).tls(trust));

@@ -1,4 +1,4 @@
-//! Connects to the first IP address of a name that answers (RFC 8305).
+//! Opens a TCP connection by racing the IP addresses of a host (RFC 8305).
 
 use core::future::Future;
 use core::net::SocketAddr;
@@ -10,7 +10,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How long an attempt runs alone (RFC 8305, section 5).
+/// The delay before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
@@ -54,7 +54,7 @@ where
     F: Future<Output = io::Result<S>> + Send + 'static,
 {
     let mut attempts = JoinSet::new();
-    let mut error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut error = io::Error::new(io::ErrorKind::NotFound, "the host name has no IP address");
     let mut was_ipv6 = None;
     loop {
         if !addresses.is_empty() {
