@@ -1,4 +1,5 @@
 //! Creates, resumes and deletes a durable subscription on ActiveMQ Classic.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{Config, ContentLength};
 
 #[tokio::main]

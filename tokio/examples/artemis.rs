@@ -1,4 +1,5 @@
 //! Passes a message through an anycast queue on Artemis.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{AckMode, Config};
 
 #[tokio::main]

@@ -1,4 +1,5 @@
 //! Sends a message to a queue and receives it.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {

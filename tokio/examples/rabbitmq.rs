@@ -1,4 +1,5 @@
 //! Passes a persistent message through a RabbitMQ queue.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{AckMode, Config};
 
 #[tokio::main]

@@ -1,4 +1,5 @@
 //! Reads a RabbitMQ stream up to the message `end`, and resumes after each reconnect.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{Client, Config, Message};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -1,4 +1,5 @@
 //! Greets a Spring application.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{Config, Profile};
 
 #[tokio::main]

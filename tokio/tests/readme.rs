@@ -35,7 +35,8 @@ fn the_pages_show_the_examples_verbatim() {
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     assert_eq!(pages.matches("```rust").count(), examples.len());
     for example in examples {
-        assert!(pages.contains(&example), "{example}");
+        let lines = example.split_inclusive('\n').filter(|line| !line.starts_with("#![expect"));
+        assert!(pages.contains(&lines.collect::<String>()), "{example}");
     }
 }
 
