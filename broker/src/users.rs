@@ -80,12 +80,12 @@ impl Users {
             for (part, text) in ["name", "passcode"].into_iter().zip(line.splitn(2, ':')) {
                 if text.trim() != text {
                     warn!(
-                        "line {number} of the users: the {part} begins or ends with whitespace, and a client must send it too"
+                        "line {number} of the user file: the {part} begins or ends with whitespace, and a client must send it too"
                     );
                 }
                 if !is_nfc(text) {
                     warn!(
-                        "line {number} of the users: the {part} has a combining accent (not NFC), \
+                        "line {number} of the user file: the {part} has a combining accent (not NFC), \
                         which differs from what most keyboards produce"
                     );
                 }

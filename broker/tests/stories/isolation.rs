@@ -3,6 +3,7 @@
 //! The broker and its clients share one thread, so a loaded machine makes no reader slow.
 
 use core::fmt::Write;
+use core::time::Duration;
 use std::collections::BTreeSet;
 use std::env;
 
@@ -167,14 +168,25 @@ async fn come_and_go(broker: &Running, mut rng: Rng) {
 async fn burst_larger_than_the_memory_reaches_every_subscriber() {
     const COUNT: usize = 1000;
     let limits = MemoryLimits { max_len: 512 << 10, ..MemoryLimits::default() };
-    // Closing a socket with an unread RECEIPT resets the connection.
-    for receipt in ["", "receipt:r\n"] {
+    // Closing a socket with unread data resets the connection. The broker notices that when it reads,
+    // or, with receipts, when it writes.
+    for (has_unread, receipt) in [(false, ""), (true, ""), (false, "receipt:r\n")] {
+        // Other systems discard the received data at a reset.
+        if !cfg!(target_os = "linux") && (has_unread || !receipt.is_empty()) {
+            continue;
+        }
         let broker = start_with(Config::default(), limits.clone()).await;
         let subscribers = join_all((0..5).map(|_| subscribe(&broker, "/topic/a", "auto"))).await;
         let burst: Vec<_> = (0..COUNT)
             .map(|n| format!("SEND\ndestination:/topic/a\n{receipt}n:{n}\n\n\0"))
             .collect();
-        connect(&broker).await.say(&burst.concat()).await;
+        let mut sender = connect(&broker).await;
+        if has_unread {
+            sender.say("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await;
+            sender.wait_for_data().await;
+        }
+        sender.say(&burst.concat()).await;
+        drop(sender);
         join_all(subscribers.into_iter().map(|mut wire| async move {
             for n in 0..COUNT {
                 assert_eq!(number(&receive(&mut wire).await, "n"), n);
@@ -199,5 +211,31 @@ async fn message_ids_are_unique_across_sessions_and_brokers() {
                 );
             }
         }
+    }
+}
+
+/// Its unacknowledged messages fill its queue long before they exhaust its prefetch count.
+#[tokio::test]
+async fn slowly_acknowledging_subscriber_does_not_set_the_pace_of_its_topic() {
+    let limits = MemoryLimits { max_queue_len: 20_000, ..MemoryLimits::default() };
+    let broker = start_with(Config::default(), limits).await;
+    let mut slow = subscribe(&broker, "/topic/a", "client-individual").await;
+    let mut quick = subscribe(&broker, "/topic/a", "client-individual").await;
+    let mut sender = connect(&broker).await;
+    let acknowledge_slowly = async {
+        for _ in 0..100 {
+            receive(&mut slow).await;
+            tokio::time::sleep(Duration::from_millis(300)).await;
+        }
+    };
+    let publish = async {
+        for n in 0..200 {
+            sender.ask(&format!("SEND\ndestination:/topic/a\nn:{n}\nreceipt:r\n\n\0")).await;
+            assert_eq!(number(&receive(&mut quick).await, "n"), n);
+        }
+    };
+    select! {
+    () = acknowledge_slowly => panic!("each SEND waited for an ACK"),
+    () = publish => {}
     }
 }

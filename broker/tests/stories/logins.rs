@@ -185,11 +185,11 @@ async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named()
         }
         let log = program.log_when_told_to_end();
         assert!(
-            log.contains("line 4 of the users: the passcode begins or ends with whitespace"),
+            log.contains("line 4 of the user file: the passcode begins or ends with whitespace"),
             "{log}"
         );
-        assert!(log.contains("line 5 of the users: the name has a combining accent"), "{log}");
-        assert_eq!(log.matches(" of the users: ").count(), 2, "{log}");
+        assert!(log.contains("line 5 of the user file: the name has a combining accent"), "{log}");
+        assert_eq!(log.matches(" of the user file: ").count(), 2, "{log}");
     }
 }
 

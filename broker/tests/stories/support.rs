@@ -165,6 +165,11 @@ impl Wire {
         }
     }
 
+    /// Waits until the socket has data, and leaves it unread.
+    pub(crate) async fn wait_for_data(&self) {
+        within(self.stream.peek(&mut [0])).await.unwrap();
+    }
+
     /// The next frame, which must come.
     pub(crate) async fn hear(&mut self) -> String {
         within(self.next()).await.expect("it is over")

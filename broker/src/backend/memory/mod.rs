@@ -101,6 +101,7 @@ impl Backend for Memory {
             peer: None,
             persistence_warning,
             wanted: Wanted::All,
+            next_check: Instant::now(),
         })
     }
 
@@ -133,6 +134,8 @@ pub struct MemoryChannel {
     waiting: Option<Waiting>,
     /// The last value reported to the core.
     wanted: Wanted,
+    /// The time of the next check for stalled subscribers. It spans requests, so short waits add up.
+    next_check: Instant,
     max_wait: Duration,
     users: Option<Arc<Users>>,
     persistence_warning: Arc<Once>,
@@ -143,7 +146,6 @@ pub struct MemoryChannel {
 struct Waiting {
     steps: Vec<Step>,
     deadline: Instant,
-    next_check: Instant,
     pacing: Pacing,
 }
 
@@ -196,12 +198,11 @@ impl Channel for MemoryChannel {
             Performed::Failed(failure) => Submitted::Failed(failure),
             Performed::Full(steps) => {
                 let now = Instant::now();
-                self.waiting = Some(Waiting {
-                    steps,
-                    deadline: now + self.max_wait,
-                    next_check: now + STALL_CHECK.min(self.max_wait),
-                    pacing: Pacing::On,
-                });
+                if self.next_check <= now {
+                    self.next_check = now + STALL_CHECK.min(self.max_wait);
+                }
+                self.waiting =
+                    Some(Waiting { steps, deadline: now + self.max_wait, pacing: Pacing::On });
                 Submitted::UnderWay
             }
         }
@@ -253,9 +254,10 @@ impl Channel for MemoryChannel {
                 None => {}
             }
             // `Notify` stores a permit, so a wake-up since the check above is not lost.
-            match &self.waiting {
-                Some(waiting) => drop(timeout_at(waiting.next_check, self.wake.notified()).await),
-                None => self.wake.notified().await,
+            if self.waiting.is_some() {
+                let _ = timeout_at(self.next_check, self.wake.notified()).await;
+            } else {
+                self.wake.notified().await;
             }
         }
     }
@@ -275,9 +277,9 @@ impl MemoryChannel {
         let mut waiting = self.waiting.take()?;
         let now = Instant::now();
         let mut core = lock(&self.core);
-        if now >= waiting.next_check {
+        if now >= self.next_check {
             core.check_for_stalls(self.session, now);
-            waiting.next_check = waiting.deadline.min(now + STALL_CHECK);
+            self.next_check = waiting.deadline.min(now + STALL_CHECK);
             waiting.pacing = Pacing::Off;
         }
         match core.perform(self.session, waiting.steps, waiting.pacing) {

@@ -51,19 +51,32 @@ pub(super) struct Queue {
     ready_bytes: usize,
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
-    pub(super) activity: Activity,
+    activity: Activity,
     /// In round-robin order.
     consumers: VecDeque<Slot>,
 }
 
-/// Whether the subscriber of an exclusive queue makes progress while senders wait.
+/// Whether the subscriber of an exclusive queue keeps up while senders wait.
+///
+/// To become active again it must consume as many messages as it held when it was first checked. An
+/// occasional ACK is not enough, or it would set the pace of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Activity {
+enum Activity {
     Active,
-    /// It has consumed nothing since the last check.
-    Quiet,
-    /// It has consumed nothing between two checks.
-    Stalled,
+    /// It has this many messages left to consume before the next check.
+    Watched(usize),
+    /// It missed that check, and has this many left.
+    Stalled(usize),
+}
+
+impl Activity {
+    fn after_consuming(self) -> Self {
+        match self {
+            Self::Watched(left @ 2..) => Self::Watched(left - 1),
+            Self::Stalled(left @ 2..) => Self::Stalled(left - 1),
+            _ => Self::Active,
+        }
+    }
 }
 
 /// Identifies a consumer across sessions.
@@ -147,6 +160,18 @@ impl Queue {
         self.consumers.iter().any(|slot| slot.mode == AckMode::Auto || slot.unsettled < slot.credit)
     }
 
+    pub(super) fn is_stalled(&self) -> bool {
+        matches!(self.activity, Activity::Stalled(_))
+    }
+
+    /// Records that a periodic check found the queue waiting for its client.
+    pub(super) fn check_activity(&mut self) {
+        self.activity = match self.activity {
+            Activity::Active => Activity::Watched(self.unsettled.len()),
+            Activity::Watched(left) | Activity::Stalled(left) => Activity::Stalled(left),
+        };
+    }
+
     pub(super) fn push(&mut self, message: Arc<Message>, usage: &mut MemoryUsage) {
         self.bytes += message.bytes();
         self.ready_bytes += message.bytes();
@@ -225,7 +250,7 @@ impl Queue {
             Outcome::Consumed | Outcome::Rejected => {
                 self.bytes -= entry.message.bytes();
                 usage.remove(&entry.message);
-                self.activity = Activity::Active;
+                self.activity = self.activity.after_consuming();
                 return Some(entry.message);
             }
             Outcome::GivenBack => entry.attempt = Attempt::Redelivery,

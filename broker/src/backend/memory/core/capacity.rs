@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::Core;
-use crate::backend::memory::queue::{Activity, Queue, QueueId, SessionId};
+use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 use crate::backend::memory::refusal;
 
 /// How often a waiting sender checks for stalled subscribers.
@@ -61,6 +61,7 @@ enum Cause {
     QueueSize,
     Pool,
     PoolForConsumers,
+    Unacknowledged,
 }
 
 /// Whether a sender waits for delivery that lags although there is memory for its message.
@@ -110,8 +111,14 @@ impl Core {
             Some(Cause::QueueSize)
         } else if in_use <= limits.pool() || len + demand.bytes <= share() {
             None
-        } else if demand.queue.is_some_and(is_consumed) {
-            (in_use > limits.pool_for_consumers()).then_some(Cause::PoolForConsumers)
+        } else if let Some(queue) = demand.queue.filter(|queue| is_consumed(queue)) {
+            // Delivered messages cannot be dropped, so each subscriber gets only a fraction of what is free.
+            let is_hoarding =
+                |free| len - queue.ready_bytes() > free / 16 && !self.is_blocked(queue);
+            match limits.pool_for_consumers().checked_sub(in_use) {
+                Some(free) => is_hoarding(free).then_some(Cause::Unacknowledged),
+                None => Some(Cause::PoolForConsumers),
+            }
         } else {
             Some(Cause::Pool)
         };
@@ -119,7 +126,7 @@ impl Core {
             let is_pool_full = in_use > limits.pool();
             let is_far_behind =
                 cause == Some(Cause::QueueSize) || (is_pool_full && len > limits.max_backlog());
-            let is_stalled = cause.is_some() && queue.activity == Activity::Stalled;
+            let is_stalled = cause.is_some() && queue.is_stalled();
             if is_stalled || (is_far_behind && self.is_blocked(queue)) {
                 let max = limits.max_queue_len;
                 return Decision::TrimTo(if is_pool_full { max.min(share()) } else { max });
@@ -147,13 +154,13 @@ impl Core {
         queue.bytes() > 0 && (self.is_blocked(queue) || is_all_sent())
     }
 
-    /// Marks the subscribers that consume nothing while `sender` waits, so that they cannot make it
+    /// Marks the subscribers that do not keep up while `sender` waits, so that they cannot make it
     /// time out. If the sender lacks memory, their backlog is dropped.
     pub(in crate::backend::memory) fn check_for_stalls(&mut self, sender: SessionId, now: Instant) {
         let Some(shortage) = self.waiting.get(&sender) else { return };
         let needs_memory = shortage.cause == Cause::PoolForConsumers;
         let is_exclusive = self.queue_named(&shortage.queue).is_some_and(|it| it.owner.is_some());
-        if !needs_memory && !is_exclusive {
+        if !needs_memory && (!is_exclusive || shortage.cause == Cause::Lag) {
             return;
         }
         // Several senders may wait, and a subscriber gets a full interval to make progress.
@@ -165,12 +172,9 @@ impl Core {
         for id in quiet.map(|queue| queue.id).collect::<Vec<_>>() {
             let Some(queue) = self.queues.get_mut(&id) else { continue };
             if is_due {
-                queue.activity = match queue.activity {
-                    Activity::Active => Activity::Quiet,
-                    Activity::Quiet | Activity::Stalled => Activity::Stalled,
-                };
+                queue.check_activity();
             }
-            if needs_memory && queue.activity == Activity::Stalled {
+            if needs_memory && queue.is_stalled() {
                 self.trim(id, self.limits.share());
             }
         }
@@ -218,9 +222,11 @@ impl Core {
                 "has reached its limit of {} bytes (--max-queue-size)",
                 limits.max_queue_len
             ),
-            Cause::Pool | Cause::PoolForConsumers => {
-                format!("has used its part of {} bytes (--memory)", limits.max_len)
-            }
+            Cause::Pool | Cause::PoolForConsumers | Cause::Unacknowledged => format!(
+                "gets no more memory while all queues together hold {} of {} bytes (--memory)",
+                self.usage.bytes(),
+                limits.max_len
+            ),
         };
         error.explanation(format!(
             "queue '{queue}' {reason}\na SEND waits at most {:?} (--request-timeout)\n",

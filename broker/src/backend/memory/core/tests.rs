@@ -5,7 +5,6 @@ use stomp_proto::{Command, Frame};
 use super::*;
 use crate::backend::interface::{Job, Outgoing};
 use crate::backend::memory::message::ENTRY_LEN;
-use crate::backend::memory::queue::Activity;
 use crate::backend::memory::step::steps;
 use crate::names;
 
@@ -191,7 +190,7 @@ fn sender_waits_while_delivery_lags() {
         for check in 0..3 {
             core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
         }
-        assert!(core.queues.values().all(|queue| queue.activity == Activity::Active));
+        assert!(core.queues.values().all(|queue| !queue.is_stalled()));
         assert!(matches!(core.perform(session, send("/topic/a", 1), Pacing::Off), Performed::Done));
         assert_eq!(drain(&mut core, session), accepted + 1);
         assert!(core.waiting.is_empty());
@@ -262,4 +261,25 @@ fn stalled_subscribers_give_up_memory_that_an_active_one_needs() {
     }
     assert_eq!(fill(&mut core, sender, "/topic/a", 9000, 1), 1);
     assert_eq!(drain(&mut core, active), 1);
+}
+
+#[test]
+fn subscribers_that_never_acknowledge_leave_memory_for_others() {
+    let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
+    let (sender, mut now) = (core.open(Arc::default()), Instant::now());
+    for topic in (0..12).map(|number| format!("/topic/{number}")) {
+        let session = subscribe(&mut core, &topic);
+        for _ in 0..200 {
+            fill(&mut core, sender, &topic, 5000, 1);
+            core.fetch(session);
+            now += STALL_CHECK;
+            core.check_for_stalls(sender, now);
+        }
+        assert!(core.waiting.is_empty());
+    }
+    for destination in ["/topic/a", "/queue/a"] {
+        let session = subscribe(&mut core, destination);
+        assert_eq!(fill(&mut core, sender, destination, 50_000, 1), 1);
+        assert_eq!(drain(&mut core, session), 1);
+    }
 }
