@@ -317,9 +317,9 @@ fn broken(target: &Target, faults: &[&[u8]]) -> String {
 }
 
 fn pings_unread(target: &Target) -> String {
-    let pings = repetitions(400_000);
+    let sent = repetitions(400_000);
     let mut peer = login(target);
-    peer.say(message(PING, &[b'x'; 125]).repeat(pings));
+    peer.say(message(PING, &[b'x'; 125]).repeat(sent));
     peer.say(message(CLOSE, b""));
     // RFC 6455, 5.5.3: only the last of them has to be answered.
     let mut pongs = 0;
@@ -328,7 +328,7 @@ fn pings_unread(target: &Target) -> String {
     }
     assert_eq!(peer.ending(), "end of stream");
     match pongs {
-        1.. if pongs < pings => "fewer pongs than pings, closed".into(),
+        1.. if pongs < sent => "fewer pongs than pings, closed".into(),
         pongs => format!("{pongs} pongs"),
     }
 }
