@@ -30,7 +30,7 @@ pub(crate) async fn read(
         if message.body() == "end" {
             return Ok(());
         }
-        // Messages that were still buffered at a reconnect arrive a second time.
+        // A message that was being processed during a reconnect arrives a second time.
         if offset >= *next.borrow() {
             process(&message);
             next.send_replace(offset + 1);

@@ -20,8 +20,12 @@ use crate::credentials::Credentials;
 ///
 /// ActiveMQ and Artemis expect the host name. The default virtual host of RabbitMQ is `/`: write it
 /// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
-/// `%3F`, and in a path write `@` as `%40`. A URL whose host is ambiguous without these escapes is refused,
-/// except that `stomp://a/b@c`, with no passcode or port, names the virtual host `b@c` on `a`.
+/// `%3F`, and in a path write `@` as `%40`. A URL whose host is ambiguous without these escapes is refused.
+/// An `@` counts as part of the path or query only in these forms:
+///
+/// * `stomp://host/team@prod`, with no passcode or port;
+/// * after `localhost` or an IP address, or after credentials, a host and a port of 1024 or more;
+/// * `ws://host:8080/ws?user=me@example.org`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
@@ -152,9 +156,12 @@ fn unescaped_in_credentials(text: &str) -> Option<char> {
     let delimiter =
         before.chars().find(|it| "#/?".contains(*it) || (is_websocket && *it == '\\'))?;
     let (authority, path) = before.split_once(delimiter)?;
-    let is_query_value =
-        is_websocket && path.split_once('?').is_some_and(|(_, query)| query.contains('='));
-    let is_plain_path = !before.contains([':', '@']) && !after.contains([':', '/']);
+    // In `ws://u:1/a?b=c@host/ws`, the text after the `@` looks more like the broker than the text before it.
+    let has_port_or_path = after.contains([':', '/']);
+    let is_query_value = is_websocket
+        && path.split_once('?').is_some_and(|(_, query)| query.contains('='))
+        && !(authority.contains(':') && has_port_or_path);
+    let is_plain_path = !before.contains([':', '@']) && !has_port_or_path;
     let is_after_host = match delimiter {
         '/' => is_query_value || is_plain_path || ends_with_host(authority),
         '?' => path.contains('=') && (is_plain_path || ends_with_host(authority)),
@@ -288,6 +295,8 @@ mod tests {
             ("stomp://alice:p@4711/w@broker", "%2F"),
             ("stomp://corp/alice@broker:61613", "%2F"),
             ("ws://corp\\alice:4711@broker/ws", "%5C"),
+            ("ws://alice:4711/a?b=c@broker/ws", "%2F"),
+            ("ws://alice:p@4711/a?b=@broker:80", "%2F"),
             ("stomp://broker?heart-beat=10000,10000", "`Config`"),
             ("stomp://broker/prod#eu", "%23"),
             ("alice:4711@broker", "stomp://"),
