@@ -1,7 +1,6 @@
 //! Parses broker URLs such as `stomp://user:pass@host:61613/vhost`.
 
 use core::fmt;
-use core::net::IpAddr;
 use core::str::FromStr;
 
 use percent_encoding::percent_decode_str;
@@ -20,12 +19,11 @@ use crate::credentials::Credentials;
 ///
 /// ActiveMQ and Artemis expect the host name. The default virtual host of RabbitMQ is `/`: write it
 /// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
-/// `%3F`, and in a path write `@` as `%40`. A URL whose host is ambiguous without these escapes is refused.
-/// An `@` counts as part of the path or query only in these forms:
+/// `%3F`.
 ///
-/// * `stomp://host/team@prod`, with no passcode or port;
-/// * after `localhost` or an IP address, or after credentials, a host and a port of 1024 or more;
-/// * `ws://host:8080/ws?user=me@example.org`.
+/// A URL that evidently lacks these escapes is refused, such as `stomp://u:p@ss/w@broker:61613`. Without the
+/// port, that URL has the same form as `stomp://u:p@broker/team@prod`, and is read like it, as RFC 3986
+/// requires. [`Address::parse_strict`] refuses both: use it for URLs from users or configuration files.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
@@ -57,6 +55,19 @@ pub enum AddressError {
 }
 
 impl Address {
+    /// Parses a URL so that unescaped credentials can never select another host.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`str::parse`], and [`AddressError::Unescaped`] for any `@` after the host. Write that
+    /// as `%40`.
+    pub fn parse_strict(text: &str) -> Result<Self, AddressError> {
+        match Ambiguity::find(text) {
+            Some(ambiguity) => Err(AddressError::Unescaped(ambiguity.delimiter)),
+            None => text.parse(),
+        }
+    }
+
     /// Returns the broker's host name or IP address.
     #[must_use]
     pub fn host(&self) -> &str {
@@ -99,8 +110,8 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, AddressError> {
         const TLS: bool = cfg!(feature = "tls-no-provider");
         const WEBSOCKET: bool = cfg!(feature = "websocket");
-        if let Some(character) = unescaped_in_credentials(text) {
-            return Err(AddressError::Unescaped(character));
+        if let Some(ambiguity) = Ambiguity::find(text).filter(Ambiguity::is_in_credentials) {
+            return Err(AddressError::Unescaped(ambiguity.delimiter));
         }
         let (text, zone) = split_zone(text).unwrap_or((text.to_owned(), ""));
         let url = Url::parse(&text).map_err(AddressError::Url)?;
@@ -145,40 +156,42 @@ impl FromStr for Address {
     }
 }
 
-/// Finds the `/` in `stomp://user:p@ss/word@host`. A URL parser would send `user:p` to the host `ss`.
-///
-/// An `@` after the apparent host is ambiguous, so it is accepted only in forms that credentials do not take.
-fn unescaped_in_credentials(text: &str) -> Option<char> {
-    let (scheme, rest) = text.split_once("://")?;
-    let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
-    let (before, after) = rest.rsplit_once('@')?;
-    // In a WebSocket URL, `url` reads the backslash of `DOMAIN\user` as a slash.
-    let delimiter =
-        before.chars().find(|it| "#/?".contains(*it) || (is_websocket && *it == '\\'))?;
-    let (authority, path) = before.split_once(delimiter)?;
-    // In `ws://u:1/a?b=c@host/ws`, the text after the `@` looks more like the broker than the text before it.
-    let has_port_or_path = after.contains([':', '/']);
-    let is_query_value = is_websocket
-        && path.split_once('?').is_some_and(|(_, query)| query.contains('='))
-        && !(authority.contains(':') && has_port_or_path);
-    let is_plain_path = !before.contains([':', '@']) && !has_port_or_path;
-    let is_after_host = match delimiter {
-        '/' => is_query_value || is_plain_path || ends_with_host(authority),
-        '?' => path.contains('=') && (is_plain_path || ends_with_host(authority)),
-        _ => false,
-    };
-    (!is_after_host).then_some(delimiter)
+/// A URL of the form `scheme://authority/path@tail`, whose host is either in `authority` or in `tail`.
+struct Ambiguity<'a> {
+    is_websocket: bool,
+    authority: &'a str,
+    delimiter: char,
+    path: &'a str,
+    tail: &'a str,
 }
 
-/// Returns whether `authority` clearly ends with a host, and not with the first part of a login or passcode.
-fn ends_with_host(authority: &str) -> bool {
-    let (credentials, rest) = authority.rsplit_once('@').unwrap_or(("", authority));
-    let (host, port) = rest.rsplit_once(':').filter(|_| !rest.ends_with(']')).unwrap_or((rest, ""));
-    let is_literal = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    if credentials.contains(':') {
-        is_literal || port.parse::<u16>().is_ok_and(|port| port >= 1024)
-    } else {
-        is_literal && credentials.is_empty()
+impl<'a> Ambiguity<'a> {
+    fn find(text: &'a str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://")?;
+        let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
+        let (before, tail) = rest.rsplit_once('@')?;
+        // In a WebSocket URL, `url` reads the backslash of `DOMAIN\user` as a slash.
+        let delimiter =
+            before.chars().find(|it| "#/?".contains(*it) || (is_websocket && *it == '\\'))?;
+        let (authority, path) = before.split_once(delimiter)?;
+        Some(Self { is_websocket, authority, delimiter, path, tail })
+    }
+
+    /// Returns whether the delimiter is evidently part of a login or passcode.
+    fn is_in_credentials(&self) -> bool {
+        let Self { is_websocket, authority, delimiter, path, tail } = *self;
+        let can_follow_host = delimiter == '/' || (delimiter == '?' && is_websocket);
+        let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default();
+        let tail_is_broker = tail_host.contains(':') || (!is_websocket && tail.contains('/'));
+        if !can_follow_host || tail_is_broker {
+            return true;
+        }
+        // In `u:12/x@broker` the colon starts a passcode, but in `broker:80/ws?u=a@b` it starts a port.
+        let has_colon = !authority.contains('@') && (authority.contains(':') || path.contains(':'));
+        let is_query_value = is_websocket
+            && path.split_once('?').is_some_and(|(_, query)| query.contains('='))
+            && !tail.contains('/');
+        has_colon && !is_query_value
     }
 }
 
@@ -292,7 +305,8 @@ mod tests {
             ("stomp://alice:hu?4711@broker", "%3F"),
             ("stomp://alice:a@4711#x@broker", "%23"),
             ("stomp://alice@mail.test:4711/x@broker:61618", "%2F"),
-            ("stomp://alice:p@4711/w@broker", "%2F"),
+            ("stomp://alice:p@4711/w@broker:61613", "%2F"),
+            ("stomp://alice:p@4711/w@broker/%2F", "%2F"),
             ("stomp://corp/alice@broker:61613", "%2F"),
             ("ws://corp\\alice:4711@broker/ws", "%5C"),
             ("ws://alice:4711/a?b=c@broker/ws", "%2F"),
@@ -322,7 +336,8 @@ mod tests {
             ("stomp://alice:h@[u%25s]h@broker", "broker:61613"),
             ("stomp+ssl://broker", "broker:61614"),
             ("stomp://me@mail.test:p@ss@broker", "broker:61613"),
-            ("stomp://127.0.0.1:1/team@prod", "127.0.0.1:1"),
+            ("stomp://u:p@broker/team@prod", "broker:61613"),
+            ("ws://u:p@broker/@team/ws", "broker:80"),
             ("stomp://u:p@[::1]/team@prod", "[::1]:61613"),
             ("stomp://u:p@broker:61613/team@prod", "broker:61613"),
             ("ws://broker:8080/ws?user=me@mail.test", "broker:8080"),
@@ -334,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn unescaped_credentials_never_select_another_host() {
+    fn credentials_never_select_another_host_with_a_port_or_strict_parsing() {
         let mut random = fastrand::Rng::with_seed(1);
         let pieces = ["a", "b.c", "12", "@", "/", "\\", ":", "?", "#"];
         let mut word = || -> String {
@@ -343,7 +358,8 @@ mod tests {
         let mut accepted = 0;
         for scheme in ["stomp", "ws"].repeat(2000) {
             let text = format!("{scheme}://{}:{}@broker", word(), word());
-            if let Ok(address) = text.parse::<Address>() {
+            let results = [Address::parse_strict(&text), format!("{text}:61613").parse()];
+            for address in results.into_iter().flatten() {
                 assert_eq!(address.host, "broker", "{text}");
                 accepted += 1;
             }
