@@ -87,14 +87,13 @@ impl Message {
     /// ACKs if you then block the thread, and [`disconnect`](crate::Client::disconnect) before the
     /// program exits.
     ///
-    /// Nothing is written in `auto` mode, or if the message is already acknowledged. If an open
-    /// transaction settles the message, this call takes effect only when that transaction is
-    /// aborted.
+    /// Nothing is written in `auto` mode, or if the message is already acknowledged.
     ///
     /// # Errors
     ///
     /// * [`Error::ConnectionLost`] if the session of the message has ended.
-    /// * [`Error::Stale`] if its subscription has ended, or if it was settled the opposite way.
+    /// * [`Error::Stale`] if its subscription has ended, if it was settled the opposite way, or if
+    ///   an open transaction settles it.
     /// * [`Error::TimedOut`] if the outbox stays full for the
     ///   [`receipt_timeout`](crate::Config::receipt_timeout).
     /// * [`Error::Closed`] if the client has disconnected.
@@ -111,6 +110,9 @@ impl Message {
     ///   `client` mode, earlier messages are not affected.
     /// * Artemis discards the message.
     /// * Spring's simple broker ignores ACK and NACK, and never redelivers.
+    ///
+    /// If an open transaction settles the message, the NACK is sent only if you drop that
+    /// transaction while the message is still unacknowledged.
     ///
     /// # Errors
     ///

@@ -144,6 +144,9 @@ impl<'a> Subscribe<'a> {
     /// Without a receipt, `Ok` only means that the frame is queued. If the broker refuses it, the
     /// client cannot tell which frame was the cause: it reconnects and subscribes again until you
     /// drop the subscription. [`Client::state`](crate::Client::state) has the ERROR.
+    ///
+    /// With Spring's broker relay, keep a subscription to `/app` until you disconnect. Spring
+    /// forwards its UNSUBSCRIBE to the broker, which does not know it and ends the session.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
         self.options.has_receipt = has_receipt;
         self

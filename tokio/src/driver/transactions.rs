@@ -33,8 +33,7 @@ struct Transaction {
     acks: Vec<(Arc<Ticket>, Verdict)>,
     /// The frames of `acks` that are written just before COMMIT.
     held: VecDeque<Settlement>,
-    /// Acknowledgements of the same messages outside of the transaction. They would be repeated ones
-    /// unless it is aborted.
+    /// NACKs of the same messages from outside, as in an error path that drops the transaction last.
     after_abort: Vec<Call>,
 }
 
@@ -83,13 +82,13 @@ impl Transactions {
                 settlement.ticket.settle(settlement.verdict);
                 Ok(Queued::Frame)
             }
-            Status::InTransaction(key, _) => {
+            Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
                 let call = Call::internal(call, Action::Settle(settlement.to_compact()));
                 self.get(key)?.after_abort.push(call);
                 Ok(Queued::Nothing)
             }
             Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
-            Status::Settled(_) | Status::Unsubscribed => Err(STALE),
+            Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => Err(STALE),
         }
     }
 
@@ -150,7 +149,6 @@ impl Transactions {
             ticket.settle(verdict);
             ticket.delist();
         }
-        transaction.after_abort.clear();
         Ok(receipt.into())
     }
 
@@ -179,11 +177,6 @@ impl Transactions {
         let transaction = self.0.get_mut(&key)?;
         transaction.unconfirmed.remove(&number);
         transaction.early_receipt.filter(|_| transaction.unconfirmed.is_empty())
-    }
-
-    /// Returns a transaction for whose abort an acknowledgement is waiting.
-    pub(super) fn deferring(&self) -> Option<Key> {
-        self.0.iter().find(|(_, it)| !it.after_abort.is_empty()).map(|(key, _)| *key)
     }
 
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {

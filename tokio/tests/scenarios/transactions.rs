@@ -82,7 +82,7 @@ async fn commit_does_not_wait_for_a_message_without_a_receipt() {
 #[tokio::test(start_paused = true)]
 async fn acks_count_only_if_their_transaction_commits() {
     for (commits, frames) in
-        [(true, "BEGIN ACK:b COMMIT"), (false, "BEGIN ACK:b ABORT ACK:a ACK:b")]
+        [(true, "BEGIN ACK:b COMMIT"), (false, "BEGIN ACK:b ABORT NACK:a ACK:b")]
     {
         let (client, _peer, mut connection) = start(config()).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
@@ -91,7 +91,8 @@ async fn acks_count_only_if_their_transaction_commits() {
             for job in [&b, &b, &a] {
                 transaction.ack(job).await?;
             }
-            a.ack().await?;
+            assert_eq!(a.ack().await, Err(Error::Stale));
+            a.nack().await?;
             if commits {
                 transaction.commit().await?
             } else {

@@ -23,7 +23,7 @@ use super::replies::Replies;
 use super::reporter::Reporter;
 use super::resubscribe::Resubscribes;
 use super::transactions::Transactions;
-use crate::command::{Call, Command};
+use crate::command::Call;
 use crate::config::Config;
 use crate::error::{Error, SendError};
 use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
@@ -182,13 +182,6 @@ impl Session {
 
     /// Queues DISCONNECT once the earlier calls are done. Returns a reason to close at once.
     fn disconnect(&mut self, elapsed: Duration, now: Instant) -> Option<CloseReason> {
-        // DISCONNECT would abort these transactions too, but without the ACKs that wait for that.
-        while let Some(key) = self.live.as_ref().and_then(|live| live.transactions.deferring()) {
-            if self.ledger.has_unqueued() {
-                break;
-            }
-            self.command(Command::Release(key), now);
-        }
         let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) else {
             return Some(CloseReason::Disconnected);
         };
@@ -214,8 +207,7 @@ impl Session {
         let (Some(protocol), Some(live)) = (&self.protocol, self.live.take()) else { return false };
         let frame =
             if let CloseReason::Error { frame, .. } = reason { Some(&**frame) } else { None };
-        let has_loss = self.ledger.has_unflushed() || live.transactions.deferring().is_some();
-        self.signals.losses.fetch_add(has_loss.into(), Relaxed);
+        self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.inboxes.end_session();
         self.resubscribes.end_session();
         let failed = self.ledger.end_session(
