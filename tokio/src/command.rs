@@ -4,7 +4,6 @@ use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stomp_proto::client::AckToken;
 use stomp_proto::codec::ContentLength;
 use stomp_proto::{AckMode, RequestError, Stats, UsageError};
 use tokio::sync::oneshot;
@@ -86,10 +85,10 @@ pub(crate) enum Action {
 }
 
 /// The contents of an ACK or NACK.
+#[derive(Clone)]
 pub(crate) struct Settlement {
     pub(crate) verdict: Verdict,
     pub(crate) headers: Headers,
-    pub(crate) token: AckToken,
     pub(crate) ticket: Arc<Ticket>,
 }
 
@@ -150,10 +149,10 @@ impl Action {
         }
     }
 
-    /// Returns whether the caller waits only until the frame is queued.
+    /// Returns whether it has its result as soon as its frame is queued.
     pub(crate) fn returns_when_queued(&self) -> bool {
         match self {
-            Self::Send { message, queued, .. } => !message.has_receipt || queued.is_some(),
+            Self::Send { message, .. } => !message.has_receipt,
             Self::Settle(_)
             | Self::Begin { .. }
             | Self::SendInTransaction { .. }
@@ -162,18 +161,6 @@ impl Action {
             | Self::Unsubscribe { .. }
             | Self::Commit { .. }
             | Self::Flush { .. } => false,
-        }
-    }
-}
-
-impl Settlement {
-    /// Returns a copy that does not keep the read buffer in memory.
-    pub(crate) fn to_compact(&self) -> Self {
-        Self {
-            verdict: self.verdict,
-            headers: self.headers.clone(),
-            token: self.token.to_compact(),
-            ticket: Arc::clone(&self.ticket),
         }
     }
 }

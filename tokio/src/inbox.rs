@@ -11,7 +11,6 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use stomp_proto::Frame;
-use stomp_proto::client::AckToken;
 use tokio::time::Instant;
 
 use crate::error::EndReason;
@@ -26,7 +25,7 @@ const BATCH: usize = 128;
 pub(crate) struct Delivery {
     pub(crate) frame: Frame,
     /// `None` if the message needs no acknowledgement.
-    pub(crate) ack: Option<(AckToken, Arc<Ticket>)>,
+    pub(crate) ticket: Option<Arc<Ticket>>,
 }
 
 /// How much an inbox holds.
@@ -75,12 +74,6 @@ impl Delivery {
         let head: usize = headers.map(|it| it.name().len() + it.raw_value().len() + 2).sum();
         size_of::<Self>() + head + self.frame.body().len()
     }
-
-    /// Copies its bytes, so that it does not keep the read buffer in memory.
-    pub(crate) fn into_compact(self) -> Self {
-        let ack = self.ack.map(|(token, ticket)| (token.to_compact(), ticket));
-        Self { frame: self.frame.to_compact(), ack }
-    }
 }
 
 impl Inbox {
@@ -107,7 +100,8 @@ impl Inbox {
             if state.parked_len == 0 {
                 state.progress = Instant::now();
             }
-            delivery = delivery.into_compact();
+            // A copy does not keep the read buffer in memory.
+            delivery.frame = delivery.frame.to_compact();
             state.parked_len += delivery.len();
         }
         state.deliveries.push_back(delivery);

@@ -64,7 +64,7 @@ impl Message {
     /// skip a stale one. In `auto` mode the result is always `false`.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        let Some((_, ticket)) = &self.delivery.ack else { return false };
+        let Some(ticket) = &self.delivery.ticket else { return false };
         let state = self.shared.state.borrow();
         !state.is_connected() || state.sessions != ticket.session || ticket.is_stale()
     }
@@ -141,19 +141,19 @@ impl Message {
         headers: &[(&str, &str)],
         action: impl FnOnce(Settlement) -> Action,
     ) -> Result<(), Error> {
-        let Some((token, ticket)) = self.delivery.ack.clone() else { return Ok(()) };
+        let Some(ticket) = self.delivery.ticket.clone() else { return Ok(()) };
         if !Arc::ptr_eq(client, &self.shared) {
             return Err(Error::ConnectionLost);
         }
-        let settlement = Settlement { verdict, headers: owned(headers), token, ticket };
+        let settlement = Settlement { verdict, headers: owned(headers), ticket };
         client.call(action(settlement)).await.map_err(ack_error)
     }
 
     /// Queues the ACK without waiting. Afterwards the message behaves as in `auto` mode.
     pub(crate) fn ack_in_background(&mut self) {
         let is_stale = self.is_stale();
-        if let Some((token, ticket)) = self.delivery.ack.take_if(|_| !is_stale) {
-            let ack = Settlement { verdict: Verdict::Ack, headers: Vec::new(), token, ticket };
+        if let Some(ticket) = self.delivery.ticket.take_if(|_| !is_stale) {
+            let ack = Settlement { verdict: Verdict::Ack, headers: Vec::new(), ticket };
             self.shared.post(Action::Settle(ack));
         }
     }

@@ -122,17 +122,12 @@ impl<'a> Send<'a> {
     /// # }
     /// ```
     pub async fn start(self) -> Receipt {
-        let (queued, is_queued) = oneshot::channel();
-        let shared = self.shared;
-        let (guard, answer) = shared.submit(self.into_action(Some(queued)));
-        let _: Result<(), _> = is_queued.await;
-        guard.disarm();
-        Receipt(answer)
+        Receipt(self.shared.start(self.into_action()).await)
     }
 
-    fn into_action(self, queued: Option<oneshot::Sender<()>>) -> Action {
+    fn into_action(self) -> Action {
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
-        Action::Send { message: self.message, expires, queued }
+        Action::Send { message: self.message, expires, queued: None }
     }
 }
 
@@ -149,7 +144,7 @@ impl<'a> IntoFuture for Send<'a> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + core::marker::Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.shared.call(self.into_action(None)))
+        Box::pin(self.shared.call(self.into_action()))
     }
 }
 

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use stomp_proto::client::AckToken;
 use tracing::warn;
 
 use crate::signals::Signals;
@@ -83,6 +84,8 @@ pub(crate) struct Ticket {
     number: u64,
     /// The number of the session in which the message arrived.
     pub(crate) session: u64,
+    /// A compact copy, because a transaction can hold the ticket long after the message is gone.
+    pub(crate) token: AckToken,
 }
 
 impl Unacked {
@@ -101,13 +104,13 @@ impl Unacked {
         table.outstanding = 0;
     }
 
-    pub(crate) fn add(self: &Arc<Self>, session: u64) -> Arc<Ticket> {
+    pub(crate) fn add(self: &Arc<Self>, session: u64, token: &AckToken) -> Arc<Ticket> {
         let mut table = self.lock();
         table.last_number += 1;
         table.outstanding += 1;
         let number = table.last_number;
         table.rows.insert(number);
-        Arc::new(Ticket { unacked: Arc::clone(self), number, session })
+        Arc::new(Ticket { unacked: Arc::clone(self), number, session, token: token.to_compact() })
     }
 
     pub(crate) fn enter(&self, phase: Phase) {

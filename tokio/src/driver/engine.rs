@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, error::TryRecvError};
 use tokio::time::Instant;
 
 use super::session::Session;
-use crate::command::{Call, Command};
+use crate::command::Command;
 
 /// How many commands are taken before a write. The limit keeps busy senders from starving the reads.
 const COMMANDS_PER_TURN: usize = 1024;
@@ -25,7 +25,7 @@ const CALLS_BEFORE_BURST: u32 = 16;
 /// A pause of this length ends a burst. Within a burst, callers wait for the task at least this often.
 const BURST_INTERVAL: Duration = Duration::from_millis(1);
 /// Within a burst, callers also wait for the task after this many calls.
-const MAX_BATCH: u32 = 256;
+const MAX_BATCH: u32 = 512;
 
 thread_local! {
     /// Code of the application, such as a log subscriber, can run under the lock and call the client.
@@ -57,23 +57,24 @@ pub(super) fn lock(engine: &Mutex<Engine>) -> Guard<'_> {
     Guard(engine.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Executes a call on the caller's thread if it is part of a burst. Otherwise returns it.
-pub(super) fn execute_in_burst(engine: &Weak<Mutex<Engine>>, call: Call) -> Option<Call> {
-    if !call.action.returns_when_queued() || HOLDS_LOCK.get() {
-        return Some(call);
+/// Runs `execute` on the caller's thread if its call is part of a burst. Otherwise returns `None`.
+pub(super) fn in_burst<T>(
+    engine: &Weak<Mutex<Engine>>,
+    execute: impl FnOnce(&mut Session, Instant) -> Option<T>,
+) -> Option<T> {
+    if HOLDS_LOCK.get() {
+        return None;
     }
     let (engine, now) = (engine.upgrade()?, Instant::now());
     let engine = &mut *lock(&engine);
-    if !engine.burst.admits(now) || engine.has_commands() {
-        return Some(call);
+    if !engine.burst.admits(now) || engine.has_commands() || engine.session.is_leaving() {
+        return None;
     }
-    engine.session.command(Command::Call(call), now);
-    engine.session.answers.clear();
     engine.burst.unwritten += 1;
     if engine.burst.unwritten == 1 {
         engine.session.signals.request_write(now);
     }
-    None
+    execute(&mut engine.session, now)
 }
 
 impl Burst {

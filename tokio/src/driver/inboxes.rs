@@ -11,7 +11,7 @@ use tracing::warn;
 use crate::command::{Key, SubscribeOptions};
 use crate::error::EndReason;
 use crate::inbox::{Delivery, Inbox, Level};
-use crate::unacked::{Phase, Scope, Unacked};
+use crate::unacked::{Phase, Scope, Ticket, Unacked};
 
 pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 /// How many bytes of replies are kept until the application subscribes to their temporary queue.
@@ -205,20 +205,20 @@ impl Inboxes {
     /// in a session, also returns the receipt of its SUBSCRIBE.
     pub(super) fn route(
         &mut self,
-        message: Message,
+        message: &Message,
         session: u64,
-    ) -> Option<(Key, Delivery, Option<ReceiptId>)> {
+    ) -> Option<(Key, Option<Arc<Ticket>>, Option<ReceiptId>)> {
         let key = match message.subscription() {
             Some(handle) => self.by_handle.get(&handle).copied(),
             None => self.key_of_id(&message.headers().get("subscription")?),
         };
         let Some(key) = key else {
-            self.keep_if_reply(message.into_frame());
+            self.keep_if_reply(message.as_frame());
             return None;
         };
         let entry = self.entries.get_mut(&key)?;
-        let ack = message.token().map(|token| (token, entry.inbox.unacked.add(session)));
-        Some((key, Delivery { frame: message.into_frame(), ack }, entry.receipt.take()))
+        let ticket = message.token().map(|token| entry.inbox.unacked.add(session, &token));
+        Some((key, ticket, entry.receipt.take()))
     }
 
     pub(super) fn deliver(&mut self, key: Key, delivery: Delivery, can_pause: bool) {
@@ -230,7 +230,7 @@ impl Inboxes {
     }
 
     /// A message without a subscription belongs to one that has ended, or is an early reply.
-    fn keep_if_reply(&mut self, frame: Frame) {
+    fn keep_if_reply(&mut self, frame: &Frame) {
         if !frame.header("subscription").is_some_and(|id| id.starts_with(TEMP_QUEUE)) {
             return;
         }
@@ -239,7 +239,7 @@ impl Inboxes {
             self.early_len -= oldest.len();
             warn!("dropped a reply, because its temporary queue has no subscription");
         }
-        let reply = Delivery { frame, ack: None }.into_compact();
+        let reply = Delivery { frame: frame.to_compact(), ticket: None };
         self.early_len += reply.len();
         self.early_replies.push_back(reply);
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::engine::{self, Engine};
+use super::engine::{Engine, in_burst};
 use crate::command::{Action, Call, Command, Key};
 use crate::error::SendError;
 use crate::events::{ConnectionEvent, State};
@@ -37,7 +37,7 @@ pub(crate) struct Claim {
 }
 
 /// Cancels a call if it is dropped before [`CancelGuard::disarm`].
-pub(crate) struct CancelGuard<'a> {
+struct CancelGuard<'a> {
     shared: &'a Shared,
     key: Option<Key>,
 }
@@ -60,14 +60,31 @@ impl Shared {
         (Call { key, action, deadline, reply: Some(reply) }, answer)
     }
 
-    /// Starts a call. Nothing may be awaited before this, or a later call could overtake it.
-    pub(crate) fn submit(&self, action: Action) -> (CancelGuard<'_>, Answer) {
-        let key = self.next_key();
-        let (call, answer) = self.prepare(key, action);
-        if let Some(call) = engine::execute_in_burst(&self.engine, call) {
-            self.command(Command::Call(call));
+    /// Sends a call to the task. Nothing may be awaited before this, or a later call could overtake it.
+    fn submit(&self, call: Call) -> CancelGuard<'_> {
+        let key = Some(call.key);
+        self.command(Command::Call(call));
+        CancelGuard { shared: self, key }
+    }
+
+    /// Starts an [`Action::Send`], and waits until its message is queued or has failed.
+    pub(crate) async fn start(&self, action: Action) -> Answer {
+        let (call, answer) = self.prepare(self.next_key(), action);
+        let mut waiting = Some(call);
+        in_burst(&self.engine, |session, now| {
+            waiting = session.try_start(waiting.take()?, now);
+            session.answers.clear();
+            Some(())
+        });
+        let Some(mut call) = waiting else { return answer };
+        let (sender, is_queued) = oneshot::channel();
+        if let Action::Send { queued, .. } = &mut call.action {
+            *queued = Some(sender);
         }
-        (CancelGuard { shared: self, key: Some(key) }, answer)
+        let guard = self.submit(call);
+        let _: Result<(), _> = is_queued.await;
+        guard.disarm();
+        answer
     }
 
     /// Starts a call whose result nobody needs.
@@ -76,8 +93,18 @@ impl Shared {
         self.command(Command::Call(Call::internal(self.next_key(), action)));
     }
 
+    /// Makes a call and waits for its result.
     pub(crate) async fn call(&self, action: Action) -> Result<(), SendError> {
-        let (guard, answer) = self.submit(action);
+        let (guard, answer) = {
+            let call = Call::internal(self.next_key(), action);
+            if call.action.returns_when_queued() {
+                if let Some(result) = in_burst(&self.engine, |it, now| it.try_execute(&call, now)) {
+                    return result;
+                }
+            }
+            let (call, answer) = self.prepare(call.key, call.action);
+            (self.submit(call), answer)
+        };
         let result = if self.commands.is_closed() {
             // Only tokio's budget makes a loop of calls on a closed client yield.
             answer.await
@@ -103,7 +130,7 @@ impl Drop for Claim {
 }
 
 impl CancelGuard<'_> {
-    pub(crate) fn disarm(mut self) {
+    fn disarm(mut self) {
         self.key = None;
     }
 }

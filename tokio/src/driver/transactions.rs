@@ -83,7 +83,7 @@ impl Transactions {
                 Ok(Queued::Frame)
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
-                let call = Call::internal(call, Action::Settle(settlement.to_compact()));
+                let call = Call::internal(call, Action::Settle(settlement.clone()));
                 self.get(key)?.after_abort.push(call);
                 Ok(Queued::Nothing)
             }
@@ -108,7 +108,7 @@ impl Transactions {
             return Err(STALE);
         }
         let queued = if is_held {
-            transaction.held.push_back(settlement.to_compact());
+            transaction.held.push_back(settlement.clone());
             Queued::Nothing
         } else {
             write(protocol, settlement, Some(transaction.handle()?))?;
@@ -205,7 +205,7 @@ fn write(
     settlement: &Settlement,
     transaction: Option<&client::Transaction>,
 ) -> Result<(), RequestError> {
-    let request = AckRequest::new(&settlement.token);
+    let request = AckRequest::new(&settlement.ticket.token);
     let mut request = with_headers(request, &settlement.headers, AckRequest::header);
     if let Some(transaction) = transaction {
         request = request.transaction(transaction);

@@ -101,13 +101,31 @@ impl Session {
         if self.live.is_none() && call.action.ends_with_session() {
             return self.finish(call, Err(LOST));
         }
-        if !self.ledger.is_next(&call.action) {
-            return self.ledger.add(call);
+        if let Some(call) = self.try_start(call, now) {
+            self.ledger.add(call);
         }
+    }
+
+    /// Queues the frame of a new call. Returns the call if it has to wait for that.
+    pub(in crate::driver) fn try_start(&mut self, call: Call, now: Instant) -> Option<Call> {
         match self.try_queue(Some(&call), now) {
-            Attempt::Blocked => self.ledger.add(call),
+            Attempt::Blocked => return Some(call),
             Attempt::Pending(receipt, end) => self.ledger.add_pending(call, receipt, end),
             Attempt::Done(result) => self.finish(call, result),
+        }
+        None
+    }
+
+    /// Executes a new call that [needs no receipt](Action::returns_when_queued), unless it has to wait.
+    pub(in crate::driver) fn try_execute(
+        &mut self,
+        call: &Call,
+        now: Instant,
+    ) -> Option<Result<(), SendError>> {
+        if let Attempt::Done(result) = self.try_queue(Some(call), now) {
+            Some(result)
+        } else {
+            None
         }
     }
 
@@ -154,7 +172,10 @@ impl Session {
 
     /// Tries to queue the frame of a `new` call, or else of the first ready one.
     fn try_queue(&mut self, new: Option<&Call>, now: Instant) -> Attempt {
-        let call = new.or_else(|| self.ledger.ready().next());
+        let call = match new {
+            Some(call) => self.ledger.is_next(&call.action).then_some(call),
+            None => self.ledger.ready().next(),
+        };
         let (Some(protocol), Some(live), Some(call)) = (&mut self.protocol, &mut self.live, call)
         else {
             return Attempt::Blocked;
@@ -228,8 +249,16 @@ impl Session {
         }
     }
 
-    /// Gives a call its result.
+    /// Gives a call its result after the next write.
     pub(super) fn finish(&mut self, call: Call, result: Result<(), SendError>) {
+        let answer = self.conclude(call, result);
+        if answer.reply.is_some() {
+            self.answers.push(answer);
+        }
+    }
+
+    /// Applies the result of a call to its subscription or request.
+    pub(super) fn conclude(&mut self, call: Call, result: Result<(), SendError>) -> Answer {
         let Call { key, action, reply, .. } = call;
         let mut started = None;
         match action {
@@ -255,9 +284,7 @@ impl Session {
             }
             _ => {}
         }
-        if reply.is_some() {
-            self.answers.push(Answer { reply, error: result.err(), _queued: started });
-        }
+        Answer { reply, error: result.err(), _queued: started }
     }
 
     fn fail_subscription(&mut self, key: Key, error: SendError) {

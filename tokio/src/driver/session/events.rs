@@ -10,6 +10,7 @@ use super::{FirstReceipt, Live, Session, TransportState};
 use crate::command::{Action, Call};
 use crate::driver::inboxes::Reading;
 use crate::driver::replies::REPLY_QUEUE;
+use crate::inbox::Delivery;
 
 impl Session {
     /// Takes events until there are none, or until an inbox is full and no call waits for the broker.
@@ -84,7 +85,8 @@ impl Session {
         });
         live.was_useful |= !call.as_ref().is_some_and(Call::is_resubscribe);
         if let Some(call) = call {
-            self.finish(call, Ok(()));
+            // Its frame is written, so the answer need not wait.
+            drop(self.conclude(call, Ok(())));
         }
     }
 
@@ -92,7 +94,7 @@ impl Session {
         if let Some(live) = &mut self.live {
             live.was_useful = true;
         }
-        let Some((key, delivery, receipt)) = self.inboxes.route(message, self.count) else {
+        let Some((key, ticket, receipt)) = self.inboxes.route(&message, self.count) else {
             return;
         };
         // A message proves that its SUBSCRIBE took effect, even if no receipt ever arrives.
@@ -100,6 +102,7 @@ impl Session {
             self.confirm(receipt);
             self.cancel_receipt_warning();
         }
+        let delivery = Delivery { frame: message.into_frame(), ticket };
         if key == REPLY_QUEUE {
             self.replies.deliver(delivery);
         } else {
