@@ -263,6 +263,9 @@ impl Subscription {
     /// confirms. **RabbitMQ destroys the messages that it was about to send**, about 200 of a busy
     /// queue. [`Subscribe::ack_on_take`] avoids that.
     ///
+    /// Without [receipts](Subscribe::receipt) there is no confirmation to wait for, so `auto` mode
+    /// loses all messages in flight.
+    ///
     /// In the other modes brokers refuse an ACK after UNSUBSCRIBE. So the client unsubscribes once
     /// the subscription is dropped and every message taken from it is settled or dropped. Messages
     /// that arrive meanwhile stay unacknowledged, and the broker keeps them.

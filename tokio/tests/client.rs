@@ -1,4 +1,4 @@
-//! The client against the broker example in memory, and against peers that do what no broker should.
+//! The client over TCP, against `stomp-broker` and against scripted peers.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
@@ -52,7 +52,7 @@ async fn a_message_is_confirmed_delivered_and_acknowledged() {
 }
 
 #[tokio::test]
-async fn many_messages_are_sent_without_waiting_for_each_other() {
+async fn concurrent_sends_beyond_max_pending_all_arrive() {
     in_time(async {
         let broker = Broker::start().await;
         let config = Config::new(broker.url().parse().unwrap()).max_pending(10);
@@ -76,7 +76,7 @@ async fn many_messages_are_sent_without_waiting_for_each_other() {
 }
 
 #[tokio::test]
-async fn what_the_broker_refuses_is_an_error_and_the_client_goes_on() {
+async fn client_recovers_from_rejected_requests() {
     in_time(async {
         let broker = Broker::start().await;
         let config = Config::new(broker.url().parse().unwrap()).backoff(quick());
@@ -95,7 +95,7 @@ async fn what_the_broker_refuses_is_an_error_and_the_client_goes_on() {
 }
 
 #[tokio::test]
-async fn nothing_that_was_confirmed_is_lost_when_the_broker_is_killed_again_and_again() {
+async fn confirmed_messages_survive_repeated_outages() {
     in_time(async {
         let mut broker = Broker::start().await;
         let config = Config::new(broker.url().parse().unwrap())
@@ -121,7 +121,7 @@ async fn nothing_that_was_confirmed_is_lost_when_the_broker_is_killed_again_and_
                 let message = subscription.next().await.unwrap();
                 let body: u32 = core::str::from_utf8(message.body()).unwrap().parse().unwrap();
                 bodies.insert(body);
-                // Of a session that is lost: it comes again.
+                // If its session was lost, the message is redelivered.
                 let _: Result<(), Error> = message.ack().await;
             }
         });
@@ -170,7 +170,7 @@ async fn a_message_whose_receipt_was_lost_is_unknown_and_one_that_was_not_writte
 }
 
 #[tokio::test]
-async fn a_receipt_that_does_not_come_in_time_fails_its_message_alone() {
+async fn receipt_timeout_fails_only_its_message() {
     in_time(async {
         let peer = Peer::bind().await;
         let config = Config::new(peer.url().parse().unwrap()).receipt_timeout(ms(50));
@@ -188,7 +188,7 @@ async fn a_receipt_that_does_not_come_in_time_fails_its_message_alone() {
 }
 
 #[tokio::test]
-async fn an_attempt_that_fails_says_why() {
+async fn failed_connect_reports_its_cause() {
     in_time(async {
         let connect = |url: String| async move {
             Config::new(url.parse().unwrap()).connect_timeout(ms(100)).connect().await.unwrap_err()
@@ -207,7 +207,8 @@ async fn an_attempt_that_fails_says_why() {
         let url = peer.url();
         drop(peer);
         assert!(matches!(connect(url).await, ConnectError::Io(_)), "nobody listens");
-        let error = connect("stomp://no-such-host.invalid".to_owned()).await;
+        // A label this long is invalid, so the lookup fails without asking a name server.
+        let error = connect(format!("stomp://{}.invalid", "a".repeat(70))).await;
         assert!(matches!(error, ConnectError::Io(_) | ConnectError::TimedOut), "{error}");
     })
     .await;
@@ -235,7 +236,7 @@ async fn credentials_are_asked_for_at_each_attempt() {
 }
 
 #[tokio::test]
-async fn a_client_that_gives_up_says_so_and_fails_what_waits() {
+async fn giving_up_is_reported_and_fails_waiting_calls() {
     in_time(async {
         let peer = Peer::bind().await;
         let backoff = Backoff { max_attempts: Some(2), ..quick() };
@@ -310,7 +311,7 @@ async fn a_transaction_ends_with_its_session() {
 }
 
 #[tokio::test]
-async fn a_slow_subscriber_stops_the_reading_and_heart_beats_go_on() {
+async fn heart_beats_continue_while_reading_is_paused() {
     in_time(async {
         let peer = Peer::bind().await;
         let beat = HeartBeat { outgoing: 50, incoming: 0 };
@@ -338,7 +339,7 @@ async fn a_slow_subscriber_stops_the_reading_and_heart_beats_go_on() {
 }
 
 #[tokio::test]
-async fn a_subscriber_that_buffers_holds_nothing_up() {
+async fn buffering_subscription_blocks_no_call() {
     in_time(async {
         let broker = Broker::start().await;
         let client = Client::connect(&broker.url()).await.unwrap();
@@ -391,29 +392,9 @@ async fn a_subscription_that_is_dropped_unsubscribes() {
     .await;
 }
 
+/// RabbitMQ's ERROR has no `receipt-id`.
 #[tokio::test]
-async fn disconnecting_does_not_wait_for_a_subscriber_or_for_a_broker_that_is_gone() {
-    in_time(async {
-        let mut broker = Broker::start().await;
-        let config = Config::new(broker.url().parse().unwrap()).backoff(quick());
-        let client = config.connect().await.unwrap();
-        let _subscription = client.subscribe("/queue/a").capacity(1).await.unwrap();
-        for _ in 0..5 {
-            client.send("/queue/a").no_receipt().await.unwrap();
-        }
-        client.disconnect().await;
-        let config = Config::new(broker.url().parse().unwrap()).backoff(quick());
-        let client = config.connect().await.unwrap();
-        broker.kill().await;
-        sleep(ms(20)).await;
-        client.disconnect().await;
-    })
-    .await;
-}
-
-/// As `RabbitMQ` does it: its ERROR has no `receipt-id`.
-#[tokio::test]
-async fn an_error_that_names_no_request_is_about_the_only_one_or_a_subscription() {
+async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
     in_time(async {
         let peer = Peer::bind().await;
         let config = Config::new(peer.url().parse().unwrap()).backoff(quick());

@@ -50,7 +50,7 @@ async fn a_slow_reader_that_only_acknowledges_parks_nothing_and_keeps_its_sessio
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_the_limit_the_subscription_hands_out_what_it_has_and_says_why_it_ends() {
+async fn overflow_returns_the_buffered_messages_and_the_reason() {
     let (broker, client) = backlog().await;
     let mut jobs = client.subscribe("/queue/jobs").capacity(2).max_parked_len(3000).await.unwrap();
     soon(client.send("/queue/other")).await.unwrap();
@@ -64,7 +64,7 @@ async fn at_the_limit_the_subscription_hands_out_what_it_has_and_says_why_it_end
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_reader_gets_its_message_beside_a_reader_that_has_stopped() {
+async fn stopped_reader_does_not_block_another_subscription() {
     for (limit, waited, has_ended) in [(usize::MAX, 0, false), (50_000, 5, true)] {
         let (broker, client) = backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
@@ -93,7 +93,7 @@ async fn a_slow_reader_loses_nothing_because_another_reader_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timeouts_and_the_end_of_the_connection_pass_a_full_subscription() {
+async fn full_subscription_delays_neither_timeouts_nor_reconnects() {
     let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
     let mut full = connection.grant(client.subscribe("/queue/a").capacity(1)).await;
     connection.deliver("1", "a").await;
@@ -108,7 +108,7 @@ async fn timeouts_and_the_end_of_the_connection_pass_a_full_subscription() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_broker_is_noticed_beside_a_full_subscription() {
+async fn silent_broker_times_out_while_reading_is_paused() {
     let (config, mut peer) = Peer::behind(config().heart_beat(HeartBeat::every(secs(1))));
     let client = config.connect_in_background();
     let mut connection = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;

@@ -1,4 +1,4 @@
-//! The order of messages, and what their senders are told.
+//! The order of messages, and the results that their senders get.
 
 use core::future::IntoFuture;
 
@@ -54,7 +54,7 @@ async fn messages_that_are_sent_again_keep_their_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_stops_in_order_has_rejected_nothing() {
+async fn graceful_shutdown_is_not_a_rejection() {
     for (resend, result) in [(Resend::Never, UNKNOWN), (Resend::AtLeastOnce, Ok(()))] {
         let (client, mut peer, mut connection) = start(config().resend(resend)).await;
         let receipt = client.send("/a").start().await;
@@ -147,7 +147,7 @@ async fn content_length_can_be_left_out_unless_the_body_has_a_nul() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_begin_that_is_given_up_is_aborted() {
+async fn cancelled_begin_is_aborted() {
     let (client, _peer, mut connection) = start(config()).await;
     assert!(client.begin().now_or_never().is_none());
     assert_eq!(connection.frame().await, "BEGIN\ntransaction:1\n\n");

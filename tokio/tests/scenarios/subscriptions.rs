@@ -1,4 +1,4 @@
-//! How a subscription begins, goes on in the next session, and ends.
+//! How a subscription begins, continues in the next session, and ends.
 
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, EndReason, Error};
@@ -8,7 +8,7 @@ use crate::logs::warnings;
 use crate::peer::{config, give_up, header, secs, settle, soon, start};
 
 #[tokio::test(start_paused = true)]
-async fn a_subscribe_that_is_given_up_or_times_out_is_undone() {
+async fn cancelled_or_timed_out_subscribe_is_undone() {
     let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
     give_up(client.subscribe("/a")).await;
     assert_eq!(client.subscribe("/a").await.unwrap_err(), Error::TimedOut);
@@ -21,7 +21,7 @@ async fn a_subscribe_that_is_given_up_or_times_out_is_undone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_is_dropped_before_connected_is_not_renewed() {
+async fn subscription_dropped_before_connected_is_not_resubscribed() {
     let (client, mut peer, mut connection) = start(config()).await;
     let early = connection.grant(client.subscribe("/a")).await;
     let late = connection.grant(client.subscribe("/b")).await;
@@ -35,7 +35,7 @@ async fn a_subscription_that_is_dropped_before_connected_is_not_renewed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_renewal_ends_that_subscription_and_nothing_else() {
+async fn refused_resubscribe_ends_only_that_subscription() {
     let (client, mut peer, mut connection) = start(config()).await;
     let mut gone = connection.grant(client.subscribe("/gone")).await;
     let mut good = connection.grant(client.subscribe("/good")).await;
@@ -118,16 +118,16 @@ async fn a_message_comes_back_after_nack_but_not_with_requeue_false() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drain_in_the_mode_auto_hands_out_what_was_under_way() {
+async fn drain_in_auto_mode_returns_the_messages_in_flight() {
     let (client, _peer, mut connection) = start(config()).await;
     let mut jobs = connection.grant(client.subscribe("/a").capacity(1)).await;
     connection.deliver("1", "before").await;
     jobs.drain();
     jobs.drain();
     settle().await;
-    connection.deliver("1", "under way").await;
+    connection.deliver("1", "in flight").await;
     assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
-    for body in ["before", "under way"] {
+    for body in ["before", "in flight"] {
         assert_eq!(soon(jobs.next()).await.unwrap().body(), body);
     }
     assert!(soon(jobs.next()).await.is_none());
@@ -135,7 +135,7 @@ async fn drain_in_the_mode_auto_hands_out_what_was_under_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drain_in_a_client_mode_lets_the_acks_go_before_unsubscribe() {
+async fn drain_in_client_mode_writes_acks_before_unsubscribe() {
     let (client, _peer, mut connection) = start(config()).await;
     let mut jobs = connection.grant(client.subscribe("/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "before").await;
