@@ -3,7 +3,6 @@
 use core::fmt;
 use core::future::Future;
 use core::marker;
-use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::io;
 use std::sync::Arc;
 
@@ -20,6 +19,7 @@ use crate::error::{ConnectError, Error};
 use crate::events::{ConnectionEvent, State};
 use crate::request::Request;
 use crate::send::Send;
+use crate::signals::LossCursor;
 use crate::subscription::Subscribe;
 use crate::transaction::Transaction;
 
@@ -33,8 +33,7 @@ use crate::transaction::Transaction;
 /// once, and unwritten frames can be lost.
 pub struct Client {
     shared: Arc<Shared>,
-    /// How many losses `flush` no longer reports to this clone.
-    known_losses: AtomicU64,
+    losses: LossCursor,
 }
 
 impl Config {
@@ -93,7 +92,7 @@ impl Config {
 
 impl Client {
     fn new(shared: Arc<Shared>) -> Self {
-        Self { known_losses: shared.reported_losses.load(Relaxed).into(), shared }
+        Self { shared, losses: LossCursor::new() }
     }
 
     /// Connects to a URL such as `stomp://user:passcode@host:61613/vhost`, with the defaults of
@@ -117,7 +116,7 @@ impl Client {
     /// # }
     /// ```
     pub fn send(&self, destination: impl Into<String>) -> Send<'_> {
-        Send::new(&self.shared, destination.into())
+        Send::new(&self.shared, Some(&self.losses), destination.into())
     }
 
     /// Starts a subscription to a destination. Await the builder to subscribe.
@@ -133,6 +132,7 @@ impl Client {
     /// # }
     /// ```
     pub fn subscribe(&self, destination: impl Into<String>) -> Subscribe<'_> {
+        self.losses.arm(&self.shared.signals);
         Subscribe::new(&self.shared, destination.into())
     }
 
@@ -148,6 +148,7 @@ impl Client {
     /// [`Error::Closed`] if the client has disconnected, and [`Error::TimedOut`] if BEGIN cannot be
     /// queued within the [`receipt_timeout`](Config::receipt_timeout).
     pub async fn begin(&self) -> Result<Transaction, Error> {
+        self.losses.arm(&self.shared.signals);
         let claim = Claim::new(&self.shared);
         self.shared.call(Action::Begin { transaction: claim.key }).await?;
         Ok(Transaction::new(claim))
@@ -165,18 +166,17 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::ConnectionLost`] if a session ended before it had written an acknowledgement or a
-    /// message without a receipt, whichever clone queued it. Each clone of the client gets this
-    /// error once, so give each task that flushes its own clone. A new clone does not get a loss
-    /// that was already reported.
+    /// message without a receipt. The next `flush` reports this. So does, once, each clone of the
+    /// client that may be affected because it had sent without a receipt, subscribed or begun a
+    /// transaction. Give each task its own clone, and flush the one that it uses.
     ///
     /// Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
-        let flush = Action::Flush { known_losses: self.known_losses.load(Relaxed), until: None };
+        let flush =
+            Action::Flush { known_losses: self.losses.known(&self.shared.signals), until: None };
         let result = self.shared.call(flush).await.map_err(Error::from);
         if result == Err(Error::ConnectionLost) {
-            let losses = self.shared.signals.losses.load(Relaxed);
-            self.known_losses.fetch_max(losses, Relaxed);
-            self.shared.reported_losses.fetch_max(losses, Relaxed);
+            self.losses.reported(&self.shared.signals);
         }
         result
     }
@@ -218,9 +218,10 @@ impl Client {
 
     /// Disconnects gracefully, and waits until the connection task has ended.
     ///
-    /// The client writes the frames of earlier calls, waits for their receipts, and then sends
-    /// DISCONNECT. Later calls fail with `Closed`, and open transactions are aborted. Subscriptions
-    /// return their buffered messages and end. Without a session, it returns at once.
+    /// The client writes the frames of earlier calls, waits for the receipts of those that were not
+    /// dropped, and then sends DISCONNECT. Later calls fail with `Closed`, and open transactions are
+    /// aborted. Subscriptions return their buffered messages and end. Without a session, it returns
+    /// at once.
     ///
     /// All this takes at most
     /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the

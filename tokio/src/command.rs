@@ -107,6 +107,7 @@ pub(crate) struct SubscribeOptions {
     pub(crate) destination: String,
     pub(crate) id: Option<String>,
     pub(crate) ack_mode: AckMode,
+    pub(crate) acks_on_take: bool,
     pub(crate) prefetch: Option<u16>,
     pub(crate) headers: Headers,
     pub(crate) header_source: Option<HeaderSource>,

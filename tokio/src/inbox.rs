@@ -120,10 +120,12 @@ impl Inbox {
         wake_reader(state);
     }
 
-    /// Drops the messages of a reader that is gone.
-    pub(crate) fn close(&self) {
-        self.end(EndReason::Closed);
-        self.lock().deliveries = VecDeque::new();
+    /// Drops the buffered messages that `is_unwanted` selects.
+    pub(crate) fn discard(&self, is_unwanted: impl Fn(&Delivery) -> bool) {
+        let mut state = self.lock();
+        state.deliveries.retain(|it| !is_unwanted(it));
+        state.parked_len =
+            state.deliveries.iter().skip(self.bounds.capacity).map(Delivery::len).sum();
     }
 
     pub(crate) fn end_reason(&self) -> Option<EndReason> {

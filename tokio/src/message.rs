@@ -73,7 +73,7 @@ impl Message {
     /// destination with its `correlation-id`. Returns `None` if there is no `reply-to` header.
     #[must_use]
     pub fn reply(&self) -> Option<Send<'_>> {
-        let reply = Send::new(&self.shared, self.header("reply-to")?.into_owned());
+        let reply = Send::new(&self.shared, None, self.header("reply-to")?.into_owned());
         Some(match self.header("correlation-id") {
             Some(id) => reply.header("correlation-id", id),
             None => reply,
@@ -111,8 +111,8 @@ impl Message {
     /// * Artemis discards the message.
     /// * Spring's simple broker ignores ACK and NACK, and never redelivers.
     ///
-    /// If an open transaction settles the message, the NACK is sent only if you drop that
-    /// transaction while the message is still unacknowledged.
+    /// If an open transaction settles the message, that transaction can no longer commit, and the
+    /// NACK is sent when it is dropped.
     ///
     /// # Errors
     ///

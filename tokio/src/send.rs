@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::command::{Action, Outgoing};
 use crate::driver::Shared;
 use crate::error::SendError;
+use crate::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
 ///
@@ -31,6 +32,8 @@ use crate::error::SendError;
 #[must_use = "a message is sent when it is awaited"]
 pub struct Send<'a> {
     shared: &'a Shared,
+    /// `None` for a reply, whose subscription has already armed the cursor.
+    losses: Option<&'a LossCursor>,
     message: Outgoing,
     lifetime: Option<Duration>,
 }
@@ -43,8 +46,17 @@ pub struct Send<'a> {
 pub struct Receipt(oneshot::Receiver<Result<(), SendError>>);
 
 impl<'a> Send<'a> {
-    pub(crate) fn new(shared: &'a Shared, destination: String) -> Self {
-        Self { shared, message: Outgoing::new(destination, shared.uses_receipts), lifetime: None }
+    pub(crate) fn new(
+        shared: &'a Shared,
+        losses: Option<&'a LossCursor>,
+        destination: String,
+    ) -> Self {
+        Self {
+            shared,
+            losses,
+            message: Outgoing::new(destination, shared.uses_receipts),
+            lifetime: None,
+        }
     }
 
     /// Adds a header.
@@ -126,6 +138,9 @@ impl<'a> Send<'a> {
     }
 
     fn into_action(self) -> Action {
+        if let Some(losses) = self.losses.filter(|_| !self.message.has_receipt) {
+            losses.arm(&self.shared.signals);
+        }
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
         Action::Send { message: self.message, expires, queued: None }
     }

@@ -17,6 +17,8 @@ pub(crate) struct Signals {
     pub(crate) readers: Notify,
     /// How many sessions have ended with unwritten frames whose calls had returned `Ok`.
     pub(crate) losses: AtomicU64,
+    /// How many of them `flush` has reported to any clone of the client.
+    reported_losses: AtomicU64,
     /// When the task next has to run, in microseconds since `epoch`.
     due: AtomicU64,
     epoch: Instant,
@@ -28,6 +30,7 @@ impl Signals {
             work: Notify::new(),
             readers: Notify::new(),
             losses: AtomicU64::new(0),
+            reported_losses: AtomicU64::new(0),
             due: AtomicU64::new(NEVER),
             epoch: Instant::now(),
         }
@@ -53,5 +56,32 @@ impl Signals {
 
     fn micros(&self, time: Instant) -> u64 {
         (time - self.epoch).as_micros().try_into().unwrap_or(NEVER)
+    }
+}
+
+/// Tracks which [losses](Signals::losses) `flush` has to report to one clone of the client.
+pub(crate) struct LossCursor(AtomicU64);
+
+impl LossCursor {
+    pub(crate) fn new() -> Self {
+        Self(AtomicU64::new(NEVER))
+    }
+
+    /// Records that the clone may queue frames without a receipt, so that later losses concern it.
+    pub(crate) fn arm(&self, signals: &Signals) {
+        if self.0.load(Relaxed) == NEVER {
+            self.0.fetch_min(signals.losses.load(Relaxed), Relaxed);
+        }
+    }
+
+    /// Returns how many losses need no report. One that no clone has seen always needs one.
+    pub(crate) fn known(&self, signals: &Signals) -> u64 {
+        self.0.load(Relaxed).min(signals.reported_losses.load(Relaxed))
+    }
+
+    pub(crate) fn reported(&self, signals: &Signals) {
+        let losses = signals.losses.load(Relaxed);
+        self.0.fetch_max(losses, Relaxed);
+        signals.reported_losses.fetch_max(losses, Relaxed);
     }
 }

@@ -32,7 +32,6 @@ pub struct Subscribe<'a> {
     capacity: Option<usize>,
     max_parked_len: usize,
     overflow: Option<Overflow>,
-    acks_on_take: bool,
 }
 
 /// Selects what happens when the messages of a subscription arrive faster than they are taken.
@@ -75,7 +74,6 @@ impl<'a> Subscribe<'a> {
             capacity: None,
             max_parked_len: DEFAULT_MAX_PARKED_LEN,
             overflow: None,
-            acks_on_take: false,
         }
     }
 
@@ -108,7 +106,7 @@ impl<'a> Subscribe<'a> {
     /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s. Prefer
     /// [`ack_on_take`](Self::ack_on_take) unless you can afford that.
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
-        (self.options.ack_mode, self.acks_on_take) = (ack_mode, false);
+        (self.options.ack_mode, self.options.acks_on_take) = (ack_mode, false);
         self
     }
 
@@ -120,9 +118,9 @@ impl<'a> Subscribe<'a> {
     /// here. So a slow reader, a lost connection or an early stop loses no message of a queue. A
     /// crash still loses the message that you were processing.
     ///
-    /// After a lost connection a queue delivers some messages twice. Those that were still buffered
-    /// are [stale](Message::is_stale), so you can skip them. For all others, [`Message::ack`] and
-    /// [`Message::nack`] do nothing.
+    /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
+    /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`] do
+    /// nothing in this mode.
     ///
     /// ```no_run
     /// # async fn read(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
@@ -134,7 +132,7 @@ impl<'a> Subscribe<'a> {
     /// # }
     /// ```
     pub fn ack_on_take(mut self) -> Self {
-        (self.options.ack_mode, self.acks_on_take) = (AckMode::ClientIndividual, true);
+        (self.options.ack_mode, self.options.acks_on_take) = (AckMode::ClientIndividual, true);
         self
     }
 
@@ -207,7 +205,8 @@ impl<'a> Subscribe<'a> {
     }
 
     async fn subscribe(self) -> Result<Subscription, Error> {
-        let Self { shared, mut options, capacity, max_parked_len, overflow, acks_on_take } = self;
+        let Self { shared, mut options, capacity, max_parked_len, overflow } = self;
+        let acks_on_take = options.acks_on_take;
         options.prefetch = options.prefetch.or(acks_on_take.then_some(DEFAULT_CAPACITY));
         let prefetch = options.prefetch.filter(|_| options.ack_mode != AckMode::Auto);
         let bounds = Bounds {

@@ -115,10 +115,11 @@ impl Transaction {
     ///
     /// * [`Error::Rejected`] if the broker refused COMMIT or one of the messages. It may have
     ///   [applied the rest](Self#atomicity-depends-on-the-broker).
-    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown.
-    /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect, because the
-    ///   client has unsubscribed or a later cumulative ACK has covered it. The transaction is
-    ///   aborted.
+    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown. This includes
+    ///   an ERROR that the client cannot attribute to the transaction, so limit your retries.
+    /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect: the message was
+    ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
+    ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.
     pub async fn commit(self) -> Result<(), Error> {
         let commit = Action::Commit { transaction: self.claim.key };
         self.claim.shared.call(commit).await.map_err(ack_error)

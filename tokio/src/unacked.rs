@@ -24,6 +24,8 @@ pub(crate) struct Unacked {
 struct Table {
     /// The unsettled messages, numbered in order of arrival.
     rows: BTreeSet<u64>,
+    /// Rows that the broker has set aside for a transaction. Other acknowledgements skip them.
+    reserved: BTreeMap<u64, (u64, Verdict)>,
     nacked: BTreeSet<u64>,
     last_number: u64,
     /// How many messages count against the prefetch, including dropped ones.
@@ -35,11 +37,11 @@ struct Table {
 }
 
 /// An acknowledgement in an open transaction.
-pub(crate) struct Enlisted {
-    pub(crate) transaction: u64,
-    pub(crate) verdict: Verdict,
-    /// Whether its frame is held back until COMMIT.
-    pub(crate) is_held: bool,
+struct Enlisted {
+    transaction: u64,
+    verdict: Verdict,
+    /// The rows that it has reserved. `None` if the broker determines them only at COMMIT.
+    reserved: Option<Vec<u64>>,
 }
 
 /// Which frames also settle all earlier messages of the subscription.
@@ -100,6 +102,7 @@ impl Unacked {
     pub(crate) fn end_session(&self) {
         let mut table = self.lock();
         table.rows.clear();
+        table.reserved.clear();
         table.enlisted.clear();
         table.outstanding = 0;
     }
@@ -141,6 +144,19 @@ impl Table {
             Verdict::Nack => self.scope.nack_is_cumulative,
         }
     }
+
+    fn is_unsettled(&self, number: u64) -> bool {
+        self.rows.contains(&number) || self.reserved.contains_key(&number)
+    }
+
+    /// Removes one of the rows that an acknowledgement of message `number` covers.
+    fn pop_covered(&mut self, number: u64, verdict: Verdict) -> Option<u64> {
+        if !self.is_cumulative(verdict) {
+            return self.rows.take(&number);
+        }
+        self.rows.first().filter(|first| **first <= number)?;
+        self.rows.pop_first()
+    }
 }
 
 impl Ticket {
@@ -148,28 +164,30 @@ impl Ticket {
         Arc::ptr_eq(&self.unacked, unacked)
     }
 
-    pub(crate) fn status(&self) -> Status {
+    /// Returns the state of the message as seen from within `transaction`, or from outside of any.
+    pub(crate) fn status(&self, transaction: Option<u64>) -> Status {
         let table = self.unacked.lock();
-        if !table.rows.contains(&self.number) {
+        if !table.is_unsettled(self.number) {
             let is_nacked = table.nacked.contains(&self.number);
             return Status::Settled(if is_nacked { Verdict::Nack } else { Verdict::Ack });
         }
         if table.phase == Phase::Unsubscribed {
             return Status::Unsubscribed;
         }
+        if let Some(&(transaction, verdict)) = table.reserved.get(&self.number) {
+            return Status::InTransaction(transaction, verdict);
+        }
+        let will_cover = |it: &Enlisted| {
+            Some(it.transaction) == transaction
+                && it.reserved.is_none()
+                && table.is_cumulative(it.verdict)
+        };
         let last = if table.scope.ack_is_cumulative { u64::MAX } else { self.number };
         table
             .enlisted
             .range(self.number..=last)
-            .find(|(number, it)| **number == self.number || table.is_cumulative(it.verdict))
+            .find(|(number, it)| **number == self.number || will_cover(it))
             .map_or(Status::Unsettled, |(_, it)| Status::InTransaction(it.transaction, it.verdict))
-    }
-
-    /// Returns whether acknowledging this message would cover one whose own frame is still held back.
-    pub(crate) fn covers_held(&self, verdict: Verdict) -> bool {
-        let table = self.unacked.lock();
-        let previous = table.enlisted.range(..self.number).next_back();
-        table.is_cumulative(verdict) && previous.is_some_and(|(_, it)| it.is_held)
     }
 
     /// Returns whether an ACK would fail even in the session of the message.
@@ -180,38 +198,43 @@ impl Ticket {
             Phase::Abandoned => table.enlisted.is_empty(),
             Phase::Unsubscribed => true,
         };
-        (has_ended && table.rows.contains(&self.number)) || table.nacked.contains(&self.number)
+        (has_ended && table.is_unsettled(self.number)) || table.nacked.contains(&self.number)
     }
 
     /// Records that an ACK or NACK is queued, or the COMMIT that applies it.
     pub(crate) fn settle(&self, verdict: Verdict) {
-        let mut table = self.unacked.lock();
-        if !table.rows.remove(&self.number) {
-            return;
-        }
+        let table = &mut *self.unacked.lock();
         table.outstanding = table.outstanding.saturating_sub(1);
-        if verdict == Verdict::Nack {
-            table.nacked.insert(self.number);
+        if table.is_cumulative(verdict) {
+            table.outstanding = table.outstanding.min(table.last_number - self.number);
         }
-        if !table.is_cumulative(verdict) {
-            return;
+        let is_nack = verdict == Verdict::Nack;
+        if let Some(rows) = table.enlisted.remove(&self.number).and_then(|it| it.reserved) {
+            let rows = rows.into_iter().filter(|row| table.reserved.remove(row).is_some());
+            return table.nacked.extend(rows.filter(|_| is_nack));
         }
-        table.outstanding = table.outstanding.min(table.last_number - self.number);
-        while let Some(&number) = table.rows.first().filter(|it| **it < self.number) {
-            table.rows.pop_first();
-            if verdict == Verdict::Nack {
-                table.nacked.insert(number);
-            }
+        while let Some(row) = table.pop_covered(self.number, verdict) {
+            table.nacked.extend(is_nack.then_some(row));
         }
     }
 
-    pub(crate) fn enlist(&self, enlisted: Enlisted) {
-        self.unacked.lock().enlisted.insert(self.number, enlisted);
+    /// Records an acknowledgement in an open transaction. It `reserves` the messages that it covers if
+    /// the broker determines them now rather than at COMMIT.
+    pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, reserves: bool) {
+        let mut table = self.unacked.lock();
+        let covered = core::iter::from_fn(|| table.pop_covered(self.number, verdict));
+        let reserved: Option<Vec<_>> = reserves.then(|| covered.collect());
+        table.reserved.extend(reserved.iter().flatten().map(|row| (*row, (transaction, verdict))));
+        table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved });
     }
 
-    /// Undoes [`Ticket::enlist`] when the transaction ends.
+    /// Undoes [`Ticket::enlist`] when the transaction is aborted.
     pub(crate) fn delist(&self) {
-        self.unacked.lock().enlisted.remove(&self.number);
+        let table = &mut *self.unacked.lock();
+        let rows = table.enlisted.remove(&self.number).and_then(|it| it.reserved);
+        table
+            .rows
+            .extend(rows.into_iter().flatten().filter(|row| table.reserved.remove(row).is_some()));
     }
 }
 
@@ -220,10 +243,12 @@ impl Drop for Ticket {
         let Unacked { destination, prefetch, signals, .. } = &*self.unacked;
         let mut table = self.unacked.lock();
         table.nacked.remove(&self.number);
+        table.reserved.remove(&self.number);
         if !table.rows.remove(&self.number) || !table.rows.is_empty() {
             return;
         }
-        let is_stalled = prefetch.is_some_and(|count| table.outstanding >= count.into());
+        let is_stalled = table.enlisted.is_empty()
+            && prefetch.is_some_and(|count| table.outstanding >= count.into());
         match table.phase {
             Phase::Draining => signals.work.notify_one(),
             Phase::Active if is_stalled && !table.has_warned => {

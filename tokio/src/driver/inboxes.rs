@@ -64,6 +64,11 @@ pub(super) enum Reading {
 // Subscribing and unsubscribing.
 impl Inboxes {
     pub(super) fn add(&mut self, key: Key, options: Arc<SubscribeOptions>, inbox: Arc<Inbox>) {
+        // A dropped subscription must not keep its id from a new one.
+        let namesake = options.id.as_deref().and_then(|id| self.key_of_id(id));
+        if let Some(old) = namesake.filter(|old| self.lingering.contains(old)) {
+            self.end(old, EndReason::Closed);
+        }
         let entry = Entry { options, inbox, route: Route::None, id: None, receipt: None };
         self.entries.insert(key, entry);
     }
@@ -154,7 +159,8 @@ impl Inboxes {
     /// Handles a dropped subscription. `end_settled` ends it.
     pub(super) fn release(&mut self, key: Key) {
         if let Some(entry) = self.entries.get(&key) {
-            entry.inbox.close();
+            entry.inbox.end(EndReason::Closed);
+            entry.inbox.discard(|_| true);
             self.lingering.insert(key);
         }
     }
@@ -192,6 +198,9 @@ impl Inboxes {
         self.entries.retain(|_, entry| {
             (entry.route, entry.receipt) = (Route::None, None);
             entry.inbox.unacked.end_session();
+            if entry.options.acks_on_take {
+                entry.inbox.discard(|it| it.ticket.is_some());
+            }
             entry.inbox.end_reason().is_none()
         });
         let unwanted = self.unwanted.drain(..).map(|(handle, _)| handle);

@@ -170,13 +170,13 @@ impl Ledger {
         is_complete: impl FnOnce(&Action) -> bool,
     ) -> Option<Call> {
         let key = self.pending.remove(&receipt)?;
-        let mut entry = self.entries.remove(&key)?;
+        let entry = self.entries.remove(&key)?;
+        self.marks.confirmed = self.marks.confirmed.max(entry.frame?.end);
         if !is_complete(&entry.call.action) {
             self.pending.insert(receipt, key);
             self.entries.insert(key, entry);
             return None;
         }
-        self.marks.confirmed = self.marks.confirmed.max(entry.frame.take()?.end);
         self.confirms_subscribe |= matches!(entry.call.action, Action::Subscribe(_));
         self.release(&entry.call, false);
         Some(entry.call)
@@ -314,8 +314,10 @@ impl Ledger {
                 // An ERROR about one of the transaction's messages rejects the commit.
                 &Action::Commit { transaction } => {
                     let is_named = parse_receipt(&named).is_some_and(|it| it.0 == transaction);
-                    add(Kind::SessionBound, "", if is_named { named.to_string() } else { receipt });
-                    for destination in transactions.destinations(transaction) {
+                    let receipt = if is_named { named.to_string() } else { receipt };
+                    let mut destinations = transactions.destinations(transaction);
+                    add(Kind::SessionBound, destinations.next().unwrap_or_default(), receipt);
+                    for destination in destinations {
                         add(Kind::SessionBound, destination, String::new());
                     }
                 }

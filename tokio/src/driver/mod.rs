@@ -81,7 +81,6 @@ fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
         state,
         signals: Arc::clone(&signals),
         uses_receipts: config.uses_receipts(),
-        reported_losses: AtomicU64::new(0),
         engine: Arc::downgrade(&engine),
         timeout: config.receipt_timeout,
         last_key: AtomicU64::new(0),

@@ -49,10 +49,10 @@ impl Requests<'_> {
                 transactions.send(protocol, *transaction, message)
             }
             Action::SettleInTransaction { settlement, transaction, is_held } => {
-                transactions.settle_in(protocol, *transaction, settlement, *is_held)
+                transactions.settle_in(protocol, *transaction, settlement, *is_held, self.server)
             }
             Action::Commit { transaction } => {
-                transactions.commit(protocol, *transaction, self.uses_receipts)
+                transactions.commit(protocol, *transaction, self.uses_receipts, self.server)
             }
             Action::Flush { .. } => Ok(Queued::Nothing),
         }

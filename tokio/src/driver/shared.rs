@@ -22,8 +22,6 @@ pub(crate) struct Shared {
     pub(crate) state: watch::Receiver<State>,
     pub(crate) signals: Arc<Signals>,
     pub(crate) uses_receipts: bool,
-    /// How many [losses](Signals::losses) `flush` has reported to any clone of the client.
-    pub(crate) reported_losses: AtomicU64,
     pub(super) engine: Weak<Mutex<Engine>>,
     pub(super) timeout: Option<Duration>,
     pub(super) last_key: AtomicU64,

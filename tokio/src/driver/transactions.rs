@@ -13,7 +13,8 @@ use stomp_proto::{RequestError, UsageError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
 use crate::command::{Action, Call, Key, Outgoing, STALE, Settlement};
-use crate::unacked::{Enlisted, Status, Ticket, Verdict};
+use crate::profile::Server;
+use crate::unacked::{Status, Ticket, Verdict};
 
 /// A transaction stays here until its handle is dropped.
 #[derive(Default)]
@@ -76,7 +77,7 @@ impl Transactions {
         call: Key,
         settlement: &Settlement,
     ) -> Result<Queued, RequestError> {
-        match settlement.ticket.status() {
+        match settlement.ticket.status(None) {
             Status::Unsettled => {
                 write(protocol, settlement, None)?;
                 settlement.ticket.settle(settlement.verdict);
@@ -98,13 +99,14 @@ impl Transactions {
         key: Key,
         settlement: &Settlement,
         is_held: bool,
+        server: &Server,
     ) -> Result<Queued, RequestError> {
         let (transaction, verdict) = (self.get(key)?, settlement.verdict);
-        let status = settlement.ticket.status();
+        let status = settlement.ticket.status(Some(key));
         if status == Status::Settled(verdict) || status == Status::InTransaction(key, verdict) {
             return Ok(Queued::Nothing);
         }
-        if status != Status::Unsettled || (!is_held && settlement.ticket.covers_held(verdict)) {
+        if status != Status::Unsettled {
             return Err(STALE);
         }
         let queued = if is_held {
@@ -114,7 +116,7 @@ impl Transactions {
             write(protocol, settlement, Some(transaction.handle()?))?;
             Queued::Frame
         };
-        settlement.ticket.enlist(Enlisted { transaction: key, verdict, is_held });
+        settlement.ticket.enlist(key, verdict, !is_held && !server.resolves_acks_at_commit());
         transaction.acks.push((Arc::clone(&settlement.ticket), verdict));
         Ok(queued)
     }
@@ -125,11 +127,18 @@ impl Transactions {
         protocol: &mut Protocol,
         key: Key,
         uses_receipts: bool,
+        server: &Server,
     ) -> Result<Queued, RequestError> {
         let transaction = self.get(key)?;
-        // RabbitMQ would publish the SENDs and then refuse such an acknowledgement.
-        let mut statuses = transaction.acks.iter().map(|(ticket, _)| ticket.status());
-        if statuses.any(|status| !matches!(status, Status::InTransaction(..))) {
+        // The broker would publish the SENDs even if an acknowledgement failed.
+        let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
+            Status::InTransaction(owner, _) => owner == key,
+            Status::Unsubscribed => {
+                transaction.held.is_empty() && !server.unsubscribe_voids_open_acks()
+            }
+            Status::Unsettled | Status::Settled(_) => false,
+        };
+        if !transaction.after_abort.is_empty() || !transaction.acks.iter().all(can_take_effect) {
             return Err(STALE);
         }
         while let Some(settlement) = transaction.held.front() {
@@ -147,7 +156,6 @@ impl Transactions {
         }
         for (ticket, verdict) in transaction.acks.drain(..) {
             ticket.settle(verdict);
-            ticket.delist();
         }
         Ok(receipt.into())
     }

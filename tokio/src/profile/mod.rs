@@ -144,6 +144,16 @@ impl Server {
         self.broker() != Profile::ActiveMq
     }
 
+    /// Returns whether an ACK in a transaction determines the messages that it covers only at COMMIT.
+    pub(crate) fn resolves_acks_at_commit(&self) -> bool {
+        self.broker() == Profile::RabbitMq
+    }
+
+    /// Returns whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.
+    pub(crate) fn unsubscribe_voids_open_acks(&self) -> bool {
+        self.broker() == Profile::ActiveMq
+    }
+
     /// Returns how long the broker tolerates an idle client that has negotiated no heart-beats.
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
         (self.broker() == Profile::Artemis).then_some(Duration::from_secs(60))

@@ -9,6 +9,13 @@ use tokio::time::sleep;
 use crate::logs::warnings;
 use crate::peer::{Connection, Peer, config, header, secs, settle, soon, start};
 
+/// Starts a session whose CONNECTED has this `server` header.
+pub(crate) async fn start_with(server: &str) -> (Client, Connection) {
+    let (config, mut peer) = Peer::behind(config());
+    let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
+    (config.connect_in_background(), peer.answer(&connected).await)
+}
+
 /// Subscribes, and takes three messages with the ids `a`, `b` and `c`.
 pub(crate) async fn three_jobs(
     client: &Client,
@@ -53,10 +60,7 @@ async fn nack_covers_earlier_messages_except_on_activemq() {
     for (server, result, frames) in
         [("RabbitMQ/4", Err(Error::Stale), "NACK:b"), ("ActiveMQ/5", Ok(()), "NACK:b ACK:a")]
     {
-        let (config, mut peer) = Peer::behind(config());
-        let client = config.connect_in_background();
-        let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
-        let mut connection = peer.answer(&connected).await;
+        let (client, mut connection) = start_with(server).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         assert_eq!([b.nack().await, b.nack().await], [Ok(()), Ok(())]);
         assert_eq!(b.ack().await, Err(Error::Stale));
@@ -154,7 +158,7 @@ async fn ack_on_take_leaves_every_other_message_with_the_broker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ack_on_take_marks_only_unacknowledged_messages_as_stale() {
+async fn ack_on_take_discards_the_buffer_of_a_lost_session() {
     let (client, mut peer, mut connection) = start(config()).await;
     let mut jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
     connection.deliver("1", "a").await;
@@ -163,8 +167,21 @@ async fn ack_on_take_marks_only_unacknowledged_messages_as_stale() {
     assert_eq!(written(&mut connection).await, "ACK:a");
     drop(connection);
     let mut connection = peer.accept().await;
-    assert!(!taken.is_stale() && jobs.next().await.unwrap().is_stale());
-    assert_eq!(written(&mut connection).await, "SUBSCRIBE:1");
+    connection.deliver("1", "redelivered").await;
+    assert!(!taken.is_stale());
+    assert_eq!(jobs.next().await.unwrap().body(), "redelivered");
+    assert_eq!(written(&mut connection).await, "SUBSCRIBE:1 ACK:redelivered");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reusing_its_id_ends_a_dropped_subscription_at_once() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (mut jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    jobs.drain();
+    drop(jobs);
+    let (jobs, frames) =
+        tokio::join!(soon(client.subscribe("/a").id("1")), written(&mut connection));
+    assert_eq!((jobs.is_ok(), &*frames, a.is_stale()), (true, "UNSUBSCRIBE:1 SUBSCRIBE:1", true));
 }
 
 #[tokio::test(start_paused = true)]

@@ -116,7 +116,7 @@ async fn silent_broker_times_out_while_reading_is_paused() {
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     peer.accept().await;
-    assert!(client.state().last_error.unwrap().to_string().contains("silent"));
+    assert!(client.state().last_error.unwrap().to_string().contains("heart-beat timeout"));
 }
 
 #[tokio::test(start_paused = true)]

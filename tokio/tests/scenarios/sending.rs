@@ -155,14 +155,15 @@ async fn cancelled_begin_is_aborted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn flush_reports_a_loss_to_each_clone() {
+async fn flush_reports_a_loss_to_each_clone_that_may_be_affected() {
     let (client, _peer, connection) = start(config()).await;
-    let other = client.clone();
+    let (other, bystander) = (client.clone(), client.clone());
     client.send("/a").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
+    other.send("/a").no_receipt().await.unwrap();
     drop(connection);
     settle().await;
     assert_eq!(client.clone().flush().await, Err(Error::ConnectionLost));
-    assert_eq!(client.clone().flush().await, Ok(()), "it was reported before this clone existed");
+    assert_eq!(bystander.flush().await, Ok(()));
     for clone in [other, client] {
         assert_eq!(
             [clone.flush().await, clone.flush().await],
@@ -204,8 +205,9 @@ async fn disconnect_waits_for_pending_receipts_within_its_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cancelled_send_does_not_delay_disconnect_from_a_server_without_receipts() {
+async fn cancelled_send_does_not_delay_disconnect() {
     let (client, _peer, mut connection) = start(config()).await;
+    tokio::join!(soon(client.send("/a")), connection.confirm()).0.unwrap();
     give_up(client.send("/a")).await;
     connection.frame().await;
     let ((), frame) = tokio::join!(soon(client.disconnect()), connection.confirm());

@@ -5,7 +5,7 @@ use core::pin::pin;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::{AckMode, Client, Error, Transaction};
 
-use crate::acknowledgements::{three_jobs, written};
+use crate::acknowledgements::{start_with, three_jobs, written};
 use crate::peer::{Connection, config, give_up, header, secs, soon, start};
 
 const MODE: AckMode = AckMode::ClientIndividual;
@@ -47,6 +47,7 @@ async fn commit_fails_if_only_commit_is_confirmed() {
     let rejected = Error::Rejected { message: "no".to_owned() };
     for (frame, error) in [
         ("ERROR\nmessage:no\n\nno exchange 'results'\0", rejected.clone()),
+        ("ERROR\nmessage:no\n\ninvalid header\0", rejected.clone()),
         ("ERROR\nmessage:no\nreceipt-id:SEND\n\n\0", rejected),
         ("ERROR\nmessage:broker is shutting down\n\n\0", Error::ConnectionLost),
         ("", Error::TimedOut),
@@ -81,9 +82,7 @@ async fn commit_does_not_wait_for_a_message_without_a_receipt() {
 
 #[tokio::test(start_paused = true)]
 async fn acks_count_only_if_their_transaction_commits() {
-    for (commits, frames) in
-        [(true, "BEGIN ACK:b COMMIT"), (false, "BEGIN ACK:b ABORT NACK:a ACK:b")]
-    {
+    for (commits, frames) in [(true, "BEGIN ACK:b COMMIT"), (false, "BEGIN ACK:b ABORT ACK:b")] {
         let (client, _peer, mut connection) = start(config()).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         let work = async {
@@ -92,7 +91,6 @@ async fn acks_count_only_if_their_transaction_commits() {
                 transaction.ack(job).await?;
             }
             assert_eq!(a.ack().await, Err(Error::Stale));
-            a.nack().await?;
             if commits {
                 transaction.commit().await?
             } else {
@@ -119,24 +117,41 @@ async fn held_acks_are_written_only_with_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commit_precedes_a_dropped_subscription_and_fails_after_unsubscribe() {
-    for (result, frames) in [
-        (Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
-        (Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
+async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
+    for (server, result, frames) in [
+        ("RabbitMQ/4", Ok(()), "BEGIN ACK:b NACK:a COMMIT"),
+        ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:b ABORT NACK:a"),
     ] {
-        let (client, _peer, mut connection) = start(config()).await;
+        let (client, mut connection) = start_with(server).await;
+        let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let transaction = client.begin().await.unwrap();
+        transaction.ack(&b).await.unwrap();
+        a.nack().await.unwrap();
+        let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+        assert_eq!(outcome, (result, frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_after_the_end_of_the_subscription_fails_only_if_its_ack_would() {
+    for (server, is_dropped, result, frames) in [
+        ("ActiveMQ/5", true, Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
+        ("ActiveMQ/5", false, Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
+        ("RabbitMQ/4", false, Ok(()), "BEGIN ACK:a UNSUBSCRIBE:1 COMMIT"),
+    ] {
+        let (client, mut connection) = start_with(server).await;
         let (jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
         let work = async {
             let transaction = client.begin().await?;
             transaction.ack(&a).await?;
-            if result.is_ok() {
+            if is_dropped {
                 drop(jobs)
             } else {
                 jobs.unsubscribe().await?
             }
             transaction.commit().await
         };
-        assert_eq!(tokio::join!(work, written(&mut connection)), (result.clone(), frames.into()));
+        assert_eq!(tokio::join!(work, written(&mut connection)), (result, frames.into()));
     }
 }
 

@@ -67,6 +67,7 @@ async fn open_way(address: String, broker: SocketAddr) -> (SocketAddr, JoinHandl
         while let Ok((mut client, _)) = listener.accept().await {
             connections.spawn(async move {
                 let mut broker = TcpStream::connect(broker).await.unwrap();
+                client.set_nodelay(true).and(broker.set_nodelay(true)).unwrap();
                 drop(copy_bidirectional(&mut client, &mut broker).await);
             });
         }

@@ -31,7 +31,7 @@ impl Session {
                 Some(Event::Connected(connected)) => self.connected(&connected, now),
                 Some(Event::Message(message)) => self.deliver(message, is_idle),
                 Some(Event::Receipt(receipt)) => {
-                    self.first_receipt = FirstReceipt::Received;
+                    self.first_receipt = FirstReceipt::Done;
                     self.confirm(receipt);
                 }
                 Some(Event::UnknownReceipt(id)) => {

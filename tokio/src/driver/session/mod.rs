@@ -87,8 +87,8 @@ pub(super) enum TransportState {
 enum FirstReceipt {
     NotRequested,
     Expected(Instant),
-    Late,
-    Received,
+    /// It has arrived, or the warning was logged.
+    Done,
 }
 
 impl Session {
@@ -167,7 +167,7 @@ impl Session {
             self.finish(call, Err(error));
         }
         if matches!(self.first_receipt, FirstReceipt::Expected(time) if time <= now) {
-            self.first_receipt = FirstReceipt::Late;
+            self.first_receipt = FirstReceipt::Done;
             warn!("{SLOW_RECEIPT_HINT}");
         }
         self.resubscribe(now);
@@ -189,12 +189,8 @@ impl Session {
             return Some(CloseReason::TimedOut);
         }
         live.abandons_receipts = elapsed >= self.receipts_timeout;
-        // RabbitMQ drops the pending receipts when it reads DISCONNECT. But a cancelled call must not
-        // cause a delay with a server that may never send one.
-        let sends_receipts = self.first_receipt == FirstReceipt::Received;
-        let needs_receipt =
-            |call: &Call| call.is_awaited() || (sends_receipts && call.reply.is_some());
-        let waits = !live.abandons_receipts && self.ledger.pending().any(needs_receipt);
+        // RabbitMQ drops the pending receipts when it reads DISCONNECT.
+        let waits = !live.abandons_receipts && self.ledger.pending().any(Call::is_awaited);
         if !waits && !self.ledger.has_unqueued() {
             live.is_disconnect_queued |= protocol.disconnect(now).is_ok();
         }
