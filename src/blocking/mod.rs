@@ -109,7 +109,10 @@ impl<S: Session<Instant = Instant>> Driver<S> {
         self.waker.clone()
     }
 
-    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    /// Returns the connection's I/O error, which explains
+    /// [`CloseReason::Lost`](crate::CloseReason::Lost).
+    ///
+    /// It can also be set after a clean end, if the peer closed without reading everything.
     pub fn error(&self) -> Option<&io::Error> {
         self.link.error()
     }
@@ -126,7 +129,8 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     ///
     /// `work` must not block, and is called again after each [`Waker::wake`]. It is called only
     /// while the session is connected and its outbox has capacity, so a slow peer slows the source
-    /// down. Events and work cannot starve each other.
+    /// down. Events and work cannot starve each other. To wait for another thread during the
+    /// handshake, such as for a login check, use [`complete_io`](Self::complete_io).
     pub fn next_event_or<W>(
         &mut self,
         mut work: impl FnMut() -> Option<W>,

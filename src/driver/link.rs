@@ -45,7 +45,8 @@ pub struct Link<T> {
 pub enum Step<I> {
     /// Something changed. Poll the session's events, then take another step without waiting.
     Progress,
-    /// Nothing can be done now. Take another step when the task is woken, when the deadline has
+    /// No I/O is possible now. Events may still be ready, so wait only if `poll_event` returned
+    /// `None` before this step. Take another step when the task is woken, when the deadline has
     /// passed, or after you have used the session.
     Wait {
         /// The time of the session's next heart-beat or timeout, if it has one.
@@ -89,7 +90,10 @@ impl<T> Link<T> {
         self.is_ending
     }
 
-    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    /// Returns the connection's I/O error, which explains
+    /// [`CloseReason::Lost`](crate::CloseReason::Lost).
+    ///
+    /// It can also be set after a clean end, if the peer closed without reading everything.
     ///
     /// The first error is kept, except that one with details, such as a TLS alert, replaces a plain
     /// error of the operating system.
@@ -135,16 +139,29 @@ impl<T: Transport> Link<T> {
         session: &mut S,
         now: S::Instant,
     ) -> Step<S::Instant> {
+        self.exchange(cx, session, now, true).0
+    }
+
+    /// Takes a step, and also returns the session's deadline. With `needs_input` off, it reads only
+    /// before DISCONNECT, so the caller must know that no deadline has passed and must not wait.
+    pub(super) fn exchange<S: Session>(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut S,
+        now: S::Instant,
+        needs_input: bool,
+    ) -> (Step<S::Instant>, Option<S::Instant>) {
+        let may_read = needs_input || S::driver_hooks(session).is_disconnect_queued();
         if self.has_read_failed {
             session.handle_lost();
         }
         // The answer that a deadline waits for may already be in the transport.
         let was_reading = self.is_reading;
-        let mut has_progress = was_reading && self.read(cx, session);
+        let mut has_progress = may_read && was_reading && self.read(cx, session);
         let deadline = match session.poll_io(now) {
             Io::Wait { read, deadline, .. } => {
                 self.is_reading = read;
-                has_progress |= read && !was_reading && self.read(cx, session);
+                has_progress |= may_read && read && !was_reading && self.read(cx, session);
                 deadline
             }
             Io::CloseWrite => {
@@ -154,15 +171,15 @@ impl<T: Transport> Link<T> {
             }
             Io::Finished => {
                 self.is_ending = true;
-                return Step::Finished;
+                return (Step::Finished, None);
             }
         };
         has_progress |= self.write(cx, session);
         self.is_ending = S::driver_hooks(session).is_ending();
         if has_progress || deadline.is_some_and(|deadline| deadline <= now) {
-            Step::Progress
+            (Step::Progress, deadline)
         } else {
-            Step::Wait { deadline }
+            (Step::Wait { deadline }, deadline)
         }
     }
 

@@ -55,6 +55,9 @@ impl<S: Session, T: Transport> Driver<S, T> {
     ///
     /// `work` is polled only while the session is connected and its outbox has capacity, so a slow
     /// peer slows the source down. Events and work cannot starve each other.
+    ///
+    /// A server also polls `work` while a client that is leaving waits for receipts. It can then
+    /// still `confirm`, but `deliver` fails with [`Ended`](crate::RequestError::Ended).
     pub fn poll_event_or<W>(
         &mut self,
         cx: &mut Context<'_>,
@@ -94,7 +97,10 @@ impl<S: Session, T: Transport> Driver<S, T> {
         self.link.transport_mut()
     }
 
-    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    /// Returns the connection's I/O error, which explains
+    /// [`CloseReason::Lost`](crate::CloseReason::Lost).
+    ///
+    /// It can also be set after a clean end, if the peer closed without reading everything.
     pub fn error(&self) -> Option<&io::Error> {
         self.link.error()
     }

@@ -39,7 +39,7 @@ pub enum Next<E, W> {
 }
 
 pub(crate) struct Schedule<I> {
-    /// The deadline of the last step, if it had to wait.
+    /// The session's deadline at the last step.
     pub(crate) deadline: Option<I>,
     last_step: Option<I>,
     calls_since_step: u32,
@@ -61,8 +61,11 @@ impl<I: Instant> Schedule<I> {
     ) -> Poll<Option<Next<S::Event, W>>> {
         self.calls_since_step += 1;
         if self.is_io_due(session, now) {
-            // Events are polled next whatever the result is.
-            let _ = self.step(cx, session, link, now);
+            // Appending to a backlog would copy it each time, because messages share its buffer.
+            let has_backlog = self.events_in_a_row > 0 && !session.buffers().0.is_empty();
+            let needs_input = !has_backlog || self.deadline.is_some_and(|at| at <= now);
+            let (_, deadline) = link.exchange(cx, session, now, needs_input);
+            self.note_step(now, deadline);
         }
         for _ in 0..MAX_STEPS {
             if let Some(next) = self.take_ready(session, now, || work(cx)) {
@@ -108,13 +111,13 @@ impl<I: Instant> Schedule<I> {
         link: &mut Link<impl Transport>,
         now: I,
     ) -> Step<I> {
-        let step = link.step(cx, session, now);
-        (self.last_step, self.calls_since_step) = (Some(now), 0);
-        self.deadline = match step {
-            Step::Wait { deadline } => deadline,
-            Step::Progress | Step::Finished => None,
-        };
+        let (step, deadline) = link.exchange(cx, session, now, true);
+        self.note_step(now, deadline);
         step
+    }
+
+    fn note_step(&mut self, now: I, deadline: Option<I>) {
+        (self.last_step, self.calls_since_step, self.deadline) = (Some(now), 0, deadline);
     }
 
     fn is_io_due<S: Session>(&self, session: &mut S, now: I) -> bool {

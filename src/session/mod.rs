@@ -189,7 +189,7 @@ pub(crate) mod sealed {
 /// The [ready-made drivers](crate::guide::loops) follow these rules, and a
 /// [hand-written one](crate::guide::loops#writing-a-driver-by-hand) must too.
 ///
-/// * **Flush after writing.** TLS streams and WebSockets buffer their output. The session regards
+/// * **Flush after writing.** TLS streams and WebSocket sinks buffer their output. The session regards
 ///   bytes as sent when they leave the [`Outbox`], and never asks for a flush.
 /// * **Set `TCP_NODELAY` or use vectored writes**, preferably both. See [`Outbox`].
 /// * **Keep reading while a write is blocked**, or two busy peers deadlock.

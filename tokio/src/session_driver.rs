@@ -156,7 +156,10 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
         self.inner.transport()
     }
 
-    /// Returns the I/O error that caused [`CloseReason::Lost`](crate::CloseReason::Lost).
+    /// Returns the connection's I/O error, which explains
+    /// [`CloseReason::Lost`](crate::CloseReason::Lost).
+    ///
+    /// It can also be set after a clean end, if the peer closed without reading everything.
     pub fn error(&self) -> Option<&io::Error> {
         self.inner.error()
     }

@@ -1,7 +1,7 @@
 //! What the drivers of this crate need from a session, beyond its public methods.
 
 use super::{Activity, Connection, HalfClose, Phase, Transport};
-use crate::session::Instant;
+use crate::session::{Instant, Timer};
 
 /// The driver's view of a connection. It is `pub` only because a sealed trait names it.
 pub trait Hooks {
@@ -33,7 +33,9 @@ impl<I: Instant> Hooks for Connection<I> {
     }
 
     fn accepts_output(&self) -> bool {
-        self.phase == Phase::Connected && !self.is_ending() && !self.is_full()
+        // After a client's EOF, a server still waits for the application's pending responses.
+        let awaits_responses = self.can_write() && self.clock.is_set(Timer::Answer);
+        self.phase == Phase::Connected && (!self.is_ending() || awaits_responses) && !self.is_full()
     }
 
     fn is_writable(&self) -> bool {

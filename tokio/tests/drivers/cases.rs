@@ -57,7 +57,7 @@ pub(crate) fn both_ends_flood<K: Kind>() {
                         received += 1;
                     }
                     Next::Event(event) => {
-                        assert!(matches!(event, Event::Connected(_)), "{event:?}")
+                        assert!(matches!(event, Event::Connected(_)), "{event:?}");
                     }
                 }
             }
@@ -69,7 +69,7 @@ pub(crate) fn both_ends_flood<K: Kind>() {
                 match driver.next(sent < COUNT).unwrap() {
                     Next::Work(()) => {
                         let delivery = Delivery::builder("/q").body(body(sent)).build();
-                        drop(driver.session().deliver(subscription, &delivery, ()).unwrap());
+                        driver.session().deliver(subscription, &delivery, ()).unwrap();
                         sent += 1;
                     }
                     Next::Event(server::Event::Send { frame, .. }) => {
@@ -343,6 +343,6 @@ fn accept<K: Kind>(driver: &mut ServerDriver<'_, K>) -> SubscriptionId {
 fn deliver<K: Kind>(driver: &mut ServerDriver<'_, K>, subscription: SubscriptionId, count: usize) {
     let delivery = Delivery::builder("/q").body("job").build();
     for _ in 0..count {
-        drop(driver.session().deliver(subscription, &delivery, ()).unwrap());
+        driver.session().deliver(subscription, &delivery, ()).unwrap();
     }
 }

@@ -157,13 +157,13 @@ impl Kind for BlockingTls {
                 Ok(Faulty::new(StreamOwned::new(tls, socket), end.fault))
             };
             blocking::Driver::with_stream(session, end.socket, open, |it| {
-                it.inner.conn.send_close_notify()
+                it.inner.conn.send_close_notify();
             })
         } else {
             let tls = ServerConnection::new(Arc::clone(&TLS.1)).unwrap();
             let open = |socket| Ok(Faulty::new(StreamOwned::new(tls, socket), end.fault));
             blocking::Driver::with_stream(session, end.socket, open, |it| {
-                it.inner.conn.send_close_notify()
+                it.inner.conn.send_close_notify();
             })
         };
         driver.unwrap()
@@ -243,7 +243,7 @@ impl<S: Session<Instant = tokio::time::Instant>, T: Transport> OnTokio<S, T> {
         Self { driver: stomp_tokio::Driver::with_transport(session, transport), runtime, cancels }
     }
 
-    fn run<R>(&mut self, call: impl AsyncFn(&mut stomp_tokio::Driver<S, T>) -> R) -> R {
+    fn run<R>(&mut self, call: impl Copy + AsyncFn(&mut stomp_tokio::Driver<S, T>) -> R) -> R {
         if self.cancels {
             self.runtime.block_on(poll_fn(|cx| pin!(call(&mut self.driver)).poll(cx)))
         } else {

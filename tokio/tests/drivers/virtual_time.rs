@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::driver::{Driver, Link, Received, Step, Transport};
+use stomp_proto::driver::{Driver, Link, Next, Received, Step, Transport};
+use stomp_proto::server::{self, ConnectResponse, Server, ServerConfig};
 use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, Outbox};
 
 const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n\n\0";
@@ -166,4 +167,39 @@ fn link_counts_bytes_only_when_they_are_flushed() {
     link.transport_mut().blocks_flush = false;
     assert_eq!(link.step(&mut cx(), &mut client, Duration::ZERO), Step::Progress);
     assert_eq!(link.flushed(), link.transport().writes[0].len() as u64);
+}
+
+#[test]
+fn backlog_postpones_reading_only_until_a_deadline() {
+    let mut driver = connected("1000,0");
+    driver.session().receive(MESSAGE.repeat(10).as_bytes());
+    assert!(poll(&mut driver, 10).is_ready());
+    driver.transport().reads.push_back(Ok(Received::Partial));
+    for (ms, unread) in [(1000, 1), (2000, 1), (2510, 0)] {
+        assert!(matches!(poll(&mut driver, ms), Poll::Ready(Some(Event::Message(_)))));
+        assert_eq!(driver.transport().reads.len(), unread, "at {ms} ms");
+    }
+}
+
+#[test]
+fn work_can_confirm_a_request_after_the_client_has_half_closed() {
+    let now = Duration::ZERO;
+    let script = Script { reads: [Ok(Received::Eof)].into(), ..Script::default() };
+    let mut driver = Driver::new(Server::<_, ()>::new(ServerConfig::new(), now), script);
+    driver.session().receive(b"CONNECT\n\n\0SEND\ndestination:/q\nreceipt:1\n\n\0");
+    let mut stored = None;
+    while let Poll::Ready(Some(next)) =
+        driver.poll_event_or(&mut cx(), now, |_| stored.take().map_or(Poll::Pending, Poll::Ready))
+    {
+        match next {
+            Next::Event(server::Event::Connect { responder, .. }) => {
+                driver.session().accept(responder, &ConnectResponse::new("s")).unwrap();
+            }
+            Next::Event(server::Event::Send { responder, .. }) => stored = Some(responder),
+            Next::Work(responder) => driver.session().confirm(responder),
+            Next::Event(_) => {}
+        }
+    }
+    assert!(driver.transport().writes.concat().ends_with(b"RECEIPT\nreceipt-id:1\n\n\0"));
+    assert!(driver.transport().is_closed);
 }

@@ -18,7 +18,7 @@ async fn drive<S: Session<Instant = Instant>>(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     mut handle: impl FnMut(&mut S, S::Event) -> Result<(), RequestError>,
 ) -> Result<(), Box<dyn Error>> {
-    let (mut needs_flush, mut first_error) = (false, None::<std::io::Error>);
+    let mut needs_flush = false;
     loop {
         // One event per turn, so that a backlog cannot delay ACKs and heart-beats.
         let mut progress = false;
@@ -36,7 +36,7 @@ async fn drive<S: Session<Instant = Instant>>(
                 }
                 continue;
             }
-            Io::Finished => return first_error.map_or(Ok(()), |error| Err(error.into())),
+            Io::Finished => return Ok(()),
         };
         let exchange = poll_fn(|cx| {
             // Read first, to notice a peer that has already closed.
@@ -47,7 +47,7 @@ async fn drive<S: Session<Instant = Instant>>(
             match input {
                 Poll::Ready(Ok(0)) => session.handle_eof(),
                 Poll::Ready(Err(error)) => {
-                    first_error.get_or_insert(error);
+                    eprintln!("I/O error: {error}");
                     session.handle_lost();
                 }
                 _ => {}
@@ -65,7 +65,7 @@ async fn drive<S: Session<Instant = Instant>>(
                 let Poll::Ready(result) = output else { break };
                 (progress, needs_flush) = (true, !needs_flush && result.is_ok());
                 if let Err(error) = result {
-                    first_error.get_or_insert(error);
+                    eprintln!("I/O error: {error}");
                     session.handle_write_failed();
                 }
             }

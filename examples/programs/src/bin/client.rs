@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError};
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, RequestError};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:61613".into());
@@ -14,9 +14,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
     let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
     while let Some(event) = driver.next_event() {
+        if let (Event::Closed(CloseReason::Lost), Some(error)) = (&event, driver.error()) {
+            eprintln!("I/O error: {error}");
+        }
         handle(driver.session(), event)?;
     }
-    driver.error().map_or(Ok(()), |error| Err(error.to_string().into()))
+    Ok(())
 }
 
 fn handle(client: &mut Client, event: Event) -> Result<(), RequestError> {

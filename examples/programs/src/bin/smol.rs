@@ -10,7 +10,7 @@ use smol::{Timer, net::TcpStream, prelude::*};
 use stomp_proto::bytes::BytesMut;
 use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::driver::{Driver, Received, Transport};
-use stomp_proto::{Client, ClientConfig, HeartBeat, Outbox, RequestError};
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, Outbox, RequestError};
 
 struct Smol(TcpStream);
 
@@ -57,9 +57,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         socket.set_nodelay(true)?;
         let mut driver = Driver::new(Client::new(config, Instant::now())?, Smol(socket));
         while let Some(event) = next_event(&mut driver).await {
+            if let (Event::Closed(CloseReason::Lost), Some(error)) = (&event, driver.error()) {
+                eprintln!("I/O error: {error}");
+            }
             handle(driver.session(), event)?;
         }
-        driver.error().map_or(Ok(()), |error| Err(error.to_string().into()))
+        Ok(())
     })
 }
 

@@ -7,7 +7,7 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 use rustls::{ClientConnection, RootCertStore, StreamOwned};
 use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError};
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, RequestError};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [_, host, port, ca_file] = &std::env::args().collect::<Vec<_>>()[..] else {
@@ -38,9 +38,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         |stream| stream.conn.send_close_notify(),
     )?;
     while let Some(event) = driver.next_event() {
+        if let (Event::Closed(CloseReason::Lost), Some(error)) = (&event, driver.error()) {
+            eprintln!("I/O error: {error}");
+        }
         handle(driver.session(), event)?;
     }
-    driver.error().map_or(Ok(()), |error| Err(error.to_string().into()))
+    Ok(())
 }
 
 fn handle(client: &mut Client, event: Event) -> Result<(), RequestError> {

@@ -79,7 +79,7 @@ fn close_reason(program: Program) -> String {
     let end = program.end();
     let [reason] = &end.stdout[..] else { panic!("{end:?}") };
     let is_lost = *reason == CloseReason::Lost.to_string();
-    assert_eq!((end.status, !end.stderr.is_empty()), (Some(is_lost.into()), is_lost), "{end:?}");
+    assert_eq!((end.status, !end.stderr.is_empty()), (Some(0), is_lost), "{end:?}");
     reason.clone()
 }
 
