@@ -51,15 +51,13 @@ def servers(folder: Path, ports: Ports, rabbit: int, activemq: int, gateway: int
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     """Runs the contract suite, and returns its table."""
-    # The tests mostly wait, so they can outnumber the cores.
-    options = ["--show-output", "--test-threads=6", "--skip", "crashes::"]
-    if is_quick:
-        options += ["--skip", "keeps_session"]
-    status, out, err = output_of([*SUITE, *options], urls, TIMEOUT)
+    out = _run_suite(urls, "--skip", "crashes::", "--skip", "keeps_session")
+    if not is_quick:
+        # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
+        out += _run_suite(urls, "keeps_session")
     table = re.search(r"^\| guarantee .*?\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
-    if status != 0 or not table:
-        failures = out.partition("\nfailures:\n")[2] or out + err
-        raise ProcessError(f"the contract suite failed:\n{failures}")
+    if not table:
+        raise ProcessError("the contract suite printed no table")
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         count = out.count(f" at 127.0.0.1:{urllib.parse.urlsplit(url).port}: ")
@@ -68,6 +66,15 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
         if count:
             print(f"ok    contract suite  {variable}  {count} checks", flush=True)
     return table[0]
+
+
+def _run_suite(urls: dict[str, str], *filters: str) -> str:
+    # The tests mostly wait, so they can outnumber the cores.
+    status, out, err = output_of([*SUITE, "--show-output", "--test-threads=6", *filters], urls, TIMEOUT)
+    if status != 0:
+        failures = out.partition("\nfailures:\n")[2] or out + err
+        raise ProcessError(f"the contract suite failed:\n{failures}")
+    return str(out)
 
 
 def check_recipes(urls: dict[str, str]) -> None:

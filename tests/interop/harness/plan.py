@@ -106,7 +106,6 @@ class Run:
         return part in QUICK_PARTS or not self.is_quick
 
     def _check_chat(self):
-        build(["build", "-p", "stomp-programs", "--bin", "chat"])
         script = place.INTEROP / "browser" / "chat.py"
         env = {"NODE_PATH": str(NODE / "node_modules"), "TMPDIR": str(self.folder)}
         command = [sys.executable, script, place.TARGET / "debug" / "chat"]

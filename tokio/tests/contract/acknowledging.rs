@@ -5,6 +5,7 @@ use stomp_tokio::AckMode::{Auto, Client as Cumulative, ClientIndividual};
 use tokio::time::sleep;
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, one_session};
+use crate::network::Condition;
 
 pub(crate) async fn ack_removes_one_message(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 10).await;
@@ -118,4 +119,18 @@ pub(crate) async fn ack_on_take_loses_nothing(f: &Fixture) -> Verdict {
         f.leaves(&client, u32::try_from(taken).unwrap()..300).await?;
     }
     Ok(())
+}
+
+pub(crate) async fn ack_on_take_survives_reconnect(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    fill(&client, &f.queue, 0..200).await;
+    let mut jobs = client.subscribe(&f.queue).ack_on_take().await.unwrap();
+    // No ACK arrives, so the taken messages come back as well as the buffered ones.
+    f.network.set(Condition::RequestsStall);
+    f.take(&mut jobs, 10).await?;
+    f.cut(&client).await;
+    let mut numbers: Vec<_> = f.take(&mut jobs, 200).await?.iter().map(number).collect();
+    numbers.sort_unstable();
+    ensure(numbers.iter().copied().eq(0..200), "wrong messages", numbers)?;
+    f.leaves(&client, []).await
 }

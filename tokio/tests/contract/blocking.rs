@@ -26,12 +26,9 @@ fn connect(f: &Fixture, client: Client) -> Driver<Client> {
 
 fn disconnect(mut driver: Driver<Client>) {
     driver.session().disconnect(Instant::now()).unwrap();
-    let events: Vec<_> = core::iter::from_fn(|| driver.next_event()).collect();
-    assert!(
-        matches!(events[..], [Event::Closed(CloseReason::Disconnected)]),
-        "{:?}",
-        events.last()
-    );
+    // ActiveMQ can still deliver messages after it has confirmed UNSUBSCRIBE.
+    let last = core::iter::from_fn(|| driver.next_event()).last();
+    assert!(matches!(last, Some(Event::Closed(CloseReason::Disconnected))), "{last:?}");
 }
 
 #[test]

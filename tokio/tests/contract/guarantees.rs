@@ -37,6 +37,7 @@ const AUTO_LOSES: &str =
     "UNSUBSCRIBE in `auto` mode can destroy the messages in flight. Use `ack_on_take`.";
 const BYTE_WINDOW: &str = "Artemis limits bytes, not messages, so the count is approximate.";
 const NOT_ATOMIC: &str = "The broker can apply the other frames of the transaction.";
+const STALE_COMMIT: &str = "`commit` returns `Error::Stale` and applies nothing.";
 const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction. Use `hold_acks`.";
 
 guarantees! {
@@ -101,6 +102,8 @@ guarantees! {
         Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
     acknowledging::ack_on_take_loses_nothing: "`ack_on_take` removes only the messages taken",
         Spring => Skip(NO_QUEUES);
+    acknowledging::ack_on_take_survives_reconnect: "`ack_on_take` loses nothing in a reconnect",
+        Spring => Skip(NO_QUEUES);
 
     transactions::commit_applies_everything: "`commit` applies sends and acknowledgements",
         Spring => Skip(NO_QUEUES);
@@ -108,6 +111,8 @@ guarantees! {
         Spring => Skip(NO_QUEUES);
     transactions::commit_works_after_drain: "`commit` applies an `ack` after `drain`",
         Spring => Skip(NO_QUEUES);
+    transactions::commit_works_after_unsubscribe: "`commit` applies an `ack` after `unsubscribe`",
+        Spring => Skip(NO_QUEUES), ActiveMq => No(STALE_COMMIT);
     transactions::refused_send_fails_commit: "`commit` fails if one of its sends is refused",
         Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
     transactions::failed_commit_applies_nothing: "Such a failed `commit` applies nothing",

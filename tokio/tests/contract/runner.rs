@@ -48,10 +48,11 @@ pub(crate) fn run(
             match (support, run.join()) {
                 (_, Err(_)) => failures.push(format!("{name}: the check panicked")),
                 (Support::Yes | Support::YesIf(_), Ok(Err(why))) => {
-                    failures.push(format!("{name}: {why}"))
+                    failures.push(format!("{name}: {why}"));
                 }
                 (Support::No(_), Ok(Ok(()))) => {
-                    failures.push(format!("{name}: the guarantee holds, but is recorded as broken"))
+                    failures
+                        .push(format!("{name}: the guarantee holds, but is recorded as broken"));
                 }
                 (_, Ok(verdict)) => println!("checked {name}: {verdict:?}"),
             }
@@ -72,7 +73,7 @@ fn run_on(
     check: &impl AsyncFn(&Fixture) -> Verdict,
 ) -> Verdict {
     // Do not wait long for messages that the server is known to lose.
-    let seconds = if matches!(support, Support::No(_) | Support::Racy(_)) { 3 } else { 30 };
+    let seconds = if matches!(support, Support::No(_) | Support::Racy(_)) { 5 } else { 30 };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
         let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;

@@ -120,3 +120,16 @@ pub(crate) async fn held_acks_apply_only_on_commit(f: &Fixture) -> Verdict {
     }
     f.leaves(&client, [0]).await
 }
+
+pub(crate) async fn commit_works_after_unsubscribe(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+    transaction.send(&f.results).body("0").await.unwrap();
+    transaction.ack(&job).await.unwrap();
+    jobs.unsubscribe().await.unwrap();
+    let result = transaction.commit().await;
+    // Even where the commit fails, its result must match what the server holds.
+    f.leaves(&client, result.is_err().then_some(0)).await.unwrap();
+    f.audit(&f.results).await.holds(result.is_ok().then_some(0)).await.unwrap();
+    ensure(result.is_ok(), "the commit failed", result)
+}

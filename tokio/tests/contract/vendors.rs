@@ -146,14 +146,14 @@ fn sockjs_endpoint_error_suggests_a_path_that_works() {
 #[ignore = "needs STOMP_SPRING_RELAY"]
 fn busy_client_sends_heart_beats_through_the_relay() {
     run_only(&[Relay], async |f| {
-        let config = f.config().heart_beat(HeartBeat::every(Duration::from_secs(3)));
+        let config = f.config().heart_beat(HeartBeat::every(Duration::from_secs(5)));
         let client = config.connect().await.unwrap();
-        for _ in 0..45 {
+        for _ in 0..70 {
             client.send("/app/position").body("here").receipt(false).await.unwrap();
             sleep(QUIET).await;
         }
-        fill(&client, &f.queue, 0..1).await;
         one_session(&client)?;
+        fill(&client, &f.queue, 0..1).await;
         f.leaves(&client, [0]).await
     });
 }
