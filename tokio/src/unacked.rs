@@ -24,7 +24,7 @@ pub(crate) struct Unacked {
 struct Table {
     /// The unsettled messages, numbered in order of arrival.
     rows: BTreeSet<u64>,
-    /// Rows that the broker has set aside for a transaction. Other acknowledgements skip them.
+    /// Rows that the broker has set aside for a transaction.
     reserved: BTreeMap<u64, (u64, Verdict)>,
     nacked: BTreeSet<u64>,
     last_number: u64,
@@ -49,6 +49,8 @@ struct Enlisted {
 pub(crate) struct Scope {
     pub(crate) ack_is_cumulative: bool,
     pub(crate) nack_is_cumulative: bool,
+    /// Whether that includes the messages that an open transaction has reserved.
+    pub(crate) covers_reserved: bool,
 }
 
 /// How far a subscription has ended. It only moves forward.
@@ -207,6 +209,9 @@ impl Ticket {
         table.outstanding = table.outstanding.saturating_sub(1);
         if table.is_cumulative(verdict) {
             table.outstanding = table.outstanding.min(table.last_number - self.number);
+            if table.scope.covers_reserved {
+                table.reserved = table.reserved.split_off(&self.number);
+            }
         }
         let is_nack = verdict == Verdict::Nack;
         if let Some(rows) = table.enlisted.remove(&self.number).and_then(|it| it.reserved) {
@@ -218,12 +223,12 @@ impl Ticket {
         }
     }
 
-    /// Records an acknowledgement in an open transaction. It `reserves` the messages that it covers if
+    /// Records an acknowledgement in an open transaction. It reserves the messages that it covers if
     /// the broker determines them now rather than at COMMIT.
-    pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, reserves: bool) {
+    pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, is_resolved_now: bool) {
         let mut table = self.unacked.lock();
         let covered = core::iter::from_fn(|| table.pop_covered(self.number, verdict));
-        let reserved: Option<Vec<_>> = reserves.then(|| covered.collect());
+        let reserved: Option<Vec<_>> = is_resolved_now.then(|| covered.collect());
         table.reserved.extend(reserved.iter().flatten().map(|row| (*row, (transaction, verdict))));
         table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved });
     }

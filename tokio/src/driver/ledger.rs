@@ -363,10 +363,6 @@ impl Drop for Ledger {
 }
 
 impl Entry {
-    #[expect(
-        clippy::unnecessary_box_returns,
-        reason = "the map moves its values, so they are boxed"
-    )]
     fn new(call: Call) -> Box<Self> {
         Box::new(Self { call, frame: None, sent: Sent::NotWritten, suspicions: 0 })
     }

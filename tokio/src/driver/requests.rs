@@ -74,7 +74,11 @@ impl Requests<'_> {
             self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
         let ack_is_cumulative = *ack_mode == AckMode::Client;
         let nack_is_cumulative = ack_is_cumulative && self.server.nack_is_cumulative();
-        let scope = Scope { ack_is_cumulative, nack_is_cumulative };
+        let scope = Scope {
+            ack_is_cumulative,
+            nack_is_cumulative,
+            covers_reserved: self.server.ack_overrides_open_acks(),
+        };
         self.inboxes.subscribed(key, handle, id, receipt, scope);
         Ok(receipt.into())
     }

@@ -149,6 +149,12 @@ impl Server {
         self.broker() == Profile::RabbitMq
     }
 
+    /// Returns whether a cumulative ACK also consumes what an open transaction has acknowledged, so
+    /// that its COMMIT fails.
+    pub(crate) fn ack_overrides_open_acks(&self) -> bool {
+        self.broker() == Profile::ActiveMq
+    }
+
     /// Returns whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.
     pub(crate) fn unsubscribe_voids_open_acks(&self) -> bool {
         self.broker() == Profile::ActiveMq

@@ -35,7 +35,7 @@ impl AsyncWrite for Recorder {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let len = core::task::ready!(Pin::new(&mut self.0).poll_write(context, bytes))?;
-        self.1.0.lock().unwrap().push(String::from_utf8_lossy(&bytes[..len]).into());
+        self.1.0.lock().unwrap().push(String::from_utf8_lossy(bytes.split_at(len).0).into());
         Poll::Ready(Ok(len))
     }
 
@@ -55,8 +55,8 @@ async fn recorded(jobs: usize) -> (Client, Writes) {
     let config = broker.config().heart_beat(HeartBeat { outgoing: 1000, incoming: 0 });
     let log = writes.clone();
     let connect = config.connect_with(move |_| {
-        let (reader, writer) = tokio::io::split(broker.open());
-        ready(Ok(tokio::io::join(reader, Recorder(writer, log.clone()))))
+        let (input, output) = tokio::io::split(broker.open());
+        ready(Ok(tokio::io::join(input, Recorder(output, log.clone()))))
     });
     (connect.await.unwrap(), writes)
 }

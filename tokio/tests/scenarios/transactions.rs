@@ -92,9 +92,9 @@ async fn acks_count_only_if_their_transaction_commits() {
             }
             assert_eq!(a.ack().await, Err(Error::Stale));
             if commits {
-                transaction.commit().await?
+                transaction.commit().await?;
             } else {
-                drop(transaction)
+                drop(transaction);
             }
             b.ack().await
         };
@@ -145,9 +145,9 @@ async fn commit_after_the_end_of_the_subscription_fails_only_if_its_ack_would() 
             let transaction = client.begin().await?;
             transaction.ack(&a).await?;
             if is_dropped {
-                drop(jobs)
+                drop(jobs);
             } else {
-                jobs.unsubscribe().await?
+                jobs.unsubscribe().await?;
             }
             transaction.commit().await
         };
@@ -162,4 +162,21 @@ async fn transaction_refuses_a_message_of_another_client() {
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
     let transaction = other.begin().await.unwrap().hold_acks();
     assert_eq!(transaction.ack(&a).await, Err(Error::ConnectionLost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
+    for (server, result, frames) in [
+        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
+        ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
+        ("stomp-broker/0", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
+    ] {
+        let (client, mut connection) = start_with(server).await;
+        let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let transaction = client.begin().await.unwrap();
+        transaction.ack(&a).await.unwrap();
+        b.ack().await.unwrap();
+        let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+        assert_eq!(outcome, (result, frames.into()));
+    }
 }
