@@ -202,9 +202,9 @@ impl fmt::Debug for VersionSet {
 /// The meaning of an `accept-version` header that is present but lists nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EmptyAcceptVersion {
-    /// Treat the client as supporting no version, so that negotiation fails.
+    /// Treat an empty `accept-version` as offering no version, so that negotiation fails.
     NoVersion,
-    /// Treat the header as absent, which means STOMP 1.0.
+    /// Treat an empty `accept-version` as absent, which means STOMP 1.0.
     Means1_0,
 }
 

@@ -32,7 +32,7 @@ enum Operation {
 
 /// requirements, T-008, T-011, SU-012 to SU-014
 #[test]
-fn every_sequence_of_operations_settles_what_the_model_says() {
+fn every_sequence_of_operations_matches_the_model() {
     let of_version = |version| {
         let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
         let settings = PRESETS.into_iter().flat_map(|dialect| modes.map(|mode| (dialect, mode)));

@@ -174,7 +174,7 @@ fn json_includes_times_malformed_lines_and_credentials() {
 }
 
 #[test]
-fn runs_of_eols_end_with_a_frame_of_either_end() {
+fn frame_from_either_side_ends_a_run_of_eols() {
     let reads = [
         r"1 s2c CONNECTED\n\n\x00\n",
         r"2 c2s CONNECT\n\n\x00",
@@ -239,7 +239,7 @@ fn from_option_selects_the_limits() {
 }
 
 #[test]
-fn without_from_the_first_command_tells_the_sender() {
+fn sender_is_inferred_from_the_first_command_by_default() {
     for (bytes, sender) in [
         ("CONNECT\n\n\0", "client"),
         ("CONNECTED\n\n\0", "server"),

@@ -70,7 +70,10 @@ impl<I: Instant> Client<I> {
     /// * [`UsageError::OwnedHeader`]: the configuration adds a header that CONNECT
     ///   [owns](super::SendRequest#headers-that-a-request-owns).
     /// * [`UsageError::Encode`]: a header cannot be represented in CONNECT.
-    #[expect(clippy::needless_pass_by_value, reason = "credentials are dropped after their use")]
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "taking the configuration drops its credentials"
+    )]
     pub fn new(config: ClientConfig, now: I) -> Result<Self, UsageError> {
         let (connection, offer) = Self::open(&config, now)?;
         let identity = Identity::new();

@@ -279,8 +279,8 @@ pub struct Leniency {
 }
 
 impl Leniency {
-    /// Accepts all of these violations. This is the default, because a client's user can rarely fix
-    /// the broker.
+    /// Accepts every violation of the specification that [`Leniency`] covers. This is the default,
+    /// because a client's user can rarely fix the broker.
     pub const LENIENT: Self = Self {
         missing_destination: Tolerance::Accept,
         missing_message_id: Tolerance::Accept,
@@ -288,7 +288,7 @@ impl Leniency {
         invalid_heart_beat: Tolerance::Accept,
     };
 
-    /// Rejects all of these violations.
+    /// Rejects every violation of the specification that [`Leniency`] covers.
     pub const STRICT: Self = Self {
         missing_destination: Tolerance::Refuse,
         missing_message_id: Tolerance::Refuse,

@@ -28,9 +28,9 @@ pub enum Notice {
         subscription: SubscriptionHandle,
         /// `true` if the ERROR's `receipt-id` identified this SUBSCRIBE, so the refusal is certain.
         ///
-        /// `false` if the ERROR had no `receipt-id`, which RabbitMQ never sends. The subscription
-        /// is then a guess, and the ERROR may be about something else, such as a shutdown. Read
-        /// the ERROR before you drop the subscription.
+        /// `false` if the ERROR had no `receipt-id`, as is always the case with RabbitMQ. The
+        /// subscription is then a guess, and the ERROR may be about something else, such as a
+        /// shutdown. Read the ERROR before you drop the subscription.
         ///
         /// The guess is the first resubscription that got neither a RECEIPT nor a MESSAGE. It is
         /// made only if the broker is known to confirm SUBSCRIBE and has confirmed no later frame.

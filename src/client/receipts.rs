@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unconfirmed_request_is_not_written_or_written_or_received() {
+    fn unconfirmed_request_reports_how_far_it_was_sent() {
         use Sent::{NotWritten, Received, Written};
         let mut receipts = receipts();
         for start in [0, 10, 20] {

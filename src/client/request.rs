@@ -43,7 +43,7 @@ use crate::session::ReceiptId;
 #[derive(Clone)]
 #[must_use]
 pub struct SendRequest<'a> {
-    /// `None` means the destination of the relayed frame.
+    /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
     relayed: Option<&'a Frame>,
     pub(super) transaction: Option<&'a Transaction>,
@@ -51,7 +51,7 @@ pub struct SendRequest<'a> {
     pub(super) receipt: Option<ReceiptId>,
     pub(super) untracked_receipt: Option<&'a str>,
     pub(super) body: Bytes,
-    /// `None` omits the header unless the body needs it.
+    /// Whether to write `content-length`. `None` omits it unless the body needs it.
     content_length: Option<ContentLength>,
 }
 
@@ -237,7 +237,7 @@ impl fmt::Debug for SendRequest<'_> {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct SubscribeRequest<'a> {
-    /// `None` means the destination of the relayed frame.
+    /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
     pub(super) relayed: Option<&'a Frame>,
     pub(super) id: Option<&'a str>,
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owned_header_is_named() {
+    fn error_names_the_reserved_header() {
         let request = SubscribeRequest::new("/q").header("selector", "a > 1").header("ack", "auto");
         let owned = check_headers(Command::Subscribe, request.headers.names());
         assert_eq!(owned, Err(UsageError::OwnedHeader("ack".into())));

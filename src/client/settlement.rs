@@ -23,11 +23,11 @@ pub struct AckToken {
 /// The headers that identify a message in ACK and NACK, with the broker's raw values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum AckHeaders {
-    /// STOMP 1.0, "ACK".
+    /// A STOMP 1.0 ACK has only `message-id`.
     V1_0 { message_id: Bytes },
-    /// STOMP 1.1, "ACK".
+    /// A STOMP 1.1 ACK has `message-id` and `subscription`.
     V1_1 { subscription: Bytes, message_id: Bytes },
-    /// STOMP 1.2, "ACK".
+    /// A STOMP 1.2 ACK has the message's `ack` value as its `id`.
     V1_2 { ack: Bytes },
 }
 

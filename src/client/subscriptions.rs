@@ -45,7 +45,7 @@ impl Subscription {
         head.header(name::ID.as_bytes(), self.id.as_bytes())?;
         head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?;
         match self.ack_mode {
-            // The default in all versions.
+            // `auto` is the default in all versions, so it needs no header.
             AckMode::Auto => {}
             AckMode::Client => head.header(name::ACK.as_bytes(), b"client")?,
             AckMode::ClientIndividual => head.header(name::ACK.as_bytes(), b"client-individual")?,
@@ -69,7 +69,7 @@ struct EndedSubscription {
 /// The subscription to which a message belongs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Route {
-    /// `None` if the subscription has ended or is unknown.
+    /// The subscription's handle, or `None` if it has ended or is unknown.
     pub(super) subscription: Option<SubscriptionHandle>,
     /// Whether the client acknowledges the message.
     pub(super) is_by_client: bool,
@@ -84,11 +84,11 @@ pub(super) struct Route {
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,
-    /// Sorted by handle.
+    /// The active subscriptions, sorted by handle.
     active: Vec<Subscription>,
-    /// An index of `active`.
+    /// Finds an active subscription by its id.
     by_id: BTreeMap<Box<[u8]>, Route>,
-    /// Oldest first. Their messages may still arrive and be acknowledged.
+    /// The ended subscriptions, oldest first. Their messages may still arrive and be acknowledged.
     ended: VecDeque<EndedSubscription>,
     /// Whether an `auto` subscription has been evicted from `ended`.
     has_forgotten_auto: bool,

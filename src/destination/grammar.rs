@@ -298,7 +298,7 @@ impl fmt::Display for EncodedBytes<'_> {
 
         for byte in self.0.bytes() {
             match byte {
-                // RabbitMQ 4.3.5 does not escape 127.
+                // RabbitMQ 4.3.5 does not escape DEL (byte 127).
                 b'/' | b'%' | ..32 | 128.. => write!(f, "%{byte:02X}")?,
                 byte => f.write_char(char::from(byte))?,
             }

@@ -59,7 +59,8 @@ impl Planner {
         }
     }
 
-    /// Plans a SUBSCRIBE. Send its RECEIPT after the last action has succeeded.
+    /// Returns the broker operations for a SUBSCRIBE frame. Send its RECEIPT after the last action
+    /// has succeeded.
     ///
     /// `name` is called to generate a queue name if the frame does not supply one.
     ///
@@ -98,7 +99,8 @@ impl Planner {
         }
     }
 
-    /// Plans a SEND. The last action is always [`Action::Publish`].
+    /// Returns the broker operations for a SEND frame. The last action is always
+    /// [`Action::Publish`].
     ///
     /// Plan a transactional SEND at COMMIT, as RabbitMQ does after 4.3.5. (4.3.5 itself declares
     /// the queue at SEND and publishes at COMMIT.)
@@ -120,7 +122,7 @@ impl Planner {
         }
     }
 
-    /// Plans an UNSUBSCRIBE.
+    /// Returns the broker operations for an UNSUBSCRIBE frame.
     ///
     /// The plan cancels the consumer. For a topic, it also deletes the queue if the frame has
     /// `durable:true` or `persistent:true`. It uses the queue recorded at SUBSCRIBE and ignores any

@@ -34,11 +34,11 @@ pub(super) struct Declaration {
 /// When the broker deletes a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// Not before the session ends.
+    /// The queue lasts at least as long as the session.
     Lasting,
-    /// When its last consumer ends: `auto-delete`.
+    /// The queue is deleted when its last consumer ends (`auto-delete`).
     UntilLastConsumer,
-    /// Some time after its last use: `x-expires`.
+    /// The queue is deleted some time after its last use (`x-expires`).
     UntilUnused,
 }
 

@@ -179,6 +179,7 @@ pub struct Dialect {
     /// Whether to negotiate heart-beats on 1.0, which does not define them.
     pub heart_beat_on_1_0: HeartBeatOn1_0,
     /// Whether to accept spaces and tabs around the numbers in `heart-beat`, as in `10000, 10000`.
+    #[doc(alias = "whitespace")]
     pub heart_beat_blanks: Tolerance,
     /// Whether a 1.0 MESSAGE has a `subscription` header.
     pub subscription_on_1_0: SubscriptionOn1_0,
@@ -227,7 +228,7 @@ pub struct Dialect {
 /// [`ConnectFrame::host`]: super::ConnectFrame::host
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectEscapes {
-    /// Treat backslashes as ordinary characters (STOMP 1.2, "Value Encoding").
+    /// Treat backslashes in CONNECT as ordinary characters (STOMP 1.2, "Value Encoding").
     Literal,
     /// Decode the negotiated version's escapes; 1.0 has none. A value with an undefined escape is
     /// taken literally.
@@ -246,9 +247,9 @@ pub enum HeartBeatOn1_0 {
 /// Controls whether a STOMP 1.0 MESSAGE has a `subscription` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubscriptionOn1_0 {
-    /// Write the header if SUBSCRIBE had an `id`.
+    /// Write the `subscription` header if SUBSCRIBE had an `id`.
     IfNamed,
-    /// Always omit the header.
+    /// Always omit the `subscription` header.
     Never,
 }
 
@@ -257,15 +258,15 @@ pub enum SubscriptionOn1_0 {
 pub enum MissingIdOn1_0 {
     /// Identify the subscription by its destination only.
     Unnamed,
-    /// Also assign the next unused id of the form `auto-1`, `auto-2` and so on. UNSUBSCRIBE may use
-    /// the id or the destination. MESSAGE still has no `subscription` header.
+    /// Give the subscription the next unused id of the form `auto-1`, `auto-2` and so on.
+    /// UNSUBSCRIBE may use the id or the destination. MESSAGE still has no `subscription` header.
     Numbered,
 }
 
 /// Controls whether a STOMP 1.2 MESSAGE has an `ack` header in `auto` mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckInAuto {
-    /// Omit the header, because there is nothing to acknowledge.
+    /// Omit the `ack` header, because there is nothing to acknowledge.
     Omitted,
     /// Write the [`Delivery`](super::Delivery)'s ack id or a generated one, as in the other modes.
     /// The session remembers the last 4,096 ids that the application chose.
@@ -275,9 +276,9 @@ pub enum AckInAuto {
 /// Describes which messages an ACK or NACK applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckScope {
-    /// The identified message and all earlier ones of the same subscription.
+    /// The frame covers the identified message and all earlier ones of the same subscription.
     Cumulative,
-    /// Only the identified message.
+    /// The frame covers only the identified message.
     Individual,
 }
 

@@ -28,21 +28,21 @@ pub enum Event<T> {
     Connect {
         /// The CONNECT or STOMP frame.
         frame: ConnectFrame,
-        /// Pass this to [`Server::accept`] or [`Server::fail`].
+        /// The token for answering CONNECT with [`Server::accept`] or [`Server::fail`].
         responder: ConnectResponder,
     },
     /// The client sent a message outside a transaction.
     Send {
         /// The SEND frame, with the destination and body.
         frame: SendFrame,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client asks to subscribe. You can deliver to the subscription once you confirm it.
     Subscribe {
         /// The SUBSCRIBE frame, with the new subscription's id.
         frame: SubscribeFrame,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client ended a subscription, which accepts no more deliveries.
@@ -52,7 +52,7 @@ pub enum Event<T> {
     Unsubscribe {
         /// The UNSUBSCRIBE frame, with the subscription's id.
         frame: UnsubscribeFrame,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client acknowledged messages, and the session no longer tracks them.
@@ -61,7 +61,7 @@ pub enum Event<T> {
         frame: AckFrame,
         /// The acknowledged deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client did not consume these messages, and the session no longer tracks them. You decide
@@ -73,7 +73,7 @@ pub enum Event<T> {
         frame: AckFrame,
         /// The returned deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client committed a transaction, whose operations you should apply atomically. The
@@ -83,14 +83,15 @@ pub enum Event<T> {
         transaction: SharedStr,
         /// The transaction's operations, in the order they were received.
         operations: Vec<TransactionOperation<T>>,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`].
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
     /// The client asks to disconnect. Available transactions are aborted, and further input is ignored.
     Disconnect {
         /// The DISCONNECT frame.
         frame: DisconnectFrame,
-        /// Pass this to [`Server::confirm`] or [`Server::fail`]. Either ends the session.
+        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`]. Either
+        /// ends the session.
         responder: Responder,
     },
     /// The session has ended. This is the last event.
@@ -129,7 +130,7 @@ pub struct ConnectFrame {
     pub(super) frame: Frame,
     pub(super) version: Version,
     pub(super) heart_beat: HeartBeat,
-    /// How `host`, `login` and `passcode` are read.
+    /// Whether `host`, `login` and `passcode` are unescaped.
     pub(super) escapes: ConnectEscapes,
 }
 

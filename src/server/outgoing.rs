@@ -124,7 +124,7 @@ impl<I: Instant, T> Server<I, T> {
             head.finish();
             Ok(())
         };
-        // It cannot fail, because `message` is one line.
+        // Queueing the ERROR cannot fail, because `message` is one line.
         let _: Result<(), EncodeError> = self.connection.queue(head, &[&body]);
     }
 
@@ -273,6 +273,6 @@ struct Queued<'a> {
     dropped_headers: usize,
     /// The `ack` id that the application chose, if it was written.
     ack_id: Option<&'a SharedStr>,
-    /// `None` in `auto` mode.
+    /// What is needed to track the delivery until its ACK, or `None` in `auto` mode.
     receiver: Option<Receiver>,
 }

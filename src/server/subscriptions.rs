@@ -27,7 +27,7 @@ pub struct SubscriptionId {
 
 #[cfg(test)]
 impl SubscriptionId {
-    pub(super) const fn of_nobody(number: u64, index: Index) -> Self {
+    pub(super) const fn without_owner(number: u64, index: Index) -> Self {
         Self { number, index, owner: Owner::NOBODY }
     }
 }
@@ -44,7 +44,8 @@ pub(super) struct Subscriptions {
     owner: Owner,
     slots: Slots<Subscription>,
     by_id: BTreeMap<SharedStr, Index>,
-    /// On 1.0 only, where UNSUBSCRIBE may name the destination: sorted by destination, then by age.
+    /// The subscriptions sorted by destination, then by age. Used only on 1.0, where UNSUBSCRIBE
+    /// may name the destination.
     by_destination: Vec<Index>,
     /// The number of subscriptions created so far.
     created: u64,
@@ -84,7 +85,7 @@ pub(super) struct WireId {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// The application has not confirmed it yet.
+    /// The application has not confirmed the subscription yet.
     Requested,
     Active,
     /// Unsubscribed, but kept until its deliveries are settled.

@@ -45,7 +45,7 @@ impl<T> Slots<T> {
     pub(super) fn insert(&mut self, value: T) {
         self.slab.insert(value);
         if !self.survivors.is_empty() {
-            self.take_survivors_back();
+            self.restore_survivors();
         }
     }
 
@@ -78,7 +78,7 @@ impl<T> Slots<T> {
         if capacity > SMALL && self.slab.len() <= capacity / SPARSE {
             let left = mem::take(&mut self.slab).into_iter();
             self.survivors.extend(left.map(|(key, value)| (index(key), value)));
-            self.take_survivors_back();
+            self.restore_survivors();
         }
     }
 
@@ -98,7 +98,7 @@ impl<T> Slots<T> {
     }
 
     #[cold]
-    fn take_survivors_back(&mut self) {
+    fn restore_survivors(&mut self) {
         while let Some(value) = self.survivors.remove(&index(self.slab.vacant_key())) {
             self.slab.insert(value);
         }
@@ -125,7 +125,7 @@ impl Fingerprint {
     /// Extends the hash with a second name.
     pub(super) fn and(self, name: &str) -> Self {
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        // No name has a NUL, so it separates them.
+        // NUL separates the two names, because neither can contain one.
         Self(name.bytes().fold(step(self.0, 0), step))
     }
 }
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_keep_their_index_through_bursts_whose_memory_is_given_back() {
+    fn indexes_stay_stable_when_the_slab_shrinks() {
         let (mut slots, mut model) = (Slots::new(), BTreeMap::new());
         for (round, burst) in [1000, 300, 2000, 70, 1000].into_iter().enumerate() {
             for number in 0..burst {

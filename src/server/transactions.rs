@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_counted_by_transaction_and_bytes_over_all() {
+    fn frame_limit_is_per_transaction_and_byte_limit_per_session() {
         let (mut all, limits) = (Transactions::new(), limits());
         let check = |all: &Transactions, name, bytes| all.check_capacity(name, bytes, &limits);
         assert_eq!(check(&all, "t", 0), Err(ProtocolError::UnknownTransaction));

@@ -326,7 +326,7 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol)
         (None, length.and(text_at(4, b"\x01ActiveMQ")), P::OpenWire),
         (server, length.and(settings), P::Http2),
         (client, length.and(kafka), P::Kafka),
-        // PeerProperties.
+        // A RabbitMQ stream client starts with the PeerProperties command.
         (client, length.and(text_at(4, b"\0\x11")), P::RabbitMqStream),
         (None, mark, P::Utf16),
         (None, text(start, b"\0").and(letter(1)).and(text_at(2, b"\0")), P::Utf16),

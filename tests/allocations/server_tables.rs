@@ -8,7 +8,7 @@ use stomp_test::{NOTHING, V1_2};
 use super::counting::{counted, held};
 
 #[test]
-fn the_ack_of_a_burst_gives_its_memory_back_though_a_delivery_stays_open() {
+fn acknowledged_burst_frees_memory_despite_one_unacknowledged_message() {
     // 4,096 ids are remembered in 8 bytes each, where the dialect accepts a late ACK.
     for (dialect, remembered) in [(Dialect::SPEC, 0), (Dialect::LENIENT, 32 << 10)] {
         let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);

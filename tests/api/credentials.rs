@@ -44,7 +44,7 @@ fn bytes(command: Command) -> Vec<u8> {
 }
 
 #[test]
-fn frames_and_their_headers() {
+fn frames_and_headers_hide_credentials() {
     for command in [Command::Connect, Command::Stomp, Command::Send, Command::Message] {
         let frame = frame(command);
         check(&frame);
@@ -57,7 +57,7 @@ fn frames_and_their_headers() {
 }
 
 #[test]
-fn decoders_with_and_without_a_whole_frame() {
+fn decoders_hide_credentials() {
     let bytes = bytes(Command::Connect);
     for end in 0..=bytes.len() {
         let mut decoder = Decoder::new(DecoderConfig::default());
@@ -74,7 +74,7 @@ fn decoders_with_and_without_a_whole_frame() {
 }
 
 #[test]
-fn malformed_lines_that_are_kept() {
+fn malformed_lines_hide_credentials() {
     let config =
         DecoderConfig { malformed_header: MalformedHeader::Keep, ..DecoderConfig::default() };
     let mut decoder = Decoder::new(config);
@@ -85,7 +85,7 @@ fn malformed_lines_that_are_kept() {
 }
 
 #[test]
-fn requests_and_configurations() {
+fn requests_and_configurations_hide_credentials() {
     let config = ClientConfig::new("h").login(LOGIN).passcode(PASSCODE);
     let config = HEADERS[2..].iter().fold(config, |it, (name, value)| it.header(*name, *value));
     check(&config);
@@ -118,7 +118,7 @@ fn requests_and_configurations() {
 }
 
 #[test]
-fn what_a_server_makes_of_them() {
+fn server_types_hide_credentials() {
     let mut server = Server::<_, ()>::new(ServerConfig::default(), Duration::ZERO);
     server.receive(&bytes(Command::Connect));
     let event = server.poll_event(Duration::ZERO);
@@ -158,7 +158,7 @@ fn check_refusal(mut broker: ServerEnd, wrong: &[u8]) {
 ///
 /// requirement C-009
 #[test]
-fn what_an_error_says_about_a_wrong_frame() {
+fn errors_hide_credentials() {
     let credentials = bytes(Command::Connect);
     for wrong in [
         &credentials[..credentials.len() - 3],

@@ -139,7 +139,7 @@ fn limit_errors_name_the_value_and_the_setting() {
 }
 
 #[test]
-fn a_command_says_since_when_it_is_there() {
+fn command_reports_the_version_that_introduced_it() {
     for command in [Command::Stomp, Command::Nack] {
         assert_eq!(command.since(), Version::V1_1);
     }

@@ -62,7 +62,7 @@ fn a_backlog_before_the_last_receipt_is_delivered() {
 }
 
 #[test]
-fn bytes_of_a_frame_extend_the_wait_unlike_heart_beats() {
+fn frame_bytes_extend_the_disconnect_timeout_but_heart_beats_do_not() {
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
     let head = "MESSAGE\nsubscription:0\nmessage-id:m\nack:a\ndestination:/q\ncontent-length:3\n\n";
@@ -129,7 +129,7 @@ fn slow_polling_does_not_cause_a_disconnect_timeout() {
 }
 
 #[test]
-fn a_last_receipt_in_time_counts_when_polled_late() {
+fn timely_disconnect_receipt_counts_when_polled_late() {
     let mut app = ClientEnd::connected(V1_2);
     let last = app.disconnect();
     app.feed([message("0", "1"), receipt(&last)].concat());
@@ -190,7 +190,7 @@ fn version_header_of_an_error_does_not_set_the_version() {
 
 /// The ends are ERROR, end of stream, a protocol error and silence.
 #[test]
-fn every_end_discards_unwritten_frames() {
+fn closing_always_discards_unwritten_frames() {
     type Cause = fn(&mut ClientEnd);
     let ends: [(Cause, &str); 5] = [
         (|app| app.feed("ERROR\n\n\0"), "CLOSED by ERROR: "),

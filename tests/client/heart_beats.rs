@@ -141,7 +141,7 @@ fn lf_and_crlf_are_beats_and_lf_is_sent() {
 
 /// requirement HB-012
 #[test]
-fn no_beat_goes_before_connected() {
+fn no_heart_beat_is_sent_before_connected() {
     let mut app = ClientEnd::unwritten(offer(10, 0));
     app.at(5000);
     assert!(app.written().concat().starts_with("CONNECT\n"));
@@ -150,7 +150,7 @@ fn no_beat_goes_before_connected() {
 
 /// requirement HB-019
 #[test]
-fn no_beat_goes_after_disconnect_but_silence_is_still_noticed() {
+fn disconnect_stops_heart_beats_but_not_their_timeout() {
     let patient = limited(|it| it.disconnect_timeout = ms(60_000));
     let mut app = ClientEnd::beating(patient.heart_beat(beats(1000, 1000)), "1000,1000");
     app.disconnect();

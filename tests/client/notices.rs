@@ -70,7 +70,7 @@ fn a_resubscription_that_was_not_written_is_not_blamed() {
 }
 
 #[test]
-fn the_receipts_of_resubscriptions_are_in_no_event_and_under_no_limit() {
+fn resubscribe_receipts_produce_no_event_and_ignore_the_limit() {
     let mut app = renewing(true);
     app.written();
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));

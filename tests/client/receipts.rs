@@ -104,7 +104,7 @@ fn pending_receipts_are_limited() {
 
 /// requirement RC-013
 #[test]
-fn a_raw_frame_cannot_ask_for_a_future_number() {
+fn raw_frame_cannot_use_an_unissued_receipt_id() {
     let mut app = ClientEnd::connected(V1_2);
     let issued = app.client.next_receipt();
     let frame = |receipt: &str| Frame::builder(Command::Begin).header("receipt", receipt).build();
@@ -132,7 +132,7 @@ fn a_raw_frame_cannot_ask_for_a_future_number() {
 
 /// requirement RC-014
 #[test]
-fn unconfirmed_says_whether_a_byte_was_written() {
+fn unconfirmed_reports_whether_a_byte_was_written() {
     use Sent::{NotWritten, Written};
     let mut app = ClientEnd::connected(V1_2);
     queue(&mut app, 3);
@@ -153,7 +153,7 @@ fn unconfirmed_says_whether_a_byte_was_written() {
 
 /// requirement RC-003
 #[test]
-fn a_receipt_says_that_earlier_requests_were_received() {
+fn receipt_marks_earlier_requests_as_received() {
     use Sent::{NotWritten, Received, Written};
     let mut app = ClientEnd::connected(V1_2);
     app.ask(4);
@@ -185,7 +185,7 @@ fn received_follows_the_order_of_the_requests() {
 
 /// requirement RC-003, STOMP 1.2, "DISCONNECT"
 #[test]
-fn the_last_receipt_says_that_every_request_was_received() {
+fn disconnect_receipt_marks_every_request_as_received() {
     let mut app = ClientEnd::connected(V1_2);
     app.ask(2);
     assert_eq!(app.deadline(), None, "by default a receipt has no deadline");
@@ -358,7 +358,7 @@ fn no_receipt_is_overdue_while_the_session_does_not_read() {
 }
 
 #[test]
-fn a_receipt_that_is_used_again_gets_its_whole_time_and_is_overdue_once() {
+fn reused_receipt_id_gets_a_full_timeout_and_is_overdue_once() {
     let mut app = with_receipt_timeout();
     app.ask(1);
     let request = SendRequest::new("/q").receipt(app.client.next_receipt());

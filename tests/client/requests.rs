@@ -209,7 +209,7 @@ fn a_raw_frame_follows_the_version_of_the_session() {
 
 /// requirements SU-020, T-015
 #[test]
-fn a_raw_frame_cannot_use_numbers_of_the_session() {
+fn raw_frame_cannot_use_reserved_numeric_ids() {
     let mut app = ClientEnd::connected(V1_2);
     for command in REQUESTS {
         let frame = |value| Frame::builder(command).header("transaction", value).build();

@@ -116,7 +116,7 @@ fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {
 
 /// requirements HB-012, HB-019
 #[test]
-fn nobody_beats_before_connected_nor_the_client_after_disconnect() {
+fn no_heart_beats_before_connected_or_from_a_disconnecting_client() {
     for setup in Setup::all() {
         let mut setup = beating(setup, 1000);
         let mut patient = Limits::CLIENT;

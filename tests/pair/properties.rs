@@ -91,7 +91,7 @@ proptest! {
     /// order, what a transaction holds, carries out or gives back, what is left open at the end; and
     /// what is against the rules, for which there is no other ERROR and no other end.
     #[test]
-    fn both_ends_do_what_the_model_says(case in (setups(), operations())) {
+    fn both_ends_match_the_model(case in (setups(), operations())) {
         play(case);
     }
 

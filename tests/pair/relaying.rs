@@ -105,7 +105,7 @@ fn a_message_is_relayed_to_a_subscriber_of_another_version() {
 }
 
 #[test]
-fn an_ack_says_whether_it_is_cumulative() {
+fn ack_reports_whether_it_is_cumulative() {
     let cases = [
         (V1_2, "client", AckScope::Cumulative),
         (V1_1, "client-individual", AckScope::Individual),

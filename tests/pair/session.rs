@@ -77,7 +77,7 @@ fn handshake_headers_reach_the_other_end() {
 
 /// requirements W-005, W-013
 #[test]
-fn a_subprotocol_that_one_end_knows_of_settles_the_version() {
+fn subprotocol_set_on_one_end_determines_the_version() {
     for setup in Setup::all() {
         let (any, version) = (ClientConfig::new("h"), setup.version);
         // `connected` asserts the version at both ends.

@@ -45,7 +45,7 @@ fn an_individual_ack_covers_one_message_in_any_order() {
 
 /// requirement NK-003
 #[test]
-fn nack_covers_the_earlier_ones_that_are_still_open() {
+fn nack_covers_earlier_unacknowledged_messages() {
     let (mut broker, messages) = ServerEnd::with_open(V1_1, "client", 3);
     broker.feed(messages[0].ack());
     broker.feed(messages[2].settle("NACK", "requeue:false\n"));
@@ -115,7 +115,7 @@ fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
 
 /// requirements
 #[test]
-fn an_ack_of_auto_mode_settles_nothing_where_the_dialect_writes_it() {
+fn ack_in_auto_mode_is_ignored_if_the_dialect_writes_ack_ids() {
     let uuid = "0e1f8a7e-6d4c-4b43-9d6f-5a2f0e3b7c11";
     for chosen in [None, Some(uuid)] {
         // Not even where an ACK of a settled delivery is an error.
@@ -253,7 +253,7 @@ fn tags_are_skipped_only_when_an_id_is_generated() {
 /// Of two deliveries of one name an ACK means the one that no transaction settles.
 /// requirement A-009
 #[test]
-fn an_ack_leaves_alone_what_a_transaction_holds() {
+fn ack_skips_messages_held_by_a_transaction() {
     for (held, other) in [(0, "ACK #1 [2]"), (1, "ACK #0 [1]")] {
         let hears = |ack: &str| {
             let (mut broker, messages) = namesakes(V1_1);

@@ -171,7 +171,7 @@ fn each_frame_is_one_message_text_or_binary() {
 
 /// requirement F-029
 #[test]
-fn frames_are_followed_by_a_line_ending_if_the_config_says_so() {
+fn line_ending_after_frames_is_configurable() {
     let config = ServerConfig::new().frame_end(FrameEnd::NulAndEol);
     let mut broker = ServerEnd::new(config);
     broker.hears("CONNECT\naccept-version:1.2\nhost:h\n\n\0");

@@ -337,7 +337,7 @@ fn dialect_controls_repeated_ack() {
 
 /// requirements H-011, H-013, H-014, KQ-16 to KQ-18
 #[test]
-fn a_header_that_the_version_cannot_carry() {
+fn dialect_controls_unrepresentable_headers() {
     let all = "lf:a\\nb\ncr:a\\rb\npad: x\na\\cb:v\nplain:p\\\\\n";
     let frame = crate::deliveries::send(V1_2, &format!("destination:/q\n{all}"), "");
     let delivery = Delivery::relay(&frame).build();

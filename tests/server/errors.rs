@@ -80,7 +80,7 @@ fn decode_names_the_bound_that_was_exceeded() {
 
 /// requirement F-026
 #[test]
-fn decode_says_where_the_stream_ended() {
+fn decode_error_reports_where_the_stream_ended() {
     for (bytes, place) in [
         ("SE", "3 of its command line (stream offset 38)"),
         ("SEND\n", "1 of its header line 1 (stream offset 41)"),

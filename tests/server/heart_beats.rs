@@ -33,7 +33,7 @@ fn negotiation_takes_the_longer_interval_per_direction() {
 
 /// requirements HB-007, HB-008, HB-018
 #[test]
-fn an_idle_server_beats_a_quarter_early() {
+fn idle_server_sends_heart_beats_a_quarter_interval_early() {
     let mut broker = lenient("0,1000", "1000,0");
     assert_eq!(broker.deadline(), Some(750));
     assert_eq!(broker.written_at(749), NOTHING);
@@ -48,7 +48,7 @@ fn an_idle_server_beats_a_quarter_early() {
 }
 
 #[test]
-fn a_frame_is_a_sign_of_life() {
+fn any_frame_resets_the_heart_beat_timeout() {
     let mut broker = lenient("0,1000", "1000,0");
     broker.subscribe("0", "auto");
     broker.at(700);
@@ -121,7 +121,7 @@ fn there_is_no_beat_after_the_last_frame() {
 }
 
 #[test]
-fn a_server_may_beat_in_every_interval() {
+fn server_can_send_heart_beats_in_every_interval() {
     let config = timing(|timing| timing.policy = HeartBeatPolicy::Always);
     let mut broker = ServerEnd::beating(config, "0,1000", "1000,0");
     broker.subscribe("0", "auto");

@@ -35,7 +35,7 @@ fn a_late_ack_settles_in_the_mode_of_its_delivery() {
 
 /// On 1.1 a live subscription of the id comes first, then the ended ones, newest first.
 #[test]
-fn on_1_1_the_live_subscription_comes_first_and_then_the_newest() {
+fn ack_on_1_1_prefers_the_active_subscription_then_the_newest() {
     let mut broker = ServerEnd::connected(V1_1);
     for value in 1..=3 {
         broker.subscribe("0", "client");

@@ -78,7 +78,7 @@ fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
 }
 
 #[test]
-fn a_cumulative_ack_passes_over_what_a_transaction_holds() {
+fn cumulative_ack_skips_messages_held_by_a_transaction() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 5);
     broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
     broker.feed(messages[1].settle("ACK", IN_T));

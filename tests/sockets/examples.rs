@@ -131,7 +131,7 @@ fn what_was_not_printed_is_not_acknowledged() {
 }
 
 #[test]
-fn an_error_is_one_line_whatever_is_in_it() {
+fn broker_error_is_printed_on_one_line() {
     let refused = r#"broker reported "access refused""#;
     let unwritable = r#"header "destination" of SEND cannot be written on STOMP 1.0"#;
     for (args, status, complaint) in [
@@ -145,7 +145,7 @@ fn an_error_is_one_line_whatever_is_in_it() {
 }
 
 #[test]
-fn a_session_that_fails_is_one_line() {
+fn session_failure_is_printed_on_one_line() {
     const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1,0\n\n\0";
     let send = "ADDR send /q x";
     let gone = format!("{CONNECTED}ERROR\nmessage:gone\n\nfor good\0");
@@ -329,7 +329,7 @@ fn leave(point: Point, how: Leave) {
 }
 
 #[test]
-fn a_broker_that_cannot_be_reached_is_one_line() {
+fn connection_failure_is_printed_on_one_line() {
     // A port that is taken, and that nobody listens on.
     let (near, _far) = peer::sockets();
     let taken = near.local_addr().unwrap();

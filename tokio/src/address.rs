@@ -223,7 +223,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// Includes the hint, because `main` prints this form when it returns the error.
+/// `Debug` includes the hint, because `main` prints this form when it returns the error.
 impl fmt::Debug for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AddressError({self})")
@@ -245,7 +245,7 @@ impl fmt::Display for AddressError {
                     f.write_str("wss:// needs the features `tls` and `websocket` of stomp-tokio")
                 }
                 "failover" => f.write_str("a URL names one broker; add others with `Config::or`"),
-                // Not shown: in `token:secret@host` the scheme is a credential.
+                // The scheme is not shown, because in `token:secret@host` it is a credential.
                 _ => f.write_str("URL must begin with stomp://, stomps://, ws:// or wss://"),
             },
             Self::Unescaped(character) => write!(

@@ -11,9 +11,9 @@ use core::time::Duration;
 /// With several addresses, the client tries all of them between two delays, unless `max_attempts` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// The first delay. Default: 100 ms.
+    /// The initial delay between connection attempts. Default: 100 ms.
     pub first: Duration,
-    /// The maximum delay. Default: 30 s.
+    /// The maximum delay between connection attempts. Default: 30 s.
     pub longest: Duration,
     /// The number of consecutive failed attempts after which the client gives up. Default: no limit.
     ///
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_up_to_the_longest_and_are_shortened_at_random() {
+    fn delays_double_up_to_the_maximum_with_jitter() {
         let backoff = Backoff { max_attempts: Some(40), ..Backoff::default() };
         for (attempt, full) in
             [(1, 100), (2, 200), (5, 1600), (9, 25_600), (10, 30_000), (40, 30_000)]

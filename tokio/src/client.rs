@@ -107,7 +107,7 @@ impl Client {
         Ok(Config::new(url.parse()?).connect().await?)
     }
 
-    /// Starts a message to a destination. Await the builder to send it.
+    /// Returns a builder for a message to `destination`. Await the builder to send it.
     ///
     /// ```no_run
     /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {
@@ -119,7 +119,7 @@ impl Client {
         Send::new(&self.shared, Some(&self.losses), destination.into())
     }
 
-    /// Starts a subscription to a destination. Await the builder to subscribe.
+    /// Returns a builder for a subscription to `destination`. Await the builder to subscribe.
     ///
     /// ```no_run
     /// use stomp_tokio::AckMode;
@@ -136,7 +136,8 @@ impl Client {
         Subscribe::new(&self.shared, destination.into())
     }
 
-    /// Starts a message that expects a reply. Await the builder to send it and receive the reply.
+    /// Returns a builder for a message that expects a reply. Await the builder to send it and
+    /// receive the reply.
     pub fn request(&self, destination: impl Into<String>, body: impl Into<Bytes>) -> Request<'_> {
         Request::new(&self.shared, destination.into(), body.into())
     }

@@ -43,7 +43,7 @@ pub(crate) struct Call {
     pub(crate) key: Key,
     pub(crate) action: Action,
     pub(crate) deadline: Option<Instant>,
-    /// `None` for a call that the client makes by itself.
+    /// The channel for the call's result, or `None` if the client made the call itself.
     pub(crate) reply: Option<oneshot::Sender<Result<(), SendError>>>,
 }
 
@@ -136,7 +136,7 @@ impl Call {
 }
 
 impl Action {
-    /// Returns whether only the current session can execute it.
+    /// Returns whether the action is valid only in the current session.
     pub(crate) fn ends_with_session(&self) -> bool {
         match self {
             Self::Send { .. } | Self::Subscribe(_) | Self::Begin { .. } | Self::Flush { .. } => {
@@ -150,7 +150,7 @@ impl Action {
         }
     }
 
-    /// Returns whether it has its result as soon as its frame is queued.
+    /// Returns whether the action is complete as soon as its frame is queued.
     pub(crate) fn returns_when_queued(&self) -> bool {
         match self {
             Self::Send { message, .. } => !message.has_receipt,

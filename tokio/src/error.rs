@@ -153,7 +153,8 @@ impl fmt::Debug for ConnectError {
         match self {
             Self::Io(error) => write!(f, "Io({:?}, {error})", error.kind()),
             Self::TimedOut => f.write_str("TimedOut"),
-            // Not the whole ERROR: its body can quote CONNECT with the passcode (STOMP 1.2, "ERROR").
+            // The ERROR is not shown in full, because its body can quote CONNECT with the passcode
+            // (STOMP 1.2, "ERROR").
             Self::Refused(reason) => write!(f, "Refused({reason})"),
             Self::Config(error) => f.debug_tuple("Config").field(error).finish(),
             Self::Credentials(error) => f.debug_tuple("Credentials").field(error).finish(),

@@ -24,7 +24,7 @@ const BATCH: usize = 128;
 
 pub(crate) struct Delivery {
     pub(crate) frame: Frame,
-    /// `None` if the message needs no acknowledgement.
+    /// The message's acknowledgement state, or `None` if it needs no acknowledgement.
     pub(crate) ticket: Option<Arc<Ticket>>,
 }
 
@@ -59,7 +59,7 @@ struct State {
 /// How full an inbox is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Level {
-    /// Its reader is waiting for a message.
+    /// The subscription's reader is waiting for a message.
     Awaited,
     HasCapacity,
     Full,
@@ -68,7 +68,7 @@ pub(crate) enum Level {
 }
 
 impl Delivery {
-    /// Returns roughly how many bytes it holds once it is compact.
+    /// Returns the approximate size in bytes of a compact copy of the message.
     pub(crate) fn len(&self) -> usize {
         let headers = self.frame.headers().iter();
         let head: usize = headers.map(|it| it.name().len() + it.raw_value().len() + 2).sum();

@@ -25,7 +25,7 @@ mod unacked;
 // The task that owns the connection.
 mod driver;
 
-// Handles.
+// The handles that the application holds.
 mod client;
 mod message;
 mod request;

@@ -32,7 +32,8 @@ use crate::signals::LossCursor;
 #[must_use = "a message is sent when it is awaited"]
 pub struct Send<'a> {
     shared: &'a Shared,
-    /// `None` for a reply, whose subscription has already armed the cursor.
+    /// Tracks the lost frames that `flush` must report. `None` for a reply, whose subscription has
+    /// already enabled that.
     losses: Option<&'a LossCursor>,
     message: Outgoing,
     lifetime: Option<Duration>,

@@ -17,7 +17,7 @@ pub(crate) struct Signals {
     pub(crate) readers: Notify,
     /// How many sessions have ended with unwritten frames whose calls had returned `Ok`.
     pub(crate) losses: AtomicU64,
-    /// How many of them `flush` has reported to any clone of the client.
+    /// How many sessions with lost frames `flush` has reported to any clone of the client.
     reported_losses: AtomicU64,
     /// When the task next has to run, in microseconds since `epoch`.
     due: AtomicU64,

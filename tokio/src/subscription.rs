@@ -315,7 +315,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        // The claim informs the task, but `is_stale` has to be true from now on.
+        // The connection task learns of the drop later, but `is_stale` has to be true from now on.
         if !self.is_draining {
             self.inbox.unacked.enter(Phase::Abandoned);
         }

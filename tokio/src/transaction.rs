@@ -60,8 +60,8 @@ impl Transaction {
         self
     }
 
-    /// Starts a message in the transaction. Awaiting it queues the frame; [`commit`](Self::commit)
-    /// reports the outcome.
+    /// Returns a builder for a message in the transaction. Awaiting it queues the frame;
+    /// [`commit`](Self::commit) reports the outcome.
     ///
     /// These messages do not count against [`max_pending`](crate::Config::max_pending).
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {

@@ -50,9 +50,9 @@ pub(super) struct ChosenIdIndex {
     by_ack_id: BTreeMap<SharedStr, Index>,
     /// One entry per `message-id`, even if many subscriptions received the message.
     messages: BTreeMap<SharedStr, Message>,
-    /// Keyed by message key and delivery tag.
+    /// Deliveries, keyed by message key and delivery tag.
     by_age: BTreeMap<(u64, u64), Index>,
-    /// Keyed by message key, hash of the subscription's id, and subscription number.
+    /// Deliveries, keyed by message key, hash of the subscription's id, and subscription number.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
     /// Counts aborted holds. Each invalidates every `Message::held_below`.
     pub(super) aborts: u64,

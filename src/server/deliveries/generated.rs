@@ -20,7 +20,8 @@ pub(in crate::server) struct GeneratedId {
 }
 
 impl GeneratedId {
-    /// A letter, the digits of a `u64`, a hyphen, and the digits of a `u32`.
+    /// The maximum length of an id: a letter, the digits of a `u64`, a hyphen, and the digits of a
+    /// `u32`.
     const MAX_LEN: usize = 32;
 
     #[inline]

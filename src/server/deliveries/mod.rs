@@ -51,13 +51,14 @@ pub struct UnackedDelivery<T> {
 #[derive(Debug)]
 pub(super) struct Deliveries<T> {
     entries: Slots<Entry<T>>,
-    /// Keyed by the subscription's slot.
+    /// Each subscription's deliveries, keyed by the subscription's slot.
     lists: BTreeMap<Index, List>,
     pub(super) message_id_prefix: Box<str>,
     next_tag: u64,
     /// The tag of the newest delivery that was added with a generated `message-id`, or 0.
     last_generated: u64,
-    /// `None` until the application chooses an id, so that generated ids skip these lookups.
+    /// The index of the application's own ids. It is `None` until one is used, so that generated
+    /// ids skip these lookups.
     chosen: Option<Box<ChosenIdIndex>>,
     /// The peak number of entries.
     max_len: usize,
@@ -68,7 +69,8 @@ pub(super) struct Deliveries<T> {
 struct Entry<T> {
     tag: u64,
     list: Index,
-    /// `None` once a transaction has held it: from then on it is in the [`Transacted`] of its list.
+    /// The delivery's neighbours in its linked list. `None` once a transaction has held the
+    /// delivery, which from then on is in the [`Transacted`] of its list.
     links: Option<Links>,
     ids: ChosenIds,
     value: T,

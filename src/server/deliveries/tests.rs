@@ -8,7 +8,7 @@ use super::*;
 use crate::server::config::Dialect;
 
 fn receiver(index: Index, scope: AckScope) -> Receiver {
-    let subscription = SubscriptionId::of_nobody(index.into(), index);
+    let subscription = SubscriptionId::without_owner(index.into(), index);
     Receiver { subscription, id: Fingerprint::of(""), scope }
 }
 
@@ -50,7 +50,7 @@ fn chosen_id_replaces_the_generated_one() {
 }
 
 #[test]
-fn held_copies_of_a_message_are_passed_over_once_and_found_again_after_an_abort() {
+fn transacted_copies_are_skipped_until_abort() {
     let (mut all, mut holds) = (Deliveries::new("".into()), Vec::new());
     let copy = |list| Available { tag: u64::from(list) + 1, index: list, list };
     for list in 0..5 {

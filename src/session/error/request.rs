@@ -12,6 +12,7 @@ pub enum UsageError {
     /// The negotiated STOMP version cannot represent the frame.
     Encode(EncodeError),
     /// The caller added a header that the session writes itself.
+    #[doc(alias = "reserved")]
     OwnedHeader(SharedStr),
     /// The named header has a numeric id, which could collide with one that the session generates.
     ReservedNumber(&'static str),
@@ -42,6 +43,7 @@ pub enum UsageError {
     /// The negotiated version cannot represent this many of a delivery's headers, and
     /// [`unrepresentable_header`](crate::server::Dialect::unrepresentable_header) forbids omitting
     /// them.
+    #[doc(alias = "unrepresentable")]
     HeadersNotCarried(usize),
     /// [`Client::send_frame`](crate::Client::send_frame) does not allow this command.
     WrongCommand(Command),
@@ -125,7 +127,8 @@ pub enum RequestError {
     NotConnected,
     /// The session has ended, or the transport is lost.
     Ended,
-    /// A limit is reached. The request can succeed later in the same session.
+    /// The request would exceed a limit, such as the size of the outbox. The request can succeed
+    /// later in the same session.
     Full(LimitExceeded),
     /// The request is invalid, and retrying will not help.
     Usage(UsageError),

@@ -18,7 +18,7 @@ def tell_stories(rabbit, is_quick):
     options = ["--include-ignored", "--test-threads=1"]
     if is_quick:
         # These are slow and use no RabbitMQ: `cargo test` runs them in the same way.
-        options += ["--skip", "pressure::", "--skip", "a_rabbitmq_that_falls_silent"]
+        options += ["--skip", "pressure::", "--skip", "startup_check_times_out"]
     return _test("stories", rabbit, build, options)
 
 

@@ -20,9 +20,10 @@ use crate::command::Command;
 
 /// How many commands are taken before a write. The limit keeps busy senders from starving the reads.
 const COMMANDS_PER_TURN: usize = 1024;
-/// How many calls in quick succession start a burst.
+/// The number of calls in quick succession that start a burst, whose frames share writes.
 const CALLS_BEFORE_BURST: u32 = 16;
-/// A pause of this length ends a burst. Within a burst, callers wait for the task at least this often.
+/// A pause of this length ends a burst of calls. Within a burst, callers wait for the connection
+/// task at least this often.
 const BURST_INTERVAL: Duration = Duration::from_millis(1);
 /// Within a burst, callers also wait for the task after this many calls.
 const MAX_BATCH: u32 = 512;

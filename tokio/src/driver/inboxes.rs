@@ -36,9 +36,10 @@ pub(super) struct Entry {
     pub(super) options: Arc<SubscribeOptions>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) route: Route,
-    /// The `id` of its first SUBSCRIBE. Later sessions reuse it, because it can name a durable queue.
+    /// The `id` of the subscription's first SUBSCRIBE. Later sessions reuse it, because it can name
+    /// a durable queue.
     id: Option<String>,
-    /// The receipt of its SUBSCRIBE, until the first message arrives.
+    /// The receipt id of the subscription's SUBSCRIBE, until the first message arrives.
     receipt: Option<ReceiptId>,
 }
 
@@ -208,7 +209,7 @@ impl Inboxes {
     }
 }
 
-// Messages.
+// Routing messages to their subscriptions.
 impl Inboxes {
     /// Finds the subscription of a message and enters the message in its table. For its first message
     /// in a session, also returns the receipt of its SUBSCRIBE.

@@ -18,7 +18,7 @@ pub(super) struct Pending<'a> {
     pub(super) destination: &'a str,
     pub(super) receipt: String,
     pub(super) sent: Sent,
-    /// How often its outcome was [`Outcome::RetryAsSuspect`].
+    /// How often the request's outcome was [`Outcome::RetryAsSuspect`].
     pub(super) suspicions: u8,
 }
 
@@ -110,7 +110,8 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         return Cause::Certainly(index);
     }
     if class == ErrorClass::Unrecognized {
-        // An outage would hardly hit the same SUBSCRIBE twice, and it leaves nothing behind if one did.
+        // An outage is unlikely to hit the same SUBSCRIBE twice, and a wrongly rejected SUBSCRIBE
+        // has no lasting effect on the broker.
         let repeated = only(&|it| it.kind == Kind::Subscribe && it.suspicions > 0);
         return repeated.filter(|index| *index == 0).map_or(Cause::Unclear, Cause::Probably);
     }
@@ -135,7 +136,7 @@ mod tests {
     use super::Outcome::{Rejected, Retry, RetryAsSuspect as Suspect, Unknown};
     use super::*;
 
-    /// Requests, circumstances, the body of the ERROR, outcomes.
+    /// Each case lists the requests, how the session ended, the ERROR's body and the outcomes.
     ///
     /// A request is its kind and its queue, then `-` if it was not written, and `!` for each suspicion. Its
     /// receipt is the name of its queue.
@@ -154,11 +155,11 @@ mod tests {
         ("send:a send:b sub:c", "names-b others", Some("no"), &[Unknown, Rejected, Retry]),
         ("send:a commit:b send:c", "names-b resend", Some("no"), &[Suspect, Rejected, Retry]),
         ("send:a", "names-b", Some("no"), &[Unknown]),
-        // It quotes a name.
+        // The ERROR quotes a destination.
         ("send:a send:b", "others", Some("no queue 'b' in vhost 'a'"), &[Unknown, Rejected]),
         ("send:a sub:b", "", Some("'/queue/a' is not valid"), &[Rejected, Retry]),
         ("send:a send:a sub:b", "", Some("no queue 'a'"), &[Unknown, Unknown, Suspect]),
-        // It gives no hint.
+        // The ERROR does not identify a request.
         ("send:a send:b-", "resend", Some("no"), &[Rejected, Retry]),
         ("send:a-", "", Some("no"), &[Retry]),
         ("send:a", "others resend", Some("no"), &[Unknown]),

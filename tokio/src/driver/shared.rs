@@ -85,13 +85,13 @@ impl Shared {
         answer
     }
 
-    /// Starts a call whose result nobody needs.
+    /// Submits an action to the connection task and ignores its result.
     pub(crate) fn post(&self, action: Action) {
         self.signals.request_write(Instant::now());
         self.command(Command::Call(Call::internal(self.next_key(), action)));
     }
 
-    /// Makes a call and waits for its result.
+    /// Submits an action to the connection task and waits for its result.
     pub(crate) async fn call(&self, action: Action) -> Result<(), SendError> {
         let (guard, answer) = {
             let call = Call::internal(self.next_key(), action);

@@ -22,12 +22,12 @@ pub(super) struct Transactions(BTreeMap<Key, Transaction>);
 
 #[derive(Default)]
 struct Transaction {
-    /// `None` once COMMIT is queued.
+    /// The sans-IO client's transaction, or `None` once COMMIT is queued.
     handle: Option<client::Transaction>,
     /// How many SENDs have asked for a receipt, and the numbers of those that have none yet.
     sends: u64,
     unconfirmed: BTreeSet<u64>,
-    /// An ERROR that quotes one of these rejects the commit.
+    /// The destinations of the transaction's SENDs. An ERROR that quotes one rejects the commit.
     destinations: BTreeSet<String>,
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,

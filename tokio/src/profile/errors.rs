@@ -67,7 +67,7 @@ const RULES: &[(Pattern, ErrorClass)] = &[
     (Contains("inactive for too"), Outage),
     // Artemis: the connection was idle for too long.
     (Contains("amq229014"), Outage),
-    // Spring.
+    // Errors of Spring.
     (Message("failed to send message to executorsubscribablechannel"), Refusal),
     (Message("connection to broker closed"), Outage),
     (Message("broker not available"), Outage),
@@ -75,11 +75,11 @@ const RULES: &[(Pattern, ErrorClass)] = &[
     (Contains("transport failure"), Outage),
     (Contains("failed to connect"), Outage),
     (Contains("failed to forward"), Outage),
-    // stomp-broker.
+    // Errors of stomp-broker.
     (Message("broker is unavailable"), Outage),
     (Message("too many sessions"), TemporaryRefusal),
     (Contains("heart-beat timeout"), Outage),
-    // Any server.
+    // Phrases that any server may use.
     (Contains("shutting down"), Outage),
     (Contains("shuts down"), Outage),
     (Contains("shut down"), Outage),

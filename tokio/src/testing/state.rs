@@ -25,7 +25,7 @@ pub(super) struct State {
     connections: BTreeMap<ConnectionId, Connection>,
     last_connection: ConnectionId,
     pub(super) queues: BTreeMap<String, Queue>,
-    /// In round-robin order: the first one gets the next message.
+    /// All consumers, in round-robin order: the first one gets the next message.
     pub(super) consumers: VecDeque<Consumer>,
     pub(super) refused: BTreeSet<String>,
     pub(super) received: Vec<Frame>,

@@ -34,7 +34,7 @@ async fn a_worker_that_sends_results_gets_through_a_backlog_in_each_mode() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_reader_that_only_acknowledges_parks_nothing_and_keeps_its_session() {
+async fn slow_acknowledging_reader_stays_within_capacity_and_keeps_its_session() {
     let (_broker, client) = backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
     give_up(other.next()).await;

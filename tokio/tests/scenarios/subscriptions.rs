@@ -78,7 +78,7 @@ async fn of_several_subscribes_only_the_refused_one_fails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_error_of_rabbitmq_after_unsubscribe_ends_nothing() {
+async fn rabbitmq_error_after_unsubscribe_is_not_fatal() {
     let (client, _peer, mut connection) = start(config()).await;
     drop(connection.grant(client.subscribe("/a")).await);
     let receipt = client.send("/b").start().await;

@@ -129,7 +129,7 @@ impl Session {
         }
     }
 
-    /// Undoes whatever has this key.
+    /// Cancels the call, subscription or transaction that has this key.
     fn release(&mut self, key: Key, now: Instant) {
         self.queue_ready(now);
         self.ledger.cancel(key);
@@ -153,7 +153,7 @@ impl Session {
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
-            // It may reuse the id of a dropped subscription.
+            // The call may reuse the id of a dropped subscription.
             if matches!(call.action, Action::Subscribe(_)) {
                 self.unsubscribe_unwanted();
             }
@@ -182,7 +182,7 @@ impl Session {
         };
         let is_congested = self.transport != TransportState::Writable
             || protocol.outbox().remaining() > MAX_LEN_BEFORE_EXPIRING;
-        // An overdue call must not be sent. `advance` removes it.
+        // A call that has timed out or expired must not be sent. `advance` removes it.
         if alarms(call).any(|(time, _)| time <= now) || (is_congested && call.expires().is_some()) {
             return Attempt::Blocked;
         }
@@ -278,7 +278,7 @@ impl Session {
                 }
             }
             Action::Unsubscribe { subscription, .. } => {
-                // It may have a resubscribe in the ledger.
+                // The subscription may still have an unfinished resubscribe.
                 self.ledger.remove(subscription);
                 self.inboxes.end(subscription, EndReason::Drained);
             }

@@ -85,7 +85,7 @@ impl Session {
         });
         live.was_useful |= !call.as_ref().is_some_and(Call::is_resubscribe);
         if let Some(call) = call {
-            // Its frame is written, so the answer need not wait.
+            // The call's frame is already written, so its result need not wait for the next write.
             drop(self.conclude(call, Ok(())));
         }
     }

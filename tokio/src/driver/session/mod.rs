@@ -32,15 +32,15 @@ use crate::signals::Signals;
 pub(super) struct Session {
     /// Dropped first, so that a caller who gets `Closed` finds it in the state too.
     pub(super) reporter: Reporter,
-    /// Set from the first connection on.
+    /// The sans-IO client, or `None` before the first connection.
     pub(super) protocol: Option<Protocol>,
     pub(super) server: Server,
     pub(super) signals: Arc<Signals>,
     /// Results that their callers get after the next write.
     pub(super) answers: Vec<Answer>,
-    /// Set from CONNECTED until `end`.
+    /// The state of the established session, from CONNECTED until `end`.
     pub(super) live: Option<Live>,
-    /// Set when the current connection is over.
+    /// The reason the current connection ended, once it has.
     pub(super) close_reason: Option<CloseReason>,
     pub(super) reading: Reading,
     transport: TransportState,
@@ -76,7 +76,7 @@ pub(super) struct Live {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum TransportState {
     Writable,
-    /// It did not take everything.
+    /// The transport did not accept all of the output.
     Blocked,
     /// The frames that have arrived must be taken now, even if an inbox is full.
     Ending,
@@ -87,7 +87,7 @@ pub(super) enum TransportState {
 enum FirstReceipt {
     NotRequested,
     Expected(Instant),
-    /// It has arrived, or the warning was logged.
+    /// The first receipt has arrived, or the warning was logged.
     Done,
 }
 

@@ -58,7 +58,7 @@ where
     let mut was_ipv6 = None;
     loop {
         if !addresses.is_empty() {
-            // IPv6 and IPv4 take turns (section 4).
+            // Alternate between IPv6 and IPv4 (RFC 8305, section 4).
             let other = addresses.iter().position(|address| Some(address.is_ipv6()) != was_ipv6);
             let address = addresses.remove(other.unwrap_or(0));
             was_ipv6 = Some(address.is_ipv6());
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_address_costs_its_head_start_and_a_refusing_one_nothing() {
+    async fn next_address_is_tried_after_a_delay_or_at_once_if_refused() {
         for (addresses, winner, ms) in [
             ("[::1]:3 127.0.0.1:4", Ok(3), 0),
             ("[::1]:1 [::1]:3 127.0.0.1:4", Ok(4), 250),

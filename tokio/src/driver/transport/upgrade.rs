@@ -57,7 +57,7 @@ fn request(
         let (Ok(name), Ok(value), true) =
             (name.parse::<HeaderName>(), value.parse(), value.is_ascii())
         else {
-            let text = format!("HTTP cannot carry the name or the value of the header {name:?}");
+            let text = format!("HTTP header {name:?} has an invalid name or value");
             return Err(io::Error::new(ErrorKind::InvalidInput, text));
         };
         request.headers_mut().insert(name, value);
@@ -93,7 +93,7 @@ fn refusal(response: &Response) -> io::Error {
     let status = response.status();
     let kind = match status.as_u16() {
         401 | 403 => ErrorKind::PermissionDenied,
-        // A proxy sends these while its broker is down, so waiting can help.
+        // A proxy sends these statuses while its broker is down, so waiting can help.
         408 | 429 | 500.. => ErrorKind::ConnectionRefused,
         _ => ErrorKind::InvalidData,
     };

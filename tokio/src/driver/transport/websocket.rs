@@ -48,7 +48,7 @@ enum Ping {
 impl MonitoredWebSocket {
     /// `unread` holds the bytes that arrived after the HTTP response.
     pub(super) async fn new(socket: Box<dyn Socket>, unread: Vec<u8>, config: &Config) -> Self {
-        // A frame, its NUL and a line ending.
+        // A WebSocket message must have space for a frame, its NUL and a line ending.
         let max =
             config.limits.max_head_len.saturating_add(config.limits.max_body_len).saturating_add(3);
         let limits = WebSocketConfig::default().read_buffer_size(READ_BUFFER_LEN);
