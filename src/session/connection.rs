@@ -419,6 +419,12 @@ impl<I: Instant> Connection<I> {
         let limit = self.limits().disconnect_timeout;
         self.must_poll |= self.clock.check_input(Timer::Progress, limit, is_reading);
         self.must_poll |= self.clock.check(Timer::Answer);
+        // After a failed write, the peer's last frames may wait in the socket while the application
+        // works through earlier ones. That delay is not the peer's.
+        let has_backlog = self.has_taken_frame && self.inbox.decoder.buffered() > 0;
+        if has_backlog && self.transport == Transport::ReadOnly {
+            self.clock.restart(Timer::Close, self.limits().close_timeout);
+        }
         if self.clock.check(Timer::Close) {
             self.handle_lost();
         }

@@ -81,9 +81,10 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     ///
     /// The outbox is discarded, and further requests fail with [`RequestError::Ended`].
     ///
-    /// Reading continues until EOF, for at most [`close_timeout`](crate::Limits::close_timeout),
-    /// because a broker that refuses a frame sends its last receipts and an ERROR before it closes.
-    /// Without an ERROR, the session ends with [`CloseReason::Lost`].
+    /// Reading continues until EOF, because a broker that refuses a frame sends its last receipts
+    /// and an ERROR before it closes. The limit is [`close_timeout`](crate::Limits::close_timeout),
+    /// which restarts whenever you call `poll_io` between the events of a backlog. Without an
+    /// ERROR, the session ends with [`CloseReason::Lost`].
     fn handle_write_failed(&mut self);
 
     /// Reports that a read failed, or that the connection is unusable for another reason.

@@ -203,3 +203,13 @@ fn work_can_confirm_a_request_after_the_client_has_half_closed() {
     assert!(driver.transport().writes.concat().ends_with(b"RECEIPT\nreceipt-id:1\n\n\0"));
     assert!(driver.transport().is_closed);
 }
+
+#[test]
+fn backlog_after_a_failed_write_does_not_use_up_the_close_timeout() {
+    let mut driver = connected("0,0");
+    driver.session().receive(MESSAGE.repeat(30).as_bytes());
+    driver.session().handle_write_failed();
+    (1..=30).for_each(|job| assert!(poll(&mut driver, job * 1000).is_ready()));
+    assert!(poll(&mut driver, 31_000).is_pending(), "the driver still reads");
+    assert_eq!(poll(&mut driver, 35_000), closed(CloseReason::Lost));
+}
