@@ -93,7 +93,7 @@ impl<T> Link<T> {
     /// Returns the connection's I/O error, which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
     ///
-    /// It can also be set after a clean end, if the peer closed without reading everything.
+    /// It is `None` once the session has ended with `Disconnected`.
     ///
     /// The first error is kept, except that one with details, such as a TLS alert, replaces a plain
     /// error of the operating system.
@@ -119,6 +119,13 @@ impl<T> Link<T> {
     /// Returns the transport without flushing or closing it.
     pub fn into_transport(self) -> T {
         self.transport
+    }
+
+    pub(super) fn note_session_state<S: Session>(&mut self, session: &mut S) {
+        let hooks = S::driver_hooks(session);
+        self.is_ending = hooks.is_ending();
+        // A peer may close right after DISCONNECT. Writes then fail, but the session has not.
+        self.error.take_if(|_| hooks.has_ended_cleanly());
     }
 
     pub(crate) fn keep_error(&mut self, error: io::Error) {
@@ -170,12 +177,12 @@ impl<T: Transport> Link<T> {
                 Some(now)
             }
             Io::Finished => {
-                self.is_ending = true;
+                self.note_session_state(session);
                 return (Step::Finished, None);
             }
         };
         has_progress |= self.write(cx, session);
-        self.is_ending = S::driver_hooks(session).is_ending();
+        self.note_session_state(session);
         if has_progress || deadline.is_some_and(|deadline| deadline <= now) {
             (Step::Progress, deadline)
         } else {

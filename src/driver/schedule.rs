@@ -69,6 +69,7 @@ impl<I: Instant> Schedule<I> {
         }
         for _ in 0..MAX_STEPS {
             if let Some(next) = self.take_ready(session, now, || work(cx)) {
+                link.note_session_state(session);
                 return Poll::Ready(Some(next));
             }
             match self.step(cx, session, link, now) {

@@ -90,6 +90,8 @@ enum Activity {
 struct End {
     /// Moved into the `Closed` event.
     reason: Option<CloseReason>,
+    /// Whether DISCONNECT ended the session.
+    is_clean: bool,
     half_close: HalfClose,
     /// The start of the input, if it was not STOMP.
     rejected: Box<[u8]>,

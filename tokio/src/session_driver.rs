@@ -159,7 +159,7 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// Returns the connection's I/O error, which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
     ///
-    /// It can also be set after a clean end, if the peer closed without reading everything.
+    /// It is `None` once the session has ended with `Disconnected`.
     pub fn error(&self) -> Option<&io::Error> {
         self.inner.error()
     }

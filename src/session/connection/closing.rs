@@ -78,8 +78,12 @@ impl<I: Instant> Connection<I> {
         };
         self.inbox.discard();
         self.clock.stop_all();
-        self.end =
-            Some(End { reason: Some(reason), half_close: HalfClose::NotRequested, rejected });
+        self.end = Some(End {
+            is_clean: reason == CloseReason::Disconnected,
+            reason: Some(reason),
+            half_close: HalfClose::NotRequested,
+            rejected,
+        });
         self.must_poll = true;
     }
 

@@ -20,6 +20,8 @@ pub trait Hooks {
 
     fn is_ending(&self) -> bool;
 
+    fn has_ended_cleanly(&self) -> bool;
+
     /// Counts bytes that are still inside the transport as activity of the peer.
     fn note_partial_input(&mut self);
 
@@ -52,6 +54,10 @@ impl<I: Instant> Hooks for Connection<I> {
 
     fn is_ending(&self) -> bool {
         self.is_closed() || self.transport != Transport::Open || self.has_timed_out()
+    }
+
+    fn has_ended_cleanly(&self) -> bool {
+        self.end.as_ref().is_some_and(|end| end.is_clean)
     }
 
     fn note_partial_input(&mut self) {

@@ -23,6 +23,10 @@ const WRITE_LEN: usize = 64 << 10;
 /// Each frame is sent as one message: text if it is valid UTF-8, and binary otherwise. Incoming
 /// frames can be split over messages in any way. The WebSocket library buffers a whole message
 /// before the session sees it, so set that library's size limit too.
+///
+/// For the same reason, each message must arrive completely within the heart-beat timeout. On slow
+/// links, have the peer split large frames, negotiate a longer interval, or wrap this transport in
+/// one that watches the socket and returns [`Received::Partial`].
 pub struct WebSocket<W, M> {
     socket: W,
     to_message: fn(Bytes) -> M,
@@ -88,6 +92,7 @@ impl<W> WebSocket<W, Message> {
     ///
     /// A Close message with a code other than 1000 becomes a
     /// [`ConnectionAborted`](ErrorKind::ConnectionAborted) error that shows the code and reason.
+    /// That includes 1001, which a browser sends when it leaves the page.
     pub fn tungstenite(socket: W) -> Self
     where
         W: Sink<Message>,
@@ -142,6 +147,10 @@ where
         };
         let message = message.map_err(to_io)?;
         let received = (self.check_close)(&message);
+        if !matches!(received, Ok(Received::Data)) {
+            // The library has queued its reply to the Close, and the driver may never flush again.
+            let _ = Pin::new(&mut self.socket).poll_flush(cx);
+        }
         inbox.extend_from_slice(&(self.to_payload)(message).unwrap_or_default());
         Poll::Ready(received)
     }

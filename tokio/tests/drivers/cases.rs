@@ -121,9 +121,8 @@ pub(crate) fn eof_and_errors_end_the_session_at_any_point<K: Kind>() {
                 // A WebSocket that ends without a Close message.
                 (Fault::Eof(_), CloseReason::Lost) => *error == Some(ErrorKind::ConnectionReset),
                 // The bytes were sent although the flush failed, so the peer can still disconnect.
-                (_, CloseReason::Lost) | (Fault::FlushError(_), CloseReason::Disconnected) => {
-                    *error == Some(INJECTED)
-                }
+                (Fault::FlushError(_), CloseReason::Disconnected) => error.is_none(),
+                (_, CloseReason::Lost) => *error == Some(INJECTED),
                 _ => false,
             };
             assert!(is_expected, "{fault:?} at end {faulty}: {reason:?}, {error:?}");
@@ -150,6 +149,19 @@ pub(crate) fn error_frame_is_read_after_a_failed_write<K: Kind>() {
             driver.session().fail(None, &ErrorResponse::new("too large"));
             serve::<K>(driver);
         },
+    );
+}
+
+pub(crate) fn failed_write_is_no_error_after_a_clean_disconnect<K: Kind>() {
+    run_with::<K, _>(
+        // CONNECTED is written, but the RECEIPT of DISCONNECT is not.
+        [(Fault::None, LIMITS), (Fault::WriteError(60), LIMITS)],
+        |driver| {
+            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            driver.session().disconnect(Instant::now().into()).unwrap();
+            driver.flush().unwrap();
+        },
+        |driver| assert_eq!(serve::<K>(driver), (CloseReason::Disconnected, None)),
     );
 }
 

@@ -17,6 +17,7 @@ macro_rules! test_drivers {
                 backlog_does_not_starve_work,
                 eof_and_errors_end_the_session_at_any_point,
                 error_frame_is_read_after_a_failed_write,
+                failed_write_is_no_error_after_a_clean_disconnect,
                 waiting_eof_does_not_confirm_disconnect,
                 waiting_input_is_read_before_a_timeout,
                 silent_peer_times_out
@@ -55,4 +56,26 @@ async fn tcp_constructor_sets_the_socket_options() {
     let socket = socket2::SockRef::from(driver.transport().get_ref());
     assert!(socket.tcp_nodelay().unwrap());
     assert_eq!(socket.tcp_notsent_lowat().unwrap(), 16 << 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn websocket_close_is_answered_whatever_its_code() {
+    use futures_util::StreamExt;
+    use stomp_proto::{Server, ServerConfig};
+    use stomp_tokio::{Driver, transport::WebSocket};
+    use tokio_tungstenite::WebSocketStream;
+    use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role};
+
+    for (code, error) in [(1000, None), (1001, Some(std::io::ErrorKind::ConnectionAborted))] {
+        let (near, far) = tokio::io::duplex(1024);
+        let mut peer = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
+        peer.close(Some(CloseFrame { code: code.into(), reason: "".into() })).await.unwrap();
+        let socket = WebSocketStream::from_raw_socket(far, Role::Server, None).await;
+        let server = Server::<_, ()>::new(ServerConfig::new(), tokio::time::Instant::now());
+        let mut driver = Driver::with_transport(server, WebSocket::tungstenite(socket));
+        while driver.next_event().await.is_some() {}
+        assert_eq!(driver.error().map(std::io::Error::kind), error);
+        drop(driver);
+        assert!(peer.next().await.unwrap().unwrap().is_close(), "{code}");
+    }
 }
