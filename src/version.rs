@@ -131,13 +131,13 @@ impl VersionSet {
         let Some(list) = accept_version else {
             return Self::of(&[Version::V1_0]);
         };
-        if list.split(',').all(|item| item.trim_matches(BLANKS).is_empty()) {
+        if list.split(',').all(|item| item.trim_matches(WHITESPACE).is_empty()) {
             return match empty {
                 EmptyAcceptVersion::NoVersion => Self::EMPTY,
                 EmptyAcceptVersion::Means1_0 => Self::of(&[Version::V1_0]),
             };
         }
-        list.split(',').filter_map(|item| Version::parse(item.trim_matches(BLANKS))).collect()
+        list.split(',').filter_map(|item| Version::parse(item.trim_matches(WHITESPACE))).collect()
     }
 
     /// Returns `true` if the set contains `version`.
@@ -209,7 +209,7 @@ pub enum EmptyAcceptVersion {
 }
 
 /// The whitespace that is trimmed around list items and numbers in header values.
-pub(crate) const BLANKS: [char; 2] = [' ', '\t'];
+pub(crate) const WHITESPACE: [char; 2] = [' ', '\t'];
 
 #[cfg(test)]
 mod tests {

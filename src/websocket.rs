@@ -10,7 +10,7 @@
 
 use alloc::string::String;
 
-use crate::version::{BLANKS, Version, VersionSet};
+use crate::version::{Version, VersionSet, WHITESPACE};
 
 impl Version {
     /// Returns the WebSocket subprotocol name of this version, such as `v12.stomp`.
@@ -71,7 +71,7 @@ pub fn select<'a>(
     let offered: VersionSet = offered
         .into_iter()
         .flat_map(|line| line.split(','))
-        .filter_map(|name| Version::from_subprotocol(name.trim_matches(BLANKS)))
+        .filter_map(|name| Version::from_subprotocol(name.trim_matches(WHITESPACE)))
         .collect();
     offered.intersection(supported).highest()
 }
@@ -108,7 +108,7 @@ pub enum Answer {
 /// ```
 #[must_use]
 pub fn verify(offered: VersionSet, answer: Option<&str>) -> Answer {
-    let name = answer.unwrap_or_default().trim_matches(BLANKS);
+    let name = answer.unwrap_or_default().trim_matches(WHITESPACE);
     if name.is_empty() {
         return Answer::None;
     }

@@ -13,7 +13,7 @@ use stomp_proto::codec::{
 const READS: Range<usize> = 1..70;
 
 #[test]
-fn a_head_of_plain_lines_is_looked_at_once() {
+fn plain_head_is_scanned_once() {
     let line = format!("name:{}\n", "value".repeat(40));
     let stream = format!("MESSAGE\n{}\n\0", line.repeat(20));
     for read in READS {
@@ -24,7 +24,7 @@ fn a_head_of_plain_lines_is_looked_at_once() {
 
 /// A line with an escape, a CR or bytes beyond ASCII is looked at once more when its end is there.
 #[test]
-fn a_line_that_has_ended_is_not_looked_at_again() {
+fn completed_line_is_not_rescanned() {
     let odd = "caf\u{e9}\\c:\\\\\u{20ac}\\n\r\ncontent-length:4\r\nkey:value\r\n";
     let stream = format!("MESSAGE\r\n{}\r\nbody\0", odd.repeat(10));
     for read in READS {
@@ -39,7 +39,7 @@ fn a_line_that_has_ended_is_not_looked_at_again() {
 }
 
 #[test]
-fn a_body_without_a_length_is_looked_at_once() {
+fn body_without_content_length_is_scanned_once() {
     let head = "MESSAGE\nkey:value\n\n";
     let stream = format!("{head}{}\0", "body".repeat(1000));
     for read in READS {
@@ -50,7 +50,7 @@ fn a_body_without_a_length_is_looked_at_once() {
 
 /// Otherwise the tests above would show nothing.
 #[test]
-fn a_second_search_is_noticed() {
+fn the_check_detects_a_rescan() {
     let mut buffer = *b"MESSAGE\nname:value\n";
     assert!(matches!(scanner().advance(&buffer), Ok(Step::NeedMore)));
     buffer[8..].fill(0);

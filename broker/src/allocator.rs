@@ -40,7 +40,7 @@ mod jemalloc {
     /// The time within which freed memory is returned, in milliseconds.
     const DECAY: isize = 1000;
 
-    /// Must be called before a second thread starts.
+    /// Configures jemalloc. Call it before a second thread starts.
     pub(crate) fn configure() -> Result<()> {
         b"arena.0.dirty_decay_ms\0".name().write(DECAY)?;
         b"arenas.dirty_decay_ms\0".name().write(DECAY)?;

@@ -37,7 +37,7 @@ pub(crate) async fn serve<C: Channel>(
 ) {
     let mut server = Server::new(config, Instant::now());
     let mut shutdown = core::pin::pin!(shutdown);
-    // Set when shutdown begins.
+    // The deadline for pending requests, once shutdown has begun.
     let mut grace_deadline = None;
     let mut turns = 0..TURNS;
     loop {
@@ -100,7 +100,8 @@ fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::
     let mut messages = 0;
     while messages < BATCH && gateway.is_open() {
         let wanted = gateway.wanted(server);
-        // The backend takes `NoMessage` to mean a slow client, so try the socket before reporting it.
+        // The backend treats `Wanted::NoMessage` as a sign of a slow client, so try to write the
+        // outbox first.
         if wanted == Wanted::NoMessage && messages > 0 {
             break;
         }

@@ -29,7 +29,7 @@
 //!                                └── confirm, fail ────┴──── deliver ◀── Notice
 //! ```
 
-// Each row imports only from the rows below it.
+// Each row of modules imports only from the rows below it.
 //
 // | module | job |
 // |---|---|

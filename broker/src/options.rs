@@ -211,5 +211,5 @@ fn read_text(path: &Path) -> io::Result<String> {
     let units: Option<Vec<_>> =
         bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit)).collect();
     let text = units.and_then(|units| String::from_utf16(&units).ok());
-    text.ok_or_else(|| io::Error::other("it is broken UTF-16; save the file as UTF-8"))
+    text.ok_or_else(|| io::Error::other("the file is not valid UTF-16; save the file as UTF-8"))
 }

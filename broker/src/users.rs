@@ -20,7 +20,7 @@ pub struct Login {
 
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Credentials must not reach a log.
+        // `Debug` omits the credentials, which must not reach a log.
         f.debug_struct("Login").finish_non_exhaustive()
     }
 }
@@ -109,7 +109,7 @@ impl Users {
     }
 
     /// Explains a refusal for the log, taking the same time for every name.
-    pub(crate) fn why_refused(&self, logins: &[Login]) -> &'static str {
+    pub(crate) fn refusal_reason(&self, logins: &[Login]) -> &'static str {
         let is_known = logins.iter().fold(false, |found, login| {
             let hash = hash(&login.name, "");
             self.names.iter().fold(found, |found, name| found | constant_time_eq_32(name, &hash))
@@ -129,7 +129,7 @@ impl Users {
 
 impl fmt::Debug for Users {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The hashes must not reach a log.
+        // `Debug` omits the hashes, which must not reach a log.
         f.debug_struct("Users").field("count", &self.hashes.len()).finish_non_exhaustive()
     }
 }

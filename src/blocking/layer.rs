@@ -7,7 +7,8 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The most bytes that a [`Socket`] buffers. This is well above what one TLS write produces.
+/// The maximum number of bytes that a [`Socket`] buffers. This is well above what one TLS write
+/// produces.
 const MAX_UNSENT_LEN: usize = 256 << 10;
 
 /// A non-blocking stream. Any method can fail with `WouldBlock`.

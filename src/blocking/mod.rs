@@ -190,7 +190,8 @@ impl Waker {
     ///
     /// It never blocks, and does nothing after the driver was dropped.
     pub fn wake(&self) {
-        // A swap, so that the driver sees the work of every thread that has set the flag.
+        // `swap` rather than `store` ensures that the driver sees the work of every thread that has
+        // set the flag.
         self.0.is_woken.swap(true, Ordering::AcqRel);
         self.0.wake_by_ref();
     }
@@ -212,7 +213,7 @@ mod tests {
     use crate::client::{Event, SendRequest};
     use crate::{Client, ClientConfig, CloseReason};
 
-    /// Runs the way of waiting that Windows uses.
+    /// Exercises the polling fallback that Windows uses.
     #[test]
     fn works_without_a_thread_or_socket_timeouts() {
         const LEN: u64 = 12 << 20;

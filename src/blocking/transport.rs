@@ -13,10 +13,11 @@ use super::waiter::Waiter;
 use crate::driver::{Received, Transport};
 use crate::session::Outbox;
 
-/// The most bytes of one read.
+/// The maximum size of one read, in bytes.
 const READ_LEN: usize = 64 << 10;
 
-/// Instead of registering a waker, it remembers which directions [`wait`](Self::wait) must watch.
+/// A transport that registers no waker, and instead records which directions [`wait`](Self::wait)
+/// must watch.
 pub(super) struct StdTransport {
     stream: Box<dyn Layer>,
     waiter: Waiter,

@@ -271,7 +271,7 @@ impl<I: Instant> Session for Client<I> {
 
 impl<I> fmt::Debug for Client<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The inbox and the outbox are left out, because they can contain credentials.
+        // `Debug` omits the inbox and the outbox, because they can contain credentials.
         f.debug_struct("Client")
             .field("state", &self.state)
             .field("subscriptions", &self.subscriptions.len())

@@ -44,11 +44,11 @@ pub struct ClientConfig {
 /// The command that opens a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConnectCommand {
-    /// CONNECT, which every broker supports.
+    /// Open the session with CONNECT, which every broker supports.
     #[default]
     Connect,
-    /// STOMP, which cannot be confused with HTTP's CONNECT. STOMP 1.0 brokers do not support it,
-    /// nor do some 1.1 brokers.
+    /// Open the session with STOMP, which cannot be confused with HTTP's CONNECT. STOMP 1.0 brokers
+    /// do not support it, nor do some 1.1 brokers.
     Stomp,
 }
 

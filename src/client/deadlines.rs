@@ -23,7 +23,7 @@ pub(super) struct ReceiptDeadlines<I> {
     timeout: Duration,
     /// Requests are queued without the time, so the newest have no deadline until the next poll.
     waiting: BTreeMap<u64, (ReceiptId, Option<I>)>,
-    /// Set while the oldest deadline in `waiting` has passed.
+    /// The state at the time the oldest deadline in `waiting` passed, if it has.
     expiry: Option<Expiry<I>>,
     /// Receipts to report, each with the input offset up to which frames are decoded first. The
     /// next `poll_event` sets the offset.
@@ -104,7 +104,7 @@ impl<I: Instant> ReceiptDeadlines<I> {
         }
     }
 
-    /// Gives new requests their deadline, and points the timer and `expiry` at the oldest.
+    /// Gives new requests their deadline, and sets the receipt timer to the oldest one.
     fn update(&mut self, connection: &mut Connection<I>) {
         let clock = &mut connection.clock;
         for (_, due) in self.waiting.values_mut().rev().take_while(|it| it.1.is_none()) {

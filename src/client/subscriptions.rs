@@ -90,7 +90,7 @@ pub(super) struct Subscriptions {
     by_id: BTreeMap<Box<[u8]>, Route>,
     /// The ended subscriptions, oldest first. Their messages may still arrive and be acknowledged.
     ended: VecDeque<EndedSubscription>,
-    /// Whether an `auto` subscription has been evicted from `ended`.
+    /// Whether an ended `auto` subscription has been forgotten because too many have ended.
     has_forgotten_auto: bool,
     /// The most recent handle number. Not reset on reconnect.
     last_number: u64,
@@ -201,7 +201,7 @@ impl Subscriptions {
         }
     }
 
-    /// Moves a subscription to `ended`, which keeps the newest `max`.
+    /// Ends a subscription, and remembers it among the last `max` ended ones.
     pub(super) fn end(&mut self, subscription: Subscription, max: usize) {
         let Subscription { handle, id, destination, ack_mode, .. } = subscription;
         self.remove(handle);

@@ -61,7 +61,7 @@ impl MessageMeta {
         Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
     }
 
-    /// The slow path of [`Self::of`], for a MESSAGE that lacks a required header.
+    /// Validates a MESSAGE that lacks a required header. This is the slow path.
     #[cold]
     fn of_incomplete(
         positions: Positions,

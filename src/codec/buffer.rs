@@ -119,7 +119,7 @@ impl Buffer for SliceBuffer<'_> {
 
 impl fmt::Debug for SliceBuffer<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The buffer is omitted, because a CONNECT frame can contain a passcode.
+        // `Debug` omits the buffer, because a CONNECT frame can contain a passcode.
         f.debug_struct("SliceBuffer").field("position", &self.position).finish_non_exhaustive()
     }
 }

@@ -52,7 +52,7 @@ pub enum MalformedHeader {
 /// Invariant: the limits for a head are at most [`MAX_HEAD_LEN`].
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
-    /// `None` before the version is known.
+    /// The negotiated version, or `None` before the handshake.
     pub(super) version: Option<Version>,
     pub(super) malformed_header: MalformedHeader,
     pub(super) limits: Limits,

@@ -165,7 +165,7 @@ impl Decoder {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "most polls end at its first line")]
     pub(crate) fn find_frame(&mut self) -> Result<Option<Layout>, DecodingFailed> {
-        // This is the common case, because drivers poll until nothing is left.
+        // Having nothing to decode is the common case, because drivers poll until nothing is left.
         if (self.inbox.is_empty() && self.is_between_frames())
             || self.scanner.skip_body(&self.inbox)
         {
@@ -281,7 +281,7 @@ impl Scanner {
 
 impl fmt::Debug for Decoder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The bytes are left out because they can contain credentials.
+        // `Debug` omits the bytes, because they can contain credentials.
         f.debug_struct("Decoder")
             .field("scanner", &self.scanner)
             .field("buffered", &self.inbox.len())

@@ -254,7 +254,7 @@ impl<B: Buffer> Drop for FrameWriter<'_, B> {
 
 impl<B: Buffer> fmt::Debug for FrameWriter<'_, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The buffer is omitted, because a CONNECT frame can contain a passcode.
+        // `Debug` omits the buffer, because a CONNECT frame can contain a passcode.
         f.debug_struct("FrameWriter").field("command", &self.head.command).finish_non_exhaustive()
     }
 }

@@ -208,7 +208,8 @@ pub enum EncodeError {
     Unrepresentable {
         /// The name of the rejected header.
         name: SharedStr,
-        /// The command of the frame. CONNECT, STOMP and CONNECTED have no escapes.
+        /// The command of the frame that could not be encoded. CONNECT, STOMP and CONNECTED have no
+        /// escapes.
         command: Command,
         /// The STOMP version that the frame was encoded for.
         version: Version,
@@ -362,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_is_in_the_command_line_a_header_line_or_the_body() {
+    fn position_distinguishes_command_headers_and_body() {
         let frame = b"SEND\r\ndestination:/q\r\nmine:x\n\r\nab\n\ncd";
         for (at, position) in [
             (0, Position::CommandLine { byte: 1 }),

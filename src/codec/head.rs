@@ -29,7 +29,7 @@ pub(super) struct Head {
     codes: Codes,
     /// Where the last defined escape ends; 0 if there was none.
     last_escape_end: usize,
-    /// Set by a backslash that starts an undefined escape, or that was the last byte of a read.
+    /// Whether a backslash started an undefined escape, or was the last byte of a read.
     has_undefined_escape: bool,
     scanned: usize,
     line: Line,
@@ -154,8 +154,8 @@ impl Head {
                         }
                         line = Line::starting_at(position + 1);
                     }
-                    // Never tolerated: a peer that splits frames at each NUL would disagree with us
-                    // about where this frame ends.
+                    // A NUL in a head is never tolerated: a peer that splits frames at each NUL
+                    // would disagree with us about where this frame ends.
                     0 => return Err(FrameError::new(NulInHead, position)),
                     b'\\' => self.check_escape(&mut line, position, window),
                     b'\r' | 0x80.. => line.require_full_check(),
@@ -348,10 +348,11 @@ struct Line {
     colon: usize,
 }
 
-/// No colon was read yet. It is larger than every position, so `min` keeps the first colon.
+/// Marks a line with no colon so far. The value is larger than every position, so `min` keeps the
+/// first colon.
 const NO_COLON: usize = usize::MAX;
-/// The line needs the full check. It is smaller than every position in a header line, so `min`
-/// keeps it.
+/// Marks a line that needs the full check. The value is smaller than every position in a header
+/// line, so `min` keeps it.
 const FULL_CHECK: usize = 0;
 
 impl Line {
@@ -360,8 +361,8 @@ impl Line {
         Self { start, colon: NO_COLON }
     }
 
-    /// Takes the line off the fast path, because it has a CR, a non-ASCII byte or a doubtful
-    /// escape.
+    /// Takes the line off the fast path, because it has a CR, a non-ASCII byte or an escape that
+    /// may be undefined.
     #[inline]
     fn require_full_check(&mut self) {
         self.colon = FULL_CHECK;

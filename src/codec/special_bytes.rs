@@ -44,7 +44,7 @@ impl Marks {
         Some((Self::of(tail).starting_at(LEN - unread), window.len() - LEN))
     }
 
-    /// Removes the marks below a position.
+    /// Discards the special bytes that were found before a position.
     #[inline]
     fn starting_at(self, position: usize) -> Self {
         let below = u32::try_from(position).unwrap_or(u32::MAX);
@@ -123,13 +123,13 @@ fn short_word(bytes: &[u8]) -> u64 {
 fn marks(word: u64) -> u64 {
     const ONE: u64 = splat(1);
     const TOP: u64 = splat(0x80);
-    // The top bit of a lane of a difference is set if the byte was smaller, if it was set before,
-    // or if a lane below borrowed.
+    // Subtracting from eight bytes at once sets a byte's top bit if the byte was smaller than the
+    // value subtracted. The bit can also remain from the input, or come from a lower byte's borrow.
     let control = word.wrapping_sub(splat(14));
     let colon = (word ^ splat(b':')).wrapping_sub(ONE);
     let backslash = (word ^ splat(b'\\')).wrapping_sub(ONE);
-    // A byte that is not ASCII keeps its top bit: it cannot be lost in both `colon` and
-    // `backslash`.
+    // Non-ASCII bytes are marked too: their top bit survives at least one of the subtractions that
+    // test for a colon and a backslash.
     (control | colon | backslash) & TOP
 }
 
@@ -155,7 +155,7 @@ fn marks_of_register(bytes: &[u8]) -> u64 {
     let all = |byte| i8x16::splat(signed(byte));
     let bytes: [u8; REGISTER] = bytes.try_into().unwrap_or_default();
     let bytes = i8x16::new(bytes.map(signed));
-    // Bytes that are not ASCII are negative.
+    // In a signed comparison, non-ASCII bytes are negative and so count as control characters.
     let control = bytes.cmp_lt(all(14));
     let marked = control | bytes.cmp_eq(all(b':')) | bytes.cmp_eq(all(b'\\'));
     u64::from(u32::from_le_bytes(marked.move_mask().to_le_bytes()))
@@ -165,8 +165,8 @@ fn marks_of_register(bytes: &[u8]) -> u64 {
 #[cfg(not(feature = "simd"))]
 #[inline]
 fn gather(marks: u64) -> u8 {
-    // A bit for each multiple of 7. The multiplication moves bit 8n + 7 of lane n to 56 + n. No two
-    // bits move to the same place, so there is no carry.
+    // The multiplier has a bit set at each multiple of 7. The multiplication moves bit 8n + 7 of
+    // lane n to 56 + n. No two bits move to the same place, so there is no carry.
     const SPREAD: u64 = 0x0002_0408_1020_4081;
     let [.., gathered] = marks.wrapping_mul(SPREAD).to_le_bytes();
     gathered

@@ -35,7 +35,8 @@ pub struct PlannerConfig {
 /// Selects the rules by which a [`Planner`](super::Planner) interprets destinations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scheme {
-    /// Follows the 2010 design of RabbitMQ's STOMP plugin (`DESIGN.md` on its branch `bug23122`).
+    /// Interprets destinations according to the 2010 design of RabbitMQ's STOMP plugin (`DESIGN.md`
+    /// on its branch `bug23122`).
     ///
     /// A `/queue` destination is bound to `amq.direct`, and is declared by every frame that names
     /// it. An `/exchange` subscription is bound only if it has a pattern, and before its consumer
@@ -43,7 +44,7 @@ pub enum Scheme {
     /// queues are durable and all messages persistent, because the design keeps a queue until it is
     /// deleted and has no header for durability.
     Original,
-    /// Follows RabbitMQ 4.3.5.
+    /// Interprets destinations as RabbitMQ 4.3.5 does.
     ///
     /// Queues are reached through the default exchange, an `/exchange` or `/topic` subscription is
     /// bound after its consumer starts, and headers set queue flags and arguments.
@@ -56,9 +57,10 @@ pub enum Scheme {
 /// RabbitMQ releases differ here; each constant matches a range of releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueDefaults {
-    /// The default for `/exchange` subscriptions, including durable ones.
+    /// The default queue exclusivity for `/exchange` subscriptions, including durable ones.
     pub exchange: Exclusivity,
-    /// The default for non-durable `/topic` subscriptions. Durable ones default to shared.
+    /// The default queue exclusivity for non-durable `/topic` subscriptions. Durable ones default
+    /// to shared.
     pub topic: Exclusivity,
 }
 
@@ -99,16 +101,19 @@ impl Default for PlannerConfig {
 }
 
 impl QueueDefaults {
-    /// The defaults of RabbitMQ 2.2 to 3.5: both kinds of queue are exclusive.
+    /// The defaults of RabbitMQ 2.2 to 3.5: the queues of `/exchange` and `/topic` subscriptions
+    /// are exclusive.
     pub const RABBITMQ_2_2: Self =
         Self { exchange: Exclusivity::Exclusive, topic: Exclusivity::Exclusive };
-    /// The defaults of RabbitMQ 3.6 to early 3.11: both kinds of queue are shared.
+    /// The defaults of RabbitMQ 3.6 to early 3.11: the queues of `/exchange` and `/topic`
+    /// subscriptions are shared.
     pub const RABBITMQ_3_6: Self =
         Self { exchange: Exclusivity::Shared, topic: Exclusivity::Shared };
     /// The defaults of RabbitMQ from about 3.11.9 to 4.2: only `/exchange` queues are exclusive.
     pub const RABBITMQ_3_11: Self =
         Self { exchange: Exclusivity::Exclusive, topic: Exclusivity::Shared };
-    /// The defaults of RabbitMQ 4.3, and of this crate: both kinds of queue are exclusive.
+    /// The defaults of RabbitMQ 4.3, and of this crate: the queues of `/exchange` and `/topic`
+    /// subscriptions are exclusive.
     pub const RABBITMQ_4_3: Self = Self::RABBITMQ_2_2;
 }
 

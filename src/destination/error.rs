@@ -68,7 +68,7 @@ pub enum PlanError {
     MissingId,
     /// A header has an invalid value.
     InvalidValue {
-        /// The name of the header.
+        /// The name of the header whose value is invalid.
         name: &'static str,
     },
     /// A subscription with the same id already exists or, if there is no id, one with the same
@@ -87,7 +87,7 @@ pub enum PlanError {
     LimitExceeded {
         /// The limit that would be exceeded.
         kind: PlannerLimit,
-        /// The configured value of the limit.
+        /// The configured value of the limit that would be exceeded.
         max: usize,
     },
 }

@@ -206,7 +206,7 @@ impl Kind {
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Spelled as in RabbitMQ's error messages.
+        // The kinds are spelled as in RabbitMQ's error messages.
         f.pad(match self {
             Self::Exchange => "exchange",
             Self::Queue => "queue",
@@ -255,7 +255,7 @@ pub fn message_destination(exchange: &str, key: &str) -> String {
 /// ```
 #[must_use]
 pub fn message_reply_to(reply_to: &str) -> Cow<'_, str> {
-    // This is the only prefix after which RabbitMQ 4.3.5 requires a slash.
+    // `/reply-queue` is the only prefix after which RabbitMQ 4.3.5 requires a slash.
     const REPLY_QUEUE: &str = "/reply-queue/";
     let prefixes = [Kind::Exchange, Kind::Topic, Kind::Queue, Kind::AmqQueue].map(Kind::prefix);
     if reply_to.starts_with(REPLY_QUEUE)

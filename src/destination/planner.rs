@@ -268,7 +268,7 @@ pub enum Unnamed<'a> {
     Durable {
         /// The exchange that the queue will be bound to.
         exchange: &'a str,
-        /// The routing key of the binding.
+        /// The routing key with which the queue will be bound.
         key: &'a str,
         /// The `id` of the SUBSCRIBE.
         id: &'a str,

@@ -11,7 +11,7 @@ use super::name::{
 };
 use crate::frame::name::{ACK, CONTENT_LENGTH, CONTENT_TYPE, DESTINATION};
 use crate::frame::{AckMode, Header, Headers};
-use crate::version::BLANKS;
+use crate::version::WHITESPACE;
 
 /// The headers of a SEND as AMQP properties and as entries of the AMQP header table.
 ///
@@ -208,7 +208,7 @@ pub(super) fn number<T: FromStr>(
 }
 
 pub(super) fn parse_number<T: FromStr>(value: &str, name: &'static str) -> Result<T, PlanError> {
-    value.trim_matches(BLANKS).parse().map_err(|_| PlanError::InvalidValue { name })
+    value.trim_matches(WHITESPACE).parse().map_err(|_| PlanError::InvalidValue { name })
 }
 
 /// Parses the `ack` header of a SUBSCRIBE.

@@ -11,7 +11,7 @@ use super::name::{
 };
 use super::properties::{boolean, number, parse_number};
 use crate::frame::{Headers, SharedStr};
-use crate::version::BLANKS;
+use crate::version::WHITESPACE;
 
 /// The reason a queue is declared, which determines its default flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ fn arguments(headers: Headers<'_>) -> Result<Arguments, PlanError> {
     }
     for name in TEXT_ARGUMENTS {
         if let Some(value) = headers.get(name) {
-            arguments.push((name, Argument::Text(SharedStr::new(value.trim_matches(BLANKS)))));
+            arguments.push((name, Argument::Text(SharedStr::new(value.trim_matches(WHITESPACE)))));
         }
     }
     for name in INTEGER_ARGUMENTS {

@@ -15,7 +15,7 @@ const READ_BATCH_LEN: usize = 4 << 10;
 /// Bounds a step if the peer sends an endless stream of pings or empty messages.
 const MAX_READS: usize = 64;
 
-/// Enough to fill an inbox of the default size with the smallest messages.
+/// This many reads fill an inbox of the default size even with the smallest messages.
 const MAX_READS_BEFORE_DISCONNECT: usize = 4096;
 
 /// The I/O half of a [`Driver`](super::Driver), for code that keeps the session elsewhere.
@@ -43,7 +43,7 @@ pub struct Link<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the step tells you whether to wait"]
 pub enum Step<I> {
-    /// Something changed. Poll the session's events, then take another step without waiting.
+    /// The step made progress. Poll the session's events, then take another step without waiting.
     Progress,
     /// No I/O is possible now. Events may still be ready, so wait only if `poll_event` returned
     /// `None` before this step. Take another step when the task is woken, when the deadline has
@@ -277,7 +277,7 @@ impl<T: Transport> Link<T> {
 
 impl<T> fmt::Debug for Link<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The transport is omitted, because its buffers can contain credentials.
+        // `Debug` omits the transport, because its buffers can contain credentials.
         f.debug_struct("Link")
             .field("writer", &self.writer)
             .field("flushed", &self.flushed)

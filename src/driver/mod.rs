@@ -50,8 +50,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
             .map(|next| next.map(|Next::Event(event)| event))
     }
 
-    /// Like [`poll_event`](Self::poll_event), but also polls a source of outgoing work, such as a
-    /// channel.
+    /// Polls for the [next event](Self::poll_event) or for outgoing work, such as a channel's next
+    /// item.
     ///
     /// `work` is polled only while the session is connected and its outbox has capacity, so a slow
     /// peer slows the source down. Events and work cannot starve each other.

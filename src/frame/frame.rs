@@ -282,7 +282,7 @@ impl FrameBuilder {
     /// Appends a header. Pass the name and value unescaped. If a name is repeated, receivers use
     /// the first value.
     pub fn header(mut self, name: &str, value: &str) -> Self {
-        // Enough for most heads, which would otherwise grow five times.
+        // This capacity fits most heads, whose buffer would otherwise grow five times.
         if self.head.is_empty() {
             self.head.reserve(128);
         }

@@ -309,13 +309,14 @@ pub(super) type Spans = SmallVec<[Span; 12]>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     start: u32,
-    /// [`Span::MALFORMED`] for a malformed line that the decoder kept.
+    /// The position of the colon, or [`Span::MALFORMED`] for a malformed line that the decoder
+    /// kept.
     colon: u32,
     end: u32,
 }
 
 impl Span {
-    /// Larger than every position in a head.
+    /// Marks a malformed line. The value is larger than every position in a head.
     const MALFORMED: u32 = u32::MAX;
 
     #[inline]

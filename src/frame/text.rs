@@ -16,9 +16,9 @@ use crate::version::Version;
 pub(crate) enum EscapeRules {
     /// No escapes: a backslash is an ordinary character.
     None,
-    /// `\n`, `\c` and `\\`.
+    /// The escapes of STOMP 1.1: `\n`, `\c` and `\\`.
     V1_1,
-    /// `\n`, `\c`, `\\` and `\r`.
+    /// The escapes of STOMP 1.2: `\n`, `\c`, `\\` and `\r`.
     V1_2,
 }
 

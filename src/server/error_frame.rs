@@ -10,7 +10,7 @@ use crate::codec::{DecodeError, DecodeErrorKind, Position};
 use crate::frame::text::EscapeRules;
 use crate::frame::{Command, SharedStr, name, text};
 use crate::session::ProtocolError;
-use crate::version::{BLANKS, Version, VersionSet};
+use crate::version::{Version, VersionSet, WHITESPACE};
 
 /// The contents of an ERROR frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl ErrorFrame {
             character.is_control() || (version.is_none() && matches!(character, ':' | '\\'))
         };
         let line = self.message.replace(is_replaced, " ");
-        line.trim_start_matches(BLANKS).into()
+        line.trim_start_matches(WHITESPACE).into()
     }
 
     /// Lists the versions available on this connection. A WebSocket subprotocol allows only one.

@@ -327,7 +327,8 @@ impl<I: Instant, T> Server<I, T> {
         self.connection.require_poll();
         let deliveries = self.deliveries.settle_held(hold);
         self.forget_finished(subscription);
-        // Not the client's frame: a header such as `requeue:false` was aborted with it.
+        // Build a new NACK, because the client's frame and its headers, such as `requeue:false`,
+        // were aborted.
         let frame = Frame::builder(Command::Nack).build();
         let frame = AckFrame { frame, subscription, scope, is_from_abort: true };
         let responder = Responder {

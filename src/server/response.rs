@@ -117,7 +117,7 @@ impl ConnectResponse {
 
 impl fmt::Debug for ConnectResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Header values are omitted, because a broker may answer a login with a token.
+        // `Debug` omits header values, because a broker may answer a login with a token.
         let names: Vec<_> = self.headers.iter().map(|(name, _)| name).collect();
         f.debug_struct("ConnectResponse")
             .field("session", &self.session)

@@ -66,7 +66,7 @@ pub struct Server<
     write_timeout: Duration,
     /// The number of unanswered requests that asked for a receipt.
     pub(super) pending_receipts: u64,
-    /// Marks this session's responders and subscription ids.
+    /// The identity that ties responders and subscription ids to this session.
     pub(super) identity: Identity,
     pub(crate) connection: Connection<I>,
     pub(super) state: State,
@@ -355,7 +355,7 @@ impl<I: Instant, T> Session for Server<I, T> {
 
 impl<I, T> fmt::Debug for Server<I, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The buffers are omitted, because they may contain credentials.
+        // `Debug` omits the buffers, because they may contain credentials.
         f.debug_struct("Server")
             .field("state", &self.state)
             .field("subscriptions", &self.subscriptions.len())

@@ -28,7 +28,7 @@ pub(super) enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Handshake {
     pub(super) version: Version,
-    /// The client's offer. `None` means that CONNECTED omits the header.
+    /// The client's heart-beat offer. `None` means that CONNECTED omits the header.
     pub(super) heart_beat: Option<HeartBeat>,
 }
 

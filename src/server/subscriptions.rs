@@ -28,7 +28,7 @@ pub struct SubscriptionId {
 #[cfg(test)]
 impl SubscriptionId {
     pub(super) const fn without_owner(number: u64, index: Index) -> Self {
-        Self { number, index, owner: Owner::NOBODY }
+        Self { number, index, owner: Owner::NONE }
     }
 }
 
@@ -88,9 +88,10 @@ pub(super) enum Stage {
     /// The application has not confirmed the subscription yet.
     Requested,
     Active,
-    /// Unsubscribed, but kept until its deliveries are settled.
+    /// The client has unsubscribed. The entry is kept until its deliveries are settled.
     Ended,
-    /// Ended, and the application has taken back every delivery that no transaction holds.
+    /// The subscription has ended, and the application has taken back every delivery that no
+    /// transaction holds.
     Released,
 }
 

@@ -82,7 +82,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Frees the spare capacity that `compact` keeps.
+    /// Frees the spare capacity that is normally kept for steady traffic.
     pub(super) fn shrink(&mut self) {
         let Self { slab, survivors } = self;
         if survivors.is_empty() {
@@ -143,7 +143,7 @@ impl<const MAX: usize> Recent<MAX> {
         self.0.push_back(name.0);
     }
 
-    /// Like `push`, but first removes any earlier occurrence, in linear time.
+    /// Adds a name after removing any earlier occurrence of it, in linear time.
     pub(super) fn refresh(&mut self, name: Fingerprint) {
         self.0.retain(|known| *known != name.0);
         self.push(name);

@@ -30,7 +30,7 @@ pub(crate) struct Connection<I> {
     peer: Role,
     phase: Phase,
     transport: Transport,
-    /// The intervals that were agreed.
+    /// The negotiated heart-beat intervals.
     heart_beat: HeartBeat,
     /// The outbox's count of written bytes at the last poll, to detect new writes.
     known_written: u64,
@@ -42,7 +42,7 @@ pub(crate) struct Connection<I> {
     must_poll: bool,
     /// Whether the last `poll_event` decoded a frame, in which case more may be buffered.
     has_taken_frame: bool,
-    /// Set when the session ends.
+    /// The close reason and diagnostics, once the session has ended.
     end: Option<End>,
 }
 
@@ -88,7 +88,7 @@ enum Activity {
 
 /// A session that has ended. Its output is still written.
 struct End {
-    /// Moved into the `Closed` event.
+    /// The close reason, until the `Closed` event takes it.
     reason: Option<CloseReason>,
     /// Whether DISCONNECT ended the session.
     is_clean: bool,
@@ -97,7 +97,7 @@ struct End {
     rejected: Box<[u8]>,
 }
 
-// The handshake and getters.
+// Construction, the handshake and getters.
 impl<I: Instant> Connection<I> {
     pub(crate) fn new(
         peer: Role,
@@ -179,7 +179,7 @@ impl<I: Instant> Connection<I> {
     }
 }
 
-// Input.
+// Receiving and decoding input.
 impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
@@ -243,7 +243,8 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    /// Like `input_end`, but reports a truncated frame as a protocol error.
+    /// Returns the close reason if the peer's stream has ended. A truncated frame is a protocol
+    /// error.
     #[cold]
     fn end_of_stream(&self) -> Option<CloseReason> {
         Some(match (self.input_end()?, self.inbox.decoder.finish()) {
@@ -279,7 +280,7 @@ impl<I: Instant> Connection<I> {
     }
 }
 
-// Output.
+// Queueing output.
 impl<I: Instant> Connection<I> {
     pub(crate) fn can_write(&self) -> bool {
         matches!(self.transport, Transport::Open | Transport::WriteOnly)
@@ -347,7 +348,7 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    /// Starts a `poll_event`, which makes a pending reminder to poll unnecessary.
+    /// Called at the start of `poll_event`, after which `poll_io` need not signal a ready event.
     #[inline]
     pub(crate) fn begin_poll(&mut self, now: I) {
         self.advance(now);
@@ -404,7 +405,7 @@ impl<I: Instant> Connection<I> {
             // turn.
             self.must_poll |= !self.can_read() || self.timeout().is_some();
         }
-        // Only once, so that a driver whose application is busy does not spin.
+        // Signal a ready event only once, so that a driver whose application is busy does not spin.
         let must_poll = core::mem::take(&mut self.must_poll);
         Io::Wait {
             read,

@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::{BufMut, BytesMut};
 
 use crate::codec::put_decimal;
-use crate::version::BLANKS;
+use crate::version::WHITESPACE;
 
 /// The heart-beat intervals that one end offers in CONNECT or CONNECTED. The default is none.
 ///
@@ -70,7 +70,8 @@ impl HeartBeat {
     #[must_use]
     pub fn parse_trimmed(value: &str) -> Option<Self> {
         let (outgoing, incoming) = value.split_once(',')?;
-        let [outgoing, incoming] = [outgoing, incoming].map(|number| number.trim_matches(BLANKS));
+        let [outgoing, incoming] =
+            [outgoing, incoming].map(|number| number.trim_matches(WHITESPACE));
         Some(Self { outgoing: milliseconds(outgoing)?, incoming: milliseconds(incoming)? })
     }
 
@@ -87,7 +88,7 @@ impl HeartBeat {
         self.negotiate(theirs).intervals()
     }
 
-    /// Like `agree`, but in milliseconds.
+    /// Returns the negotiated heart-beat intervals in milliseconds.
     pub(super) fn negotiate(self, theirs: Self) -> Self {
         let interval =
             |one: u32, other: u32| if one == 0 || other == 0 { 0 } else { one.max(other) };
@@ -130,7 +131,7 @@ pub struct HeartBeatTiming {
     /// Heart-beats are sent early by the interval divided by this number. The default is 4, and 0
     /// disables the margin.
     pub send_margin_divisor: u32,
-    /// The most by which a heart-beat is sent early. The default is 5 seconds.
+    /// The maximum time by which a heart-beat is sent early. The default is 5 seconds.
     pub max_send_margin: Duration,
     /// The number of intervals without input after which the peer times out, not counting
     /// [`timeout_grace`](Self::timeout_grace). The default is 2.
@@ -249,7 +250,7 @@ mod tests {
 
     /// requirement HB-001
     #[test]
-    fn blanks_and_tabs_around_a_number_can_be_passed_over() {
+    fn parse_trimmed_allows_whitespace_around_numbers() {
         let read =
             |value| HeartBeat::parse_trimmed(value).map(|beat| (beat.outgoing, beat.incoming));
         for value in ["1,2", "1, 2", " 1,2", "1,2 ", "1 ,2", "\t1 \t,\t 2\t"] {

@@ -49,12 +49,12 @@ impl Identity {
 
 #[cfg(test)]
 impl Owner {
-    pub(crate) const NOBODY: Self = Self(0);
+    pub(crate) const NONE: Self = Self(0);
 }
 
 impl fmt::Debug for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The value depends on other sessions, and would make `Debug` output differ between runs.
+        // `Debug` omits the identity, which depends on other sessions and so differs between runs.
         f.write_str("_")
     }
 }

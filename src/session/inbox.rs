@@ -18,7 +18,7 @@ pub(crate) struct Inbox {
     dropped: u64,
     /// How many of the buffered bytes contain no whole frame.
     examined: usize,
-    /// The most bytes that were buffered.
+    /// The peak number of buffered bytes.
     max_len: usize,
     /// Whether the buffer has grown for more than [`BURST`] bytes.
     has_grown: bool,

@@ -69,15 +69,15 @@ pub(crate) enum Timer {
     /// A total limit that never restarts: for the handshake, for DISCONNECT, or for the
     /// application's responses after a client's EOF.
     Answer,
-    /// Client: progress towards the answer to DISCONNECT.
+    /// A client waits for progress towards the answer to DISCONNECT.
     Progress,
-    /// Client: the oldest pending receipt.
+    /// A client waits for its oldest pending receipt.
     Receipt,
-    /// Server: progress in writing a full outbox.
+    /// A server waits for progress in writing a full outbox.
     Write,
-    /// The last write, and the peer's EOF.
+    /// A closing session waits for its last write and the peer's EOF.
     Close,
-    /// Any byte of a peer that has promised heart-beats.
+    /// The session waits for any input from a peer that agreed to send heart-beats.
     Silence,
 }
 
@@ -87,7 +87,7 @@ const TIMERS: usize = Timer::Silence as usize + 1;
 #[derive(Clone, Copy, Debug)]
 enum TimerState<I> {
     Stopped,
-    /// `due` includes the grace periods, which `extensions` counts.
+    /// The timer expires at `due`. That time includes the grace periods, which `extensions` counts.
     Running {
         due: I,
         extensions: u8,
@@ -98,7 +98,7 @@ enum TimerState<I> {
 /// The heart-beats of a session.
 #[derive(Debug)]
 enum Beats<I> {
-    /// Before CONNECTED.
+    /// Heart-beats do not run before CONNECTED.
     Offered(HeartBeatTiming),
     Agreed {
         /// The delay from the last write to our next heart-beat, if we send any.
@@ -118,14 +118,14 @@ enum Beats<I> {
 pub(crate) struct KeepAlive<I> {
     /// The latest time that the driver has passed in. It only moves forward.
     now: I,
-    /// Whether the last call has moved `now`.
+    /// Whether the last poll advanced `now`.
     pub(super) has_moved: bool,
     beats: Beats<I>,
-    /// Indexed by [`Timer`].
+    /// The state of each timer, indexed by [`Timer`].
     timers: [TimerState<I>; TIMERS],
     /// The peer's deadline that the driver is waiting for. `None` if the wait ended early.
     awaited: Option<I>,
-    /// Whether the driver was asked to read during that wait.
+    /// Whether the driver was asked to read while it waited for the peer's deadline.
     was_reading: bool,
 }
 
@@ -163,7 +163,8 @@ impl<I: Instant> KeepAlive<I> {
         if is_starting {
             *next = beat_after.and_then(|after| later(now, after));
         } else if has_written && *policy == HeartBeatPolicy::WhenIdle {
-            // The write happened some time after `before`, so the next heart-beat is never late.
+            // The write happened some time after the previous poll, so the next heart-beat is never
+            // late.
             *next = beat_after.and_then(|after| later(before, after));
         }
         if let Some(limit) = silent_after.filter(|_| has_read || is_starting) {
@@ -187,7 +188,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// Restarts a timer that is running or overdue, and resets its extensions.
+    /// Restarts a timer that is running or overdue, and resets its count of grace periods.
     #[inline]
     pub(super) fn restart(&mut self, timer: Timer, limit: Duration) {
         if self.is_set(timer) {
@@ -264,7 +265,7 @@ impl<I: Instant> KeepAlive<I> {
         self.awaited.is_some_and(is_in_time) || (self.has_moved && self.now == due)
     }
 
-    /// Returns the driver's next deadline, and records the wait for `has_waited`.
+    /// Returns the driver's next deadline, and records that the driver is now waiting for it.
     pub(super) fn begin_wait(&mut self, read: bool) -> Option<I> {
         let deadlines = self.timers.iter().filter_map(|state| match state {
             TimerState::Running { due, .. } => Some(*due),
@@ -279,7 +280,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// Starts the heart-beats with the next call.
+    /// Starts the heart-beat timers at the next poll.
     pub(super) fn agree(&mut self, intervals: HeartBeatIntervals) {
         let Beats::Offered(timing) = self.beats else { return };
         self.beats = Beats::Agreed {

@@ -175,7 +175,8 @@ pub(crate) mod sealed {
 
     /// Gives the drivers of this crate access to the connection.
     pub trait Driven {
-        // Not a method, so that it does not show up in generic code of other crates.
+        // `driver_hooks` takes no `self`, so that it does not show up in generic code of other
+        // crates.
         #[doc(hidden)]
         fn driver_hooks(session: &mut Self) -> &mut impl super::connection::Hooks
         where
@@ -212,8 +213,8 @@ pub enum Io<I> {
     /// A deadline that has already passed means that an event is ready. If there is nothing to wait
     /// for, the application has yet to poll an event or to respond to one.
     Wait {
-        /// Whether to read. It is `false` while the inbox is full, while a server's application has
-        /// not answered CONNECT, and after EOF.
+        /// Whether the driver should read from the transport. It is `false` while the inbox is
+        /// full, while a server's application has not answered CONNECT, and after EOF.
         read: bool,
         /// Whether the outbox has bytes to write.
         write: bool,
@@ -263,9 +264,9 @@ pub struct Stats {
 /// Whether to accept a deviation from the STOMP specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tolerance {
-    /// Accept the deviation.
+    /// Accept the peer's deviation from the specification.
     Accept,
-    /// Treat the deviation as an error.
+    /// Treat the peer's deviation from the specification as an error.
     Refuse,
 }
 

@@ -31,9 +31,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// # }
 /// ```
 pub struct Outbox {
-    /// The bytes before `tail`.
+    /// Completed chunks of output, which are written before `tail`.
     chunks: VecDeque<Bytes>,
-    /// Heads and small bodies are appended here.
+    /// The write buffer, to which heads and small bodies are appended.
     tail: BytesMut,
     /// Each queued frame or heart-beat. Their lengths add up to `len`.
     frames: VecDeque<Queued>,
@@ -44,7 +44,7 @@ pub struct Outbox {
     len: usize,
     /// How many bytes were taken since the session began.
     written: u64,
-    /// The largest `len` so far.
+    /// The peak number of queued bytes.
     max_len: usize,
     /// How many heart-beats were queued.
     beats: u64,
@@ -86,7 +86,7 @@ pub struct FramePiece {
 
 #[derive(Clone, Copy)]
 struct Queued {
-    /// How many of its bytes remain.
+    /// The number of bytes of this frame that are still queued.
     len: usize,
     /// Whether the frame is valid UTF-8, if that has been checked.
     is_text: Option<bool>,
@@ -221,7 +221,7 @@ impl Outbox {
         self.written
     }
 
-    /// The most bytes that were queued.
+    /// Returns the peak number of queued bytes.
     pub(crate) fn max_len(&self) -> usize {
         self.max_len
     }
@@ -246,8 +246,8 @@ impl Outbox {
     ) -> Result<(), E> {
         let is_shared = |bytes: &&Bytes| bytes.len() >= SHARE_FROM;
         if self.tail.capacity() < HEAD_CAPACITY && shared.iter().any(is_shared) {
-            // The tail was split off before the last shared body, and would now reallocate for each
-            // header. A longer queue reserves for more frames at once.
+            // Queueing a shared body splits off the write buffer, which would then reallocate for
+            // each header. So reserve capacity, for more frames at once if the queue is long.
             self.tail.reserve(HEAD_CAPACITY * self.frames.len().clamp(1, 64));
         }
         let start = self.tail.len();
@@ -428,7 +428,7 @@ impl Buf for Outbox {
 
 impl fmt::Debug for OutgoingFrame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the bytes, as in `Outbox`.
+        // `Debug` omits the bytes, because CONNECT can contain a passcode.
         f.debug_struct("OutgoingFrame")
             .field("len", &self.bytes.len())
             .field("is_text", &self.is_text)
@@ -438,7 +438,7 @@ impl fmt::Debug for OutgoingFrame {
 
 impl fmt::Debug for FramePiece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the bytes, as in `Outbox`.
+        // `Debug` omits the bytes, because CONNECT can contain a passcode.
         f.debug_struct("FramePiece")
             .field("len", &self.bytes.len())
             .field("is_text", &self.is_text)
@@ -450,7 +450,7 @@ impl fmt::Debug for FramePiece {
 
 impl fmt::Debug for Outbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Without the bytes, because CONNECT can contain a passcode.
+        // `Debug` omits the bytes, because CONNECT can contain a passcode.
         f.debug_struct("Outbox")
             .field("frames", &self.frames.len())
             .field("len", &self.len)

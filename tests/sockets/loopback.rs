@@ -113,7 +113,7 @@ fn server_resumes_after_a_full_outbox() -> Outcome<()> {
 }
 
 #[test]
-fn a_session_is_the_same_in_single_bytes() -> Outcome<()> {
+fn session_works_when_transferred_byte_by_byte() -> Outcome<()> {
     in_time(|| {
         let (mut near, mut far) = sockets();
         let broker = thread::spawn(move || -> Outcome<BrokerApp> {

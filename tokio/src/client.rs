@@ -29,8 +29,8 @@ use crate::transaction::Transaction;
 /// [`Client::disconnect`] is called, or when the last of its clones, subscriptions, messages and
 /// transactions is dropped.
 ///
-/// Call [`Client::disconnect`] before `main` returns. Shutting down the runtime stops the task at
-/// once, and unwritten frames can be lost.
+/// Call [`Client::disconnect`] before `main` returns. Shutting down the runtime stops the
+/// connection task at once, and unwritten frames can be lost.
 pub struct Client {
     shared: Arc<Shared>,
     losses: LossCursor,
@@ -45,7 +45,7 @@ impl Config {
     /// broker](Config::wait_for_broker).
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (first, connected) = oneshot::channel();
-        // If this future is dropped, so is the handle, and the task ends.
+        // Dropping this future drops the only client handle, which ends the connection task.
         let client = Client::new(driver::spawn(self, Some(first)));
         connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
         Ok(client)

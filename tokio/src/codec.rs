@@ -148,8 +148,9 @@ impl Decoder for Codec {
             Role::Server => Role::Client,
         };
         if self.version().is_none() {
-            // Checked before the rest of the frame, so that the error names the cause and not the
-            // pre-handshake size limit, and an unauthenticated client cannot send a large ERROR.
+            // The command is checked before the rest of the frame, so that the error names the
+            // cause and not the pre-handshake size limit, and an unauthenticated client cannot send
+            // a large ERROR.
             let is_next = |command: &Command| {
                 let rest = buffer.strip_prefix(command.as_str().as_bytes());
                 matches!(rest, Some([b'\n', ..] | [b'\r', b'\n', ..]))

@@ -16,14 +16,14 @@ use crate::unacked::{Ticket, Verdict};
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
 pub(crate) type Headers = Vec<(String, String)>;
-/// The wrapper keeps the auto traits of `Subscribe`. Only the task calls the function, and a panic
-/// ends the task.
+/// The wrapper keeps the auto traits of `Subscribe`. Only the connection task calls the function,
+/// and a panic ends the task.
 type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> Headers + Send + Sync>>;
 
-/// How the task refuses an acknowledgement that cannot take effect. See [`ack_error`].
+/// How the connection task refuses an acknowledgement that cannot take effect. See [`ack_error`].
 pub(crate) const STALE: RequestError = RequestError::Usage(UsageError::UnknownSubscription);
 
-/// The task takes commands in every state, so their channel needs no bound.
+/// The connection task takes commands in every state, so their channel needs no bound.
 pub(crate) enum Command {
     Call(Call),
     /// An [`Action::Subscribe`] and the inbox for its messages. The subscription has the key of the
@@ -51,7 +51,7 @@ pub(crate) enum Action {
     Send {
         message: Outgoing,
         expires: Option<Instant>,
-        /// Dropped when the message is queued or has failed.
+        /// A channel that closes when the message is queued or has failed.
         queued: Option<oneshot::Sender<()>>,
     },
     Subscribe(Arc<SubscribeOptions>),

@@ -147,7 +147,8 @@ impl From<SendError> for Error {
     }
 }
 
-/// Written for people to read, because `main` prints this form when it returns the error.
+/// `Debug` is written for people to read, because `main` prints this form when it returns the
+/// error.
 impl fmt::Debug for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

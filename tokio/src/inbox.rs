@@ -1,7 +1,7 @@
 //! The buffer between the connection task and the reader of one subscription.
 //!
 //! A tokio channel would not do: the task has to know whether the reader is waiting, and has to
-//! *park* messages beyond the capacity while it reads on for other calls.
+//! *park* messages beyond the capacity while it keeps reading for other calls.
 
 use core::future::Future;
 use core::pin::pin;
@@ -33,8 +33,8 @@ pub(crate) struct Delivery {
 pub(crate) struct Bounds {
     pub(crate) capacity: usize,
     pub(crate) max_parked_len: usize,
-    /// Whether the task reads on while the broker keeps to the prefetch. This matters after a
-    /// reconnect, when stale messages occupy the capacity.
+    /// Whether the client keeps reading into a full inbox as long as the broker respects the
+    /// prefetch limit. This matters after a reconnect, when stale messages occupy the capacity.
     pub(crate) follows_prefetch: bool,
     /// Whether other readers wait for this one even if it has stopped.
     pub(crate) blocks_readers: bool,
@@ -113,7 +113,7 @@ impl Inbox {
         Ok(is_full)
     }
 
-    /// Stops accepting messages. The first reason is kept.
+    /// Stops accepting messages. If the subscription has already ended, its end reason is kept.
     pub(crate) fn end(&self, reason: EndReason) {
         let mut state = self.lock();
         state.end.get_or_insert(reason);
@@ -148,7 +148,8 @@ impl Inbox {
         }
     }
 
-    /// Like `poll_take`, but a cancelled reader no longer counts as waiting.
+    /// Waits for the next message. If the future is dropped, the reader no longer counts as
+    /// waiting.
     pub(crate) async fn take(&self, signals: &Signals) -> Option<Delivery> {
         struct Reader<'a>(Option<&'a Inbox>);
         impl Drop for Reader<'_> {
@@ -164,7 +165,7 @@ impl Inbox {
         delivery
     }
 
-    /// Takes the next message, and wakes the task if it may have to resume reading.
+    /// Takes the next message, and wakes the connection task if it may have to resume reading.
     pub(crate) fn poll_take(
         &self,
         context: &mut Context<'_>,

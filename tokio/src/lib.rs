@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-// Each group imports only from the groups above it.
+// Each group of modules imports only from the groups above it.
 
 // Configuration, errors and state.
 mod address;

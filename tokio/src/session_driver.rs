@@ -64,7 +64,7 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// ```
 pub struct Driver<S: Session, T> {
     inner: driver::Driver<S, T>,
-    /// Created on first use, so that a driver can be constructed outside the runtime.
+    /// The timer is created on first use, so that a driver can be constructed outside the runtime.
     timer: Option<Pin<Box<Sleep>>>,
     /// The time of the first poll since the last one that was pending.
     busy_since: Option<Instant>,

@@ -6,20 +6,21 @@ use core::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How late the task may be before readers yield to it. Tokio's timers have a resolution of 1 ms.
+/// How late the connection task may be before readers yield to it. Tokio's timers have a resolution
+/// of 1 ms.
 const GRACE_PERIOD: Duration = Duration::from_millis(2);
 const NEVER: u64 = u64::MAX;
 
 pub(crate) struct Signals {
-    /// Wakes the task.
+    /// Wakes the connection task.
     pub(crate) work: Notify,
-    /// Wakes the task only if it has paused reading.
+    /// Wakes the connection task only if it has paused reading.
     pub(crate) readers: Notify,
     /// How many sessions have ended with unwritten frames whose calls had returned `Ok`.
     pub(crate) losses: AtomicU64,
     /// How many sessions with lost frames `flush` has reported to any clone of the client.
     reported_losses: AtomicU64,
-    /// When the task next has to run, in microseconds since `epoch`.
+    /// When the connection task next has to run, in microseconds since `epoch`.
     due: AtomicU64,
     epoch: Instant,
 }
@@ -36,19 +37,19 @@ impl Signals {
         }
     }
 
-    /// Publishes when the task next has to run.
+    /// Publishes when the connection task next has to run.
     pub(crate) fn set_due(&self, time: Option<Instant>) {
         self.due.store(time.map_or(NEVER, |time| self.micros(time)), Relaxed);
     }
 
-    /// Wakes the task to write a frame for which no caller waits.
+    /// Wakes the connection task to write a frame for which no caller waits.
     pub(crate) fn request_write(&self, now: Instant) {
         self.due.fetch_min(self.micros(now), Relaxed);
         self.work.notify_one();
     }
 
-    /// Returns whether the task should have run by now, which suggests that the caller occupies its
-    /// thread.
+    /// Returns whether the connection task should have run by now, which suggests that the caller
+    /// occupies its thread.
     pub(crate) fn is_task_late(&self) -> bool {
         let due = self.due.load(Relaxed);
         due != NEVER && self.epoch.elapsed() > Duration::from_micros(due) + GRACE_PERIOD

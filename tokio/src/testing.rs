@@ -175,8 +175,8 @@ impl Broker {
         loop {
             let (io, output) = self.lock().poll(id)?;
             match io {
-                // Biased, so that tests are repeatable. Writing does not starve reading, because
-                // it blocks as soon as the small buffer is full.
+                // The `select!` is biased, so that tests are repeatable. Writing does not starve
+                // reading, because it blocks as soon as the small buffer is full.
                 Io::Wait { read, write, deadline } => tokio::select! {
                     biased;
                     () = changed.notified() => {}

@@ -172,7 +172,8 @@ impl<C: Channel> Gateway<C> {
         let stats = server.stats();
         self.record.update(SessionStats {
             version: server.version(),
-            // A refused login may be a password typed into the wrong field.
+            // Only an accepted login is listed, because a refused one may be a password typed into
+            // the wrong field.
             user: self.user.clone().filter(|_| self.is_accepted),
             heart_beat: server.version().map(|_| server.heart_beat()),
             subscriptions: self.consumers.len(),

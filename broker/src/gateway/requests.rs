@@ -40,7 +40,7 @@ impl<C: Channel> Gateway<C> {
             Event::Commit { operations, responder, .. } => {
                 self.commit(server, operations, responder);
             }
-            // The backend answers this after all pending requests.
+            // The backend answers DISCONNECT after all pending requests.
             Event::Disconnect { responder, .. } => {
                 self.is_leaving = true;
                 let submitted = self.channel.leave();
@@ -291,12 +291,12 @@ fn nack_outcome(headers: Headers<'_>) -> Outcome {
 /// Rounds the client's intervals down to whole seconds, as RabbitMQ does, but not below `fastest`.
 fn answer_heart_beat(asked: HeartBeat, fastest: HeartBeat) -> HeartBeat {
     HeartBeat {
-        outgoing: no_faster(asked.incoming, fastest.outgoing),
-        incoming: no_faster(asked.outgoing, fastest.incoming),
+        outgoing: limit_interval(asked.incoming, fastest.outgoing),
+        incoming: limit_interval(asked.outgoing, fastest.incoming),
     }
 }
 
-fn no_faster(asked: u32, fastest: u32) -> u32 {
+fn limit_interval(asked: u32, fastest: u32) -> u32 {
     const SECOND: u32 = 1000;
     if asked == 0 || fastest == 0 {
         return 0;

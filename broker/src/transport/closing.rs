@@ -73,7 +73,7 @@ fn code_of_failure(message: &str) -> CloseCode {
         "queue is full" | "resource_error" | "too many sessions" | "broker is blocked" => {
             CloseCode::Again
         }
-        // These are failures of the server.
+        // These `message` values mean that the server failed.
         "internal error"
         | "internal_error"
         | "broker error"
@@ -81,7 +81,7 @@ fn code_of_failure(message: &str) -> CloseCode {
         | "broker does not answer"
         | "commit is incomplete"
         | "not confirmed" => CloseCode::Error,
-        // Any other refusal, such as of a login, destination or header.
+        // Any other refusal, such as of a login, destination or header, is a policy violation.
         _ => CloseCode::Policy,
     }
 }

@@ -37,7 +37,7 @@ pub(crate) async fn accept(
 ) -> io::Result<Option<Version>> {
     let local = stream.local_addr()?.ip();
     let mut result = Ok(None);
-    #[expect(clippy::result_large_err, reason = "the library wants it so")]
+    #[expect(clippy::result_large_err, reason = "tungstenite dictates the error type")]
     let check = |request: &Request, mut response: Response| {
         let headers = request.headers();
         if !headers.contains_key(HOST) {

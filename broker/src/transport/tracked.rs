@@ -18,7 +18,8 @@ const MAX_HEADER_LEN: usize = 14;
 
 #[derive(Default)]
 pub(super) struct Tracked {
-    /// `None` only in the placeholder left when the socket moves to a new instance.
+    /// The socket. It is `None` only in the placeholder left when the socket moves to a new
+    /// instance.
     stream: Option<TcpStream>,
     position: Position,
     /// Reading pauses inside a message that is longer than this. No waker is registered, because the

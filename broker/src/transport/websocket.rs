@@ -34,10 +34,10 @@ const RELEASE_AFTER: usize = 64 << 10;
 
 pub(crate) struct WebSocket {
     socket: WebSocketStream<Tracked>,
-    /// Bytes sent and received since `socket` was created.
+    /// Bytes sent and received since the tungstenite instance was created.
     traffic: usize,
     access: Access,
-    /// The remainder of a piece that is longer than a fragment.
+    /// Outgoing bytes that did not fit into the previous WebSocket fragment.
     rest: Option<FramePiece>,
     /// Whether tungstenite may hold unwritten output.
     is_unflushed: bool,
@@ -252,8 +252,8 @@ impl Transport for WebSocket {
     }
 }
 
-/// Wraps a piece in a fragment (RFC 6455, 5.4). A large body has its own fragments, so it is
-/// neither concatenated with its head nor validated again for each subscriber.
+/// Wraps part of a STOMP frame in a WebSocket fragment (RFC 6455, 5.4). A large body has its own
+/// fragments, so it is neither concatenated with its head nor validated again for each subscriber.
 fn fragment(FramePiece { bytes, is_text, is_first, is_last }: FramePiece) -> Message {
     let kind = match (is_first, is_text) {
         (false, _) => Data::Continue,

@@ -9,7 +9,7 @@ use crate::peer::{MARKS, Peer, TIMEOUT};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
-        name: "says-nothing",
+        name: "silent",
         does: "opens 200 connections and says nothing",
         answer: "ERROR connect timeout",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
@@ -29,7 +29,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: slow_loris,
     },
     Attack {
-        name: "line-ends-before-login",
+        name: "line-endings-before-login",
         does: "1,000,000 line ends",
         answer: "ERROR malformed frame",
         logged: "protocol error: more than 64 line endings before the handshake",

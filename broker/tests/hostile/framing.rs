@@ -64,7 +64,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: |target| endless(target, "SUBSCRIBER", "markedpasscode"),
     },
     Attack {
-        name: "line-ends-and-nuls",
+        name: "line-endings-and-nuls",
         does: "1,000,000 line ends and 1,000,000 NULs between two frames",
         answer: "nothing but the RECEIPT of the second",
         logged: "peer closed the connection",
@@ -83,7 +83,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "almost-whole",
+        name: "incomplete-frame",
         does: "on 8 connections SEND of 16 MiB but for the last byte, and ends its stream",
         answer: "ERROR malformed frame",
         logged: "protocol error: stream ended inside a frame",

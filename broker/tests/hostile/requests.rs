@@ -69,7 +69,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "acks-of-nothing",
+        name: "acks-of-unknown-ids",
         does: "1,000,000 ACK of ids that it makes up",
         answer: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
@@ -79,7 +79,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: |target| flood(target, 1_000_000, |out, number| write!(out, "ACK\nid:{number}\n\n\0")),
     },
     Attack {
-        name: "nacks-of-nothing",
+        name: "nacks-of-unknown-ids",
         does: "1,000,000 NACK of ids in the form that the broker gives out",
         answer: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
@@ -91,7 +91,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "acks-of-what-is-settled",
+        name: "repeated-acks",
         does: "100,000 ACK and 100,000 NACK of a message that it has settled",
         answer: "nothing",
         logged: "peer closed the connection",
@@ -101,7 +101,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: acks_of_what_is_settled,
     },
     Attack {
-        name: "nack-and-again",
+        name: "nack-loop",
         does: "up to 10,000 times NACK of the message that comes back each time",
         answer: "a MESSAGE for each",
         logged: "peer closed the connection",

@@ -47,7 +47,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: queue_unread,
     },
     Attack {
-        name: "settles-nothing",
+        name: "never-acknowledges",
         does: "with prefetch-count 65535 reads 100,000 messages and settles none",
         answer: "65535 messages",
         logged: "peer closed the connection",

@@ -38,7 +38,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "ws-nothing-behind-the-handshake",
+        name: "ws-silent-after-handshake",
         does: "opens 100 WebSockets, and on each pings but says no CONNECT",
         answer: "ERROR connect timeout, closed with 1008",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
@@ -55,7 +55,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "ws-almost-whole-before-login",
+        name: "ws-incomplete-frame-before-login",
         does: "on 8 WebSockets a message of 16 MiB before CONNECT, but for its end",
         answer: "ERROR WebSocket message too large, closed with 1009",
         logged: r#"session closed by the application: "WebSocket message too large""#,
@@ -185,7 +185,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "ws-text-that-is-none",
+        name: "ws-invalid-utf-8",
         does: "a WebSocket message of text that is no UTF-8, at once and in two parts",
         answer: "ERROR WebSocket text is not UTF-8, closed with 1007; cut off",
         logged: r#"session closed by the application: "WebSocket text is not UTF-8""#,

@@ -190,7 +190,7 @@ async fn queue_is_listed_with_its_messages_and_consumers() {
 }
 
 #[tokio::test]
-async fn an_answer_holds_1000_queues_at_the_most() {
+async fn response_lists_at_most_1000_queues() {
     let broker = start_with(Config::default(), MemoryLimits::default()).await;
     let mut peer = broker.client().await;
     for number in 0..1001 {
@@ -218,7 +218,7 @@ async fn rabbitmq_queues_are_not_listed() {
 }
 
 #[tokio::test]
-async fn nothing_but_get_is_answered() {
+async fn only_get_is_allowed() {
     let broker = start().await;
     let index = get(&broker, "/").await;
     assert!(index["software"].as_str().unwrap().starts_with("stomp-broker/"), "{index}");
@@ -235,7 +235,7 @@ async fn nothing_but_get_is_answered() {
 }
 
 #[tokio::test]
-async fn no_answer_holds_a_passcode() {
+async fn responses_contain_no_passcode() {
     let broker = start().await;
     let config = ClientConfig::new("h").login("guest").passcode("guest");
     let _peer = Peer::connect(broker.tcp, config).await;
@@ -260,7 +260,7 @@ async fn oversized_request_head_is_cut_off() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_bare_port_is_one_on_loopback() {
+async fn bare_port_binds_to_loopback() {
     let program = Program::start(&["--tcp", "127.0.0.1:0", "--admin", "0"]);
     program.listens("tcp");
     let address = program.listens("http");

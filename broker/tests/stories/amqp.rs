@@ -52,7 +52,7 @@ async fn log_in(broker: &Running, login: &str, passcode: &str) -> (String, Strin
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn two_brokers_on_one_rabbitmq_are_one_service() {
+async fn two_brokers_on_one_rabbitmq_share_destinations() {
     let (one, two) = (start().await, start().await);
     let (mut sender, mut receiver) = (one.client().await, two.client().await);
     let request = SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual);
@@ -148,7 +148,7 @@ async fn amqp_table_values_become_text_headers() {
 /// Whoever is no client of this broker may set the header too: it counts for the way that it names.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn what_came_over_amqp_is_spelled_as_rabbitmq_spells_it() {
+async fn amqp_message_gets_the_destination_that_rabbitmq_would_write() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -179,7 +179,7 @@ async fn what_came_over_amqp_is_spelled_as_rabbitmq_spells_it() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_consumer_of_amqp_sees_the_spelling_as_a_header_where_rabbitmq_has_another() {
+async fn amqp_consumer_sees_the_original_destination_only_if_it_differs() {
     let broker = start().await;
     let mut peer = broker.client().await;
     let channel = within(amqp().await.create_channel()).await.unwrap();
@@ -229,7 +229,7 @@ async fn rabbitmq_errors_keep_their_wording() {
 /// A message that RabbitMQ took is never named as the one that failed: it would be sent again.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn an_error_does_not_name_another_request_than_that_which_failed() {
+async fn error_never_names_the_wrong_request() {
     let broker = start().await;
     for _ in 0..20 {
         let mut peer = broker.client().await;
@@ -335,7 +335,7 @@ async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
 /// gathers messages for nobody.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn under_the_original_scheme_the_queue_of_a_subscription_goes_with_it() {
+async fn original_scheme_deletes_the_queue_with_its_subscription() {
     let connection = amqp().await;
     let broker = support::start_under(Scheme::Original).await;
     let mut peer = broker.client().await;

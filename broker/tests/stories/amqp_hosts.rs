@@ -61,7 +61,7 @@ async fn host_header_chooses_the_virtual_host() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn no_host_and_slash_are_the_virtual_host_of_the_uri() {
+async fn missing_or_slash_host_selects_the_virtual_host_of_the_uri() {
     let uri = uri_of(OPEN_IN_URI);
     within(delete_queues(&uri)).await;
     let broker = start_on(Config::default(), Amqp::new(&uri).unwrap()).await;

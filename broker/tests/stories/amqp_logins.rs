@@ -11,7 +11,7 @@ use crate::support::{Wire, header, within};
 /// The address is only told to the backend: every socket is on loopback.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn guest_gets_in_from_loopback_only_unless_that_is_allowed() {
+async fn guest_is_limited_to_loopback_by_default() {
     let (guest, other) = (Some(("guest", "guest")), Some(("es:caped", r"pa:ss\c")));
     for (peer, login, is_allowed, gets_in) in [
         ("127.0.0.1:1", guest, false, true),
@@ -41,7 +41,7 @@ async fn guest_gets_in_from_loopback_only_unless_that_is_allowed() {
 #[cfg(unix)]
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn the_log_says_who_gets_in_and_why_a_login_was_refused() {
+async fn log_explains_login_rules_and_refusals() {
     let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
     let address = program.listens("tcp");
     let cases = [

@@ -81,7 +81,7 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
 #[cfg(unix)]
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn during_an_alarm_a_sender_waits_and_no_send_is_called_failed() {
+async fn alarm_delays_sends_without_reporting_them_as_failed() {
     let patient = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
     let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(3))).await;
     let (mut waits, mut gives_up) = (connected(&patient).await, connected(&hasty).await);
@@ -142,7 +142,7 @@ async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
 #[cfg(unix)]
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_paused_subscriber_in_the_mode_auto_outlasts_the_consumer_timeout() {
+async fn paused_auto_subscriber_survives_the_consumer_timeout() {
     let set = async |timeout: u32, tick: u32| {
         rabbitmqctl(&format!(
             "eval 'application:set_env([{{rabbit, [{{consumer_timeout, {timeout}}}, {{channel_tick_interval, {tick}}}]}}]).'"

@@ -28,7 +28,7 @@ async fn restart_rabbitmq() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_restart_keeps_persistent_messages_and_under_the_original_scheme_all_of_a_queue() {
+async fn restart_keeps_persistent_and_original_scheme_messages() {
     let current = start().await;
     let broker = support::start_under(Scheme::Original).await;
     let mut peer = broker.client().await;

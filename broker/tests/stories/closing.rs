@@ -115,7 +115,7 @@ async fn frames_that_break_stomp_close_with_1002() {
 }
 
 #[tokio::test]
-async fn text_that_is_no_utf_8_closes_with_1007() {
+async fn invalid_utf_8_text_closes_with_1007() {
     let broker = start().await;
     for (name, bytes) in [
         ("a message", frame(FIN | TEXT, b"SEND\n\n\xff\0")),
@@ -132,7 +132,7 @@ async fn text_that_is_no_utf_8_closes_with_1007() {
 }
 
 #[tokio::test]
-async fn what_is_too_large_closes_with_1009() {
+async fn oversized_input_closes_with_1009() {
     let broker = start().await;
     let mut giant = vec![FIN | TEXT, 0x80 | 0x7f];
     giant.extend((1_u64 << 62).to_be_bytes());
@@ -163,7 +163,7 @@ async fn what_is_too_large_closes_with_1009() {
 }
 
 #[tokio::test]
-async fn what_is_refused_closes_with_1008() {
+async fn refused_request_closes_with_1008() {
     let broker = start().await;
     let begins = (0..17).map(|number| format!("BEGIN\ntransaction:{number}\n\n\0"));
     let begins = begins.collect::<Vec<_>>().concat();
@@ -188,7 +188,7 @@ async fn a_login_that_is_refused_closes_with_1008() {
 }
 
 #[tokio::test]
-async fn a_client_that_falls_silent_is_closed_with_1008() {
+async fn heart_beat_timeout_closes_with_1008() {
     let config =
         Config { heart_beat: HeartBeat { outgoing: 0, incoming: 200 }, ..Config::default() };
     let broker = start_with(config, MemoryLimits::default()).await;
@@ -291,7 +291,7 @@ async fn a_close_of_the_client_is_answered_with_its_own_code() {
 
 /// The reason is for people who look at the Close only, such as in a browser.
 #[tokio::test]
-async fn a_close_says_why_in_words() {
+async fn close_frame_includes_a_reason() {
     let broker = start().await;
     for (text, reason) in [
         ("SEND\ndestination:/nowhere/a\n\n\0", "Unknown destination"),

@@ -22,7 +22,7 @@ async fn request_is_answered_before_the_backlog_is_delivered() {
 }
 
 #[tokio::test]
-async fn a_backlog_that_takes_many_turns_comes_whole_and_in_order() {
+async fn large_backlog_arrives_complete_and_in_order() {
     let broker = start().await;
     let bodies: Vec<_> = (0..500).map(|number| number.to_string()).collect();
     for mode in [AckMode::Auto, AckMode::Client] {

@@ -122,7 +122,7 @@ async fn on_1_2_a_message_is_acknowledged_by_a_uuid_in_every_mode() {
 }
 
 #[tokio::test]
-async fn an_ack_of_the_mode_auto_settles_nothing_and_is_answered() {
+async fn ack_in_auto_mode_is_confirmed_without_effect() {
     let broker = start_kubemq(Scheme::Current).await;
     let mut wire = broker.wire().await;
     wire.say(CONNECT_1_2).await;

@@ -72,7 +72,7 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
 
 /// Who guesses does not learn whether there is such a user.
 #[tokio::test]
-async fn anybody_else_is_refused_with_one_and_the_same_error() {
+async fn all_invalid_logins_get_the_same_error() {
     let broker = start().await;
     for version in ["", "accept-version:1.1\nhost:h\n", "accept-version:1.2\nhost:h\n"] {
         let mut errors = Vec::new();
@@ -162,7 +162,7 @@ async fn users_come_from_the_command_line_and_from_a_file() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_file_of_users_works_as_editors_save_it_and_doubtful_lines_are_named() {
+async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
     let text = "\u{feff}alice:a\n \t\n  # ours\nbob:b \nzoe\u{308}:c\nren\u{e9}:d";
     for bytes in [
         text.as_bytes().to_vec(),

@@ -84,7 +84,7 @@ async fn waiting_sender_gets_the_shutdown_error() {
 }
 
 #[tokio::test]
-async fn a_subscriber_to_a_topic_that_does_not_read_holds_up_nobody() {
+async fn stalled_topic_subscriber_blocks_no_other_client() {
     let limits = MemoryLimits { max_queue_len: 40 * LARGE, ..limits() };
     let broker = start_with(Config::default(), limits).await;
     let (mut slow, mut quick) = (broker.client().await, broker.client().await);

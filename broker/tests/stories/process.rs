@@ -42,7 +42,7 @@ async fn prints_its_addresses_and_shuts_down_on_a_signal() {
 }
 
 #[tokio::test]
-async fn it_warns_of_a_durable_subscription_that_goes_with_its_session() {
+async fn warns_if_a_durable_queue_ends_with_its_session() {
     let program = Program::start(&["--tcp", "127.0.0.1:0"]);
     let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
     for (destination, headers) in [
@@ -73,7 +73,7 @@ async fn it_warns_of_a_durable_subscription_that_goes_with_its_session() {
 }
 
 #[tokio::test]
-async fn it_ignores_selectors_when_it_is_told_to() {
+async fn ignore_selectors_option_accepts_a_selector() {
     for (options, answer) in [(&["--ignore-selectors"][..], "RECEIPT"), (&[], "ERROR")] {
         let program = Program::start(&[&["--tcp", "127.0.0.1:0"], options].concat());
         let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
@@ -92,7 +92,7 @@ async fn it_ignores_selectors_when_it_is_told_to() {
 }
 
 #[tokio::test]
-async fn it_requires_the_subprotocol_when_told_to() {
+async fn require_subprotocol_option_is_enforced() {
     let program = Program::start(&["--ws", "127.0.0.1:0", "--require-subprotocol"]);
     let stream = tokio::net::TcpStream::connect(program.listens("ws")).await.unwrap();
     let error = tokio_tungstenite::client_async("ws://h/", stream).await.unwrap_err();
@@ -103,7 +103,7 @@ async fn it_requires_the_subprotocol_when_told_to() {
 }
 
 #[tokio::test]
-async fn it_lets_in_pages_of_its_own_and_of_listed_origins() {
+async fn allows_same_origin_and_listed_origins() {
     let program = Program::start(&["--ws", "127.0.0.1:0", "--allow-origin", "https://a.example"]);
     let address = program.listens("ws");
     let own = format!("http://{address}");

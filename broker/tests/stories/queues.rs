@@ -56,7 +56,7 @@ async fn a_consumer_has_no_more_unsettled_than_its_prefetch_count() {
 }
 
 #[tokio::test]
-async fn an_auto_delete_queue_goes_with_its_last_consumer() {
+async fn auto_delete_queue_is_deleted_with_its_last_consumer() {
     let broker = start().await;
     let mut peer = broker.client().await;
     let request = || SubscribeRequest::new("/queue/a").header("auto-delete", "true");
@@ -234,7 +234,7 @@ async fn a_browsing_subscription_is_refused_and_consumes_nothing() {
 }
 
 #[tokio::test]
-async fn values_that_rabbitmq_lets_pass_end_no_session() {
+async fn header_values_that_rabbitmq_tolerates_are_accepted() {
     let broker = start().await;
     let request =
         SubscribeRequest::new("/queue/a").header("auto-delete", "1").header("exclusive", "yes");

@@ -186,7 +186,7 @@ async fn unknown_or_duplicate_name() {
 
 /// STOMP 1.0, "SUBSCRIBE": a client that asks for some of the messages would count all as consumed.
 #[tokio::test]
-async fn a_selector_unless_it_is_to_be_ignored() {
+async fn selector_is_refused_unless_ignored() {
     let selector = "SUBSCRIBE\nid:1\ndestination:/queue/b\nselector:kind = 'x' AND n > 3";
     for version in ["1.0", "1.1", "1.2"] {
         let refusal = refusal(version, &format!("{selector}\n\n\0")).await;
@@ -266,7 +266,7 @@ async fn refused_handshake() {
 }
 
 #[tokio::test]
-async fn an_error_says_which_subscription_it_is_about_and_of_versions_only_where_they_matter() {
+async fn error_names_its_subscription_and_lists_versions_only_if_relevant() {
     let broker = start().await;
     let durable = || {
         let request = SubscribeRequest::new("/topic/a").id("mine").header("durable", "true");

@@ -26,7 +26,7 @@ async fn a_reply_comes_to_the_temporary_queue_of_the_request() {
 }
 
 #[tokio::test]
-async fn nobody_else_may_read_replies_and_they_go_with_their_session() {
+async fn reply_queue_is_private_and_ends_with_its_session() {
     let broker = start().await;
     let mut service = broker.client().await;
     service.subscribe(SubscribeRequest::new("/queue/service")).await;

@@ -56,7 +56,7 @@ async fn direct_exchange_needs_the_exact_key() {
 }
 
 #[tokio::test]
-async fn a_durable_subscription_gathers_while_its_client_is_away() {
+async fn durable_subscription_keeps_messages_while_offline() {
     let broker = start().await;
     let durable = || {
         let request = SubscribeRequest::new("/topic/news").id("mine").header("durable", "true");

@@ -60,7 +60,7 @@ async fn earlier_receipt_precedes_a_later_error() {
 
 /// A backend that takes its time may still have to confirm when the session finds the fault.
 #[tokio::test]
-async fn queues_in_memory_confirm_before_a_fault_is_found() {
+async fn memory_backend_confirms_requests_before_a_later_error() {
     let broker = start_with(Config::default(), MemoryLimits::default()).await;
     let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:1\n\n\0SEND\ndestination:/queue/a\nnonsense\n\n\0";
@@ -70,7 +70,7 @@ async fn queues_in_memory_confirm_before_a_fault_is_found() {
 }
 
 #[tokio::test]
-async fn the_dialect_decides_what_passes() {
+async fn dialect_selects_the_accepted_deviations() {
     let connect = "CONNECT\naccept-version:1.2\n\n\0DISCONNECT\n\n\0";
     for (dialect, answer) in [(Dialect::LENIENT, "CONNECTED"), (Dialect::SPEC, "ERROR")] {
         let config = Config { dialect, ..Config::default() };
@@ -102,7 +102,7 @@ async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
 }
 
 #[tokio::test]
-async fn a_client_is_answered_the_heart_beats_that_it_asks_for() {
+async fn broker_agrees_to_the_requested_heart_beats() {
     let broker = start().await;
     for (asked, answered) in [
         ("heart-beat:4000,6000\n", "heart-beat:6000,4000"),
@@ -116,7 +116,7 @@ async fn a_client_is_answered_the_heart_beats_that_it_asks_for() {
 }
 
 #[tokio::test]
-async fn over_tcp_frames_are_followed_by_a_line_end() {
+async fn tcp_frames_are_followed_by_a_line_ending() {
     let broker = start().await;
     let mut stream = TcpStream::connect(broker.tcp).await.unwrap();
     let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0DISCONNECT\nreceipt:bye\n\n\0";

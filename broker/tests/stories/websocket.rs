@@ -11,7 +11,7 @@ use crate::socket::Socket;
 use crate::support::{Running, start, start_with, within};
 
 #[tokio::test]
-async fn the_highest_offered_subprotocol_is_chosen_and_binds() {
+async fn highest_offered_subprotocol_determines_the_version() {
     let broker = start().await;
     for (offered, chosen) in [
         (&["v10.stomp, v11.stomp"][..], Some("v11.stomp")),
@@ -89,7 +89,7 @@ async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
 }
 
 #[tokio::test]
-async fn a_frame_is_a_message_and_text_when_it_is_utf_8() {
+async fn each_frame_is_one_websocket_message_and_utf_8_is_sent_as_text() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &["v12.stomp"]).await;
     // Bounds of messages mean nothing on the way in.
@@ -112,7 +112,7 @@ async fn a_frame_is_a_message_and_text_when_it_is_utf_8() {
 }
 
 #[tokio::test]
-async fn either_transport_reaches_the_other() {
+async fn tcp_and_websocket_clients_exchange_messages() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/topic/a")).await;

@@ -105,7 +105,7 @@ impl Scanner {
         };
         let limit = self.rules.max_body_len(command);
         let max_nul = head_len.saturating_add(limit);
-        // One byte more than the limit, for the NUL.
+        // Search one byte beyond the body limit, where the terminating NUL may be.
         let window = buffer.get(..=max_nul).unwrap_or(buffer);
         let unsearched = window.get(searched..).unwrap_or_default();
         match memchr::memchr(0, unsearched) {

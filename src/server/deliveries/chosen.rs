@@ -54,7 +54,7 @@ pub(super) struct ChosenIdIndex {
     by_age: BTreeMap<(u64, u64), Index>,
     /// Deliveries, keyed by message key, hash of the subscription's id, and subscription number.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
-    /// Counts aborted holds. Each invalidates every `Message::held_below`.
+    /// Counts aborted ACKs and NACKs. Each invalidates every `Message::held_below`.
     pub(super) aborts: u64,
     /// This and the next two fields hold the ids of recently settled deliveries.
     pub(super) ack_ids: Recent<REMEMBERED>,
@@ -70,8 +70,8 @@ struct Message {
     /// A short substitute for the `message-id`: the tag of its first delivery.
     key: u64,
     deliveries: usize,
-    /// All of its deliveries with a lower tag are held, as long as `aborts` equals the index's
-    /// count.
+    /// Transactions hold all of the message's deliveries with a lower tag, as long as `aborts`
+    /// equals the index's count.
     held_below: u64,
     aborts: u64,
 }
@@ -129,7 +129,8 @@ impl ChosenIdIndex {
         self.messages.get(id).into_iter().flat_map(all).map(|(_, index)| *index)
     }
 
-    /// Like `with_message_id`, but skips the leading deliveries that are known to be held.
+    /// Returns a message's deliveries, skipping the oldest ones if transactions are known to hold
+    /// them.
     pub(super) fn maybe_available(&self, id: &str) -> impl Iterator<Item = Index> {
         let rest = |it: &Message| {
             let first = if it.aborts == self.aborts { it.held_below } else { 0 };

@@ -83,8 +83,9 @@ impl<T> Search<'_, T> {
         if let Some(lookup) = self.first_available(named) {
             return lookup;
         }
-        // Generated ids are not recorded, so any real subscription may have settled this one.
-        // Ignoring the frame risks a redelivery, whereas settling another copy could lose it.
+        // Generated ids are not recorded, so any real subscription may have settled this
+        // `message-id`. Ignoring the ACK risks a redelivery, whereas settling another copy could
+        // lose it.
         let may_be_repeated = self.deliveries.remembered.pairs
             && self
                 .deliveries
@@ -156,7 +157,7 @@ impl<T> Search<'_, T> {
     fn own_hold(&self, index: Index) -> Option<Hold> {
         let (transaction, entry) = (self.transaction?, self.deliveries.entries.get(index)?);
         let held = &self.deliveries.lists.get(&entry.list)?.transacted.as_ref()?.held;
-        // That frame names this delivery or a newer one.
+        // The ACK or NACK that holds a delivery names that delivery or a newer one.
         let first = Hold { transaction, tag: entry.tag, list: entry.list };
         let mut holds = held.range(first..=Hold { tag: u64::MAX, ..first });
         holds.find(|(_, held)| held.contains(entry.tag)).map(|(hold, _)| *hold)
@@ -211,7 +212,7 @@ impl<T> Deliveries<T> {
         self.with_generated_message_id(id).into_iter().chain(chosen)
     }
 
-    /// Like `with_message_id`, but skips deliveries that a transaction holds.
+    /// Returns the unacknowledged deliveries with this `message-id` that no transaction holds.
     fn available_with_message_id(&self, id: &str) -> impl Iterator<Item = Available> {
         let chosen = self.chosen.iter().flat_map(move |it| it.maybe_available(id));
         self.with_generated_message_id(id)

@@ -60,7 +60,7 @@ pub(super) struct Deliveries<T> {
     /// The index of the application's own ids. It is `None` until one is used, so that generated
     /// ids skip these lookups.
     chosen: Option<Box<ChosenIdIndex>>,
-    /// The peak number of entries.
+    /// The peak number of unacknowledged deliveries.
     max_len: usize,
     pub(super) remembered: Remembered,
 }
@@ -255,7 +255,7 @@ impl<T> Deliveries<T> {
         Some((list.receiver, hold))
     }
 
-    /// Removes and returns the deliveries of a hold, oldest first.
+    /// Removes and returns the deliveries that a transaction's ACK or NACK covers, oldest first.
     pub(super) fn settle_held(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         let settled = self.remove(hold.list, |list| {
             let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
@@ -265,7 +265,7 @@ impl<T> Deliveries<T> {
         settled.map_or_else(Vec::new, |(_, settled)| settled)
     }
 
-    /// Makes the deliveries of a hold available again.
+    /// Makes the deliveries of an aborted ACK or NACK available again.
     pub(super) fn abort(&mut self, hold: Hold) {
         if let Some(chosen) = &mut self.chosen {
             chosen.aborts += 1;
@@ -370,7 +370,8 @@ impl List {
         Chain { next, last_tag: named.tag }
     }
 
-    /// Takes the deliveries in `reopened` that an ACK or NACK covers.
+    /// Takes the deliveries that an ACK or NACK covers from those that an ABORT has made available
+    /// again.
     #[inline]
     fn take_reopened(&mut self, named: Available) -> Option<TagSet> {
         let reopened = &mut self.transacted.as_mut()?.reopened;

@@ -41,9 +41,11 @@ use crate::version::Version;
 pub struct Delivery {
     pub(super) message_id: Option<SharedStr>,
     pub(super) ack_id: Option<SharedStr>,
-    /// The copied body, if any, followed by the tails. Splitting it would cost an allocation.
+    /// The copied body, if any, followed by each version's encoded headers. Splitting it would cost
+    /// an allocation.
     pub(super) buffer: Bytes,
-    /// The tails for 1.0, 1.1 and 1.2. They share their bytes unless a header needs escaping.
+    /// The encoded headers for 1.0, 1.1 and 1.2. They share their bytes unless a header needs
+    /// escaping.
     tails: [Tail; 3],
     /// The length of the copied body if `buffer` is smaller than [`SHARE_FROM`]. Otherwise 0, and
     /// `body` holds the body.
@@ -162,7 +164,7 @@ impl Delivery {
     /// can represent are dropped.
     #[must_use]
     pub fn with_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        // No version can deliver such a message.
+        // No STOMP version can represent the message's destination.
         let Ok(tail) = self.tail(Version::V1_2) else { return self };
         let head = self.buffer.get(tail.range.clone()).unwrap_or_default();
         let mut builder = DeliveryBuilder::new(&[], head.len()).content_length(ContentLength::Omit);
@@ -194,7 +196,7 @@ impl Delivery {
         })
     }
 
-    /// Appends a short tail, and the body if that is in the buffer.
+    /// Appends the encoded headers of a small message, and the body if that is in the buffer.
     #[inline]
     pub(super) fn copy_to(&self, tail: &Tail, out: &mut BytesMut) {
         out.extend_from_slice(self.buffer.get(tail.range.clone()).unwrap_or_default());
@@ -409,7 +411,7 @@ impl DeliveryBuilder {
 
 impl fmt::Debug for DeliveryBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Headers are omitted, because a relayed one may be a credential.
+        // `Debug` omits the headers, because a relayed one may be a credential.
         f.debug_struct("DeliveryBuilder")
             .field("message_id", &self.message_id)
             .field("ack_id", &self.ack_id)
@@ -442,7 +444,7 @@ fn unescape_line(line: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
     (next(), next())
 }
 
-/// Replaces the lines of a builder, from `start` on, with the tails of 1.0, 1.1 and 1.2.
+/// Replaces the lines of a builder, from `start` on, with the encoded headers for 1.0, 1.1 and 1.2.
 #[cold]
 fn write_tails(buffer: &mut Vec<u8>, start: usize, length: Option<usize>) -> [Option<Tail>; 3] {
     let escaped = buffer.split_off(start);

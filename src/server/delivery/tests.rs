@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use super::*;
 
-/// Returns a version's tail as text, and the number of omitted headers.
+/// Returns a version's encoded headers as text, and the number of omitted headers.
 fn tail(delivery: &Delivery, version: Version) -> (String, usize) {
     let tail = delivery.tail(version).unwrap();
     (String::from_utf8(delivery.buffer[tail.range.clone()].to_vec()).unwrap(), tail.dropped)

@@ -123,14 +123,14 @@ pub enum ProtocolError {
     },
     /// A frame lacks a required header.
     MissingHeader {
-        /// The command of the frame.
+        /// The command of the offending frame.
         command: Command,
         /// The name of the missing header.
         name: &'static str,
     },
     /// A header has an invalid value.
     InvalidHeader {
-        /// The command of the frame.
+        /// The command of the offending frame.
         command: Command,
         /// The name of the invalid header.
         name: &'static str,

@@ -214,7 +214,7 @@ impl<T: fmt::Debug, E: core::error::Error + 'static> core::error::Error for Refu
 pub struct LimitExceeded {
     /// The limit that was exceeded.
     pub kind: LimitKind,
-    /// The configured value of the limit.
+    /// The configured value of the limit that was exceeded.
     pub max: usize,
 }
 

@@ -76,7 +76,7 @@ fn text_flag_is_cached_for_whole_frames() {
 }
 
 #[test]
-fn the_rest_of_a_frame_follows_what_was_taken_of_it() {
+fn partly_taken_frame_yields_its_remainder() {
     let (mut outbox, _) = outbox();
     outbox.advance(3);
     assert_eq!(outbox.next_frame().unwrap().bytes, "D\n\nhi\0");
@@ -114,7 +114,7 @@ fn taking_all_chunks_empties_the_outbox() {
     assert_eq!(all(&mut outbox), b"\n");
 }
 
-/// A shared body splits the tail off, so its capacity cannot be reused.
+/// A shared body splits off the write buffer, so its capacity cannot be reused.
 #[test]
 fn head_capacity_is_reserved_before_a_shared_body() {
     let (large, small) = (Bytes::from(alloc::vec![b'x'; 3000]), Bytes::from_static(b"hi"));
@@ -173,7 +173,7 @@ fn a_beat_that_was_queued_alone_precedes_the_next_frame() {
 }
 
 #[test]
-fn neither_a_frame_nor_the_rest_of_one_is_a_beat() {
+fn frame_bytes_are_not_mistaken_for_a_heart_beat() {
     let (mut outbox, _) = outbox();
     assert!(!outbox.ends_with_beat());
     outbox.advance(outbox.remaining() - 1);
@@ -186,7 +186,7 @@ fn neither_a_frame_nor_the_rest_of_one_is_a_beat() {
 }
 
 #[test]
-fn a_head_that_fails_leaves_nothing_behind() {
+fn failed_head_queues_nothing() {
     let (mut outbox, _) = outbox();
     let before = (outbox.remaining(), outbox.end());
     let head = |out: &mut BytesMut| {
@@ -244,7 +244,7 @@ fn many_chunks_are_written_in_one_call() {
     assert_eq!(outbox.remaining(), 0);
 }
 
-/// A writer that answers each call as it is told to.
+/// A writer that returns a scripted result for each call.
 #[cfg(feature = "std")]
 struct Scripted {
     answers: VecDeque<Result<usize, std::io::ErrorKind>>,
@@ -291,7 +291,7 @@ fn a_write_that_fails_takes_nothing_and_is_not_repeated() {
 
 proptest! {
     #[test]
-    fn any_way_of_taking_gives_the_same_bytes(takes in prop::collection::vec(0..5000usize, 1..8)) {
+    fn all_ways_of_draining_give_the_same_bytes(takes in prop::collection::vec(0..5000usize, 1..8)) {
         let expected = all(&mut outbox().0);
         let (mut outbox, _) = outbox();
         let mut taken = Vec::new();

@@ -43,7 +43,8 @@ struct Connection {
     session: Session,
     /// Wakes the task that serves the connection.
     changed: Arc<Notify>,
-    /// Set when the test ends the connection, which takes effect even while the broker is paused.
+    /// Whether the test has ended the connection, which takes effect even while the broker is
+    /// paused.
     is_closing: bool,
     /// Unacknowledged messages of ended subscriptions. They are requeued when the session ends.
     abandoned: Vec<UnackedDelivery<Unacked>>,

@@ -90,7 +90,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Transport for ByteStream<T> {
 
 impl<T> fmt::Debug for ByteStream<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The stream is omitted, because its buffers can contain credentials.
+        // `Debug` omits the stream, because its buffers can contain credentials.
         f.debug_struct("ByteStream").finish_non_exhaustive()
     }
 }

@@ -180,7 +180,7 @@ where
 
 impl<W, M> fmt::Debug for WebSocket<W, M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The socket is omitted, because its buffers can contain credentials.
+        // `Debug` omits the socket, because its buffers can contain credentials.
         f.debug_struct("WebSocket").finish_non_exhaustive()
     }
 }

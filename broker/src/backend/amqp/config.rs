@@ -59,7 +59,7 @@ pub struct Amqp {
 /// A client's address, virtual host and credentials.
 #[derive(Debug)]
 pub(super) struct LoginRequest {
-    /// `None` if the channel was opened without a client address.
+    /// The client's address, or `None` if the channel was opened without one.
     pub(super) peer: Option<SocketAddr>,
     /// The `host` header of CONNECT.
     pub(super) host: Option<String>,
@@ -245,7 +245,7 @@ impl Amqp {
 
 impl fmt::Debug for Amqp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The full URI would reveal the password.
+        // `Debug` omits the full URI, which would reveal the password.
         f.debug_struct("Amqp").field("host", &self.uri.authority.host).finish_non_exhaustive()
     }
 }
@@ -277,10 +277,10 @@ pub(super) struct Admission {
     logins: Semaphore,
 }
 
-/// Held while RabbitMQ checks a login.
+/// A permit that is held while RabbitMQ checks a login.
 pub(super) type LoginPermit<'a> = SemaphorePermit<'a>;
 
-/// Held for the lifetime of a session.
+/// A permit that is held for the lifetime of a session.
 pub(super) type SessionPermit<'a> = SemaphorePermit<'a>;
 
 impl Admission {

@@ -63,7 +63,7 @@ pub(super) struct Consumers {
     /// The consumers that were requested and not cancelled.
     live: BTreeMap<ConsumerTag, (ConsumerNumber, AckMode)>,
     streams: StreamMap<ConsumerNumber, BoxStream<'static, Arrival>>,
-    /// Messages in `auto` mode that [`Self::round`] has taken out of their streams.
+    /// Messages in `auto` mode that were taken out of their streams to prevent a consumer timeout.
     waiting: VecDeque<(Arrival, Token)>,
     /// The messages that the session has taken and not settled.
     taken: Leftovers,

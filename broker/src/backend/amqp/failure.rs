@@ -78,7 +78,7 @@ impl Failure {
     }
 
     /// Marks the outcome as unknown, because part of the request may have taken effect.
-    pub(super) fn midway(self) -> Self {
+    pub(super) fn with_unknown_outcome(self) -> Self {
         let (Self::Refused(response) | Self::Unknown(response)) = self;
         Self::Unknown(response)
     }
@@ -160,7 +160,7 @@ impl fmt::Display for Denial {
             Self::Anonymous => f.write_str("CONNECT has no login; see --allow-anonymous"),
             Self::RemoteGuest => f.write_str("guest is not on loopback; see --allow-remote-guest"),
             Self::Credentials => f.write_str("RabbitMQ does not accept this login and passcode"),
-            Self::LongHost => f.write_str("the header host exceeds 255 bytes; see --ignore-host"),
+            Self::LongHost => f.write_str("the host header exceeds 255 bytes; see --ignore-host"),
             Self::MissingHost(host) => {
                 write!(f, "virtual host '{host}' does not exist; see --ignore-host")
             }

@@ -37,8 +37,8 @@ pub(super) struct Link<'a> {
     /// The prefetch count for new consumers.
     prefetch_count: Option<u16>,
     consumers: BTreeMap<ConsumerTag, Subscription>,
-    /// The leftovers of ended subscriptions to quorum queues. Their unsent messages are requeued only
-    /// when the older, unacknowledged ones are settled. See [`Link::leave`].
+    /// The unsettled deliveries of ended subscriptions to quorum queues. Their unsent messages are
+    /// requeued only when the older, unacknowledged ones are settled. See [`Link::leave`].
     unsubscribed: Vec<Leftovers>,
     /// The exclusive auto-delete queues: those of topic subscriptions and replies.
     own_queues: BTreeSet<ShortString>,
@@ -56,7 +56,7 @@ struct Subscription {
 /// A request that has been sent to RabbitMQ.
 #[derive(Default)]
 pub(super) struct Performed {
-    /// The request has taken effect when all of these are positive.
+    /// The publisher confirms that must all be positive for the request to succeed.
     confirms: Vec<PublisherConfirm>,
     /// Confirms that may be negative, each with its routing key for the log.
     best_effort: Vec<(ShortString, PublisherConfirm)>,
@@ -366,8 +366,8 @@ impl Subscription {
         Ok(())
     }
 
-    /// Waits for the messages that recent ACKs have released. After `basic.cancel`, RabbitMQ would
-    /// requeue them ahead of the older ones held here.
+    /// Waits for the deliveries that RabbitMQ sends after recent ACKs have freed prefetch capacity.
+    /// After `basic.cancel`, it would requeue them ahead of the older ones held here.
     ///
     /// Nothing is in flight once the prefetch window is full. AMQP does not report that a queue has
     /// run empty, so that case ends by timeout.

@@ -45,7 +45,8 @@ pub(super) async fn connect(
         uri.authority.userinfo.username = name;
         uri.authority.userinfo.password = passcode;
     }
-    // Otherwise lapin allocates two buffers of 32 frames of whatever size the server proposes.
+    // Without `frame_max`, lapin allocates two buffers of 32 frames of whatever size the server
+    // proposes.
     uri.query.frame_max.get_or_insert(FRAME_MAX);
     let properties =
         ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
@@ -55,8 +56,8 @@ pub(super) async fn connect(
         uri,
         default_runtime()?,
         async move |uri: AMQPUri, runtime| {
-            // This runs on lapin's thread and cannot be cancelled from outside, so it needs its own
-            // timeout.
+            // Connecting runs on lapin's thread and cannot be cancelled from outside, so it needs
+            // its own timeout.
             on_thread_start();
             let connecting = uri.connect_async(&runtime);
             let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
@@ -105,7 +106,7 @@ impl Socket {
 impl Drop for Guard {
     fn drop(&mut self) {
         if let Socket::Open(stream) = mem::replace(&mut *lock(&self.0), Socket::Done) {
-            // This fails only if the socket is already closed.
+            // `shutdown` fails only if the socket is already closed.
             let _ = stream.shutdown(Shutdown::Both);
         }
     }

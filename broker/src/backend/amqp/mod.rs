@@ -46,7 +46,8 @@ pub use config::{Amqp, AmqpLimits, HostHeader};
 const MAX_IN_FLIGHT: usize = 256;
 /// The size of the requests in flight, headers and arguments included, at which polling stops.
 const MAX_BYTES: usize = 1 << 20;
-/// Calls of [`Consumers::round`] per consumer timeout. A message waits for at most two.
+/// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
+/// by its second check.
 const ROUNDS: u32 = 4;
 
 impl Backend for Amqp {
@@ -85,7 +86,7 @@ pub struct AmqpChannel {
     state: State,
     /// Unanswered requests, oldest first.
     in_flight: VecDeque<InFlight>,
-    /// The total size of `in_flight`.
+    /// The total size of the unanswered requests, in bytes.
     bytes: usize,
     request_timeout: Duration,
     last_number: ConsumerNumber,
@@ -113,7 +114,7 @@ impl fmt::Debug for AmqpChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AmqpChannel")
             .field("state", &self.state)
-            .field("under_way", &self.in_flight.len())
+            .field("in_flight", &self.in_flight.len())
             .finish_non_exhaustive()
     }
 }

@@ -15,10 +15,11 @@ use tracing::warn;
 
 /// RabbitMQ's default `delivery-limit`.
 const DELIVERY_LIMIT: u16 = 20;
-/// If each session consumes one of n messages, a message is requeued up to about ln(n) times this
-/// often.
+/// The default prefetch count for a quorum queue. If each session consumes one of n messages, a
+/// message is requeued up to about ln(n) times this count.
 const QUORUM_PREFETCH_COUNT: u16 = 2;
-/// Can be higher because in `auto` mode only unsent messages are requeued.
+/// The prefetch count for a quorum queue in `auto` mode. It can be higher because only unsent
+/// messages are requeued.
 const QUORUM_AUTO_PREFETCH_COUNT: u16 = 10;
 /// The default `prefetch-count` in the client modes.
 const PREFETCH_COUNT: u16 = 1000;

@@ -45,7 +45,7 @@ pub(super) enum Step {
     Publish(Publish),
     Cancel {
         tag: ConsumerTag,
-        /// Filled in when the step is submitted.
+        /// The consumer's unsettled deliveries, which are filled in when the step is submitted.
         leftovers: Leftovers,
     },
     Delete {
@@ -137,7 +137,7 @@ fn value_bytes(value: &AMQPValue) -> usize {
         + match value {
             AMQPValue::LongString(text) => text.as_bytes().len(),
             AMQPValue::FieldArray(values) => values.as_slice().iter().map(value_bytes).sum(),
-            // `ENTRY` covers numeric values.
+            // The fixed overhead per argument already covers numeric values.
             _ => 0,
         }
 }
@@ -187,7 +187,7 @@ fn step(
     next_number: &mut impl FnMut() -> ConsumerNumber,
 ) -> Result<Option<Step>, ErrorResponse> {
     Ok(match action {
-        // RabbitMQ checks this when the queue is bound.
+        // RabbitMQ checks the topic permission when the queue is bound.
         Action::CheckTopicRead { .. } => None,
         Action::Declare { queue, flags, arguments } => {
             let (queue, options) = (short(&queue)?, declare(flags));
@@ -199,7 +199,8 @@ fn step(
         }
         Action::Qos { prefetch_count } => Some(Step::Qos { prefetch_count }),
         Action::Consume { queue, tag, mode, arguments } => {
-            // AMQP sees only the number. The check keeps the limit the same for both backends.
+            // AMQP sees only the consumer's number, not its tag. Checking the tag's length keeps
+            // the limit the same for both backends.
             short(tag.as_str())?;
             let (queue, arguments) = (short(&queue)?, table(arguments)?);
             Some(Step::Consume(Start { number: next_number(), tag, queue, mode, arguments }))

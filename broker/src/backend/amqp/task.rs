@@ -34,7 +34,7 @@ pub(super) enum Command {
     Perform(Vec<Step>),
     /// Settles deliveries without a report.
     Settle(Outcome, Vec<Token>),
-    /// Requeues the leftovers, closes the connection, and reports when that is done.
+    /// Requeues the unsettled deliveries, closes the connection, and reports when that is done.
     Leave(Leftovers),
 }
 
@@ -79,7 +79,8 @@ pub(super) async fn work(
     };
     drop(login_permit);
     let (error_sender, errors) = unbounded_channel();
-    // These run concurrently because a step blocks during an alarm.
+    // Commands and RabbitMQ's events are handled concurrently, because a step blocks during an
+    // alarm.
     let left = select! {
         never = watch(connected.connection.events_listener(), error_sender, report) => match never {},
         left = serve(&amqp, &connected, &mut commands, errors, report) => left,
@@ -90,7 +91,7 @@ pub(super) async fn work(
     drop((connected, session_permit));
     report(match left {
         Ok(()) => Report::Done(Vec::new()),
-        Err(error) => Report::Failed(Failure::of(&error).midway()),
+        Err(error) => Report::Failed(Failure::of(&error).with_unknown_outcome()),
     });
     // The session would treat an early end of the task as a failure.
     while commands.recv().await.is_some() {}
@@ -127,7 +128,7 @@ async fn serve(
     let failure = match run_commands(&mut link, commands, &mut errors, report).await {
         Ok(leftovers) => return link.leave(leftovers).await,
         Err(Fault::Error(error)) => reason(error, errors).await,
-        Err(Fault::Midway(error)) => reason(error, errors).await.midway(),
+        Err(Fault::Midway(error)) => reason(error, errors).await.with_unknown_outcome(),
         Err(Fault::NotConfirmed(failure)) => failure,
     };
     report(Report::Failed(failure));

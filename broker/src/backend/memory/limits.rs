@@ -48,23 +48,23 @@ impl Default for MemoryLimits {
 }
 
 impl MemoryLimits {
-    /// The total up to which any queue accepts messages.
+    /// The memory use, in bytes, up to which any queue accepts messages.
     pub(super) fn pool(&self) -> usize {
         self.max_len / 2
     }
 
-    /// The total up to which messages for active consumers are accepted.
+    /// The memory use, in bytes, up to which messages for active consumers are accepted.
     pub(super) fn pool_for_consumers(&self) -> usize {
         self.max_len / 4 * 3
     }
 
-    /// The bytes that each queue may hold when the pool is used up.
+    /// The bytes that each queue may hold once half of the memory is in use.
     pub(super) fn share(&self) -> usize {
         // `max_queues` applies to shared and to exclusive queues separately.
         self.max_len / 2 / 2 / self.max_queues.max(1)
     }
 
-    /// The backlog that a blocked subscriber may keep when the pool is used up.
+    /// The backlog that a blocked subscriber may keep once half of the memory is in use.
     pub(super) fn max_backlog(&self) -> usize {
         (self.max_len / 32).max(self.share())
     }

@@ -74,7 +74,7 @@ impl Message {
         for header in sent.headers.iter() {
             let name = header.name();
             let value = match &*name {
-                // The broker sets these itself.
+                // The broker sets these headers itself.
                 DESTINATION | CONTENT_LENGTH | REDELIVERED => continue,
                 name if spelling::is_reserved(name) => continue,
                 PERSISTENT if *is_property => match properties.delivery_mode() {

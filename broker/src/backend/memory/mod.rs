@@ -164,7 +164,7 @@ impl Channel for MemoryChannel {
     fn log_in(&mut self, _host: Option<&str>, logins: Vec<Login>) -> Submitted {
         match &self.users {
             Some(users) if !users.admit(&logins) => {
-                let why = users.why_refused(&logins);
+                let why = users.refusal_reason(&logins);
                 warn!(peer = self.peer.map(field::display), "login refused: {why}");
                 Submitted::Failed(refusal::access())
             }

@@ -19,7 +19,7 @@ type Offsets = SmallVec<[usize; 8]>;
 pub(super) struct Patterns {
     /// The words on the edge from the parent. Empty only at the root.
     label: Vec<SharedStr>,
-    /// Keyed by the first word of their label.
+    /// The child nodes, keyed by the first word of their label.
     children: BTreeMap<SharedStr, Self>,
     /// The queues whose pattern ends here.
     queues: Vec<QueueId>,

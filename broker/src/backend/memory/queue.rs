@@ -40,19 +40,19 @@ pub(super) struct Queue {
     pub(super) owner: Option<SessionId>,
     /// Messages that have never been assigned.
     fresh: VecDeque<Entry>,
-    /// Requeued messages. All are older than those in `fresh`.
+    /// Requeued messages. All are older than those that were never assigned.
     returned: BTreeMap<Position, Entry>,
     /// Assigned messages, each with the number of its consumer's [`Slot`].
     unsettled: BTreeMap<Position, (Entry, u64)>,
     /// The next message position or slot number.
     next: u64,
     bytes: usize,
-    /// The part of `bytes` that is not assigned to a consumer.
+    /// The size in bytes of the messages that are not assigned to a consumer.
     ready_bytes: usize,
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
     activity: Activity,
-    /// In round-robin order.
+    /// The queue's consumers, in round-robin order.
     consumers: VecDeque<Slot>,
 }
 
@@ -63,9 +63,9 @@ pub(super) struct Queue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
     Active,
-    /// It has this many messages left to consume before the next check.
+    /// The subscriber has this many messages left to consume before the next check.
     Watched(usize),
-    /// It missed that check, and has this many left.
+    /// The subscriber was too slow at the last check, and has this many messages left to consume.
     Stalled(usize),
 }
 

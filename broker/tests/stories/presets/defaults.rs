@@ -34,7 +34,7 @@ async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
 
 /// The broker insists on a subprotocol only when it is told to.
 #[tokio::test]
-async fn a_server_may_require_the_header_or_not() {
+async fn subprotocol_header_can_be_optional_or_required() {
     const OFFER: &str = "Sec-WebSocket-Protocol: v12.stomp\r\n";
     for (subprotocol, offer, status) in [
         (Subprotocol::Required, "", "http/1.1 400 "),
@@ -172,7 +172,7 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
 
 /// STOMP 1.2, "RECEIPT".
 #[tokio::test]
-async fn a_receipt_says_that_all_before_it_took_effect() {
+async fn receipt_implies_that_earlier_frames_took_effect() {
     let broker = start().await;
     for version in ALL {
         let mut receiver = broker.wire().await.connected(version).await;
@@ -193,7 +193,7 @@ async fn a_receipt_says_that_all_before_it_took_effect() {
 
 /// 1.0 defines neither. The default dialect serves both.
 #[tokio::test]
-async fn there_is_no_harm_in_trying_heart_beats_and_nack_on_1_0() {
+async fn heart_beats_and_nack_are_tolerated_on_1_0() {
     let broker = start().await;
     let mut wire = broker.wire().await;
     wire.say("CONNECT\naccept-version:1.0\nheart-beat:5000,5000\n\n\0").await;

@@ -78,7 +78,7 @@ async fn the_record_of_a_connection_has_the_negotiated_version() {
 }
 
 #[tokio::test]
-async fn no_common_version_is_an_error_that_lists_them_and_the_end() {
+async fn version_mismatch_lists_supported_versions_and_closes() {
     let broker = start().await;
     let (answer, wire) = answer(&broker, "accept-version:9.9\n").await;
     assert!(answer.starts_with("ERROR\n"), "{answer}");
@@ -215,7 +215,7 @@ async fn from_1_1_on_a_subscribe_needs_an_id() {
 
 /// `subscription` comes from 1.1 on. `ack` comes on 1.2, and is a UUID.
 #[tokio::test]
-async fn a_message_carries_what_its_version_has() {
+async fn message_headers_follow_the_version() {
     let broker = start().await;
     for (version, subscription, has_ack) in [
         (Version::V1_0, None, false),
@@ -248,7 +248,7 @@ fn names(version: Version, message: &str) -> String {
 }
 
 #[tokio::test]
-async fn each_version_acknowledges_in_its_form_and_in_every_mode() {
+async fn ack_works_in_every_version_and_mode() {
     let broker = start().await;
     for version in ALL {
         for mode in ["client", "client-individual"] {
@@ -275,7 +275,7 @@ async fn each_version_acknowledges_in_its_form_and_in_every_mode() {
 
 /// An ACK whose `id` is the `message-id` ends the session.
 #[tokio::test]
-async fn on_1_2_no_other_id_acknowledges() {
+async fn ack_on_1_2_requires_the_ack_id() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
     wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;

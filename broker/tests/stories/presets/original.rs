@@ -79,7 +79,7 @@ async fn a_subscription_to_an_exchange_is_bound_only_by_a_pattern() {
 
 /// The broker names the queue, so no two subscriptions share one.
 #[tokio::test]
-async fn each_subscription_to_an_exchange_has_a_queue_that_goes_with_it() {
+async fn exchange_subscription_has_its_own_temporary_queue() {
     let broker = start().await;
     let mut peers = [broker.client().await, broker.client().await];
     for peer in &mut peers {

@@ -8,7 +8,7 @@ use stomp_test::peer::{LIMIT, read_frame};
 use crate::process::Program;
 
 #[test]
-fn a_task_wakes_a_loop_without_a_deadline_until_an_error_ends_both() {
+fn task_wakes_an_idle_driver_until_an_error_ends_the_session() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let program = Program::start(env!("CARGO_BIN_EXE_tasks"), &address);

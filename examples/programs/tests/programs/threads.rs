@@ -9,7 +9,7 @@ use stomp_test::peer::{LIMIT, read_frame};
 use crate::process::Program;
 
 #[test]
-fn each_line_and_the_end_of_input_wake_a_loop_without_a_deadline() {
+fn input_lines_and_eof_wake_an_idle_driver() {
     let (program, mut input, mut socket) = start();
     // The broker is silent, so only the waker can bring the later lines.
     for line in ["tea", "cake", "bill"] {

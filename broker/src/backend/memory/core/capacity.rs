@@ -8,7 +8,7 @@
 //! | 3/4 | messages for an exclusive queue, or for an empty queue with a consumer |
 //! | all | messages that fit into their queue's share |
 //!
-//! A client that fills queues therefore stops at the first mark, and other traffic continues.
+//! A client that fills queues therefore stops at half of the memory, and other traffic continues.
 //!
 //! Only exclusive queues (topic subscriptions and reply queues) drop messages, and only if the client
 //! is the cause of the backlog. When the broker's own delivery lags, the sender waits.
@@ -35,7 +35,7 @@ pub(super) type Trims = BTreeMap<QueueId, usize>;
 #[derive(Clone, Copy)]
 pub(super) struct Demand<'a> {
     pub(super) name: &'a str,
-    /// `None` if the request also declares the queue.
+    /// The target queue, or `None` if the request also declares it.
     pub(super) queue: Option<&'a Queue>,
     pub(super) bytes: usize,
 }
@@ -45,7 +45,7 @@ pub(super) enum Admission {
     Wait(Shortage),
 }
 
-/// The demand for which a sender waits.
+/// The capacity that a waiting sender needs.
 #[derive(Debug)]
 pub(super) struct Shortage {
     queue: SharedStr,
@@ -194,7 +194,7 @@ impl Core {
         }
     }
 
-    /// Wakes the senders whose shortage has ended.
+    /// Wakes the waiting senders whose messages now fit.
     pub(super) fn wake_senders(&mut self) {
         if self.waiting.is_empty() {
             return;

@@ -21,7 +21,7 @@ struct DryRun<'a> {
     session: SessionId,
     /// The queues that would be created.
     declared: BTreeMap<&'a str, Declaration>,
-    /// The number of exclusive queues in `declared`.
+    /// The number of exclusive queues that would be created.
     owned: usize,
     /// The bindings that would be created, each with its queue.
     bound: BTreeSet<(Binding<'a>, &'a str)>,
@@ -98,7 +98,7 @@ impl<'a> DryRun<'a> {
             Step::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
             Step::Consume { queue, .. } => self.find(queue),
             Step::Publish { exchange, key, message } => self.publish((exchange, key), message),
-            // These succeed even if their target no longer exists.
+            // These steps succeed even if their target no longer exists.
             Step::Qos { .. } | Step::Cancel { .. } | Step::Delete { .. } | Step::Settle { .. } => {
                 Ok(())
             }
@@ -119,7 +119,8 @@ impl<'a> DryRun<'a> {
         if let Some(known) = self.known(name) {
             return check_same(name, known, Declaration { flags, owner });
         }
-        // Counted separately, so that shared queues cannot use up the limit of topic subscriptions.
+        // Shared and exclusive queues are counted separately, so that shared queues cannot use up
+        // the limit of topic subscriptions.
         let count = match owner {
             Some(_) => self.core.owned + self.owned,
             None => self.core.shared() + self.declared.len() - self.owned,

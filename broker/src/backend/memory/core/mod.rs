@@ -55,7 +55,8 @@ struct Session {
     mailbox: Mailbox,
     /// Whether the connection takes no messages, usually because its outbox is full.
     is_congested: bool,
-    /// Notified when mail arrives, or when a waiting request should be retried.
+    /// Wakes the session when its mailbox gets an entry, or when a waiting request should be
+    /// retried.
     wake: Arc<Notify>,
     consumers: BTreeMap<ConsumerTag, QueueId>,
     /// The prefetch count for new consumers.
@@ -98,7 +99,7 @@ impl Core {
         self.queue_named(queue).map_or(0, |queue| queue.dropped)
     }
 
-    // ---- sessions
+    // Methods that open, serve and close sessions.
 
     pub(super) fn open(&mut self, wake: Arc<Notify>) -> SessionId {
         let id = SessionId(self.generate_id());
@@ -140,7 +141,7 @@ impl Core {
         self.sessions.get_mut(&id).map(|session| &mut session.mailbox)
     }
 
-    /// Returns mail that the session fetched but did not use.
+    /// Puts messages that the session fetched but did not send back into its mailbox.
     pub(super) fn put_back(&mut self, id: SessionId, fetched: VecDeque<Mail>) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         session.mailbox.put_back(fetched);
@@ -176,9 +177,9 @@ impl Core {
         self.wake_senders();
     }
 
-    // ---- steps
+    // Methods that execute the steps of a request.
 
-    /// Executes all of the steps or none.
+    /// Executes the steps of a request atomically: all of them or none.
     pub(super) fn perform(
         &mut self,
         session: SessionId,
@@ -268,7 +269,7 @@ impl Core {
         }
     }
 
-    // ---- deliveries
+    // Methods that assign and settle deliveries.
 
     /// Settles deliveries. Returns the removed messages, so that they can be freed outside the
     /// lock.
@@ -286,7 +287,7 @@ impl Core {
             gone.extend(queue.settle(*token, outcome, &mut self.usage));
             touched.insert(token.queue);
         }
-        // Dispatch only after all are requeued, to keep their order.
+        // Dispatch only after all messages are requeued, to keep their order.
         for queue in touched {
             self.dispatch(queue);
         }
@@ -347,7 +348,7 @@ impl Core {
         let Some(&queue_id) = self.names.get(queue) else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let credit = match (mode, session.prefetch_count) {
-            // Such a delivery is settled as soon as it enters the outbox.
+            // In `auto` mode a delivery is settled as soon as it enters the outbox.
             (AckMode::Auto, _) => AUTO_CREDIT,
             (_, None) => self.limits.prefetch_count.into(),
             (_, Some(0)) => u16::MAX.into(),
