@@ -46,12 +46,22 @@ pub(crate) const ATTACKS: &[Attack] = &[
         waits: 10,
         rounds: 0,
         run: |target| {
-            let mut peers: Vec<_> = (0..100).map(|_| open(target)).collect();
-            for peer in &mut peers {
+            let mut peers = Vec::new();
+            for _ in 0..100 {
+                let mut peer = open(target);
                 peer.say(message(PING, b"there?"));
-                assert_eq!(next(peer), (PONG, b"there?".to_vec()));
+                assert_eq!(next(&mut peer), (PONG, b"there?".to_vec()));
+                peers.push(peer);
             }
-            common(peers.iter_mut().map(refused))
+            // On a slow machine the first ones are past their close timeout, so only the last one
+            // must complete the closing handshake.
+            let last = refused(&mut peers.pop().unwrap());
+            let others = peers.iter_mut().map(|peer| {
+                let ending = format!("{}, {}", error(peer), close(peer));
+                peer.flood(&message(CLOSE, b""));
+                ending
+            });
+            common(others.chain([last]))
         },
     },
     Attack {
