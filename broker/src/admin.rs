@@ -105,10 +105,10 @@ struct Sources<B> {
 /// The accepted values of the `Host` header.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Hosts {
-    /// Only `localhost` and IP addresses. Otherwise a web site could point its own name at loopback
-    /// and read the API through a browser (DNS rebinding).
+    /// Accepts only `localhost` and IP addresses as `Host`. Otherwise a web site could point its
+    /// own name at loopback and read the API through a browser (DNS rebinding).
     Loopback,
-    /// Any value, for a listener that is not on loopback.
+    /// Accepts any `Host`, for a listener that is not on loopback.
     Any,
 }
 

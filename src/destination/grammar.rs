@@ -272,9 +272,9 @@ pub(super) const SLASH: &str = "%2F";
 /// Selects the percent escapes to decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PercentEncoding {
-    /// Only `%2F`, as RabbitMQ 4.3.5 reads SEND and SUBSCRIBE.
+    /// Decodes only `%2F`, as RabbitMQ 4.3.5 does in SEND and SUBSCRIBE.
     Slash,
-    /// Every `%XX`, as RabbitMQ 4.3.5 writes MESSAGE.
+    /// Decodes every `%XX` escape, which RabbitMQ 4.3.5 writes in MESSAGE.
     Bytes,
 }
 

@@ -255,7 +255,7 @@ impl fmt::Debug for Header<'_> {
 /// How the header names and values of a frame are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderEncoding {
-    /// No escapes and no padding.
+    /// Names and values have no escapes and no padding.
     Literal,
     /// No escapes, and leading whitespace in a value is ignored, because the examples in the STOMP
     /// 1.0 specification have it.

@@ -49,7 +49,7 @@ pub(super) struct Subscriptions {
     by_destination: Vec<Index>,
     /// The number of subscriptions created so far.
     created: u64,
-    /// The `N` in the next `auto-N` name.
+    /// The number for the next `auto-N` name of a subscription without an id.
     next_number: u64,
     /// Names of recently ended subscriptions, for recognising a repeated UNSUBSCRIBE or ACK.
     ended: Recent<64>,

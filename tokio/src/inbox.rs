@@ -28,7 +28,7 @@ pub(crate) struct Delivery {
     pub(crate) ticket: Option<Arc<Ticket>>,
 }
 
-/// How much an inbox holds.
+/// The size limits of a subscription's inbox.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Bounds {
     pub(crate) capacity: usize,
@@ -36,7 +36,7 @@ pub(crate) struct Bounds {
     /// Whether the client keeps reading into a full inbox as long as the broker respects the
     /// prefetch limit. This matters after a reconnect, when stale messages occupy the capacity.
     pub(crate) follows_prefetch: bool,
-    /// Whether other readers wait for this one even if it has stopped.
+    /// Whether other subscriptions wait for this subscription's reader even if it has stopped.
     pub(crate) blocks_readers: bool,
 }
 

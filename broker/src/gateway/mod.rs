@@ -75,9 +75,9 @@ enum Stage {
 /// The source of the `ack` header in STOMP 1.2.
 #[derive(Clone, Copy)]
 enum AckIds {
-    /// The session's default ids.
+    /// The `ack` header has the id that the session generates.
     Generated,
-    /// A random UUID for each delivery.
+    /// The `ack` header has a random UUID for each delivery.
     Uuid,
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct Closing {
 }
 
 impl Closing {
-    /// Chooses the code for a session that has ended.
+    /// Chooses the WebSocket close code for a session that has ended.
     ///
     /// 1003 is not used because both text and binary are accepted, 1010 is for clients, and 1012
     /// would promise a restart.

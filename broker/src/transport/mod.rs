@@ -33,7 +33,7 @@ mod tests {
         Records::default().register(peer, Protocol::Tcp).record().clone()
     }
 
-    /// Both ends of a connection.
+    /// Returns both ends of a new connection.
     async fn sockets() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
