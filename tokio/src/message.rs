@@ -62,6 +62,9 @@ impl Message {
     /// This happens when its session ends, when its subscription ends before it is acknowledged,
     /// and when a NACK covers it. A queue delivers an unacknowledged message again, so a worker can
     /// skip a stale one. In `auto` mode the result is always `false`.
+    ///
+    /// On stomp-broker a message outlives its subscription, because a late ACK takes effect there.
+    /// The client assumes the same of an [unidentified](crate::Profile::Generic) server.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         let Some(ticket) = &self.delivery.ticket else { return false };
@@ -92,8 +95,8 @@ impl Message {
     /// # Errors
     ///
     /// * [`Error::ConnectionLost`] if the session of the message has ended.
-    /// * [`Error::Stale`] if its subscription has ended, if it was settled the opposite way, or if
-    ///   an open transaction settles it.
+    /// * [`Error::Stale`] if the end of its subscription made it [stale](Message::is_stale), if it
+    ///   was settled the opposite way, or if an open transaction settles it.
     /// * [`Error::TimedOut`] if the outbox stays full for the
     ///   [`receipt_timeout`](crate::Config::receipt_timeout).
     /// * [`Error::Closed`] if the client has disconnected.

@@ -55,7 +55,7 @@ pub enum Overflow {
 ///
 /// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
 /// discards the buffered messages. In `auto` mode they are lost. In the other modes all
-/// unacknowledged messages become [stale](Message::is_stale), including those that you still hold.
+/// unacknowledged messages can become [stale](Message::is_stale), including those that you still hold.
 /// The broker keeps them, but RabbitMQ and `stomp-broker` redeliver them only after the session has
 /// ended. To finish them instead, call [`Subscription::drain`] first.
 pub struct Subscription {
@@ -280,7 +280,7 @@ impl Subscription {
     }
 
     /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages are discarded,
-    /// and unacknowledged ones become [stale](Message::is_stale).
+    /// and unacknowledged ones can become [stale](Message::is_stale).
     ///
     /// # Errors
     ///

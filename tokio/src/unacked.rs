@@ -44,13 +44,16 @@ struct Enlisted {
     reserved: Option<Vec<u64>>,
 }
 
-/// Which frames also settle all earlier messages of the subscription.
+/// Which messages an acknowledgement settles on the current server.
 #[derive(Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "servers differ in each of them")]
 pub(crate) struct Scope {
     pub(crate) ack_is_cumulative: bool,
     pub(crate) nack_is_cumulative: bool,
-    /// Whether that includes the messages that an open transaction has reserved.
+    /// Whether a cumulative one includes the messages that an open transaction has reserved.
     pub(crate) covers_reserved: bool,
+    /// Whether messages can still be settled after UNSUBSCRIBE.
+    pub(crate) outlives_subscription: bool,
 }
 
 /// How far a subscription has ended. It only moves forward.
@@ -78,7 +81,7 @@ pub(crate) enum Status {
     /// The transaction with this key settles it, unless it is aborted.
     InTransaction(u64, Verdict),
     Settled(Verdict),
-    /// It was still unsettled when UNSUBSCRIBE was queued.
+    /// It was still unsettled when UNSUBSCRIBE was queued, and the server accepts no late ACK.
     Unsubscribed,
 }
 
@@ -173,7 +176,7 @@ impl Ticket {
             let is_nacked = table.nacked.contains(&self.number);
             return Status::Settled(if is_nacked { Verdict::Nack } else { Verdict::Ack });
         }
-        if table.phase == Phase::Unsubscribed {
+        if table.phase == Phase::Unsubscribed && !table.scope.outlives_subscription {
             return Status::Unsubscribed;
         }
         if let Some(&(transaction, verdict)) = table.reserved.get(&self.number) {
@@ -196,6 +199,7 @@ impl Ticket {
     pub(crate) fn is_stale(&self) -> bool {
         let table = self.unacked.lock();
         let has_ended = match table.phase {
+            _ if table.scope.outlives_subscription => false,
             Phase::Active | Phase::Draining => false,
             Phase::Abandoned => table.enlisted.is_empty(),
             Phase::Unsubscribed => true,

@@ -78,6 +78,7 @@ impl Requests<'_> {
             ack_is_cumulative,
             nack_is_cumulative,
             covers_reserved: self.server.ack_overrides_open_acks(),
+            outlives_subscription: self.server.accepts_late_acks(),
         };
         self.inboxes.subscribed(key, handle, id, receipt, scope);
         Ok(receipt.into())

@@ -14,6 +14,9 @@ pub(crate) use self::errors::quoted_name;
 pub(crate) const SLOW_RECEIPT_HINT: &str = "the server has not sent a receipt yet; if it never \
     does, set `Config::profile(Profile::Spring)` for Spring, or `Config::receipts(false)`";
 
+/// The `server` header of `testing::Broker::strict`.
+pub(crate) const STRICT_TEST_BROKER: &str = "stomp-tokio-strict";
+
 /// The bytes of Artemis's consumer window that stand for one message, including its headers.
 const ARTEMIS_MESSAGE_LEN: u32 = 1024;
 
@@ -80,11 +83,14 @@ pub(crate) struct Server {
     pub(crate) configured: Option<Profile>,
     pub(crate) classifier: Option<Classifier>,
     detected: Profile,
+    is_strict_test_broker: bool,
 }
 
 impl Server {
     pub(crate) fn identify(&mut self, connected: &Frame) {
         self.detected = Profile::detect(connected);
+        self.is_strict_test_broker =
+            connected.header("server").is_some_and(|it| it == STRICT_TEST_BROKER);
     }
 
     pub(crate) fn profile(&self) -> Profile {
@@ -153,6 +159,12 @@ impl Server {
     /// that its COMMIT fails.
     pub(crate) fn ack_overrides_open_acks(&self) -> bool {
         self.broker() == Profile::ActiveMq
+    }
+
+    /// Returns whether an ACK after UNSUBSCRIBE may take effect. The specification leaves that open.
+    pub(crate) fn accepts_late_acks(&self) -> bool {
+        matches!(self.broker(), Profile::Generic | Profile::StompBroker)
+            && !self.is_strict_test_broker
     }
 
     /// Returns whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.

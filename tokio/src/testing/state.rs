@@ -145,7 +145,10 @@ impl State {
             Event::Connect { frame, responder } => {
                 let HeartBeat { outgoing, incoming } = frame.heart_beat();
                 let heart_beat = HeartBeat { outgoing: incoming, incoming: outgoing };
-                let response = ConnectResponse::new(id.to_string()).heart_beat(heart_beat);
+                let mut response = ConnectResponse::new(id.to_string()).heart_beat(heart_beat);
+                if self.is_strict {
+                    response = response.server(crate::profile::STRICT_TEST_BROKER);
+                }
                 return self.session(id)?.accept(responder, &response).ok().map(drop);
             }
             Event::Send { frame, responder } => {

@@ -48,7 +48,7 @@ pub(crate) async fn lost_session_redelivers(f: &Fixture) -> Verdict {
     f.leaves(&client, []).await
 }
 
-pub(crate) async fn late_ack_fails(f: &Fixture) -> Verdict {
+pub(crate) async fn late_ack_is_truthful(f: &Fixture) -> Verdict {
     for is_dropped in [false, true] {
         let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
         let taken = f.take(&mut jobs, 2).await?;
@@ -58,9 +58,9 @@ pub(crate) async fn late_ack_fails(f: &Fixture) -> Verdict {
         } else {
             jobs.unsubscribe().await.unwrap();
         }
-        let result = taken[1].ack().await;
-        ensure(result.is_err() && taken[1].is_stale(), "the message is not stale", result)?;
-        f.leaves(&client, [1]).await?;
+        let (is_stale, result) = (taken[1].is_stale(), taken[1].ack().await);
+        ensure(result.is_err() == is_stale, "`is_stale` disagrees with `ack`", result)?;
+        f.leaves(&client, is_stale.then_some(1)).await?;
         one_session(&client)?;
     }
     Ok(())

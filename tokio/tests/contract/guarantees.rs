@@ -89,7 +89,7 @@ guarantees! {
     acknowledging::repeated_ack_is_harmless: "A repeated or covered `ack` is harmless";
     acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
         Spring => No(NO_QUEUES);
-    acknowledging::late_ack_fails: "`ack` fails after unsubscribing, and the message is kept",
+    acknowledging::late_ack_is_truthful: "After unsubscribing, `ack` takes effect or fails",
         Spring => Skip(NO_QUEUES);
     acknowledging::nack_redelivers: "`nack` redelivers the message",
         Spring => No(NO_QUEUES), ActiveMq | Artemis => No(NACK_REMOVES);

@@ -81,7 +81,7 @@ async fn refused_nack_leaves_the_message_unsettled() {
 #[tokio::test(start_paused = true)]
 async fn ack_fails_however_the_subscription_has_ended() {
     for end in ["drop", "unsubscribe", "overflow"] {
-        let (client, _peer, mut connection) = start(config()).await;
+        let (client, mut connection) = start_with("RabbitMQ/4").await;
         let jobs = client.subscribe("/a").ack_mode(AckMode::Client).capacity(1).max_parked_len(0);
         let mut jobs = connection.grant(jobs).await;
         for id in ["a", "b", "c"] {
@@ -95,6 +95,18 @@ async fn ack_fails_however_the_subscription_has_ended() {
         }
         assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
         assert!(!written(&mut connection).await.contains("ACK"), "{end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_ack_is_written_unless_the_server_is_known_to_refuse_it() {
+    for server in ["stomp-broker/0.1", "other"] {
+        let (client, mut connection) = start_with(server).await;
+        let (jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        drop(jobs);
+        assert_eq!(written(&mut connection).await, "UNSUBSCRIBE:1");
+        assert_eq!((a.is_stale(), a.ack().await), (false, Ok(())), "{server}");
+        assert_eq!(written(&mut connection).await, "ACK:a");
     }
 }
 
@@ -175,7 +187,7 @@ async fn ack_on_take_discards_the_buffer_of_a_lost_session() {
 
 #[tokio::test(start_paused = true)]
 async fn reusing_its_id_ends_a_dropped_subscription_at_once() {
-    let (client, _peer, mut connection) = start(config()).await;
+    let (client, mut connection) = start_with("RabbitMQ/4").await;
     let (mut jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
     jobs.drain();
     drop(jobs);
