@@ -27,6 +27,15 @@ TITLES = {
     "decode/large-to-nul/16": "Decode 1 MiB from 16-byte reads",
     "encode/send": "Encode a SEND",
 }
+# The plot compares codecs, so it omits sessions and reference jobs that produce no frame.
+OURS = {
+    "decode": {"ours-owned": "stomp-proto"},
+    "encode": {
+        "ours-borrowed": "stomp-proto: existing Frame",
+        "ours-parts": "stomp-proto: FrameWriter",
+        "ours-built": "stomp-proto: new Frame",
+    },
+}
 UNITS = ["instructions", "nanoseconds"]
 
 
@@ -53,22 +62,24 @@ def growth(results, file):
 def peers(results, file):
     """One row for each job, with a bar for each contestant that has a result."""
     jobs = {}
-    for name, result in results.items():
+    # The main comparison comes first.
+    for name, result in sorted(results.items(), key=lambda item: not item[0].startswith("headers/")):
         job, contestant = name.rsplit("/", 1)
-        if "reason" not in result:
+        contestant = OURS["encode" if job.startswith("encode/") else "decode"].get(contestant, contestant)
+        if "reason" not in result and "stomp" in contestant:
             jobs.setdefault(job, {})[contestant] = result
     heights = [len(contestants) for contestants in jobs.values()]
     figure = Figure(figsize=(12, sum(heights) / 5 + len(jobs)), layout="constrained")
     rows = figure.subplots(len(jobs), 3, sharey="row", height_ratios=heights, squeeze=False)
     for row, (job, contestants) in zip(rows, jobs.items()):
         names = sorted(contestants, key=lambda name: -contestants[name]["nanoseconds"])
-        colours = ["C0" if name.startswith("ours") else "silver" for name in names]
+        colours = ["C0" if name.startswith("stomp-proto") else "silver" for name in names]
         for axes, unit in zip(row, [*UNITS, "allocations"]):
             values = [contestants[name][unit] for name in names]
             bars = axes.barh(names, [value or 0 for value in values], color=colours)
             labels = ["not counted" if value is None else f"{value:,.0f}" for value in values]
             axes.bar_label(bars, labels, padding=3)
-            axes.set(xlabel=f"{unit} per frame", xlim=(0, 1.3 * max(1, axes.get_xlim()[1])))
+            axes.set(xlabel=f"{unit} per frame", xlim=(0, 1.4 * max(1, axes.get_xlim()[1])))
             axes.locator_params(axis="x", nbins=5)
         row[1].set_title(f"{TITLES.get(job, job)} (lower is better)")
     figure.savefig(file, dpi=80)
