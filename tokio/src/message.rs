@@ -72,8 +72,9 @@ impl Message {
         !state.is_connected() || state.sessions != ticket.session || ticket.is_stale()
     }
 
-    /// Starts the reply to a [request](crate::Client::request): a message to its `reply-to`
-    /// destination with its `correlation-id`. Returns `None` if there is no `reply-to` header.
+    /// Returns a builder for the reply to a [request](crate::Client::request): a message to its
+    /// `reply-to` destination with its `correlation-id`. Returns `None` if there is no `reply-to`
+    /// header.
     #[must_use]
     pub fn reply(&self) -> Option<Send<'_>> {
         let reply = Send::new(&self.shared, None, self.header("reply-to")?.into_owned());

@@ -40,8 +40,8 @@ pub enum Overflow {
     /// The client stops reading the connection until there is capacity, and keeps sending
     /// heart-beats.
     ///
-    /// While a call waits for the broker or another subscription waits for a message, it reads on
-    /// and parks the excess, up to [`max_parked_len`](Subscribe::max_parked_len).
+    /// While a call waits for the broker or another subscription waits for a message, it keeps
+    /// reading and parks the excess, up to [`max_parked_len`](Subscribe::max_parked_len).
     ///
     /// RabbitMQ closes a connection that is not read for about 30 s. A
     /// [`prefetch`](Subscribe::prefetch) avoids the pause.
@@ -191,7 +191,7 @@ impl<'a> Subscribe<'a> {
     }
 
     /// Sets how many bytes of messages are buffered beyond the [`capacity`](Self::capacity) while
-    /// the client has to read on for other calls. The default is 64 MiB.
+    /// the client has to keep reading for other calls. The default is 64 MiB.
     ///
     /// If more arrive, the client unsubscribes. The subscription returns what it has and ends with
     /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes

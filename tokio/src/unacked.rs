@@ -24,7 +24,7 @@ pub(crate) struct Unacked {
 struct Table {
     /// The unsettled messages, numbered in order of arrival.
     rows: BTreeSet<u64>,
-    /// Rows that the broker has set aside for a transaction.
+    /// Messages that the broker has set aside for a transaction.
     reserved: BTreeMap<u64, (u64, Verdict)>,
     nacked: BTreeSet<u64>,
     last_number: u64,
@@ -40,7 +40,8 @@ struct Table {
 struct Enlisted {
     transaction: u64,
     verdict: Verdict,
-    /// The rows that it has reserved. `None` if the broker determines them only at COMMIT.
+    /// The messages that the acknowledgement covers. `None` if the broker determines them only at
+    /// COMMIT.
     reserved: Option<Vec<u64>>,
 }
 
@@ -78,14 +79,15 @@ pub(crate) enum Verdict {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Unsettled,
-    /// The transaction with this key settles it, unless it is aborted.
+    /// The transaction with this key settles the message, unless it is aborted.
     InTransaction(u64, Verdict),
     Settled(Verdict),
-    /// It was still unsettled when UNSUBSCRIBE was queued, and the server accepts no late ACK.
+    /// The message was unsettled when UNSUBSCRIBE was queued, and the server accepts no late ACK.
     Unsubscribed,
 }
 
-/// Owns the row of one message. The message and its pending acknowledgements share it.
+/// Keeps one message in the table of unacknowledged messages. The message and its pending
+/// acknowledgements share it.
 pub(crate) struct Ticket {
     unacked: Arc<Unacked>,
     number: u64,
@@ -132,7 +134,7 @@ impl Unacked {
         !table.enlisted.is_empty() || (table.phase == Phase::Draining && !table.rows.is_empty())
     }
 
-    /// Returns whether there is a prefetch and the broker keeps to it.
+    /// Returns whether a prefetch limit is set and the broker respects it.
     pub(crate) fn is_within_prefetch(&self) -> bool {
         self.prefetch.is_some_and(|count| self.lock().outstanding <= count.into())
     }
@@ -154,7 +156,7 @@ impl Table {
         self.rows.contains(&number) || self.reserved.contains_key(&number)
     }
 
-    /// Removes one of the rows that an acknowledgement of message `number` covers.
+    /// Removes one of the messages that an acknowledgement of message `number` covers.
     fn pop_covered(&mut self, number: u64, verdict: Verdict) -> Option<u64> {
         if !self.is_cumulative(verdict) {
             return self.rows.take(&number);
@@ -237,7 +239,7 @@ impl Ticket {
         table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved });
     }
 
-    /// Undoes [`Ticket::enlist`] when the transaction is aborted.
+    /// Withdraws the message's acknowledgement when its transaction is aborted.
     pub(crate) fn delist(&self) {
         let table = &mut *self.unacked.lock();
         let rows = table.enlisted.remove(&self.number).and_then(|it| it.reserved);

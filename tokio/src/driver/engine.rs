@@ -1,4 +1,5 @@
-//! The session and its command queue, under the lock that the task shares with callers in a burst.
+//! The session and its command queue, under the lock that the connection task shares with callers
+//! in a burst.
 //!
 //! A call normally travels through the queue, and returns after the task has tried to write its
 //! frame. So an ACK reaches the broker even if the worker then blocks the thread, at the price of a
@@ -25,7 +26,7 @@ const CALLS_BEFORE_BURST: u32 = 16;
 /// A pause of this length ends a burst of calls. Within a burst, callers wait for the connection
 /// task at least this often.
 const BURST_INTERVAL: Duration = Duration::from_millis(1);
-/// Within a burst, callers also wait for the task after this many calls.
+/// Within a burst, callers also wait for the connection task after this many calls.
 const MAX_BATCH: u32 = 512;
 
 thread_local! {
@@ -35,7 +36,8 @@ thread_local! {
 
 pub(super) struct Engine {
     pub(super) session: Session,
-    /// Dropped after the session, because `disconnect` returns when this channel closes.
+    /// The command queue. It is dropped after the session, because `disconnect` returns when this
+    /// channel closes.
     commands: UnboundedReceiver<Command>,
     has_handles: bool,
     burst: Burst,
@@ -44,10 +46,11 @@ pub(super) struct Engine {
 struct Burst {
     last_call: Instant,
     calls_in_a_row: u32,
-    /// When a caller last waited for the task, and how many calls have not waited since then.
+    /// When a caller last waited for the connection task, and how many calls have not waited since
+    /// then.
     last_wait: Instant,
     calls_since_wait: u32,
-    /// How many calls were executed since the task's last turn.
+    /// How many calls were executed since the connection task's last turn.
     unwritten: u32,
 }
 
@@ -79,7 +82,7 @@ pub(super) fn in_burst<T>(
 }
 
 impl Burst {
-    /// Counts a call, and returns whether it may skip waiting for the task.
+    /// Counts a call, and returns whether it may skip waiting for the connection task.
     fn admits(&mut self, now: Instant) -> bool {
         let follows = now - core::mem::replace(&mut self.last_call, now) < BURST_INTERVAL;
         self.calls_in_a_row = if follows { self.calls_in_a_row.saturating_add(1) } else { 1 };
@@ -128,7 +131,8 @@ impl Engine {
         self.commands.poll_recv(context).map(|command| self.take(command, Instant::now()))
     }
 
-    /// Returns the size of the batch that a burst is filling, or 0 if a caller waits for the task.
+    /// Returns the size of the batch that a burst is filling, or 0 if a caller waits for the
+    /// connection task.
     pub(super) fn open_batch(&self) -> u32 {
         if self.has_commands() || !self.session.answers.is_empty() {
             0
@@ -142,7 +146,7 @@ impl Engine {
         self.commands.len() > 0
     }
 
-    /// `None` means that the last handle was dropped.
+    /// Handles a command. `None` means that the last handle was dropped.
     fn take(&mut self, command: Option<Command>, now: Instant) {
         self.has_handles = command.is_some();
         self.session.command(command.unwrap_or(Command::Disconnect), now);

@@ -55,7 +55,8 @@ pub(super) enum Route {
     TempQueue,
 }
 
-/// Whether the task takes the next frame, provided that no call is waiting for the broker.
+/// Whether the connection task takes the next frame, provided that no call is waiting for the
+/// broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
     On,
@@ -157,7 +158,7 @@ impl Inboxes {
         }
     }
 
-    /// Handles a dropped subscription. `end_settled` ends it.
+    /// Marks a subscription as dropped. It ends once it has no acknowledgement to wait for.
     pub(super) fn release(&mut self, key: Key) {
         if let Some(entry) = self.entries.get(&key) {
             entry.inbox.end(EndReason::Closed);
@@ -278,7 +279,7 @@ impl Inboxes {
     }
 }
 
-/// Runs when the client closes or its runtime shuts down.
+/// Ends the subscriptions when the client closes or its runtime shuts down.
 impl Drop for Inboxes {
     fn drop(&mut self) {
         for entry in self.entries.values() {

@@ -30,7 +30,7 @@ pub(super) struct Ledger {
     alarms: BTreeSet<(Instant, Key)>,
     /// How many more messages can be ready or pending.
     free_slots: usize,
-    /// How many of the entries are resubscribes, for which no caller waits.
+    /// How many of the unfinished calls are resubscribes, for which no caller waits.
     resubscribes: usize,
     resend: Resend,
     confirms_subscribe: bool,
@@ -52,7 +52,7 @@ struct Marks {
 struct Entry {
     call: Call,
     frame: Option<PendingFrame>,
-    /// How far it got in earlier sessions.
+    /// Whether an earlier session wrote the call's frame, and whether the broker received it.
     sent: Sent,
     suspicions: u8,
 }
@@ -61,11 +61,11 @@ struct Entry {
 struct PendingFrame {
     receipt: ReceiptId,
     end: u64,
-    /// [`Marks::untracked`] when the frame was queued.
+    /// The end of the last frame without a pending call, at the time this frame was queued.
     untracked: u64,
 }
 
-// Queries.
+// Methods that inspect the unfinished calls.
 impl Ledger {
     pub(super) fn new(max_pending: usize, resend: Resend) -> Self {
         let mut ledger = Self::default();
@@ -112,7 +112,7 @@ impl Ledger {
     }
 }
 
-// The stages of a call.
+// Methods that move a call from one stage to the next.
 impl Ledger {
     /// Adds a call whose frame is not queued.
     pub(super) fn add(&mut self, call: Call) {
@@ -163,7 +163,8 @@ impl Ledger {
         self.marks.flushed = end;
     }
 
-    /// Removes the call that a receipt confirms, if it is still here and `is_complete` agrees.
+    /// Removes the pending call that a receipt confirms, unless `is_complete` reports that it needs
+    /// further receipts.
     pub(super) fn confirm(
         &mut self,
         receipt: ReceiptId,
@@ -194,7 +195,7 @@ impl Ledger {
         Some(call)
     }
 
-    /// Frees the alarms and the slot of a removed call.
+    /// Frees the timers and the `max_pending` slot of a removed call.
     fn release(&mut self, call: &Call, was_held: bool) {
         for alarm in alarms(call) {
             self.alarms.remove(&alarm);
@@ -246,7 +247,7 @@ impl Ledger {
     }
 }
 
-// The end of a session.
+// Methods that resolve the calls when a session ends.
 impl Ledger {
     /// Returns the calls that fail with the session. The other calls of the application are ready for
     /// the next one. Resubscribes are dropped, because the next session plans its own.
@@ -277,7 +278,7 @@ impl Ledger {
                 Outcome::RetryAsSuspect if entry.call.is_resubscribe() => failed.push((key, LOST)),
                 Outcome::Retry | Outcome::RetryAsSuspect => {
                     entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
-                    // It may have expired while it was pending.
+                    // The message may have expired while it was pending.
                     self.alarms.extend(alarms(&entry.call));
                     self.ready.insert(key);
                 }
@@ -324,7 +325,8 @@ impl Ledger {
                 _ => add(Kind::SessionBound, "", receipt),
             }
         }
-        // A broker answers SUBSCRIBE before it reads on, so later frames cannot have caused the ERROR.
+        // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
+        // caused the ERROR.
         let oldest = keys.first().and_then(|key| self.entries.get(key));
         let resubscribe = oldest.filter(|it| self.confirms_subscribe && it.call.is_resubscribe());
         let untracked =
@@ -346,7 +348,7 @@ impl Ledger {
     }
 }
 
-/// Runs when the client closes or its runtime shuts down.
+/// Fails the remaining calls when the client closes or its runtime shuts down.
 impl Drop for Ledger {
     fn drop(&mut self) {
         for entry in core::mem::take(&mut self.entries).into_values() {

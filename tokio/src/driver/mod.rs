@@ -62,7 +62,7 @@ use crate::transport::Transport;
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Spawns the task, and returns the state that it shares with the handles.
+/// Spawns the connection task, and returns the state that it shares with the handles.
 pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
     let (shared, pump) = assemble(&config, first);
     tokio::spawn(run(pump, config));
@@ -122,7 +122,7 @@ async fn run(mut pump: Pump, config: Config) {
         if has_tried_all && config.backoff.waits_after(failed, addresses) {
             waits = waits.saturating_add(1);
             if config.backoff.max_attempts.is_some() {
-                // The limit should last about as long with several addresses as with one.
+                // `max_attempts` should last about as long with several addresses as with one.
                 waits = waits.max(failed.saturating_add(had_session.into()));
             }
             let wait = config.backoff.wait(waits);

@@ -26,7 +26,7 @@ pub(super) struct Pump {
     engine: Arc<Mutex<Engine>>,
     signals: Arc<Signals>,
     timer: Pin<Box<Sleep>>,
-    /// How many turns the task has taken since it last waited.
+    /// How many turns the connection task has taken since it last waited.
     turns: u32,
 }
 
@@ -36,7 +36,7 @@ struct Wire<'a> {
     link: Link<&'a mut Connection>,
 }
 
-/// What the task does after a turn.
+/// What the connection task does after a turn.
 enum Next {
     Continue,
     Yield,
@@ -120,7 +120,8 @@ impl Pump {
         }
     }
 
-    /// Waits for a command, a reader, a deadline, or anything else that holds the task's waker.
+    /// Waits for a command, a reader, a deadline, or anything else that holds the connection task's
+    /// waker.
     async fn wait(&mut self, deadline: Option<Instant>) {
         let (deadline, is_paused) = {
             let session = &self.lock().session;
@@ -165,7 +166,8 @@ impl Wire<'_> {
         if let Some(reason) = &session.close_reason {
             return Next::Close(reason.clone());
         }
-        // Tokio caches readiness. An EOF that it has not seen yet would pass for the answer.
+        // Tokio caches readiness. An EOF that it has not seen yet would be mistaken for the
+        // broker's answer to DISCONNECT.
         if is_disconnecting(session) && !was_disconnecting {
             return Next::Yield;
         }

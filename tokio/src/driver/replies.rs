@@ -60,7 +60,7 @@ impl Replies {
         self.answer(key, Ok(delivery));
     }
 
-    /// Does nothing if no request waits under this key.
+    /// Passes a reply or an error to the request with this key, if it is still waiting.
     pub(super) fn answer(&mut self, key: Key, result: Result<Delivery, Error>) {
         if let Some(reply) = self.waiting.remove(&key) {
             drop(reply.send(result));

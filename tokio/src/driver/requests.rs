@@ -126,7 +126,7 @@ impl Requests<'_> {
                 self.inboxes.unsubscribed(key);
                 Ok(receipt.into())
             }
-            // The broker would never see the headers.
+            // Without an UNSUBSCRIBE frame, the broker would never see the caller's headers.
             Route::None | Route::Ending if !headers.is_empty() => Err(UsageError::Stale.into()),
             Route::None | Route::Ending | Route::TempQueue => Ok(Queued::Nothing),
         }

@@ -23,7 +23,8 @@ pub(super) struct Resubscribes {
 struct Refusals {
     count: u32,
     since: Instant,
-    /// Kept across sessions, so that short sessions cannot postpone the attempt for ever.
+    /// The time of the next attempt. It is kept across sessions, so that short sessions cannot
+    /// postpone the attempt for ever.
     next_attempt: Option<Instant>,
 }
 

@@ -15,7 +15,8 @@ use crate::signals::Signals;
 
 type Answer = oneshot::Receiver<Result<(), SendError>>;
 
-/// What all handles of a client share. Dropping it closes the channel, and the task disconnects.
+/// What all handles of a client share. Dropping it closes the channel, and the connection task
+/// disconnects.
 pub(crate) struct Shared {
     pub(crate) commands: mpsc::UnboundedSender<Command>,
     pub(crate) events: broadcast::Sender<ConnectionEvent>,
@@ -27,8 +28,8 @@ pub(crate) struct Shared {
     pub(super) last_key: AtomicU64,
 }
 
-/// Owns what the task keeps under a key, and releases it when dropped. It is created before the call
-/// that uses the key, so the call can be cancelled at any point.
+/// Owns what the connection task keeps under a key, and releases it when dropped. It is created
+/// before the call that uses the key, so the call can be cancelled at any point.
 pub(crate) struct Claim {
     pub(crate) shared: Arc<Shared>,
     pub(crate) key: Key,
@@ -41,8 +42,8 @@ struct CancelGuard<'a> {
 }
 
 impl Shared {
-    /// Sends a command. If the task has ended, the command is dropped, which its caller sees as
-    /// `Closed`.
+    /// Sends a command. If the connection task has ended, the command is dropped, which its caller
+    /// sees as `Closed`.
     pub(crate) fn command(&self, command: Command) {
         drop(self.commands.send(command));
     }
@@ -58,7 +59,8 @@ impl Shared {
         (Call { key, action, deadline, reply: Some(reply) }, answer)
     }
 
-    /// Sends a call to the task. Nothing may be awaited before this, or a later call could overtake it.
+    /// Sends a call to the connection task. Nothing may be awaited before this, or a later call
+    /// could overtake it.
     fn submit(&self, call: Call) -> CancelGuard<'_> {
         let key = Some(call.key);
         self.command(Command::Call(call));
@@ -107,7 +109,8 @@ impl Shared {
             // Only tokio's budget makes a loop of calls on a closed client yield.
             answer.await
         } else {
-            // Within the budget, a task with 1,000 answers would poll all of them to take 128.
+            // Under tokio's cooperative budget, a task with 1,000 ready results would poll all of
+            // them to take 128.
             tokio::task::unconstrained(answer).await
         };
         guard.disarm();

@@ -32,7 +32,7 @@ struct Transaction {
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,
     acks: Vec<(Arc<Ticket>, Verdict)>,
-    /// The frames of `acks` that are written just before COMMIT.
+    /// The ACK and NACK frames that are held back until just before COMMIT.
     held: VecDeque<Settlement>,
     /// NACKs of the same messages from outside, as in an error path that drops the transaction last.
     after_abort: Vec<Call>,

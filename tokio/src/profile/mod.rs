@@ -10,7 +10,7 @@ use stomp_proto::{AckMode, ClientConfig, Frame, HeartBeatPolicy, HeartBeatTiming
 pub use self::errors::ErrorClass;
 pub(crate) use self::errors::quoted_name;
 
-/// Logged when the first receipt of a client is slow to arrive.
+/// The hint that is logged when the first receipt of a client is slow to arrive.
 pub(crate) const SLOW_RECEIPT_HINT: &str = "the server has not sent a receipt yet; if it never \
     does, set `Config::profile(Profile::Spring)` for Spring, or `Config::receipts(false)`";
 

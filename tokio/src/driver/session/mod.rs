@@ -30,7 +30,7 @@ use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
 use crate::signals::Signals;
 
 pub(super) struct Session {
-    /// Dropped first, so that a caller who gets `Closed` finds it in the state too.
+    /// The reporter is dropped first, so that a caller who gets `Closed` finds it in the state too.
     pub(super) reporter: Reporter,
     /// The sans-IO client, or `None` before the first connection.
     pub(super) protocol: Option<Protocol>,
@@ -158,7 +158,8 @@ impl Session {
             .min()
     }
 
-    /// Does everything that can be done now. Receipts that have arrived count before deadlines.
+    /// Does all work that needs no I/O. Receipts that have arrived are handled before deadlines are
+    /// checked.
     pub(super) fn advance(&mut self, now: Instant) {
         // An ACK that fits into the outbox does not wait for the broker, so it must not prevent a pause.
         self.queue_ready(now);

@@ -96,7 +96,7 @@ impl Connection {
         let agreed = protocol.heart_beat();
         let idle_timeout = server.idle_timeout().filter(|_| agreed.outgoing.is_none());
         if idle_timeout.is_some_and(|timeout| self.heart_beats.is_due(cx, timeout / 3)) {
-            // This only fails when the session is ending.
+            // Queueing a heart-beat fails only when the session is ending.
             let _: Result<(), _> = protocol.send_heart_beat();
         }
         #[cfg(feature = "websocket")]

@@ -32,7 +32,7 @@ pub(super) struct MonitoredWebSocket {
     /// The interval at which the application asked to hear from the server.
     requested_interval: Option<Duration>,
     pong_timeout: Duration,
-    /// Runs from the oldest unanswered ping, if pings stand in for declined heart-beats.
+    /// The timeout for the oldest unanswered ping, if pings stand in for declined heart-beats.
     pong_deadline: Option<Pin<Box<Sleep>>>,
     pings: Ticker,
     ping: Ping,
@@ -126,7 +126,8 @@ impl Transport for MonitoredWebSocket {
         }
         match (read, &mut self.pong_deadline) {
             (Poll::Pending, _) if has_read => Poll::Ready(Ok(Received::Partial)),
-            // Checked only when the socket is empty, so a client that paused reading finds the pong first.
+            // The pong timeout is checked only when the socket is empty, so a client that paused
+            // reading finds the pong first.
             (Poll::Pending, Some(deadline)) => deadline.as_mut().poll(cx).map(|()| {
                 let text =
                     "the server did not answer a WebSocket ping within the heart-beat timeout";
