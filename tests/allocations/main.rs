@@ -1,6 +1,6 @@
 //! Counts allocations, exactly.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test may panic where it sets things up")]
+#![cfg(test)]
 
 mod codec;
 #[path = "../../benches/corpus/mod.rs"]
