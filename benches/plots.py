@@ -54,7 +54,7 @@ def growth(results, file):
             axes.grid(alpha=0.3)
         column[0].set_title(title)
         if column[0].get_legend_handles_labels()[0]:
-            column[0].legend()
+            column[0].legend(fontsize="x-small")
         column[1].set_xlabel(f"{size} (log scale)")
     figure.savefig(file, dpi=80)
 
