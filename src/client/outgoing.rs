@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use super::client::Client;
 use super::headers::check_headers;
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
+use super::request::{SendReceipt, SendRequest, SubscribeRequest, UnsubscribeRequest};
 use super::resubscriptions::RECEIPT_PREFIX;
 use super::settlement::{AckRequest, EndTransaction, Transaction};
 use super::state::{Disconnect, State};
@@ -42,7 +42,7 @@ impl<I: Instant> Client<I> {
         if !request.has_destination() {
             return Err(UsageError::MissingDestination.into());
         }
-        if let Some(id) = request.untracked_receipt {
+        if let SendReceipt::Untracked(id) = request.receipt {
             if parse_generated_id(id.strip_prefix(RECEIPT_PREFIX).unwrap_or(id).as_bytes())
                 .is_some()
             {
@@ -52,8 +52,8 @@ impl<I: Instant> Client<I> {
         check_headers(Command::Send, request.headers.names())?;
         self.check_transaction(request.transaction)?;
         self.connection.check_capacity()?;
-        let body = &request.body;
-        self.queue(version, Command::Send, request.receipt, &[body], |head| request.write(head))
+        let (receipt, body) = (request.receipt.tracked(), &request.body);
+        self.queue(version, Command::Send, receipt, &[body], |head| request.write(head))
     }
 
     /// Queues a SUBSCRIBE frame and returns a handle for the subscription.

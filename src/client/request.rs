@@ -48,11 +48,24 @@ pub struct SendRequest<'a> {
     relayed: Option<&'a Frame>,
     pub(super) transaction: Option<&'a Transaction>,
     pub(super) headers: ExtraHeaders<'a>,
-    pub(super) receipt: Option<ReceiptId>,
-    pub(super) untracked_receipt: Option<&'a str>,
+    pub(super) receipt: SendReceipt<'a>,
     pub(super) body: Bytes,
     /// Whether to write `content-length`. `None` omits it unless the body needs it.
     content_length: Option<ContentLength>,
+}
+
+/// The receipt that a SEND requests.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SendReceipt<'a> {
+    None,
+    Tracked(ReceiptId),
+    Untracked(&'a str),
+}
+
+impl SendReceipt<'_> {
+    pub(super) fn tracked(self) -> Option<ReceiptId> {
+        if let Self::Tracked(receipt) = self { Some(receipt) } else { None }
+    }
 }
 
 impl<'a> SendRequest<'a> {
@@ -64,8 +77,7 @@ impl<'a> SendRequest<'a> {
             relayed: None,
             transaction: None,
             headers: ExtraHeaders::default(),
-            receipt: None,
-            untracked_receipt: None,
+            receipt: SendReceipt::None,
             body: Bytes::new(),
             content_length: Some(ContentLength::default()),
         }
@@ -140,7 +152,7 @@ impl<'a> SendRequest<'a> {
     /// Requests a receipt for the SEND. Get the id from
     /// [`Client::next_receipt`](super::Client::next_receipt).
     pub fn receipt(mut self, receipt: ReceiptId) -> Self {
-        (self.receipt, self.untracked_receipt) = (Some(receipt), None);
+        self.receipt = SendReceipt::Tracked(receipt);
         self
     }
 
@@ -153,7 +165,7 @@ impl<'a> SendRequest<'a> {
     /// Sending fails with [`UsageError::ReservedNumber`] if `id` has the form of the session's own
     /// ids: a positive decimal number, optionally preceded by `renewal-`.
     pub fn untracked_receipt(mut self, id: &'a str) -> Self {
-        (self.receipt, self.untracked_receipt) = (None, Some(id));
+        self.receipt = SendReceipt::Untracked(id);
         self
     }
 
@@ -188,8 +200,8 @@ impl<'a> SendRequest<'a> {
         if let Some(transaction) = self.transaction {
             transaction.write(head);
         }
-        self.headers.write_with_receipt(head, self.receipt)?;
-        if let Some(id) = self.untracked_receipt {
+        self.headers.write_with_receipt(head, self.receipt.tracked())?;
+        if let SendReceipt::Untracked(id) = self.receipt {
             head.header(name::RECEIPT.as_bytes(), id.as_bytes())?;
         }
         match self.content_length {
@@ -221,7 +233,6 @@ impl fmt::Debug for SendRequest<'_> {
             .field("transaction", &self.transaction)
             .field("headers", &self.headers)
             .field("receipt", &self.receipt)
-            .field("untracked_receipt", &self.untracked_receipt)
             .field("body_len", &self.body.len())
             .field("content_length", &self.content_length.unwrap_or(ContentLength::Omit))
             .finish()
