@@ -7,6 +7,7 @@ use stomp_test::choices::weighted;
 use crate::model::chaos::{STEPS, run};
 use crate::model::operations::{MODES, NAMES, Operation, prologue};
 use crate::model::play;
+use crate::model::player::{Player, Stage};
 use crate::prelude::*;
 
 pub(crate) fn cases(cases: u32) -> ProptestConfig {
@@ -105,5 +106,32 @@ proptest! {
     ) {
         let setup = Setup::new(version, chunking).heart_beats(beats(a, b), beats(c, d));
         run(setup.buffers(inbox, outbox), &steps);
+    }
+}
+
+/// Random programs rarely reach this sequence, in which the server generates a NACK.
+#[test]
+fn abort_after_release_returns_the_delivery() {
+    let (receipt, unchecked) = (true, false);
+    let operations = [
+        Operation::Deliver { to: 0, message_id: None, ack_id: None, unchecked },
+        Operation::Drive,
+        Operation::Begin,
+        Operation::Settle { nack: false, token: 0, transaction: Some(0), receipt, unchecked },
+        Operation::Unsubscribe { place: 0, receipt },
+        Operation::Drive,
+        Operation::Release(0),
+        Operation::End { commit: false, place: 0, receipt },
+        Operation::Drive,
+    ];
+    for version in Version::ALL {
+        for answers in [Answers::AtOnce, Answers::Later] {
+            let mut player = Player::new((Setup::new(version, Chunking::Whole), answers));
+            for operation in prologue().iter().chain(&operations) {
+                player.play(operation);
+            }
+            assert_eq!(player.pair.broker.log.returned, [1]);
+            assert_eq!(player.server, Stage::Connected);
+        }
     }
 }

@@ -84,13 +84,13 @@ impl Broker {
 
 impl Application<Server> for Broker {
     fn handle(&mut self, server: &mut Server, event: server::Event<u64>, _: Duration) {
-        self.app.take(server, event);
+        let needs_answer = self.app.take(server, event);
         for frame in take(&mut self.app.log.frames) {
             if frame.command() == Command::Send {
                 self.receive(&frame);
             }
         }
-        if self.app.closed.is_none() {
+        if needs_answer {
             self.app.confirm(server);
         }
     }

@@ -52,8 +52,8 @@ pub(crate) fn serve(mut broker: BrokerApp, socket: TcpStream) -> Outcome<BrokerA
 }
 
 pub(crate) fn handle(broker: &mut BrokerApp, event: Event<u64>, server: &mut Server<Instant, u64>) {
-    broker.take(server, event);
-    let (Some(request), None) = (broker.log.frames.last(), &broker.closed) else { return };
+    let needs_answer = broker.take(server, event);
+    let Some(request) = broker.log.frames.last().filter(|_| needs_answer) else { return };
     let has = |name, value| request.header(name).as_deref() == Some(value);
     let refused = ErrorResponse::new("access refused");
     if request.header("login").is_some() && !has("passcode", PASSCODE) {

@@ -144,8 +144,9 @@ impl BrokerApp {
 
     // ---- requests
 
-    /// Does what an event asks for. The request is then the last of `pending`.
-    pub fn take<I: Instant>(&mut self, server: &mut Server<I>, event: Event<u64>) {
+    /// Does what an event asks for. Returns whether it needs an answer, and is therefore the last
+    /// of `pending`.
+    pub fn take<I: Instant>(&mut self, server: &mut Server<I>, event: Event<u64>) -> bool {
         assert_eq!(self.closed, None, "{event:?} after the last event");
         let pending = match event {
             Event::Connect { frame, responder } => {
@@ -185,7 +186,8 @@ impl BrokerApp {
             }
             Event::Nack { frame, deliveries, responder } if frame.is_from_abort() => {
                 self.return_to_queue(&deliveries);
-                return server.confirm(responder);
+                server.confirm(responder);
+                return false;
             }
             Event::Nack { frame, deliveries, responder } => {
                 assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
@@ -209,11 +211,12 @@ impl BrokerApp {
                 self.return_to_queue(&open);
                 assert!(self.open.is_empty(), "never came back: {:?}", self.open);
                 assert_eq!(server.unacknowledged(), 0);
-                return;
+                return false;
             }
         };
         assert_eq!(server.unacknowledged(), self.open.len());
         self.pending.push_back(pending);
+        true
     }
 
     fn carry_out(&mut self, operation: TransactionOperation<u64>) {
@@ -395,9 +398,10 @@ impl Application<Server<Duration>> for BrokerApp {
     fn handle(&mut self, server: &mut Server<Duration>, event: Event<u64>, _: Duration) {
         let told = words::server_event(&event, &mut |it| format!("#{}", self.index(it)));
         self.log.told.push(words::without_position(&told));
-        self.take(server, event);
+        if !self.take(server, event) {
+            return;
+        }
         match self.answers {
-            _ if self.closed.is_some() => {}
             Answers::AtOnce => self.confirm(server),
             Answers::Later => {}
             Answers::Failing(message) => self.fail(server, &ErrorResponse::new(message)),
