@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from clients.catalogue import CLIENTS, NODE, OWN, PYTHON
 from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
+from harness.commands import check_commands
 from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
 from harness.stories import attack, tell_stories
@@ -28,7 +29,7 @@ TIMEOUT = 60
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "contract", "recipes")
+QUICK_PARTS = ("broker", "commands", "contract", "recipes")
 PARTS = (*QUICK_PARTS, "chat", "crashes")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "xz": "xz-utils"}
@@ -79,6 +80,8 @@ class Run:
             rabbit = start(rabbitmq(folder, ports))
             if self._includes("broker"):
                 self._tell_stories(rabbit)
+            if self._includes("commands"):
+                check_commands(folder, ports, rabbit.amqp)
             classic = start(activemq(folder, ports))
             theirs = [rabbit] if self.is_quick else [rabbit, classic]
             ours = [
