@@ -256,6 +256,10 @@ impl<I: Instant> Session for Client<I> {
         self.connection.handle_eof();
     }
 
+    fn handle_partial_input(&mut self) {
+        self.connection.handle_partial_input();
+    }
+
     fn handle_write_failed(&mut self) {
         self.connection.handle_write_failed();
     }

@@ -209,7 +209,7 @@ impl<T: Transport> Link<T> {
             };
             match result {
                 Ok(Received::Data) => {}
-                Ok(Received::Partial) => S::driver_hooks(session).note_partial_input(),
+                Ok(Received::Partial) => session.handle_partial_input(),
                 Ok(Received::Eof) => session.handle_eof(),
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => session.handle_eof(),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

@@ -188,6 +188,10 @@ impl<I: Instant> Connection<I> {
         }
     }
 
+    pub(crate) fn handle_partial_input(&mut self) {
+        self.activity = Activity::Receiving;
+    }
+
     pub(crate) fn buffers(&mut self) -> (&mut BytesMut, &mut Outbox) {
         (self.inbox.decoder.buffer(), &mut self.outbox)
     }

@@ -74,6 +74,13 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// Returns the bytes that are waiting to be written.
     fn outbox(&mut self) -> &mut Outbox;
 
+    /// Reports that bytes have arrived which the transport still holds, such as the start of a
+    /// WebSocket message.
+    ///
+    /// The next [`poll_io`](Self::poll_io) restarts the heart-beat timeout, so that a large message
+    /// on a slow link does not end the session. Bytes that reach the inbox need no such call.
+    fn handle_partial_input(&mut self);
+
     /// Reports that the peer closed its sending direction. Earlier input is still delivered.
     fn handle_eof(&mut self);
 
@@ -146,6 +153,12 @@ macro_rules! inherent_session_methods {
                 $crate::Session::handle_eof(self);
             }
 
+            /// Reports that bytes have arrived which the transport still holds. See
+            /// [`Session::handle_partial_input`](crate::Session::handle_partial_input).
+            pub fn handle_partial_input(&mut self) {
+                $crate::Session::handle_partial_input(self);
+            }
+
             /// Reports that a write failed. See
             /// [`Session::handle_write_failed`](crate::Session::handle_write_failed).
             pub fn handle_write_failed(&mut self) {
@@ -199,6 +212,8 @@ pub(crate) mod sealed {
 ///   of events delays ACKs and heart-beats, or fills the outbox.
 /// * **Read first.** If the timer and the socket are both ready, the input may prevent a timeout.
 ///   An EOF that is found only after DISCONNECT was written looks like the broker's answer.
+/// * **Report partial messages** with [`Session::handle_partial_input`] if the transport delivers
+///   only whole ones. Otherwise each must arrive within the heart-beat timeout.
 /// * **Keep reading after a failed write.** Call [`Session::handle_write_failed`], and keep the
 ///   I/O error, because the session only reports [`CloseReason::Lost`].
 /// * **Continue after `Closed`** until [`Io::Finished`], so that the last frame reaches the peer.

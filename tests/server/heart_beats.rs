@@ -269,3 +269,14 @@ fn handled_deadline_is_replaced_by_a_later_one() {
         }
     }
 }
+
+#[test]
+fn partial_input_restarts_the_heart_beat_timeout() {
+    let mut broker = lenient("1000,0", "0,1000");
+    let timeout = broker.deadline().unwrap();
+    broker.server.handle_partial_input();
+    assert_eq!(broker.written_at(900), NOTHING);
+    assert_eq!(broker.deadline(), Some(900 + timeout));
+    assert_eq!(broker.written_at(1000), NOTHING);
+    assert_eq!(broker.deadline(), Some(900 + timeout), "each call counts once");
+}

@@ -1,8 +1,10 @@
 //! A socket that tracks WebSocket message boundaries in the bytes that tungstenite reads.
 //!
 //! tokio-tungstenite can neither change its size limit nor shrink its buffers. Knowing the boundaries
-//! lets the broker apply a lower limit before login, and replace an instance that holds no input.
+//! lets the broker apply a lower limit before login, replace an instance that holds no input, and
+//! notice that a message is arriving slowly.
 
+use core::mem;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io::{self, Cursor, ErrorKind};
@@ -37,6 +39,9 @@ struct Position {
     remaining: u64,
     /// The length so far of a message whose final fragment has not begun.
     fragments_len: Option<u64>,
+    /// Whether the current frame is a data frame rather than a control frame.
+    is_data: bool,
+    has_new_data: bool,
 }
 
 impl Position {
@@ -44,6 +49,7 @@ impl Position {
         while !bytes.is_empty() {
             let payload = bytes.len().min(self.remaining.try_into().unwrap_or(usize::MAX));
             self.remaining -= payload as u64;
+            self.has_new_data |= self.is_data && payload > 0;
             bytes = bytes.split_at(payload).1;
 
             let known = self.header.len();
@@ -56,7 +62,8 @@ impl Position {
             self.header.clear();
             self.remaining = len;
             self.declared_len = self.fragments_len.unwrap_or(0).saturating_add(len);
-            if let OpCode::Data(_) = header.opcode {
+            self.is_data = matches!(header.opcode, OpCode::Data(_));
+            if self.is_data {
                 self.fragments_len = (!header.is_final).then_some(self.declared_len);
             }
         }
@@ -74,6 +81,11 @@ impl Tracked {
 
     pub(super) fn is_between_messages(&self) -> bool {
         self.position.is_between_messages()
+    }
+
+    /// Returns whether payload of a text or binary message was read since the last call.
+    pub(super) fn take_new_data(&mut self) -> bool {
+        mem::take(&mut self.position.has_new_data)
     }
 
     /// Returns the limit if the message being read exceeds it.

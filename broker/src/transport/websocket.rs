@@ -149,11 +149,17 @@ impl WebSocket {
         if self.input == Input::Faulty {
             return self.poll_skip(session, context);
         }
-        let Poll::Ready(message) = self.socket.poll_next_unpin(context) else {
+        let message = self.socket.poll_next_unpin(context);
+        let has_new_data = self.socket.get_mut().take_new_data();
+        if has_new_data {
+            session.handle_partial_input();
+        }
+        let Poll::Ready(message) = message else {
             return match self.socket.get_ref().exceeded_limit() {
                 Some(limit) if self.access == Access::None => {
                     self.fail(Fault::too_large_before_login(limit))
                 }
+                _ if has_new_data => Ok(true),
                 _ => self.release_buffers(context),
             };
         };

@@ -1,14 +1,17 @@
 //! The same over WebSocket.
 
+use core::time::Duration;
+
 use stomp_broker::backend::MemoryLimits;
 use stomp_broker::{Config, Subprotocol};
 use stomp_proto::client::SubscribeRequest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
 use crate::socket::Socket;
-use crate::support::{Running, start, start_with, within};
+use crate::support::{QUIET, Running, skip, start, start_with, within};
 
 #[tokio::test]
 async fn highest_offered_subprotocol_determines_the_version() {
@@ -189,4 +192,38 @@ async fn large_messages_may_follow_connect_without_waiting_for_connected() {
         }
         assert!(socket.text().await.ends_with(&format!("\n\n{round}{body}\0")));
     }
+}
+
+/// Connects with a heart-beat interval of a minute, and writes one chunk in each interval. Returns
+/// the broker's next frame.
+async fn answer_to_slow_input(chunks: impl Iterator<Item = &[u8]>) -> String {
+    // Skipping time would also trigger the timeouts of an AMQP connection.
+    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let mut socket = Socket::open(broker.ws, &[]).await;
+    socket.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0").await;
+    assert!(socket.text().await.starts_with("CONNECTED\n"));
+    for chunk in chunks {
+        socket.raw(chunk).await;
+        match timeout(2 * QUIET, socket.text()).await {
+            Ok(frame) => return frame,
+            Err(_) => skip(Duration::from_secs(60)).await,
+        }
+    }
+    socket.text().await
+}
+
+#[tokio::test]
+async fn slowly_arriving_message_does_not_cause_a_heart_beat_timeout() {
+    let frame = b"SEND\ndestination:/queue/a\nreceipt:1\n\nhello\0";
+    let header = [0x81, 0x80 | u8::try_from(frame.len()).unwrap(), 0, 0, 0, 0];
+    let answer = answer_to_slow_input([&header[..], frame].concat().chunks(8)).await;
+    assert!(answer.starts_with("RECEIPT\n"), "{answer}");
+}
+
+#[tokio::test]
+async fn control_frames_and_empty_fragments_are_not_heart_beats() {
+    let (start, pong) = (b"\x01\x81\0\0\0\0S", b"\x8a\x81\0\0\0\0x");
+    let filler = [&pong[..], b"\x00\x80\0\0\0\0"].concat();
+    let answer = answer_to_slow_input([&start[..]].into_iter().chain([&filler[..]; 6])).await;
+    assert!(answer.starts_with("ERROR\nmessage:heart-beat timeout\n"), "{answer}");
 }

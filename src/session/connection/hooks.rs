@@ -1,6 +1,6 @@
 //! What the drivers of this crate need from a session, beyond its public methods.
 
-use super::{Activity, Connection, HalfClose, Phase, Transport};
+use super::{Connection, HalfClose, Phase, Transport};
 use crate::session::{Instant, Timer};
 
 /// The driver's view of a connection. It is `pub` only because a sealed trait names it.
@@ -21,9 +21,6 @@ pub trait Hooks {
     fn is_ending(&self) -> bool;
 
     fn has_ended_cleanly(&self) -> bool;
-
-    /// Counts bytes that are still inside the transport as activity of the peer.
-    fn note_partial_input(&mut self);
 
     /// Delays `Io::Finished` while the transport flushes and closes, for at most `close_timeout`.
     fn set_close_pending(&mut self, is_pending: bool);
@@ -58,10 +55,6 @@ impl<I: Instant> Hooks for Connection<I> {
 
     fn has_ended_cleanly(&self) -> bool {
         self.end.as_ref().is_some_and(|end| end.is_clean)
-    }
-
-    fn note_partial_input(&mut self) {
-        self.activity = Activity::Receiving;
     }
 
     fn set_close_pending(&mut self, is_pending: bool) {
