@@ -3,6 +3,8 @@
 
 mod refusals;
 mod requests;
+#[cfg(test)]
+mod tests;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -64,7 +66,7 @@ pub(crate) struct Gateway<C: Channel> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Open,
-    /// The session accepts no more messages, but requests are still pending.
+    /// The session accepts no more messages, but requests may be pending or still in the inbox.
     Answering,
     /// The session accepts nothing from the backend.
     Over,
@@ -257,9 +259,7 @@ impl<C: Channel> Gateway<C> {
                 }
                 // Stop taking messages, or the requeued one would be offered again in a loop.
                 if error == RequestError::Ended {
-                    let stage =
-                        if self.pending.is_empty() { Stage::Over } else { Stage::Answering };
-                    self.stage = self.stage.max(stage);
+                    self.stage = self.stage.max(Stage::Answering);
                 }
                 self.channel.settle(outcome, vec![token]);
             }

@@ -1,0 +1,65 @@
+use futures_util::FutureExt;
+use stomp_proto::ServerConfig;
+
+use super::*;
+use crate::backend::{Backend, Memory, MemoryLimits};
+use crate::config::Protocol;
+use crate::records::Records;
+
+type MemoryChannel = <Memory as Backend>::Channel;
+
+/// A session without a socket, so that a test decides when it runs.
+struct Connection {
+    gateway: Gateway<MemoryChannel>,
+    server: Server<MemoryChannel>,
+}
+
+impl Connection {
+    async fn open(memory: &Memory, frames: &str) -> Self {
+        let entry = Records::default().register(([127, 0, 0, 1], 1).into(), Protocol::Tcp);
+        let channel = memory.open().await.unwrap();
+        let gateway =
+            Gateway::new(entry.record().clone(), channel, &Config::default(), &Limits::SERVER);
+        let server = Server::<MemoryChannel>::new(ServerConfig::new(), Instant::now());
+        let mut connection = Self { gateway, server };
+        connection.server.receive(format!("CONNECT\n\n\0{frames}").as_bytes());
+        connection.turn();
+        connection
+    }
+
+    /// Handles the notices and events that are ready, and returns the output.
+    fn turn(&mut self) -> String {
+        let Self { gateway, server } = self;
+        while gateway.is_open() {
+            let wanted = gateway.wanted(server);
+            let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
+            gateway.act_on(server, notice);
+        }
+        while gateway.is_ready() {
+            let Some(event) = server.poll_event(Instant::now()) else { break };
+            gateway.handle(server, event);
+        }
+        gateway.flush(server);
+        let len = server.outbox().remaining();
+        String::from_utf8_lossy(&server.outbox().copy_to_bytes(len)).into_owned()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sends_received_before_a_lost_connection_wait_for_lagging_delivery() {
+    const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0";
+    let memory = Memory::new(MemoryLimits::default());
+    let mut reader = Connection::open(&memory, SUBSCRIBE).await;
+    let burst = "SEND\ndestination:/topic/a\n\nhi\0".repeat(2000);
+    let own = "SUBSCRIBE\nid:0\ndestination:/queue/b\n\n\0SEND\ndestination:/queue/b\n\n\0";
+    let mut sender = Connection::open(&memory, &format!("{own}{burst}")).await;
+    reader.turn();
+    // The sender's next turn completes its waiting SEND, and then fails to deliver a message to it.
+    sender.server.handle_lost();
+    for _ in 0..20 {
+        sender.turn();
+        reader.turn();
+    }
+    assert!(sender.gateway.has_ended());
+    assert_eq!(reader.server.stats().frames_queued, 1 + 2000);
+}
