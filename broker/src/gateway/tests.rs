@@ -63,3 +63,18 @@ async fn sends_received_before_a_lost_connection_wait_for_lagging_delivery() {
     assert!(sender.gateway.has_ended());
     assert_eq!(reader.server.stats().frames_queued, 1 + 2000);
 }
+
+#[tokio::test(start_paused = true)]
+async fn stalled_subscriber_does_not_end_a_sender_with_a_short_timeout() {
+    for max_wait in [100, 1000, 2000, 30_000].map(core::time::Duration::from_millis) {
+        let limits = MemoryLimits { max_queue_len: 100, max_wait, ..MemoryLimits::default() };
+        let memory = Memory::new(limits);
+        let subscribe = "SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\n\n\0";
+        let mut stalled = Connection::open(&memory, subscribe).await;
+        let burst = "SEND\ndestination:/topic/a\n\nhi\0".repeat(2);
+        let mut sender = Connection::open(&memory, &burst).await;
+        assert!(stalled.turn().starts_with("MESSAGE"));
+        let notice = sender.gateway.next_notice(Wanted::All).await;
+        assert!(matches!(notice, Notice::Done), "{max_wait:?}: {notice:?}");
+    }
+}

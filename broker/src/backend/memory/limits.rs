@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 
+/// The longest interval between two checks for stalled subscribers.
+pub(super) const STALL_CHECK: Duration = Duration::from_secs(1);
+
 /// Limits on the queues of the [`Memory`](super::Memory) backend.
 ///
 /// A message counts as its body, twice its headers and 512 bytes, plus 128 bytes for each further
@@ -48,6 +51,12 @@ impl Default for MemoryLimits {
 }
 
 impl MemoryLimits {
+    /// How often a waiting sender checks for stalled subscribers. Finding one can take three
+    /// checks, which must all come before the sender times out.
+    pub(super) fn stall_check(&self) -> Duration {
+        STALL_CHECK.min(self.max_wait / 4)
+    }
+
     /// The memory use, in bytes, up to which any queue accepts messages.
     pub(super) fn pool(&self) -> usize {
         self.max_len / 2

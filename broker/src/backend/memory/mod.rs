@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
 
-use self::core::{Core, Pacing, Performed, STALL_CHECK};
+use self::core::{Core, Pacing, Performed};
 use self::mailbox::Mail;
 use crate::backend::interface::{
     Backend, Channel, Job, Notice, Outcome, Queues, Submitted, Wanted,
@@ -53,6 +53,7 @@ pub use limits::MemoryLimits;
 pub struct Memory {
     core: Arc<Mutex<Core>>,
     max_wait: Duration,
+    stall_check: Duration,
     users: Option<Arc<Users>>,
     persistence_warning: Arc<Once>,
 }
@@ -68,6 +69,7 @@ impl Memory {
     pub fn new(limits: MemoryLimits) -> Self {
         Self {
             max_wait: limits.max_wait,
+            stall_check: limits.stall_check(),
             core: Arc::new(Mutex::new(Core::new(limits))),
             users: None,
             persistence_warning: Arc::new(Once::new()),
@@ -88,7 +90,7 @@ impl Backend for Memory {
     async fn open(&self) -> io::Result<MemoryChannel> {
         let wake = Arc::new(Notify::new());
         let session = lock(&self.core).open(wake.clone());
-        let Self { core, max_wait, users, persistence_warning } = self.clone();
+        let Self { core, max_wait, stall_check, users, persistence_warning } = self.clone();
         Ok(MemoryChannel {
             core,
             session,
@@ -97,6 +99,7 @@ impl Backend for Memory {
             consumed: Vec::new(),
             waiting: None,
             max_wait,
+            stall_check,
             users,
             peer: None,
             persistence_warning,
@@ -137,6 +140,7 @@ pub struct MemoryChannel {
     /// The time of the next check for stalled subscribers. It spans requests, so short waits add up.
     next_check: Instant,
     max_wait: Duration,
+    stall_check: Duration,
     users: Option<Arc<Users>>,
     persistence_warning: Arc<Once>,
 }
@@ -188,7 +192,7 @@ impl Channel for MemoryChannel {
         let steps = steps(jobs);
         let mut core = lock(&self.core);
         if self.waiting.is_some() {
-            // A session is polled while a request waits only if its connection was lost.
+            // The caller ignored `is_ready`, and only one request can wait.
             let failure = core.timeout_error(self.session);
             core.abandon(self.session, steps);
             return Submitted::Failed(failure);
@@ -199,7 +203,7 @@ impl Channel for MemoryChannel {
             Performed::Full(steps) => {
                 let now = Instant::now();
                 if self.next_check <= now {
-                    self.next_check = now + STALL_CHECK.min(self.max_wait);
+                    self.next_check = now + self.stall_check;
                 }
                 self.waiting =
                     Some(Waiting { steps, deadline: now + self.max_wait, pacing: Pacing::On });
@@ -279,7 +283,7 @@ impl MemoryChannel {
         let mut core = lock(&self.core);
         if now >= self.next_check {
             core.check_for_stalls(self.session, now);
-            self.next_check = waiting.deadline.min(now + STALL_CHECK);
+            self.next_check = waiting.deadline.min(now + self.stall_check);
             waiting.pacing = Pacing::Off;
         }
         match core.perform(self.session, waiting.steps, waiting.pacing) {

@@ -14,7 +14,6 @@
 //! is the cause of the backlog. When the broker's own delivery lags, the sender waits.
 
 use alloc::collections::BTreeMap;
-use core::time::Duration;
 
 use stomp_proto::SharedStr;
 use stomp_proto::server::ErrorResponse;
@@ -24,9 +23,6 @@ use tracing::warn;
 use super::Core;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 use crate::backend::memory::refusal;
-
-/// How often a waiting sender checks for stalled subscribers.
-pub(in crate::backend::memory) const STALL_CHECK: Duration = Duration::from_secs(1);
 
 /// The queues of slow subscribers, each with the size to cut it to after a message is added.
 pub(super) type Trims = BTreeMap<QueueId, usize>;
@@ -164,7 +160,8 @@ impl Core {
             return;
         }
         // Several senders may wait, and a subscriber gets a full interval to make progress.
-        let is_due = self.last_stall_check.is_none_or(|last| now >= last + STALL_CHECK);
+        let is_due =
+            self.last_stall_check.is_none_or(|last| now >= last + self.limits.stall_check());
         if is_due {
             self.last_stall_check = Some(now);
         }

@@ -16,8 +16,8 @@ use stomp_proto::server::ErrorResponse;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+pub(super) use self::capacity::Pacing;
 use self::capacity::{Admission, Shortage, Trims};
-pub(super) use self::capacity::{Pacing, STALL_CHECK};
 use super::exchange::Exchanges;
 use super::limits::MemoryLimits;
 use super::mailbox::{Mail, Mailbox};

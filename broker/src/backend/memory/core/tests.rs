@@ -4,6 +4,7 @@ use stomp_proto::{Command, Frame};
 
 use super::*;
 use crate::backend::interface::{Job, Outgoing};
+use crate::backend::memory::limits::STALL_CHECK;
 use crate::backend::memory::message::ENTRY_LEN;
 use crate::backend::memory::step::steps;
 use crate::names;
