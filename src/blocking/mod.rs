@@ -131,6 +131,8 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// while the session is connected and its outbox has capacity, so a slow peer slows the source
     /// down. Events and work cannot starve each other. To wait for another thread during the
     /// handshake, such as for a login check, use [`complete_io`](Self::complete_io).
+    ///
+    /// A request can still fail with [`Ended`](crate::RequestError::Ended) if the peer is leaving.
     pub fn next_event_or<W>(
         &mut self,
         mut work: impl FnMut() -> Option<W>,

@@ -76,8 +76,9 @@ impl<S: Session, T: Transport> Driver<S, T> {
     ///
     /// # Errors
     ///
-    /// [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the transport has failed, with the cause in
-    /// [`error`](Self::error), or [`TimedOut`](io::ErrorKind::TimedOut) if the peer missed a deadline.
+    /// * [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the transport has failed, with the cause in
+    ///   [`error`](Self::error), or if the session has ended and discarded unwritten output.
+    /// * [`TimedOut`](io::ErrorKind::TimedOut) if the peer missed a deadline.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>, now: S::Instant) -> Poll<io::Result<()>> {
         self.schedule.poll_flush(cx, &mut self.session, &mut self.link, now)
     }

@@ -90,7 +90,7 @@ impl<I: Instant> Schedule<I> {
         now: I,
     ) -> Poll<io::Result<()>> {
         let step = self.step(cx, session, link, now);
-        if !S::driver_hooks(session).is_writable() {
+        if !S::driver_hooks(session).is_writable() || session.outbox().has_discarded() {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         if link.flushed() == session.outbox().end() {

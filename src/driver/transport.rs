@@ -11,8 +11,8 @@ use crate::session::Outbox;
 /// A non-blocking connection to the peer: a byte stream or a WebSocket.
 ///
 /// A method that returns [`Poll::Pending`] must arrange for the waker in `cx` to be woken. The
-/// driver retries after [`Interrupted`](io::ErrorKind::Interrupted). After any other error it stops
-/// using that direction.
+/// driver retries after [`Interrupted`](io::ErrorKind::Interrupted). Any other write error stops
+/// only writing, and any other read error stops both directions.
 ///
 /// `stomp-tokio` has implementations for tokio. The [guide](crate::guide::loops#other-runtimes)
 /// shows one for smol.

@@ -41,6 +41,7 @@ pub struct Outbox {
     has_grown: bool,
     /// Whether a part of the first frame was taken.
     is_within_frame: bool,
+    has_discarded: bool,
     len: usize,
     /// How many bytes were taken since the session began.
     written: u64,
@@ -103,6 +104,7 @@ impl Outbox {
             frames: VecDeque::new(),
             has_grown: false,
             is_within_frame: false,
+            has_discarded: false,
             len: 0,
             written: 0,
             max_len: 0,
@@ -288,6 +290,7 @@ impl Outbox {
     /// Drops all output and frees the buffers.
     #[cold]
     pub(crate) fn discard(&mut self) {
+        self.has_discarded |= self.len > 0;
         (self.chunks, self.tail, self.frames) = Default::default();
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
@@ -302,6 +305,7 @@ impl Outbox {
             _ => return self.discard(),
         };
         self.frames.truncate(1);
+        self.has_discarded |= self.len > rest;
         self.len = rest;
         let mut kept = rest;
         for chunk in &mut self.chunks {
@@ -310,6 +314,12 @@ impl Outbox {
         }
         self.chunks.retain(|chunk| !chunk.is_empty());
         self.tail.truncate(kept);
+    }
+
+    /// Returns whether any queued bytes were dropped instead of written.
+    #[cfg(feature = "std")]
+    pub(crate) fn has_discarded(&self) -> bool {
+        self.has_discarded
     }
 
     /// Frees the buffers if they are empty.

@@ -128,6 +128,21 @@ fn last_flush_is_awaited_until_the_close_timeout() {
 }
 
 #[test]
+fn flush_fails_if_the_session_discarded_frames() {
+    for (sends, expected) in [(false, Ok(())), (true, Err(ErrorKind::BrokenPipe))] {
+        let mut driver = connected("0,0");
+        if sends {
+            driver.session().send(&SendRequest::new("/q")).unwrap();
+        }
+        driver.session().receive(b"ERROR\n\n\0");
+        assert!(matches!(driver.session().poll_event(Duration::ZERO), Some(Event::Closed(_))));
+        let result = driver.poll_flush(&mut cx(), Duration::ZERO);
+        assert_eq!(result.map_err(|it| it.kind()), Poll::Ready(expected));
+        assert!(driver.transport().writes.is_empty());
+    }
+}
+
+#[test]
 fn flush_fails_when_the_peer_times_out() {
     let mut driver = connected("1000,0");
     driver.transport().blocks_flush = true;
