@@ -39,6 +39,11 @@ pub(crate) fn subscribe(
             // Later messages are not acknowledged, so outside `auto` mode the broker requeues them.
             Event::Message(message) if wanted > 0 => {
                 wanted -= 1;
+                if wanted == 0 && mode != AckMode::Auto && message.token().is_none() {
+                    warn(
+                        "the broker omits a header that ACK needs, and may deliver the messages again",
+                    );
+                }
                 if print(&message, options.json, out)? {
                     acknowledge(&message, driver.session())?;
                 } else {

@@ -189,8 +189,10 @@ impl ClientConfig {
     /// `client` or `client-individual` mode. By default such a frame ends the session.
     ///
     /// Spring's simple broker sends these, because it ignores acknowledgements. The message has no
-    /// [`token`](super::Message::token) and reports [`Deviation::MissingAck`]. This setting is
-    /// independent of [`leniency`](Self::leniency).
+    /// [`token`](super::Message::token) and reports [`Deviation::MissingAck`].
+    ///
+    /// On 1.0 and 1.1 the same applies to a missing `message-id` or `subscription`, provided that
+    /// [`leniency`](Self::leniency) accepts the frame in `auto` mode.
     pub fn accept_missing_ack(mut self) -> Self {
         self.tolerances.missing_ack = Tolerance::Accept;
         self
@@ -335,7 +337,7 @@ pub enum Deviation {
     MissingSubscription,
     /// CONNECTED has an invalid `heart-beat` header.
     InvalidHeartBeat,
-    /// A STOMP 1.2 MESSAGE that needs an acknowledgement has no `ack` header. See
+    /// A MESSAGE that needs an acknowledgement lacks a header for it, such as `ack` in 1.2. See
     /// [`ClientConfig::accept_missing_ack`].
     MissingAck,
 }

@@ -110,7 +110,7 @@ impl MessageMeta {
         let ack_version = match missing_for_ack {
             None => route.is_by_client.then_some(version),
             Some(_) if needs_no_ack() => None,
-            Some(name::ACK) if tolerances.accepts(Deviation::MissingAck) => {
+            Some(_) if tolerances.accepts(Deviation::MissingAck) => {
                 deviations.add(Deviation::MissingAck);
                 None
             }

@@ -206,6 +206,17 @@ fn missing_ack_is_accepted_only_when_configured() {
             assert!(app.message(message("1", "complete")).token().is_some());
         }
     }
-    let mut app = subscribed(config().accept_missing_ack(), V1_1, AckMode::Client);
-    assert_eq!(app.ends("MESSAGE\nsubscription:1\n\n\0"), missing("message-id"));
+    let bytes = "MESSAGE\nsubscription:1\ndestination:/queue/a\n\n\0";
+    for version in [V1_0, V1_1] {
+        for config in [config(), config().accept_missing_ack().leniency(Leniency::STRICT)] {
+            assert_eq!(
+                subscribed(config, version, AckMode::Client).ends(bytes),
+                missing("message-id")
+            );
+        }
+        let accepted =
+            subscribed(config().accept_missing_ack(), version, AckMode::Client).message(bytes);
+        assert_eq!(accepted.token(), None);
+        assert_eq!(of_message(&accepted), [MissingMessageId, MissingAck]);
+    }
 }

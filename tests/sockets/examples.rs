@@ -397,6 +397,16 @@ fn count_leaves_the_other_messages_or_warns() {
 }
 
 #[test]
+fn count_prints_a_message_that_cannot_be_acknowledged() {
+    for version in ["1.0", "1.1", "1.2"] {
+        let bytes =
+            format!("CONNECTED\nversion:{version}\n\n\0MESSAGE\ndestination:{QUEUE}\n\nhello\0");
+        let (status, shown, complaint) = answered(&bytes, &format!("{SUBSCRIBE} --count 1"));
+        assert!(status == 0 && shown.contains("hello"), "{version}: {complaint}");
+    }
+}
+
+#[test]
 fn header_option_applies_to_send_and_subscribe() {
     for action in ["send /q x", "subscribe /queue/a --count 1"] {
         let args = format!("ADDR {action} --header url:a:b --header empty:");
