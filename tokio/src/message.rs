@@ -115,8 +115,8 @@ impl Message {
     /// * Artemis discards the message.
     /// * Spring's simple broker ignores ACK and NACK, and never redelivers.
     ///
-    /// If an open transaction settles the message, that transaction can no longer commit, and the
-    /// NACK is sent when it is dropped.
+    /// If an open transaction settles the message, the client aborts that transaction first, and
+    /// its `commit` fails with [`Error::Stale`].
     ///
     /// # Errors
     ///

@@ -43,7 +43,7 @@ impl Requests<'_> {
             {
                 Err(UsageError::Stale.into())
             }
-            Action::Settle(settlement) => transactions.settle(protocol, call.key, settlement),
+            Action::Settle(settlement) => transactions.settle(protocol, settlement),
             Action::Begin { transaction } => transactions.begin(protocol, *transaction),
             Action::SendInTransaction { message, transaction } => {
                 transactions.send(protocol, *transaction, message)

@@ -12,7 +12,7 @@ use stomp_proto::client::{self, AckRequest, EndTransaction, ReceiptId};
 use stomp_proto::{RequestError, UsageError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
-use crate::command::{Action, Call, Key, Outgoing, STALE, Settlement};
+use crate::command::{Key, Outgoing, STALE, Settlement};
 use crate::profile::Server;
 use crate::unacked::{Status, Ticket, Verdict};
 
@@ -22,7 +22,7 @@ pub(super) struct Transactions(BTreeMap<Key, Transaction>);
 
 #[derive(Default)]
 struct Transaction {
-    /// The sans-IO client's transaction, or `None` once COMMIT is queued.
+    /// The sans-IO client's transaction, or `None` once COMMIT or ABORT is queued.
     handle: Option<client::Transaction>,
     /// How many SENDs have asked for a receipt, and the numbers of those that have none yet.
     sends: u64,
@@ -34,8 +34,8 @@ struct Transaction {
     acks: Vec<(Arc<Ticket>, Verdict)>,
     /// The ACK and NACK frames that are held back until just before COMMIT.
     held: VecDeque<Settlement>,
-    /// NACKs of the same messages from outside, as in an error path that drops the transaction last.
-    after_abort: Vec<Call>,
+    /// Whether a NACK from outside has aborted the transaction. Only `commit` reports that.
+    is_aborted: bool,
 }
 
 impl Transactions {
@@ -56,6 +56,9 @@ impl Transactions {
         message: &Outgoing,
     ) -> Result<Queued, RequestError> {
         let transaction = self.get(key)?;
+        if transaction.is_aborted {
+            return Ok(Queued::Nothing);
+        }
         let request = send_request(message).transaction(transaction.handle()?);
         if !message.has_receipt {
             return protocol.send(&request).map(|()| Queued::Frame);
@@ -74,7 +77,6 @@ impl Transactions {
     pub(super) fn settle(
         &mut self,
         protocol: &mut Protocol,
-        call: Key,
         settlement: &Settlement,
     ) -> Result<Queued, RequestError> {
         match settlement.ticket.status(None) {
@@ -84,9 +86,11 @@ impl Transactions {
                 Ok(Queued::Frame)
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
-                let call = Call::internal(call, Action::Settle(settlement.clone()));
-                self.get(key)?.after_abort.push(call);
-                Ok(Queued::Nothing)
+                // The NACK cannot wait for the transaction to be dropped, because a cumulative ACK
+                // could consume the message first.
+                self.release(protocol, key).ok_or(RequestError::Ended)?;
+                self.0.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
+                self.settle(protocol, settlement)
             }
             Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
             Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => Err(STALE),
@@ -108,6 +112,9 @@ impl Transactions {
         }
         if status != Status::Unsettled {
             return Err(STALE);
+        }
+        if transaction.is_aborted {
+            return Ok(Queued::Nothing);
         }
         let queued = if is_held {
             transaction.held.push_back(settlement.clone());
@@ -138,7 +145,7 @@ impl Transactions {
             }
             Status::Unsettled | Status::Settled(_) => false,
         };
-        if !transaction.after_abort.is_empty() || !transaction.acks.iter().all(can_take_effect) {
+        if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(STALE);
         }
         while let Some(settlement) = transaction.held.front() {
@@ -160,16 +167,14 @@ impl Transactions {
         Ok(receipt.into())
     }
 
-    /// Forgets a transaction. If it is still open, queues ABORT and returns the calls that waited for
-    /// that.
-    pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<Vec<Call>> {
+    /// Forgets a transaction. If it is still open, queues ABORT and returns `Some`.
+    pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<()> {
         let transaction = self.0.remove(&key)?;
         for (ticket, _) in &transaction.acks {
             ticket.delist();
         }
         // ABORT is refused only when the session is ending, which aborts the transaction too.
-        protocol.abort(transaction.handle?).ok()?;
-        Some(transaction.after_abort)
+        protocol.abort(transaction.handle?).ok()
     }
 
     /// Records the receipt of COMMIT. Returns whether the commit is complete.

@@ -180,3 +180,21 @@ async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
         assert_eq!(outcome, (result, frames.into()));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn nack_of_a_message_in_a_transaction_precedes_a_later_cumulative_ack() {
+    for server in ["RabbitMQ/4", "ActiveMQ/5", "stomp-broker/0"] {
+        let (client, mut connection) = start_with(server).await;
+        let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let transaction = client.begin().await.unwrap();
+        transaction.ack(&a).await.unwrap();
+        a.nack().await.unwrap();
+        b.ack().await.unwrap();
+        assert_eq!(written(&mut connection).await, "BEGIN ACK:a ABORT NACK:a ACK:b", "{server}");
+
+        transaction.send("/b").await.unwrap();
+        transaction.ack(&c).await.unwrap();
+        assert_eq!(transaction.commit().await, Err(Error::Stale));
+        assert_eq!(written(&mut connection).await, "");
+    }
+}

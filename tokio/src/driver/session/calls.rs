@@ -137,11 +137,8 @@ impl Session {
         self.resubscribes.forget(key);
         self.replies.remove(key);
         if let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) {
-            if let Some(acks) = live.transactions.release(protocol, key) {
+            if live.transactions.release(protocol, key).is_some() {
                 self.ledger.queued_untracked(queued_len(protocol));
-                for call in acks {
-                    self.accept(call, now);
-                }
             }
         }
         self.unsubscribe_unwanted();
