@@ -6,7 +6,8 @@ use stomp_tokio::{Config, EndReason, Subscription};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{RABBITMQ, config, header, secs, soon, start, start_as};
+use crate::acknowledgements::written;
+use crate::peer::{RABBITMQ, config, give_up, header, secs, soon, start, start_as};
 
 const LOCKED: &str = "ERROR\nmessage:resource_locked\n\nRESOURCE_LOCKED - locked queue 'mine'\0";
 
@@ -80,4 +81,19 @@ async fn subscribe_headers_are_computed_for_each_session() {
     assert_eq!(header(&frame, "offset"), Some("0"));
     drop(connection);
     assert_eq!(header(&peer.accept().await.frame().await, "offset"), Some("1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_does_not_overtake_the_subscribe_of_a_refused_reply_queue() {
+    let (client, mut peer, mut connection) =
+        start_as(config().reply_queue("/topic/mine"), RABBITMQ).await;
+    let (reply, ()) = tokio::join!(soon(client.request("/queue/a", "")), async {
+        connection.frame().await;
+        connection.write(LOCKED).await;
+    });
+    let ((), frames) = tokio::join!(give_up(client.request("/queue/a", "")), async {
+        written(&mut peer.accept_as(RABBITMQ).await).await
+    });
+    assert!(frames.starts_with("SUBSCRIBE") && frames.ends_with("SEND"), "{frames}");
+    assert!(reply.is_err());
 }

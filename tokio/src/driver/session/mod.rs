@@ -19,7 +19,7 @@ use self::calls::Answer;
 use super::frames::Protocol;
 use super::inboxes::{Inboxes, Reading};
 use super::ledger::Ledger;
-use super::replies::Replies;
+use super::replies::{REPLY_QUEUE, Replies};
 use super::reporter::Reporter;
 use super::resubscribe::Resubscribes;
 use super::transactions::Transactions;
@@ -221,7 +221,8 @@ impl Session {
             let is_rejected = matches!(error, SendError::Rejected { .. });
             has_rejection |= is_rejected;
             let may_pass = call.is_resubscribe() && !(is_rejected && is_permanent);
-            if may_pass && self.resubscribes.refused(call.key, now) {
+            // A request must not overtake the reply queue's SUBSCRIBE, so the next request retries it.
+            if may_pass && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
                 let destination = self.inboxes.get(call.key).map(|it| &*it.options.destination);
                 warn!(destination, %reason, "cannot resubscribe; trying again later");
             } else {
