@@ -91,11 +91,14 @@ impl Inbox {
 
     /// Stores a message. Returns whether the inbox is now full, or why the subscription has to end.
     pub(crate) fn put(&self, mut delivery: Delivery, can_pause: bool) -> Result<bool, EndReason> {
-        let Bounds { capacity, max_parked_len, blocks_readers, .. } = self.bounds;
+        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers } = self.bounds;
         let mut state = self.lock();
         if state.end.is_some() {
             return Ok(false);
         }
+        // A message that may have been read only for the prefetch must not end the subscription.
+        let prefers_pause =
+            blocks_readers || (follows_prefetch && state.parked_len <= max_parked_len / 2);
         if state.deliveries.len() >= capacity {
             if state.parked_len == 0 {
                 state.progress = Instant::now();
@@ -105,7 +108,7 @@ impl Inbox {
             state.parked_len += delivery.len();
         }
         state.deliveries.push_back(delivery);
-        if state.parked_len > max_parked_len && !(blocks_readers && can_pause) {
+        if state.parked_len > max_parked_len && !(prefers_pause && can_pause) {
             return Err(EndReason::Overflow { max_parked_len });
         }
         let is_full = state.deliveries.len() >= capacity;

@@ -216,7 +216,7 @@ impl<'a> Subscribe<'a> {
                 (_, None) => prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
             },
             max_parked_len,
-            follows_prefetch: capacity.is_none(),
+            follows_prefetch: capacity.is_none() && prefetch.is_some(),
             blocks_readers: overflow == Some(Overflow::StopReading),
         };
         let unacked =

@@ -185,3 +185,14 @@ async fn disconnect_does_not_wait_for_a_full_subscription_or_an_absent_broker() 
         assert_eq!(client.state().last_error.is_some(), is_absent);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn reading_the_prefetch_after_a_reconnect_does_not_overflow() {
+    let (broker, client) = backlog().await;
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(64);
+    let jobs = jobs.max_parked_len(0).await.unwrap();
+    settle().await;
+    broker.cut();
+    sleep(secs(60)).await;
+    assert_eq!((jobs.end_reason(), client.state().sessions), (None, 2));
+}
