@@ -221,8 +221,8 @@ impl Client {
     ///
     /// The client writes the frames of earlier calls, waits for the receipts of those that were not
     /// dropped, and then sends DISCONNECT. Later calls fail with `Closed`, and open transactions are
-    /// aborted. Subscriptions return their buffered messages and end. Without a session, it returns
-    /// at once.
+    /// aborted. Subscriptions return their buffered messages and end, except that
+    /// [`ack_on_take`](Subscribe::ack_on_take) discards them. Without a session, it returns at once.
     ///
     /// All this takes at most
     /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the
