@@ -18,6 +18,9 @@ use crate::peer::{Peer, header, soon};
 
 /// Both ends of TLS for the name `broker.test`.
 fn tls(wants_client_certificate: bool) -> (Arc<ClientConfig>, TlsAcceptor) {
+    // With the feature `tls`, rustls has two providers and selects neither.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
+    drop(tokio_rustls::rustls::crypto::ring::default_provider().install_default());
     let made = rcgen::generate_simple_self_signed(["broker.test".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     let mut roots = RootCertStore::empty();
