@@ -23,7 +23,8 @@ use crate::credentials::Credentials;
 ///
 /// A URL that evidently lacks these escapes is refused, such as `stomp://u:p@ss/w@broker:61613`. Without the
 /// port, that URL has the same form as `stomp://u:p@broker/team@prod`, and is read like it, as RFC 3986
-/// requires. [`Address::parse_strict`] refuses both: use it for URLs from users or configuration files.
+/// requires. Likewise `ws://u:12/a?b=c@broker` has the form of `ws://broker:80/ws?user=me@mail`.
+/// [`Address::parse_strict`] refuses all of these: use it for URLs from users or configuration files.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
@@ -182,12 +183,18 @@ impl<'a> Ambiguity<'a> {
         let Self { is_websocket, authority, delimiter, path, tail } = *self;
         let can_follow_host = delimiter == '/' || (delimiter == '?' && is_websocket);
         let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default();
-        let tail_is_broker = tail_host.contains(':') || (!is_websocket && tail.contains('/'));
+        let has_port = tail_host.rsplit_once(':').is_some_and(|it| it.1.parse::<u16>().is_ok());
+        let may_have_passcode = authority.contains(':') || path.contains(':');
+        let tail_is_broker = if may_have_passcode {
+            has_port || tail.starts_with('[') || (!is_websocket && tail.contains('/'))
+        } else {
+            has_port && !path.contains('=')
+        };
         if !can_follow_host || tail_is_broker {
             return true;
         }
         // In `u:12/x@broker` the colon starts a passcode, but in `broker:80/ws?u=a@b` it starts a port.
-        let has_colon = !authority.contains('@') && (authority.contains(':') || path.contains(':'));
+        let has_colon = !authority.contains('@') && may_have_passcode;
         let is_query_value = is_websocket
             && path.split_once('?').is_some_and(|(_, query)| query.contains('='))
             && !tail.contains('/');
@@ -342,6 +349,10 @@ mod tests {
             ("stomp://u:p@broker:61613/team@prod", "broker:61613"),
             ("ws://broker:8080/ws?user=me@mail.test", "broker:8080"),
             ("ws://broker?user=me@mail.test", "broker:80"),
+            ("ws://broker/ws?auth=me@corp:secret", "broker:80"),
+            ("ws://broker/ws?sip=me@corp:5060", "broker:80"),
+            ("ws://u:p@broker/ws?user=@me:matrix.test", "broker:80"),
+            ("stomp://broker/team@prod/eu", "broker:61613"),
             ("wss://broker/ws?token=hush", "broker:443"),
         ] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
