@@ -79,6 +79,10 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     ///
     /// The next [`poll_io`](Self::poll_io) restarts the heart-beat timeout, so that a large message
     /// on a slow link does not end the session. Bytes that reach the inbox need no such call.
+    ///
+    /// Call it only if new bytes were read, or a dead peer is never noticed. If your WebSocket
+    /// library does not report that, wrap its socket in a reader that sets a flag. Whether pings
+    /// and pongs count is up to you.
     fn handle_partial_input(&mut self);
 
     /// Reports that the peer closed its sending direction. Earlier input is still delivered.
@@ -212,6 +216,8 @@ pub(crate) mod sealed {
 ///   of events delays ACKs and heart-beats, or fills the outbox.
 /// * **Read first.** If the timer and the socket are both ready, the input may prevent a timeout.
 ///   An EOF that is found only after DISCONNECT was written looks like the broker's answer.
+/// * **Return from a read by the deadline**, even in the middle of a message, or heart-beats stop.
+///   A WebSocket library keeps reading while bytes trickle in, so give it a non-blocking socket.
 /// * **Report partial messages** with [`Session::handle_partial_input`] if the transport delivers
 ///   only whole ones. Otherwise each must arrive within the heart-beat timeout.
 /// * **Keep reading after a failed write.** Call [`Session::handle_write_failed`], and keep the
