@@ -41,10 +41,11 @@ pub struct Outbox {
     has_grown: bool,
     /// Whether a part of the first frame was taken.
     is_within_frame: bool,
-    has_discarded: bool,
     len: usize,
     /// How many bytes were taken since the session began.
     written: u64,
+    /// How many bytes were dropped instead of taken.
+    discarded: usize,
     /// The peak number of queued bytes.
     max_len: usize,
     /// How many heart-beats were queued.
@@ -104,9 +105,9 @@ impl Outbox {
             frames: VecDeque::new(),
             has_grown: false,
             is_within_frame: false,
-            has_discarded: false,
             len: 0,
             written: 0,
+            discarded: 0,
             max_len: 0,
             beats: 0,
             ends_with_eol: false,
@@ -290,7 +291,7 @@ impl Outbox {
     /// Drops all output and frees the buffers.
     #[cold]
     pub(crate) fn discard(&mut self) {
-        self.has_discarded |= self.len > 0;
+        self.discarded = self.discarded.saturating_add(self.len);
         (self.chunks, self.tail, self.frames) = Default::default();
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
@@ -305,7 +306,7 @@ impl Outbox {
             _ => return self.discard(),
         };
         self.frames.truncate(1);
-        self.has_discarded |= self.len > rest;
+        self.discarded = self.discarded.saturating_add(self.len - rest);
         self.len = rest;
         let mut kept = rest;
         for chunk in &mut self.chunks {
@@ -319,7 +320,7 @@ impl Outbox {
     /// Returns whether any queued bytes were dropped instead of written.
     #[cfg(feature = "std")]
     pub(crate) fn has_discarded(&self) -> bool {
-        self.has_discarded
+        self.discarded > 0
     }
 
     /// Frees the buffers if they are empty.
