@@ -88,9 +88,10 @@ impl<'a> Subscribe<'a> {
 
     /// Limits how many unacknowledged messages the broker delivers. 0 counts as 1.
     ///
-    /// By default the broker decides, and RabbitMQ sends the whole queue. A worker that
-    /// acknowledges only every hundredth message needs at least 100. The client buffers this many
-    /// messages without pausing the connection, unless you set the [`capacity`](Self::capacity).
+    /// By default the broker decides. RabbitMQ reuses the last limit that a subscription of this
+    /// connection has set, and otherwise sends the whole queue. A worker that acknowledges only
+    /// every hundredth message needs at least 100. The client buffers this many messages without
+    /// pausing the connection, unless you set the [`capacity`](Self::capacity).
     ///
     /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect in
     /// `auto` mode or with Spring's simple broker, and is approximate on Artemis, which counts
@@ -105,6 +106,10 @@ impl<'a> Subscribe<'a> {
     /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
     /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s. Prefer
     /// [`ack_on_take`](Self::ack_on_take) unless you can afford that.
+    ///
+    /// RabbitMQ's `client` mode also settles the messages of the connection's other subscriptions.
+    /// So the client subscribes there in `client-individual` mode, and writes one frame for each
+    /// message that an acknowledgement covers. It keeps the ids of dropped messages until then.
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
         (self.options.ack_mode, self.options.acks_on_take) = (ack_mode, false);
         self

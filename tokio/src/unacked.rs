@@ -3,7 +3,8 @@
 //! Brokers end the session when an ACK is repeated, is covered by a cumulative ACK, or follows
 //! UNSUBSCRIBE. The table decides whether an acknowledgement is written, whether a message is stale,
 //! and when a dropped subscription may unsubscribe. A row lives no longer than its [`Ticket`], so
-//! messages that the application drops take no memory.
+//! messages that the application drops take no memory, unless `client` mode is
+//! [emulated](Scope::is_emulated).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,6 +28,9 @@ struct Table {
     /// Messages that the broker has set aside for a transaction.
     reserved: BTreeMap<u64, (u64, Verdict)>,
     nacked: BTreeSet<u64>,
+    /// If `client` mode is emulated, the messages that are neither settled nor reserved, including
+    /// dropped ones.
+    tokens: BTreeMap<u64, AckToken>,
     last_number: u64,
     /// How many messages count against the prefetch, including dropped ones.
     outstanding: u64,
@@ -43,6 +47,8 @@ struct Enlisted {
     /// The messages that the acknowledgement covers. `None` if the broker determines them only at
     /// COMMIT.
     reserved: Option<Vec<u64>>,
+    /// What it has taken from [`Table::tokens`].
+    tokens: BTreeMap<u64, AckToken>,
 }
 
 /// Which messages an acknowledgement settles on the current server.
@@ -51,6 +57,9 @@ struct Enlisted {
 pub(crate) struct Scope {
     pub(crate) ack_is_cumulative: bool,
     pub(crate) nack_is_cumulative: bool,
+    /// Whether the broker is in `client-individual` mode, so that a cumulative one needs a frame for
+    /// each message.
+    pub(crate) is_emulated: bool,
     /// Whether a cumulative one includes the messages that an open transaction has reserved.
     pub(crate) covers_reserved: bool,
     /// Whether messages can still be settled after UNSUBSCRIBE.
@@ -110,6 +119,7 @@ impl Unacked {
         let mut table = self.lock();
         table.rows.clear();
         table.reserved.clear();
+        table.tokens.clear();
         table.enlisted.clear();
         table.outstanding = 0;
     }
@@ -118,9 +128,12 @@ impl Unacked {
         let mut table = self.lock();
         table.last_number += 1;
         table.outstanding += 1;
-        let number = table.last_number;
+        let (number, token) = (table.last_number, token.to_compact());
         table.rows.insert(number);
-        Arc::new(Ticket { unacked: Arc::clone(self), number, session, token: token.to_compact() })
+        if table.scope.is_emulated {
+            table.tokens.insert(number, token.clone());
+        }
+        Arc::new(Ticket { unacked: Arc::clone(self), number, session, token })
     }
 
     pub(crate) fn enter(&self, phase: Phase) {
@@ -209,9 +222,33 @@ impl Ticket {
         (has_ended && table.is_unsettled(self.number)) || table.nacked.contains(&self.number)
     }
 
+    /// Returns the tokens of the frames that acknowledge the message, oldest first.
+    pub(crate) fn tokens(&self) -> Vec<AckToken> {
+        let table = self.unacked.lock();
+        let earlier = table.tokens.range(..self.number).map(|(_, token)| token);
+        earlier.chain([&self.token]).cloned().collect()
+    }
+
+    /// Settles the earlier messages that need a frame of their own, until `write` fails.
+    pub(crate) fn settle_earlier<E>(
+        &self,
+        verdict: Verdict,
+        mut write: impl FnMut(&AckToken) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let table = &mut *self.unacked.lock();
+        while let Some(first) = table.tokens.first_entry().filter(|it| *it.key() < self.number) {
+            write(first.get())?;
+            let row = table.rows.take(&first.remove_entry().0);
+            table.nacked.extend(row.filter(|_| verdict == Verdict::Nack));
+            table.outstanding = table.outstanding.saturating_sub(1);
+        }
+        Ok(())
+    }
+
     /// Records that an ACK or NACK is queued, or the COMMIT that applies it.
     pub(crate) fn settle(&self, verdict: Verdict) {
         let table = &mut *self.unacked.lock();
+        table.tokens.remove(&self.number);
         table.outstanding = table.outstanding.saturating_sub(1);
         if table.is_cumulative(verdict) {
             table.outstanding = table.outstanding.min(table.last_number - self.number);
@@ -233,19 +270,22 @@ impl Ticket {
     /// the broker determines them now rather than at COMMIT.
     pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, is_resolved_now: bool) {
         let mut table = self.unacked.lock();
+        let is_resolved_now = is_resolved_now || table.scope.is_emulated;
+        let later = table.tokens.split_off(&(self.number + 1));
+        let tokens = core::mem::replace(&mut table.tokens, later);
         let covered = core::iter::from_fn(|| table.pop_covered(self.number, verdict));
         let reserved: Option<Vec<_>> = is_resolved_now.then(|| covered.collect());
         table.reserved.extend(reserved.iter().flatten().map(|row| (*row, (transaction, verdict))));
-        table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved });
+        table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved, tokens });
     }
 
     /// Withdraws the message's acknowledgement when its transaction is aborted.
     pub(crate) fn delist(&self) {
         let table = &mut *self.unacked.lock();
-        let rows = table.enlisted.remove(&self.number).and_then(|it| it.reserved);
-        table
-            .rows
-            .extend(rows.into_iter().flatten().filter(|row| table.reserved.remove(row).is_some()));
+        let Some(enlisted) = table.enlisted.remove(&self.number) else { return };
+        let rows = enlisted.reserved.into_iter().flatten();
+        table.rows.extend(rows.filter(|row| table.reserved.remove(row).is_some()));
+        table.tokens.extend(enlisted.tokens);
     }
 }
 

@@ -66,17 +66,22 @@ impl Requests<'_> {
         }
         let (id, headers) = (self.inboxes.id_for(key)?, self.subscribe_headers(options));
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
-        let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(*ack_mode);
+        let ack_is_cumulative = *ack_mode == AckMode::Client;
+        // RabbitMQ passes an ACK on to the AMQP channel that all subscriptions share. A cumulative one
+        // would also delete the messages of the others, including those that have ended.
+        let is_emulated = ack_is_cumulative && self.server.resolves_acks_at_commit();
+        let ack_mode = if is_emulated { AckMode::ClientIndividual } else { *ack_mode };
+        let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(ack_mode);
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
         }
         let handle =
             self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
-        let ack_is_cumulative = *ack_mode == AckMode::Client;
         let nack_is_cumulative = ack_is_cumulative && self.server.nack_is_cumulative();
         let scope = Scope {
             ack_is_cumulative,
             nack_is_cumulative,
+            is_emulated,
             covers_reserved: self.server.ack_overrides_open_acks(),
             outlives_subscription: self.server.accepts_late_acks(),
         };

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stomp_proto::client::{self, AckRequest, EndTransaction, ReceiptId};
+use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
 use stomp_proto::{RequestError, UsageError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
@@ -32,8 +32,8 @@ struct Transaction {
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,
     acks: Vec<(Arc<Ticket>, Verdict)>,
-    /// The ACK and NACK frames that are held back until just before COMMIT.
-    held: VecDeque<Settlement>,
+    /// The ACK and NACK frames that are not written yet. They precede COMMIT.
+    held: VecDeque<(AckToken, Settlement)>,
     /// Whether a NACK from outside has aborted the transaction. Only `commit` reports that.
     is_aborted: bool,
 }
@@ -81,8 +81,12 @@ impl Transactions {
     ) -> Result<Queued, RequestError> {
         match settlement.ticket.status(None) {
             Status::Unsettled => {
-                write(protocol, settlement, None)?;
-                settlement.ticket.settle(settlement.verdict);
+                // If the outbox fills up, the next call continues.
+                let Settlement { ticket, verdict, .. } = settlement;
+                ticket
+                    .settle_earlier(*verdict, |token| write(protocol, token, settlement, None))?;
+                write(protocol, &ticket.token, settlement, None)?;
+                ticket.settle(*verdict);
                 Ok(Queued::Frame)
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
@@ -116,16 +120,21 @@ impl Transactions {
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
         }
-        let queued = if is_held {
-            transaction.held.push_back(settlement.clone());
-            Queued::Nothing
-        } else {
-            write(protocol, settlement, Some(transaction.handle()?))?;
-            Queued::Frame
-        };
+        let mut tokens = settlement.ticket.tokens().into_iter();
+        if !is_held {
+            // Only the first frame can fail the call, which has then changed nothing.
+            let first = tokens.next().ok_or(STALE)?;
+            write(protocol, &first, settlement, Some(transaction.handle()?))?;
+        }
+        transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
         settlement.ticket.enlist(key, verdict, !is_held && !server.resolves_acks_at_commit());
         transaction.acks.push((Arc::clone(&settlement.ticket), verdict));
-        Ok(queued)
+        if is_held {
+            return Ok(Queued::Nothing);
+        }
+        // `commit` writes what does not fit into the outbox now.
+        drop(transaction.write_held(protocol));
+        Ok(Queued::Frame)
     }
 
     /// Queues the held acknowledgements and COMMIT. If the outbox fills up, the next call continues.
@@ -148,10 +157,7 @@ impl Transactions {
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(STALE);
         }
-        while let Some(settlement) = transaction.held.front() {
-            write(protocol, settlement, Some(transaction.handle()?))?;
-            transaction.held.pop_front();
-        }
+        transaction.write_held(protocol)?;
         let receipt = (uses_receipts || transaction.sends > 0).then(|| protocol.next_receipt());
         let mut request = EndTransaction::new(transaction.handle.take().ok_or(UsageError::Stale)?);
         if let Some(receipt) = receipt {
@@ -205,6 +211,14 @@ impl Transaction {
     fn handle(&self) -> Result<&client::Transaction, UsageError> {
         self.handle.as_ref().ok_or(UsageError::Stale)
     }
+
+    fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), RequestError> {
+        while let Some((token, settlement)) = self.held.front() {
+            write(protocol, token, settlement, Some(self.handle()?))?;
+            self.held.pop_front();
+        }
+        Ok(())
+    }
 }
 
 /// Returns the transaction and the number of the SEND that asked for this receipt.
@@ -215,11 +229,11 @@ pub(super) fn parse_receipt(receipt: &str) -> Option<(Key, u64)> {
 
 fn write(
     protocol: &mut Protocol,
+    token: &AckToken,
     settlement: &Settlement,
     transaction: Option<&client::Transaction>,
 ) -> Result<(), RequestError> {
-    let request = AckRequest::new(&settlement.ticket.token);
-    let mut request = with_headers(request, &settlement.headers, AckRequest::header);
+    let mut request = with_headers(AckRequest::new(token), &settlement.headers, AckRequest::header);
     if let Some(transaction) = transaction {
         request = request.transaction(transaction);
     }

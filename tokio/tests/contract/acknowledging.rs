@@ -29,10 +29,31 @@ pub(crate) async fn repeated_ack_is_harmless(f: &Fixture) -> Verdict {
     Ok(())
 }
 
+/// RabbitMQ's own cumulative ACK would also cover the other subscription's messages.
 pub(crate) async fn cumulative_ack_covers_earlier(f: &Fixture) -> Verdict {
-    let (client, mut jobs) = f.worker(Cumulative, 10).await;
-    f.take(&mut jobs, 10).await?[6].ack().await.unwrap();
-    f.leaves(&client, 7..10).await
+    for way in ["ack", "commit", "hold_acks"] {
+        let client = f.client().await;
+        let mut others = client.subscribe(&f.results).ack_mode(ClientIndividual).await.unwrap();
+        fill(&client, &f.results, 0..3).await;
+        let others_taken = f.take(&mut others, 3).await?;
+        let mut jobs = client.subscribe(&f.queue).ack_mode(Cumulative).await.unwrap();
+        fill(&client, &f.queue, 0..10).await;
+        // The ACK covers messages that were dropped, too.
+        let job = f.take(&mut jobs, 10).await?.swap_remove(6);
+        if way == "ack" {
+            job.ack().await.unwrap();
+        } else {
+            let transaction = client.begin().await.unwrap();
+            let transaction = if way == "commit" { transaction } else { transaction.hold_acks() };
+            transaction.ack(&job).await.unwrap();
+            transaction.commit().await.unwrap();
+        }
+        others_taken[0].ack().await.unwrap();
+        f.leaves(&client, 7..10).await?;
+        one_session(&client)?;
+        f.audit(&f.results).await.holds(1..3).await?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn lost_session_redelivers(f: &Fixture) -> Verdict {

@@ -7,7 +7,9 @@ use stomp_tokio::{AckMode, Client, Error, Message, Subscription};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
-use crate::peer::{Connection, Peer, config, header, secs, settle, soon, start};
+use crate::peer::{
+    Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+};
 
 /// Starts a session whose CONNECTED has this `server` header.
 pub(crate) async fn start_with(server: &str) -> (Client, Connection) {
@@ -57,15 +59,49 @@ async fn repeated_or_covered_ack_writes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn nack_covers_earlier_messages_except_on_activemq() {
-    for (server, result, frames) in
-        [("RabbitMQ/4", Err(Error::Stale), "NACK:b"), ("ActiveMQ/5", Ok(()), "NACK:b ACK:a")]
-    {
+    for (server, result, frames) in [
+        ("RabbitMQ/4", Err(Error::Stale), "NACK:a NACK:b"),
+        ("stomp-broker/0", Err(Error::Stale), "NACK:b"),
+        ("ActiveMQ/5", Ok(()), "NACK:b ACK:a"),
+    ] {
         let (client, mut connection) = start_with(server).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         assert_eq!([b.nack().await, b.nack().await], [Ok(()), Ok(())]);
         assert_eq!(b.ack().await, Err(Error::Stale));
         assert_eq!((a.is_stale(), a.ack().await), (result.is_err(), result));
         assert_eq!(written(&mut connection).await, frames);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
+    for (way, frames) in [
+        ("ack", "ACK:a ACK:b ACK:c"),
+        ("commit", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
+        ("hold_acks", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
+        ("abort", "BEGIN ACK:a ABORT ACK:a ACK:b ACK:c"),
+    ] {
+        // Each frame fills the outbox.
+        let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };
+        let (client, _peer, mut connection) = start_as(config().limits(limits), RABBITMQ).await;
+        let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        drop(a);
+        let work = async {
+            assert!(matches!(b.nack_with(&[("id", "a")]).await, Err(Error::Refused(_))));
+            if way == "ack" {
+                b.ack().await?;
+            } else {
+                let begun = client.begin().await?;
+                let transaction = if way == "hold_acks" { begun.hold_acks() } else { begun };
+                transaction.ack(&b).await?;
+                if way != "abort" {
+                    transaction.commit().await?;
+                }
+            }
+            c.ack().await?;
+            b.ack().await
+        };
+        assert_eq!(tokio::join!(work, written(&mut connection)), (Ok(()), frames.into()));
     }
 }
 

@@ -119,7 +119,7 @@ async fn held_acks_are_written_only_with_commit() {
 #[tokio::test(start_paused = true)]
 async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Ok(()), "BEGIN ACK:b NACK:a COMMIT"),
+        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT NACK:a"),
         ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:b ABORT NACK:a"),
     ] {
         let (client, mut connection) = start_with(server).await;
@@ -167,7 +167,7 @@ async fn transaction_refuses_a_message_of_another_client() {
 #[tokio::test(start_paused = true)]
 async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
+        ("RabbitMQ/4", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
         ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
         ("stomp-broker/0", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
     ] {
