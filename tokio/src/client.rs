@@ -229,6 +229,7 @@ impl Client {
     /// last [`disconnect_timeout`](stomp_proto::Limits::disconnect_timeout) (5 s) are reserved for
     /// DISCONNECT. If the broker does not confirm it, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
+        self.shared.signals.set_leaving();
         self.shared.command(Command::Disconnect);
         self.shared.commands.closed().await;
     }

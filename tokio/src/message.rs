@@ -59,9 +59,9 @@ impl Message {
 
     /// Returns whether the message can no longer be acknowledged.
     ///
-    /// This happens when its session ends, when its subscription ends before it is acknowledged,
-    /// and when a NACK covers it. A queue delivers an unacknowledged message again, so a worker can
-    /// skip a stale one. In `auto` mode the result is always `false`.
+    /// This happens when its session ends or `disconnect` is called, when its subscription ends
+    /// before it is acknowledged, and when a NACK covers it. A queue delivers an unacknowledged
+    /// message again, so a worker can skip a stale one. In `auto` mode the result is always `false`.
     ///
     /// On stomp-broker a message outlives its subscription, because a late ACK takes effect there.
     /// The client assumes the same of an [unidentified](crate::Profile::Generic) server.
@@ -69,7 +69,8 @@ impl Message {
     pub fn is_stale(&self) -> bool {
         let Some(ticket) = &self.delivery.ticket else { return false };
         let state = self.shared.state.borrow();
-        !state.is_connected() || state.sessions != ticket.session || ticket.is_stale()
+        let is_in_session = state.is_connected() && state.sessions == ticket.session;
+        !is_in_session || self.shared.signals.is_leaving() || ticket.is_stale()
     }
 
     /// Returns a builder for the reply to a [request](crate::Client::request): a message to its

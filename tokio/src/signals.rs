@@ -1,6 +1,6 @@
 //! State that the handles and the connection task share without a lock.
 
-use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use core::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use core::time::Duration;
 
 use tokio::sync::Notify;
@@ -20,6 +20,8 @@ pub(crate) struct Signals {
     pub(crate) losses: AtomicU64,
     /// How many sessions with lost frames `flush` has reported to any clone of the client.
     reported_losses: AtomicU64,
+    /// Whether the application has called `disconnect`, after which no acknowledgement is accepted.
+    is_leaving: AtomicBool,
     /// When the connection task next has to run, in microseconds since `epoch`.
     due: AtomicU64,
     epoch: Instant,
@@ -32,9 +34,18 @@ impl Signals {
             readers: Notify::new(),
             losses: AtomicU64::new(0),
             reported_losses: AtomicU64::new(0),
+            is_leaving: AtomicBool::new(false),
             due: AtomicU64::new(NEVER),
             epoch: Instant::now(),
         }
+    }
+
+    pub(crate) fn set_leaving(&self) {
+        self.is_leaving.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Relaxed)
     }
 
     /// Publishes when the connection task next has to run.

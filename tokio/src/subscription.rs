@@ -251,7 +251,7 @@ impl Subscription {
     /// This method is cancel-safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message> {
         let delivery = self.inbox.take(&self.claim.shared.signals).await?;
-        Some(self.message(delivery))
+        self.message(delivery)
     }
 
     /// Returns why the subscription has ended, or `None` while it is active. Earlier messages may
@@ -309,12 +309,20 @@ impl Subscription {
         Ok(self.claim.shared.call(action).await?)
     }
 
-    fn message(&self, delivery: Delivery) -> Message {
+    fn message(&self, delivery: Delivery) -> Option<Message> {
+        let needs_ack = self.acks_on_take && delivery.ticket.is_some();
         let mut message = Message::new(delivery, Arc::clone(&self.claim.shared));
-        if self.acks_on_take {
+        if needs_ack {
+            // The ACK would not be written, so the message would be processed twice.
+            if self.claim.shared.signals.is_leaving() {
+                self.inbox.unacked.enter(Phase::Abandoned);
+                self.inbox.end(EndReason::Closed);
+                self.inbox.discard(|_| true);
+                return None;
+            }
             message.ack_in_background();
         }
-        message
+        Some(message)
     }
 }
 
@@ -333,7 +341,7 @@ impl Stream for Subscription {
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Message>> {
         let shared = &self.claim.shared;
         let delivery = ready!(self.inbox.poll_take(context, &shared.signals));
-        Poll::Ready(delivery.map(|delivery| self.message(delivery)))
+        Poll::Ready(delivery.and_then(|delivery| self.message(delivery)))
     }
 }
 

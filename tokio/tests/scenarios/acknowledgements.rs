@@ -3,7 +3,7 @@
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, Error, Message, Subscription};
+use stomp_tokio::{AckMode, Client, EndReason, Error, Message, Subscription};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
@@ -219,6 +219,42 @@ async fn ack_on_take_discards_the_buffer_of_a_lost_session() {
     assert!(!taken.is_stale());
     assert_eq!(jobs.next().await.unwrap().body(), "redelivered");
     assert_eq!(written(&mut connection).await, "SUBSCRIBE:1 ACK:redelivered");
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_makes_messages_stale_and_ends_ack_on_take_at_once() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    let mut events = connection.grant(client.subscribe("/b").ack_on_take().prefetch(2)).await;
+    for id in ["taken", "buffered", "also buffered"] {
+        connection.deliver("2", id).await;
+    }
+    events.next().await.unwrap();
+    warnings();
+    assert_eq!(client.disconnect().now_or_never(), None);
+    assert!(events.next().await.is_none());
+    assert_eq!((a.is_stale(), a.ack().await), (true, Err(Error::Closed)));
+    assert_eq!((events.end_reason(), &*warnings()), (Some(EndReason::Closed), ""));
+    assert_eq!(written(&mut connection).await, "ACK:taken DISCONNECT");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_on_take_overflows_if_the_broker_ignores_the_prefetch_and_reads_no_acks() {
+    for reads_acks in [true, false] {
+        let limits = Limits { max_outbox_len: 100, ..Limits::CLIENT };
+        let (client, _peer, mut connection) = start(config().limits(limits)).await;
+        let events = client.subscribe("/a").ack_on_take().max_parked_len(10_000);
+        let mut events = connection.grant(events).await;
+        for number in 0..1000 {
+            connection.deliver("1", &number.to_string()).await;
+            soon(events.next()).await;
+            if reads_acks {
+                assert!(connection.frame().await.starts_with("ACK"));
+            }
+        }
+        let overflow = EndReason::Overflow { max_parked_len: 10_000 };
+        assert_eq!(events.end_reason(), (!reads_acks).then_some(overflow));
+    }
 }
 
 #[tokio::test(start_paused = true)]
