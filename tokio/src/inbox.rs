@@ -33,6 +33,9 @@ pub(crate) struct Delivery {
 pub(crate) struct Bounds {
     pub(crate) capacity: usize,
     pub(crate) max_parked_len: usize,
+    /// How many taken messages may be unsettled. `ack_on_take` needs this limit, because its reader
+    /// does not wait for the outbox.
+    pub(crate) max_waiting_acks: Option<usize>,
     /// Whether the client keeps reading into a full inbox as long as the broker respects the
     /// prefetch limit. This matters after a reconnect, when stale messages occupy the capacity.
     pub(crate) follows_prefetch: bool,
@@ -91,7 +94,7 @@ impl Inbox {
 
     /// Stores a message. Returns whether the inbox is now full, or why the subscription has to end.
     pub(crate) fn put(&self, mut delivery: Delivery, can_pause: bool) -> Result<bool, EndReason> {
-        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers } = self.bounds;
+        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers, .. } = self.bounds;
         let mut state = self.lock();
         if state.end.is_some() {
             return Ok(false);
@@ -108,7 +111,10 @@ impl Inbox {
             state.parked_len += delivery.len();
         }
         state.deliveries.push_back(delivery);
-        if state.parked_len > max_parked_len && !(prefers_pause && can_pause) {
+        let is_exceeded = |max| self.unacked.len().saturating_sub(state.deliveries.len()) > max;
+        if (state.parked_len > max_parked_len && !(prefers_pause && can_pause))
+            || (!can_pause && self.bounds.max_waiting_acks.is_some_and(is_exceeded))
+        {
             return Err(EndReason::Overflow { max_parked_len });
         }
         let is_full = state.deliveries.len() >= capacity;
@@ -136,7 +142,7 @@ impl Inbox {
     }
 
     pub(crate) fn level(&self) -> Level {
-        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers } = self.bounds;
+        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers, .. } = self.bounds;
         let state = self.lock();
         if state.reader.is_some() {
             Level::Awaited

@@ -19,6 +19,8 @@ use crate::unacked::{Phase, Unacked};
 
 const DEFAULT_CAPACITY: u16 = 64;
 const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
+/// The approximate memory in bytes of an ACK that waits for the outbox.
+const WAITING_ACK_LEN: usize = 512;
 
 /// A builder for a subscription, returned by [`Client::subscribe`](crate::Client::subscribe). Await
 /// it to subscribe.
@@ -200,7 +202,8 @@ impl<'a> Subscribe<'a> {
     ///
     /// If more arrive, the client unsubscribes. The subscription returns what it has and ends with
     /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
-    /// the buffered ones are [stale](Message::is_stale).
+    /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs of
+    /// [`ack_on_take`](Self::ack_on_take), if a broker ignores the prefetch and does not read them.
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
     /// read. That protects a slow reader as long as it takes a message every 5 s.
@@ -221,6 +224,9 @@ impl<'a> Subscribe<'a> {
                 (_, None) => prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
             },
             max_parked_len,
+            max_waiting_acks: prefetch
+                .filter(|_| acks_on_take && overflow != Some(Overflow::Buffer))
+                .map(|count| usize::from(count) + max_parked_len / WAITING_ACK_LEN),
             follows_prefetch: capacity.is_none() && prefetch.is_some(),
             blocks_readers: overflow == Some(Overflow::StopReading),
         };

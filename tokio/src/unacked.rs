@@ -147,6 +147,11 @@ impl Unacked {
         !table.enlisted.is_empty() || (table.phase == Phase::Draining && !table.rows.is_empty())
     }
 
+    /// Returns the number of unsettled messages that are not dropped.
+    pub(crate) fn len(&self) -> usize {
+        self.lock().rows.len()
+    }
+
     /// Returns whether a prefetch limit is set and the broker respects it.
     pub(crate) fn is_within_prefetch(&self) -> bool {
         self.prefetch.is_some_and(|count| self.lock().outstanding <= count.into())
