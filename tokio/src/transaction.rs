@@ -34,6 +34,8 @@ use crate::unacked::Verdict;
 /// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction, such
 ///   as the ACK of a job without its result. If that must not happen, acknowledge the job after the
 ///   commit has succeeded.
+/// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
+///   other open transactions. Use `client-individual` mode or [`Transaction::hold_acks`].
 /// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
 pub struct Transaction {
@@ -71,8 +73,8 @@ impl Transaction {
 
     /// Acknowledges a message as part of the transaction.
     ///
-    /// After an abort the message is unacknowledged again, except on Artemis without
-    /// [`hold_acks`](Self::hold_acks).
+    /// After an abort the message is unacknowledged again. Artemis, and ActiveMQ in `client` mode,
+    /// [may need](Self#atomicity-depends-on-the-broker) [`hold_acks`](Self::hold_acks) for that.
     ///
     /// # Errors
     ///

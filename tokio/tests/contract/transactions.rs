@@ -1,10 +1,12 @@
 //! What a transaction leaves on the server after a commit, an abort or a lost session.
 
-use stomp_tokio::AckMode::ClientIndividual;
+use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::{Client, Error};
 use tokio::time::timeout;
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session};
+use crate::runner::{Support, run};
+use crate::server::Server;
 
 pub(crate) async fn commit_applies_everything(f: &Fixture) -> Verdict {
     let results = f.audit(&f.results).await;
@@ -132,4 +134,26 @@ pub(crate) async fn commit_works_after_unsubscribe(f: &Fixture) -> Verdict {
     f.leaves(&client, result.is_err().then_some(0)).await.unwrap();
     f.audit(&f.results).await.holds(result.is_ok().then_some(0)).await.unwrap();
     ensure(result.is_ok(), "the commit failed", result)
+}
+
+#[test]
+fn commit_leaves_the_acks_of_other_transactions_alone() {
+    for (mode, is_held) in [(ClientIndividual, false), (Cumulative, true), (Cumulative, false)] {
+        let support = |server| match server {
+            Server::Spring | Server::Artemis => Support::Skip("They ignore the transaction."),
+            Server::ActiveMq if mode == Cumulative && !is_held => {
+                Support::No("Any COMMIT applies a cumulative ACK.")
+            }
+            _ => Support::Yes,
+        };
+        run(support, async |f| {
+            let (client, mut jobs) = f.worker(mode, 1).await;
+            let begun = client.begin().await.unwrap();
+            let aborted = if is_held { begun.hold_acks() } else { begun };
+            aborted.ack(&f.next(&mut jobs).await?).await.unwrap();
+            client.begin().await.unwrap().commit().await.unwrap();
+            drop(aborted);
+            f.leaves(&client, [0]).await
+        });
+    }
 }
