@@ -94,7 +94,10 @@ pub(crate) fn parse(
             Arg::Long("count") => given.count = Some(parser.value()?.parse_with(count)?),
             Arg::Long("header") => given.headers.push(header(&parser.value()?)?),
             Arg::Long("json") => given.json = true,
-            Arg::Value(value) => given.values.push(value.string()?),
+            Arg::Value(value) => {
+                // The error omits the argument, which may be an address with a password.
+                given.values.push(value.into_string().map_err(|_| "an argument is not UTF-8")?);
+            }
             _ => return Err(arg.unexpected()),
         }
     }

@@ -432,6 +432,17 @@ fn password_in_a_mistyped_address_is_not_printed() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn password_that_is_not_utf_8_is_not_printed() {
+    use std::ffi::OsStr;
+    use std::os::unix::ffi::OsStrExt;
+
+    let args = [&b"stomp://u:hush\xe4@localhost:1"[..], b"send", b"/q"].map(OsStr::from_bytes);
+    let failure = client::run(args, None, &mut &*STDIN, &mut io::sink()).unwrap_err();
+    assert!(failure.status == 2 && !failure.to_string().contains("hush"), "{failure}");
+}
+
 #[test]
 fn help_exits_with_success() {
     let (status, shown, complaint) = client("h:1 --help");
