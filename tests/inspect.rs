@@ -592,6 +592,14 @@ fn capture_that_starts_after_the_handshake_has_no_handshake_limits() {
 }
 
 #[test]
+fn error_for_leading_heart_beats_names_the_version_option() {
+    let capture = "\n".repeat(2000) + "SEND\ndestination:/q\n\n\0";
+    let (verdict, shown) = inspect(&["-"], &capture).unwrap();
+    assert!(verdict == Broken && shown.contains("pass --version"), "{shown}");
+    assert_eq!(inspect(&["--version", "1.2", "-"], &capture).unwrap().0, Valid);
+}
+
+#[test]
 fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
     let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
     let path = env::temp_dir().join(format!("inspect-raw-{}", std::process::id()));

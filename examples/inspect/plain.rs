@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use stomp_proto::Frame;
+use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::frame::{Role, name};
 
 use super::stream::{Entry, Happening};
@@ -32,7 +33,12 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
         Happening::Error { error, foreign, line } => {
             let what = foreign.as_ref().map_or_else(|| error.to_string(), ToString::to_string);
             let place = line.map(|line| format!(", in line {line} of the input"));
-            writeln!(out, "error: {}{}", visible(&what), place.unwrap_or_default())
+            write!(out, "error: {}{}", visible(&what), place.unwrap_or_default())?;
+            // Only a single direction takes `--version`, and it has no line numbers.
+            if line.is_none() && matches!(error.kind, DecodeErrorKind::TooManyEols { .. }) {
+                write!(out, "; if the capture starts after the handshake, pass --version")?;
+            }
+            writeln!(out)
         }
         Happening::Eols { count, until_ms } => {
             write!(out, "{}", counted(*count, "EOL"))?;
