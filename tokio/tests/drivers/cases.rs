@@ -109,10 +109,13 @@ pub(crate) fn backlog_does_not_starve_work<K: Kind>() {
 }
 
 pub(crate) fn eof_and_errors_end_the_session_at_any_point<K: Kind>() {
-    let kinds = [Fault::Eof, Fault::ReadError, Fault::WriteError, Fault::FlushError];
-    // In both directions these offsets span the handshake and a part of the next frame.
-    for fault in (1..70).step_by(17).flat_map(|offset| kinds.map(|kind| kind(offset))) {
-        for faulty in 0..2 {
+    // Offsets inside and between the three frames that the client, or the server, sends.
+    let (requests, replies) = ([20, 44, 70, 98, 110], [20, 49, 60, 72, 85]);
+    // A server that cannot write its last RECEIPT still ends cleanly, which has its own case.
+    for (faulty, reads, writes) in [(0, replies, &requests[..]), (1, requests, &replies[..3])] {
+        let reads = reads.iter().flat_map(|&at| [Fault::Eof(at), Fault::ReadError(at)]);
+        let writes = writes.iter().flat_map(|&at| [Fault::WriteError(at), Fault::FlushError(at)]);
+        for fault in reads.chain(writes) {
             let mut ends = [const { (Fault::None, LIMITS) }; 2];
             ends[faulty] = (fault, Limits { close_timeout: SHORT, ..LIMITS });
             let (reason, error) = &run_with::<K, _>(ends, send_one::<K>, serve::<K>)[faulty];

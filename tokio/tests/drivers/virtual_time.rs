@@ -20,6 +20,7 @@ struct Script {
     write_results: VecDeque<io::Result<usize>>,
     writes: Vec<Vec<u8>>,
     blocks_flush: bool,
+    close_error: Option<ErrorKind>,
     is_closed: bool,
 }
 
@@ -43,7 +44,7 @@ impl Transport for Script {
 
     fn poll_close(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.is_closed = true;
-        Poll::Ready(Ok(()))
+        Poll::Ready(self.close_error.map_or(Ok(()), |kind| Err(kind.into())))
     }
 }
 
@@ -124,6 +125,20 @@ fn last_flush_is_awaited_until_the_close_timeout() {
         driver.transport().blocks_flush = !completes;
         assert_eq!(poll(&mut driver, ms), Poll::Ready(None));
         assert_eq!(driver.transport().is_closed, completes);
+    }
+}
+
+#[test]
+fn failed_close_is_an_error_unless_the_peer_closed_first() {
+    for (peer_closes_first, expected) in [(false, Some(ErrorKind::NotConnected)), (true, None)] {
+        let mut driver = connected("0,0");
+        driver.transport().close_error = Some(ErrorKind::NotConnected);
+        driver.session().receive(b"ERROR\n\n\0");
+        assert!(matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Closed(_)))));
+        driver.transport().reads.extend(peer_closes_first.then_some(Ok(Received::Eof)));
+        assert_eq!(poll(&mut driver, 0), Poll::Ready(None));
+        assert!(driver.transport().is_closed);
+        assert_eq!(driver.error().map(io::Error::kind), expected);
     }
 }
 
