@@ -86,7 +86,7 @@ pub enum Event<T> {
         /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
     },
-    /// The client asks to disconnect. Available transactions are aborted, and further input is ignored.
+    /// The client asks to disconnect. Open transactions are aborted, and further input is ignored.
     Disconnect {
         /// The DISCONNECT frame.
         frame: DisconnectFrame,

@@ -29,6 +29,9 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// its methods. A handler that takes longer than the heart-beat interval should run in another
 /// task. The runtime must have its timer enabled.
 ///
+/// A gateway that pauses one connection's events while the other is full can use a
+/// [`Link`](driver::Link) instead, which keeps writing and sending heart-beats.
+///
 /// # Examples
 ///
 /// ```
