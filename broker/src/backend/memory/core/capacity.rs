@@ -13,7 +13,7 @@
 //! Only exclusive queues (topic subscriptions and reply queues) drop messages, and only if the client
 //! is the cause of the backlog. When the broker's own delivery lags, the sender waits.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use stomp_proto::SharedStr;
 use stomp_proto::server::ErrorResponse;
@@ -153,7 +153,7 @@ impl Core {
     /// Marks the subscribers that do not keep up while `sender` waits, so that they cannot make it
     /// time out. If the sender lacks memory, their backlog is dropped.
     pub(in crate::backend::memory) fn check_for_stalls(&mut self, sender: SessionId, now: Instant) {
-        let Some(shortage) = self.waiting.get(&sender) else { return };
+        let Some(shortage) = self.shortage(sender) else { return };
         let needs_memory = shortage.cause == Cause::PoolForConsumers;
         let is_exclusive = self.queue_named(&shortage.queue).is_some_and(|it| it.owner.is_some());
         if !needs_memory && (!is_exclusive || shortage.cause == Cause::Lag) {
@@ -191,27 +191,46 @@ impl Core {
         }
     }
 
-    /// Wakes the waiting senders whose messages now fit.
-    pub(super) fn wake_senders(&mut self) {
-        if self.waiting.is_empty() {
-            return;
+    /// Records what a sender waits for. If it was already waiting, it keeps its position.
+    pub(super) fn wait(&mut self, sender: SessionId, shortage: Shortage) {
+        match self.waiting.iter_mut().find(|(id, _)| *id == sender) {
+            Some((_, previous)) => *previous = shortage,
+            None => return self.waiting.push((sender, shortage)),
         }
-        let mut waiting = core::mem::take(&mut self.waiting);
-        waiting.retain(|sender, Shortage { queue, bytes, total, .. }| {
+        // It may have been woken for a queue that the next sender can use.
+        self.wake_senders();
+    }
+
+    pub(super) fn end_wait(&mut self, sender: SessionId) {
+        self.waiting.retain(|(id, _)| *id != sender);
+    }
+
+    fn shortage(&self, sender: SessionId) -> Option<&Shortage> {
+        self.waiting.iter().find(|(id, _)| *id == sender).map(|(_, shortage)| shortage)
+    }
+
+    /// Wakes, for each queue, the longest-waiting sender whose message now fits. Its retry wakes the
+    /// next one. If all were woken at once, the same one would win every time and the others would
+    /// time out.
+    pub(super) fn wake_senders(&self) {
+        let mut served = BTreeSet::new();
+        for (sender, Shortage { queue, bytes, total, .. }) in &self.waiting {
+            if served.contains(queue.as_str()) {
+                continue;
+            }
             let demand = Demand { name: queue, queue: self.queue_named(queue), bytes: *bytes };
             let must_wait = matches!(self.decide(*total, demand, Pacing::On), Decision::Wait(_));
             if let Some(sender) = self.sessions.get(sender).filter(|_| !must_wait) {
                 sender.wake.notify_one();
+                served.insert(queue.as_str());
             }
-            must_wait
-        });
-        self.waiting = waiting;
+        }
     }
 
     /// Returns the ERROR for a sender that cannot wait any longer.
     pub(in crate::backend::memory) fn timeout_error(&self, sender: SessionId) -> ErrorResponse {
         let error = ErrorResponse::new("queue is full");
-        let Some(Shortage { queue, cause, .. }) = self.waiting.get(&sender) else { return error };
+        let Some(Shortage { queue, cause, .. }) = self.shortage(sender) else { return error };
         let limits = &self.limits;
         let reason = match cause {
             Cause::Lag => "is still delivering earlier messages".to_owned(),

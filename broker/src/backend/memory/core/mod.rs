@@ -43,8 +43,8 @@ pub(super) struct Core {
     /// The number of exclusive queues.
     owned: usize,
     usage: MemoryUsage,
-    /// The senders that wait for capacity.
-    waiting: BTreeMap<SessionId, Shortage>,
+    /// The senders that wait for capacity, longest first. A woken one stays until it has retried.
+    waiting: Vec<(SessionId, Shortage)>,
     last_stall_check: Option<Instant>,
 }
 
@@ -83,7 +83,7 @@ impl Core {
             next_id: 0,
             owned: 0,
             usage: MemoryUsage::default(),
-            waiting: BTreeMap::new(),
+            waiting: Vec::new(),
             last_stall_check: None,
         }
     }
@@ -150,7 +150,7 @@ impl Core {
     /// Cancels a session's consumers, deletes its exclusive queues and requeues its messages.
     pub(super) fn close(&mut self, id: SessionId, open: &[Token]) {
         let Some(session) = self.sessions.remove(&id) else { return };
-        self.waiting.remove(&id);
+        self.end_wait(id);
         // Cancel all consumers first, so that a requeued message does not go to another of them.
         let mut queues: Vec<_> = session.consumers.into_values().collect();
         queues.sort_unstable();
@@ -196,7 +196,7 @@ impl Core {
         let trims = match admission.map_or_else(|| self.check(session, &steps, pacing), Ok) {
             Ok(Admission::Accept(trims)) => trims,
             Ok(Admission::Wait(shortage)) => {
-                self.waiting.insert(session, shortage);
+                self.wait(session, shortage);
                 return Performed::Full(steps);
             }
             Err(failure) => {
@@ -204,7 +204,7 @@ impl Core {
                 return Performed::Failed(failure);
             }
         };
-        self.waiting.remove(&session);
+        self.end_wait(session);
         if let (Some(route), [Step::Publish { message, .. }]) = (route, steps.as_slice()) {
             self.publish(&route, message, &trims);
         } else {
@@ -218,7 +218,7 @@ impl Core {
 
     /// Discards a request, and requeues the deliveries that it would have settled.
     pub(super) fn abandon(&mut self, session: SessionId, steps: Vec<Step>) {
-        self.waiting.remove(&session);
+        self.end_wait(session);
         for step in steps {
             if let Step::Settle { deliveries, .. } = step {
                 self.apply_outcome(Outcome::GivenBack, &deliveries);

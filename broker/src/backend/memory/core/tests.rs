@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use futures_util::FutureExt;
 use stomp_proto::destination::{Planner, PlannerConfig};
 use stomp_proto::{Command, Frame};
 
@@ -155,6 +156,11 @@ fn drain(core: &mut Core, session: SessionId) -> usize {
         .count()
 }
 
+/// Takes the session's pending wake-up, if it has one.
+fn is_woken(core: &Core, session: SessionId) -> bool {
+    core.sessions[&session].wake.notified().now_or_never().is_some()
+}
+
 fn dropped(core: &Core) -> u64 {
     core.queues.values().map(|queue| queue.dropped).sum()
 }
@@ -186,7 +192,7 @@ fn sender_waits_while_delivery_lags() {
         let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
         add_subscription(&mut core, session, "/topic/a", &[("ack", mode)]);
         let accepted = fill(&mut core, sender, "/topic/a", 10_000, 100);
-        assert!(core.waiting.contains_key(&sender), "{accepted}");
+        assert!(accepted < 100 && !is_woken(&core, sender), "{accepted}");
         // However long the broker takes, that is not the subscriber's fault.
         for check in 0..3 {
             core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
@@ -194,7 +200,56 @@ fn sender_waits_while_delivery_lags() {
         assert!(core.queues.values().all(|queue| !queue.is_stalled()));
         assert!(matches!(core.perform(session, send("/topic/a", 1), Pacing::Off), Performed::Done));
         assert_eq!(drain(&mut core, session), accepted + 1);
-        assert!(core.waiting.is_empty());
+        assert!(is_woken(&core, sender));
+    }
+}
+
+/// The scheduler runs woken tasks in the same order each time, so that order must not decide.
+#[test]
+fn waiting_senders_take_turns() {
+    let small_queue = MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() };
+    let small_memory = MemoryLimits { max_len: 20_000, ..MemoryLimits::default() };
+    for limits in [small_queue, small_memory] {
+        for destination in ["/queue/a", "/topic/a"] {
+            let mut core = Core::new(limits.clone());
+            let consumer = subscribe(&mut core, destination);
+            let senders = [(); 4].map(|()| core.open(Arc::default()));
+            for sender in senders {
+                fill(&mut core, sender, destination, 1000, 100);
+            }
+            let mut accepted = [0; 4];
+            for _ in 0..40 {
+                let token = fetch(&mut core, consumer).unwrap();
+                core.settle(Outcome::Consumed, &[token]);
+                for (sender, accepted) in senders.iter().zip(&mut accepted) {
+                    if is_woken(&core, *sender) {
+                        *accepted += fill(&mut core, *sender, destination, 1000, 100);
+                    }
+                }
+            }
+            assert_eq!(accepted, [10; 4], "{destination} {limits:?}");
+        }
+    }
+}
+
+#[test]
+fn turn_passes_on_when_a_woken_sender_cannot_use_it() {
+    for leaves in [true, false] {
+        let mut core = Core::new(MemoryLimits { max_queue_len: 1, ..MemoryLimits::default() });
+        let consumer = subscribe(&mut core, "/queue/b");
+        let [first, second] = [(); 2].map(|()| core.open(Arc::default()));
+        let commit = || ["/queue/a", "/queue/b"].into_iter().flat_map(|it| send(it, 1)).collect();
+        assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Done));
+        assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Full(_)));
+        assert_eq!(fill(&mut core, second, "/queue/b", 1, 1), 0);
+        assert_eq!(drain(&mut core, consumer), 1);
+        assert!(is_woken(&core, first) && !is_woken(&core, second));
+        if leaves {
+            core.close(first, &[]);
+        } else {
+            assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Full(_)));
+        }
+        assert!(is_woken(&core, second));
     }
 }
 
