@@ -10,11 +10,12 @@ mod options;
 mod rabbitmq;
 
 use core::error::Error;
+use std::collections::HashMap;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::Parser;
-use stomp_broker::backend::{Backend, Memory};
+use stomp_broker::backend::{Backend, Memory, Queues};
 use stomp_broker::{Broker, Origin, Protocol, Users};
 use tracing::{info, warn};
 
@@ -47,14 +48,7 @@ async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
         amqp.check().await?;
         return serve(options, amqp).await;
     }
-    let memory = memory(options, users);
-    serve(options, memory.clone()).await?;
-    let queues = memory.queues(0, usize::MAX).into_iter().flat_map(|page| page.queues);
-    match queues.map(|queue| queue.ready + queue.unacknowledged).sum::<usize>() {
-        0 => info!("discarded 0 messages: all queues were empty"),
-        count => warn!("discarded {count} message(s) that were still queued in memory"),
-    }
-    Ok(())
+    serve(options, memory(options, users)).await
 }
 
 /// Creates the in-memory backend and logs who may log in.
@@ -70,7 +64,7 @@ fn memory(options: &Options, users: Option<Users>) -> Memory {
 
 async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn Error>> {
     let shutdown = signals()?;
-    let mut broker = Broker::bind(options.config(), backend, &options.addresses()).await?;
+    let mut broker = Broker::bind(options.config(), backend.clone(), &options.addresses()).await?;
     if broker.addresses().any(|(protocol, _)| protocol == Protocol::WebSocket) {
         log_origins(&options.allow_origin);
         broker = broker.allow_origins(options.allow_origin.clone());
@@ -87,8 +81,28 @@ async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn E
         }
         writeln!(io::stdout(), "listening on http://{address}")?;
     }
+    let mut at_signal = None;
+    let shutdown = async {
+        shutdown.await;
+        at_signal = backend.queues(0, usize::MAX);
+    };
     broker.run(shutdown).await;
+    if let (Some(at_signal), Some(at_exit)) = (at_signal, backend.queues(0, usize::MAX)) {
+        log_discarded(at_signal, at_exit);
+    }
     Ok(())
+}
+
+/// Logs how many messages are lost. Queues that ended with their sessions are only in `at_signal`.
+fn log_discarded(at_signal: Queues, at_exit: Queues) {
+    let mut lengths = HashMap::new();
+    for queue in at_signal.queues.into_iter().chain(at_exit.queues) {
+        lengths.insert(queue.name, queue.ready + queue.unacknowledged);
+    }
+    match lengths.values().sum::<usize>() {
+        0 => info!("discarded 0 messages: all queues were empty"),
+        count => warn!("discarded {count} message(s) that were still queued in memory"),
+    }
 }
 
 fn log_origins(origins: &[Origin]) {

@@ -174,9 +174,13 @@ async fn log_reports_messages_that_are_dropped_or_not_stored() {
         sender.send("/topic/a", &"x".repeat(400_000)).await;
         sender.request(SendRequest::new("/queue/a").header("persistent", "true")).await;
     }
-    drop((slow, sender));
-    let log = program.log_when_told_to_end();
-    for text in ["slow consumer", "persistent:true", "discarded 5 message"] {
+    drop(sender);
+    let log = tokio::task::spawn_blocking(|| program.log_when_told_to_end());
+    while !slow.hear().await.starts_with("ERROR") {}
+    drop(slow);
+    let log = log.await.unwrap();
+    // Five messages are in the shared queue, and three in that of the topic subscription.
+    for text in ["slow consumer", "persistent:true", "discarded 8 message"] {
         assert_eq!(warnings(&log, text).len(), 1, "{text}: {log}");
     }
     assert!(
