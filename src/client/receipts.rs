@@ -1,6 +1,6 @@
 //! Tracks requests that are waiting for a receipt.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, Entry};
 
 use crate::codec::HeadWriter;
 use crate::frame::{Command, name, text};
@@ -100,7 +100,10 @@ impl Receipts {
         if receipt.owner != self.owner || !self.is_issued(receipt.number) {
             return Err(UsageError::Stale.into());
         }
-        if self.pending.contains_key(&receipt.number) {
+        // Most requests use the newest id, which needs no search.
+        let is_newest =
+            self.pending.last_key_value().is_none_or(|(last, _)| *last < receipt.number);
+        if !is_newest && self.pending.contains_key(&receipt.number) {
             return Err(UsageError::DuplicateReceipt.into());
         }
         Ok(LimitExceeded::check(LimitKind::PendingReceipts, self.pending.len() + 1, max)?)
@@ -126,8 +129,10 @@ impl Receipts {
         written: u64,
     ) -> Option<(ReceiptId, Pending)> {
         let number = parse_generated_id(receipt_id)?;
-        let request = *self.pending.get(&number).filter(|it| it.frame.end <= written)?;
-        self.pending.remove(&number);
+        let request = match self.pending.entry(number) {
+            Entry::Occupied(entry) if entry.get().frame.end <= written => entry.remove(),
+            _ => return None,
+        };
         self.answered(request.frame.start);
         Some((self.id(number), request))
     }

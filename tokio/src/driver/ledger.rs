@@ -11,6 +11,7 @@ use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 use tokio::time::Instant;
 
 use super::outcome::{Ending, Kind, Outcome, Pending, decide};
+use super::sorted_queue::SortedQueue;
 use super::transactions::{Transactions, parse_receipt};
 use crate::command::{Action, Call, Key};
 use crate::config::Resend;
@@ -22,12 +23,14 @@ pub(super) const LOST: SendError = SendError::Unknown { received: false };
 
 #[derive(Default)]
 pub(super) struct Ledger {
-    entries: BTreeMap<Key, Box<Entry>>,
+    entries: SortedQueue<Key, Entry>,
     held: BTreeSet<Key>,
     ready: BTreeSet<Key>,
-    pending: BTreeMap<ReceiptId, Key>,
-    /// The deadline and the expiry of each call.
-    alarms: BTreeSet<(Instant, Key)>,
+    pending: SortedQueue<ReceiptId, Key>,
+    /// When each call times out. All calls have the same timeout, so these arrive in order.
+    deadlines: SortedQueue<(Instant, Key), ()>,
+    /// When each message expires, if it can.
+    expiries: BTreeSet<(Instant, Key)>,
     /// How many more messages can be ready or pending.
     free_slots: usize,
     /// How many of the unfinished calls are resubscribes, for which no caller waits.
@@ -79,7 +82,7 @@ impl Ledger {
     }
 
     pub(super) fn contains(&self, key: Key) -> bool {
-        self.entries.contains_key(&key)
+        self.entries.get(key).is_some()
     }
 
     pub(super) fn has_unqueued(&self) -> bool {
@@ -100,15 +103,20 @@ impl Ledger {
     }
 
     pub(super) fn ready(&self) -> impl Iterator<Item = &Call> {
-        self.ready.iter().filter_map(|key| Some(&self.entries.get(key)?.call))
+        self.ready.iter().filter_map(|key| Some(&self.entries.get(*key)?.call))
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &Call> {
-        self.pending.values().filter_map(|key| Some(&self.entries.get(key)?.call))
+        self.pending.iter().filter_map(|(_, key)| Some(&self.entries.get(*key)?.call))
     }
 
     pub(super) fn next_alarm(&self) -> Option<Instant> {
-        self.alarms.first().map(|(time, _)| *time)
+        self.first_alarm().map(|(time, _)| time)
+    }
+
+    fn first_alarm(&self) -> Option<(Instant, Key)> {
+        let deadline = self.deadlines.iter().next().map(|(alarm, ())| alarm);
+        deadline.into_iter().chain(self.expiries.first().copied()).min()
     }
 }
 
@@ -132,18 +140,21 @@ impl Ledger {
         self.insert(entry);
     }
 
-    fn insert(&mut self, entry: Box<Entry>) {
+    fn insert(&mut self, entry: Entry) {
         if matches!(entry.call.action, Action::Send { .. }) {
             self.free_slots = self.free_slots.saturating_sub(1);
         }
         self.resubscribes += usize::from(entry.call.is_resubscribe());
-        self.alarms.extend(alarms(&entry.call));
+        if let Some(deadline) = entry.call.deadline {
+            self.deadlines.insert((deadline, entry.call.key), ());
+        }
+        self.expiries.extend(expiry(&entry.call));
         self.entries.insert(entry.call.key, entry);
     }
 
     /// Records that the frame of a ready call is queued up to the position `end`.
     pub(super) fn set_pending(&mut self, key: Key, receipt: ReceiptId, end: u64) {
-        let Some(entry) = self.entries.get_mut(&key) else { return };
+        let Some(entry) = self.entries.get_mut(key) else { return };
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
         self.ready.remove(&key);
         self.pending.insert(receipt, key);
@@ -170,8 +181,8 @@ impl Ledger {
         receipt: ReceiptId,
         is_complete: impl FnOnce(&Action) -> bool,
     ) -> Option<Call> {
-        let key = self.pending.remove(&receipt)?;
-        let entry = self.entries.remove(&key)?;
+        let key = self.pending.remove(receipt)?;
+        let entry = self.entries.remove(key)?;
         self.marks.confirmed = self.marks.confirmed.max(entry.frame?.end);
         if !is_complete(&entry.call.action) {
             self.pending.insert(receipt, key);
@@ -184,9 +195,9 @@ impl Ledger {
     }
 
     pub(super) fn remove(&mut self, key: Key) -> Option<Call> {
-        let Entry { call, frame, .. } = *self.entries.remove(&key)?;
+        let Entry { call, frame, .. } = self.entries.remove(key)?;
         if let Some(PendingFrame { receipt, end, .. }) = frame {
-            self.pending.remove(&receipt);
+            self.pending.remove(receipt);
             self.marks.untracked = self.marks.untracked.max(end);
         }
         self.ready.remove(&key);
@@ -197,8 +208,11 @@ impl Ledger {
 
     /// Frees the timers and the `max_pending` slot of a removed call.
     fn release(&mut self, call: &Call, was_held: bool) {
-        for alarm in alarms(call) {
-            self.alarms.remove(&alarm);
+        if let Some(deadline) = call.deadline {
+            self.deadlines.remove((deadline, call.key));
+        }
+        if let Some(expiry) = expiry(call) {
+            self.expiries.remove(&expiry);
         }
         self.resubscribes -= usize::from(call.is_resubscribe());
         if matches!(call.action, Action::Send { .. }) && !was_held {
@@ -211,7 +225,7 @@ impl Ledger {
 
     /// Cancels a call. A message within `max_pending` and an acknowledgement are still sent.
     pub(super) fn cancel(&mut self, key: Key) {
-        match self.entries.get(&key).map(|entry| &entry.call.action) {
+        match self.entries.get(key).map(|entry| &entry.call.action) {
             Some(Action::Send { .. }) if !self.held.contains(&key) => {}
             Some(Action::Settle(_) | Action::SettleInTransaction { .. }) | None => {}
             Some(_) => drop(self.remove(key)),
@@ -220,14 +234,14 @@ impl Ledger {
 
     /// Removes a call that has timed out or expired.
     pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, SendError)> {
-        while self.next_alarm()? <= now {
-            let (time, key) = self.alarms.pop_first()?;
-            let entry = self.entries.get(&key)?;
+        while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
+            let entry = self.entries.get(key)?;
             let error = if entry.call.deadline == Some(time) {
                 SendError::TimedOut
             } else if entry.frame.is_none() {
                 entry.unless_written(SendError::Expired)
             } else {
+                self.expiries.remove(&(time, key));
                 continue;
             };
             return Some((self.remove(key)?, error));
@@ -237,7 +251,8 @@ impl Ledger {
 
     /// Removes the oldest call if it is a flush that has its result.
     pub(super) fn next_flush(&mut self, losses: u64) -> Option<(Call, Result<(), SendError>)> {
-        let (&key, entry) = self.entries.iter_mut().find(|(_, it)| !it.call.is_resubscribe())?;
+        let (key, _) = self.entries.iter().find(|(_, it)| !it.call.is_resubscribe())?;
+        let entry = self.entries.get_mut(key)?;
         let Action::Flush { known_losses, until } = &mut entry.call.action else { return None };
         let result = if losses > *known_losses { Err(LOST) } else { Ok(()) };
         if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
@@ -267,7 +282,7 @@ impl Ledger {
         let lost = self.ready().filter(|call| call.action.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, LOST)).collect();
         for (key, outcome) in outcomes {
-            let Some(entry) = self.entries.get_mut(&key) else { continue };
+            let Some(entry) = self.entries.get_mut(key) else { continue };
             let Some(PendingFrame { receipt, .. }) = entry.frame.take() else { continue };
             if entry.sent != Sent::Received && sent(receipt) != Sent::NotWritten {
                 entry.sent = sent(receipt);
@@ -279,7 +294,7 @@ impl Ledger {
                 Outcome::Retry | Outcome::RetryAsSuspect => {
                     entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
                     // The message may have expired while it was pending.
-                    self.alarms.extend(alarms(&entry.call));
+                    self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
                 }
             }
@@ -301,8 +316,8 @@ impl Ledger {
     ) -> BTreeMap<Key, Outcome> {
         let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
         let (mut keys, mut requests) = (Vec::new(), Vec::new());
-        for (&receipt, &key) in &self.pending {
-            let Some(entry) = self.entries.get(&key) else { continue };
+        for (receipt, &key) in self.pending.iter() {
+            let Some(entry) = self.entries.get(key) else { continue };
             let (sent, suspicions) = (sent(receipt), entry.suspicions);
             let mut add = |kind, destination, receipt| {
                 keys.push(key);
@@ -327,7 +342,7 @@ impl Ledger {
         }
         // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
         // caused the ERROR.
-        let oldest = keys.first().and_then(|key| self.entries.get(key));
+        let oldest = keys.first().and_then(|key| self.entries.get(*key));
         let resubscribe = oldest.filter(|it| self.confirms_subscribe && it.call.is_resubscribe());
         let untracked =
             resubscribe.and_then(|it| it.frame).map_or(self.marks.untracked, |it| it.untracked);
@@ -365,8 +380,8 @@ impl Drop for Ledger {
 }
 
 impl Entry {
-    fn new(call: Call) -> Box<Self> {
-        Box::new(Self { call, frame: None, sent: Sent::NotWritten, suspicions: 0 })
+    fn new(call: Call) -> Self {
+        Self { call, frame: None, sent: Sent::NotWritten, suspicions: 0 }
     }
 
     fn set_pending(&mut self, frame: PendingFrame) {
@@ -385,7 +400,6 @@ impl Entry {
     }
 }
 
-/// Returns the times at which a call times out or expires.
-pub(super) fn alarms(call: &Call) -> impl Iterator<Item = (Instant, Key)> {
-    call.deadline.into_iter().chain(call.expires()).map(|time| (time, call.key))
+fn expiry(call: &Call) -> Option<(Instant, Key)> {
+    Some((call.expires()?, call.key))
 }

@@ -17,6 +17,7 @@
 // | What does the application learn about the connection? | reporter     |
 // | How is a request of the sans-IO client built?         | frames       |
 // | How are TCP, TLS and WebSocket opened?                | transport    |
+// | How are the ledger's calls stored?                    | sorted_queue |
 //
 // Each file imports only from files below it in this table.
 
@@ -32,6 +33,7 @@ mod requests;
 mod resubscribe;
 mod session;
 mod shared;
+mod sorted_queue;
 mod transactions;
 mod transport;
 

@@ -13,7 +13,7 @@ use tracing::warn;
 use super::{FirstReceipt, Session, TransportState};
 use crate::command::{Action, Call, Command, Key, SubscribeOptions};
 use crate::driver::frames::{Protocol, Queued, queued_len};
-use crate::driver::ledger::{LOST, alarms};
+use crate::driver::ledger::LOST;
 use crate::driver::replies::REPLY_QUEUE;
 use crate::driver::requests::Requests;
 use crate::error::{EndReason, Error, SendError};
@@ -180,7 +180,8 @@ impl Session {
         let is_congested = self.transport != TransportState::Writable
             || protocol.outbox().remaining() > MAX_LEN_BEFORE_EXPIRING;
         // A call that has timed out or expired must not be sent. `advance` removes it.
-        if alarms(call).any(|(time, _)| time <= now) || (is_congested && call.expires().is_some()) {
+        let is_overdue = call.deadline.into_iter().chain(call.expires()).any(|time| time <= now);
+        if is_overdue || (is_congested && call.expires().is_some()) {
             return Attempt::Blocked;
         }
         let mut requests = Requests {
