@@ -103,7 +103,8 @@ fn refusal(response: &Response) -> io::Error {
         Some(url) => {
             format!("; it redirects to {:?}", url.split(['?', '#']).next().unwrap_or_default())
         }
-        None if status == 200 => {
+        // A SockJS endpoint responds with 400, or in older versions of Spring with its welcome page.
+        None if status == 200 || status == 400 => {
             "; for a SockJS endpoint, append /websocket to the path".to_owned()
         }
         None => String::new(),
