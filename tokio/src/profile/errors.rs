@@ -45,12 +45,15 @@ const RULES: &[(Pattern, ErrorClass)] = &[
     (Message("resource_locked"), TemporaryRefusal),
     (Contains("stopped by supervisor"), TemporaryRefusal),
     (Contains("is down or inaccessible"), TemporaryRefusal),
+    (Contains("does not have a running replica"), TemporaryRefusal),
     (Contains("connection_forced"), Outage),
     (Body("{server_initiated_close,320,"), Outage),
     (Contains("amqp connection died"), Outage),
     (Contains("server cancelled subscription"), Outage),
     // The consumer timeout is reported as `precondition_failed`, but no pending request causes it.
     (Contains("delivery acknowledgement on channel"), Outage),
+    // A quorum queue or a stream delivered a message after the receipt of UNSUBSCRIBE.
+    (Contains("no current subscription with tag"), Outage),
     (Message("access_refused"), Refusal),
     (Message("not_found"), Refusal),
     (Message("precondition_failed"), Refusal),
@@ -98,6 +101,13 @@ pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
         Body(phrase) => String::from_utf8_lossy(error.body()).contains(phrase),
     });
     rule.map(|(_, class)| *class).or_else(|| error.header("receipt-id").map(|_| Refusal))
+}
+
+/// Like [`recognize`], for the response to CONNECT.
+pub(super) fn recognize_at_connect(error: &Frame) -> Option<ErrorClass> {
+    // RabbitMQ sends this while it restarts. It refuses a login with "Bad CONNECT".
+    let has_crashed = error.header("message").is_some_and(|it| it == "Processing error");
+    if has_crashed { Some(Outage) } else { recognize(error) }
 }
 
 /// Returns the destination, queue or exchange in a text such as "no exchange 'x' in vhost '/'".

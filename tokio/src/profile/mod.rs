@@ -24,7 +24,7 @@ const ARTEMIS_MESSAGE_LEN: u32 = 1024;
 ///
 /// The client detects the profile from each CONNECTED frame and reports it in
 /// [`State::profile`](crate::State::profile). Only [`Profile::Spring`] has to be set, with
-/// [`Config::profile`](crate::Config::profile). The [guide](crate::guide) has a recipe for each server.
+/// [`Config::profile`](crate::Config::profile). The [guide](crate::guide::servers) has a recipe for each server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Profile {
@@ -82,24 +82,26 @@ type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 pub(crate) struct Server {
     pub(crate) configured: Option<Profile>,
     pub(crate) classifier: Option<Classifier>,
-    detected: Profile,
+    /// `None` until a CONNECTED has arrived, so an ERROR is then the response to CONNECT.
+    detected: Option<Profile>,
     is_strict_test_broker: bool,
 }
 
 impl Server {
     pub(crate) fn identify(&mut self, connected: &Frame) {
-        self.detected = Profile::detect(connected);
+        self.detected = Some(Profile::detect(connected));
         self.is_strict_test_broker =
             connected.header("server").is_some_and(|it| it == STRICT_TEST_BROKER);
     }
 
     pub(crate) fn profile(&self) -> Profile {
-        self.configured.unwrap_or(self.detected)
+        self.configured.or(self.detected).unwrap_or_default()
     }
 
     /// Returns the product that holds the queues. Spring's relay forwards the CONNECTED of its broker.
     fn broker(&self) -> Profile {
-        self.configured.filter(|profile| *profile != Profile::Spring).unwrap_or(self.detected)
+        let configured = self.configured.filter(|profile| *profile != Profile::Spring);
+        configured.or(self.detected).unwrap_or_default()
     }
 
     pub(crate) fn sends_receipts(&self) -> bool {
@@ -189,7 +191,9 @@ impl Server {
 
     pub(crate) fn classify(&self, error: &Frame) -> ErrorClass {
         let custom = self.classifier.as_ref().and_then(|classify| classify(error));
-        custom.or_else(|| errors::recognize(error)).unwrap_or(match self.profile() {
+        let recognize =
+            if self.detected.is_some() { errors::recognize } else { errors::recognize_at_connect };
+        custom.or_else(|| recognize(error)).unwrap_or(match self.profile() {
             Profile::Generic => ErrorClass::Refusal,
             _ => ErrorClass::Unrecognized,
         })
