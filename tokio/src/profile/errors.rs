@@ -105,7 +105,7 @@ pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
 
 /// Like [`recognize`], for the response to CONNECT.
 pub(super) fn recognize_at_connect(error: &Frame) -> Option<ErrorClass> {
-    // RabbitMQ sends this while it restarts. It refuses a login with "Bad CONNECT".
+    // RabbitMQ sends this while it stops. It refuses a login with "Bad CONNECT".
     let has_crashed = error.header("message").is_some_and(|it| it == "Processing error");
     if has_crashed { Some(Outage) } else { recognize(error) }
 }
