@@ -34,6 +34,7 @@ use crate::unacked::Verdict;
 /// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction, such
 ///   as the ACK of a job without its result. If that must not happen, acknowledge the job after the
 ///   commit has succeeded.
+/// * After a crash, RabbitMQ can redeliver a job although its commit has succeeded.
 /// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
 ///   other open transactions. Use `client-individual` mode or [`Transaction::hold_acks`].
 /// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].

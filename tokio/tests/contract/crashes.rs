@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
 use stomp_tokio::{AckMode, Backoff, Client, Config, Error, Message};
+use tokio::time::timeout;
 
 use crate::fixture::{fill, number};
 
@@ -15,6 +16,8 @@ const JOBS: u32 = 100_000;
 const KILLS: u64 = 10;
 const KILL: &str = "kill the broker";
 const CONCURRENCY: u16 = 200;
+/// Once every job was seen, a pause of this length means that the queue is empty.
+const IDLE: Duration = Duration::from_secs(5);
 
 #[tokio::test]
 #[ignore = "needs tests/interop/run, which kills the broker"]
@@ -33,8 +36,13 @@ async fn committed_results_survive_crashes() {
     });
     let mut attempts = attempts.buffer_unordered(CONCURRENCY.into());
     let (mut seen, mut committed, mut failed, mut kills) = (BTreeSet::new(), BTreeSet::new(), 0, 0);
-    while seen.len() < JOBS as usize {
-        let (result, outcome) = attempts.next().await.unwrap();
+    loop {
+        // A job that was seen may still be in progress, or wait for its redelivery.
+        let (result, outcome) = match timeout(IDLE, attempts.next()).await {
+            Ok(attempt) => attempt.unwrap(),
+            Err(_) if seen.len() < JOBS as usize => continue,
+            Err(_) => break,
+        };
         seen.insert(result.0);
         match outcome {
             Ok(()) => drop(committed.insert(result)),
@@ -53,8 +61,9 @@ async fn committed_results_survive_crashes() {
     let finished: BTreeSet<_> = stored.iter().map(|(job, _)| *job).collect();
     println!(
         "summary: {JOBS} jobs, {kills} kills, {} commits succeeded, {failed} attempts failed, \
-         {missing} committed results missing, {} jobs without a result",
+         {missing} committed results missing, {} duplicate results, {} jobs without a result",
         committed.len(),
+        stored.len() - finished.len(),
         seen.difference(&finished).count(),
     );
     assert_eq!(missing, 0);
