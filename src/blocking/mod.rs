@@ -28,7 +28,7 @@ use crate::driver::{Link, Next, Schedule, Step};
 use crate::session::Session;
 
 /// Drives a [`Client`](crate::Client) or a [`Server`](crate::Server) over TCP or TLS, blocking the
-/// calling thread.
+/// calling thread. See the [crate documentation](crate#example) for an example.
 ///
 /// The driver reads, writes and sends heart-beats only during your calls. A handler that takes
 /// longer than the heart-beat interval should run in [another thread](crate::guide::threads).

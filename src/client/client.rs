@@ -44,7 +44,7 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) state: State,
     pub(super) offer: Offer,
     pub(super) tolerances: Tolerances,
-    /// Keeps `session` unique on targets where the identity is a heap address.
+    /// Keeps the session id unique on targets without atomics, where it is a heap address.
     _identity: Identity,
     pub(super) session: SessionId,
     pub(super) receipts: Receipts,

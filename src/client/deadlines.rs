@@ -21,9 +21,10 @@ const GRACE_PERIOD: Duration = Duration::from_millis(100);
 /// distinguishes two requests that use the same receipt id in turn.
 pub(super) struct ReceiptDeadlines<I> {
     timeout: Duration,
-    /// Requests are queued without the time, so the newest have no deadline until the next poll.
+    /// Receipts that are not overdue yet, with their deadlines. Requests are queued without the
+    /// current time, so the newest have no deadline until the next poll.
     waiting: BTreeMap<u64, (ReceiptId, Option<I>)>,
-    /// The state at the time the oldest deadline in `waiting` passed, if it has.
+    /// Set once the oldest deadline in `waiting` has passed.
     expiry: Option<Expiry<I>>,
     /// Receipts to report, each with the input offset up to which frames are decoded first. The
     /// next `poll_event` sets the offset.
@@ -52,11 +53,12 @@ impl<I: Instant> ReceiptDeadlines<I> {
         self.overdue.remove(&request.start);
     }
 
-    /// Handles a quiet connection, where the driver waits until the timer fires.
+    /// Checks the receipt timer on a quiet connection, where the driver waits until that timer
+    /// fires.
     pub(super) fn poll_io(&mut self, connection: &mut Connection<I>) {
         self.update(connection);
         let is_reading = connection.wants_read();
-        // The timer restarts while reading is paused. Restarting it with zero would spin.
+        // The timer restarts while reading is paused. With a zero timeout the driver would spin.
         let retry_after = self.timeout.max(GRACE_PERIOD);
         if connection.clock.check_input(Timer::Receipt, retry_after, is_reading) {
             self.expire(|due| connection.clock.has_passed(due));
@@ -65,8 +67,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
         }
     }
 
-    /// Handles a busy connection, where new bytes prove that the driver reads. Returns a receipt
-    /// to report before the next frame.
+    /// Checks the receipt deadlines on a busy connection, where new bytes prove that the driver is
+    /// reading. Returns an overdue receipt to report before the next frame.
     pub(super) fn poll_event(&mut self, connection: &mut Connection<I>) -> Option<ReceiptId> {
         let received = connection.inbox.decoder.received();
         if let Some(Expiry { seen_at, grace_ends, bytes_received }) = self.expiry {
@@ -92,7 +94,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
         self.pop_overdue()
     }
 
-    /// Takes the oldest overdue receipt, for a caller that has decoded all it has to.
+    /// Takes the oldest overdue receipt. Call it only after decoding the input that could contain
+    /// that receipt.
     pub(super) fn pop_overdue(&mut self) -> Option<ReceiptId> {
         self.overdue.pop_first().map(|(_, (receipt, _))| receipt)
     }

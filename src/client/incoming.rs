@@ -38,7 +38,8 @@ impl<I: Instant> Client<I> {
                         Err(error) => break CloseReason::Protocol(error),
                     };
                 self.resubscriptions.message_received(meta.subscription);
-                // The event is built here, because it is large and each return would copy it.
+                // The event is built here rather than in a helper, because it is large and each
+                // return would copy it.
                 let frame = self.connection.take_frame(layout);
                 return Some(Event::Message(Message::new(frame, meta, self.session)));
             }
@@ -155,7 +156,8 @@ impl<I: Instant> Client<I> {
                 return Err(CloseReason::Disconnected);
             }
         }
-        // This may confirm an untracked request, and those follow all resubscriptions.
+        // An unknown receipt may confirm an untracked request. Those are queued after all
+        // resubscriptions, so the broker has received the resubscriptions.
         self.receipts.answered(self.resubscriptions.end());
         Ok(Some(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))))
     }
@@ -179,7 +181,8 @@ impl<I: Instant> Client<I> {
         let recent_error = self.harmless_errors.take_recent(&self.connection);
         match (reason, recent_error) {
             (CloseReason::Eof | CloseReason::Lost, Some(error)) => {
-                // The ERROR concerns an UNSUBSCRIBE, which follows all resubscriptions.
+                // The ERROR concerns an UNSUBSCRIBE, which was queued after all resubscriptions, so
+                // the broker has received those.
                 self.receipts.answered(self.resubscriptions.end());
                 self.end_by_error(error)
             }

@@ -10,7 +10,7 @@ use crate::session::{Instant, explanation};
 /// Bounds memory for applications that never call `poll_notice`.
 const MAX_NOTICES: usize = 64;
 
-/// A diagnostic that supplements the events. See
+/// A diagnostic that is reported separately from a client's events. See
 /// [`Client::poll_notice`](super::Client::poll_notice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -86,9 +86,9 @@ pub(super) struct HarmlessErrors<I> {
 
 struct LastError<I> {
     frame: Frame,
-    /// The number of frames received, including this one.
+    /// The number of frames that the session had received, including this ERROR.
     frames_received: u64,
-    /// A connection that closes after this time is assumed to have another cause.
+    /// If the connection closes after this time, the ERROR is assumed not to be the cause.
     until: Option<I>,
 }
 

@@ -54,9 +54,9 @@ pub(super) struct Pending {
 #[derive(Debug)]
 pub(super) struct Receipts {
     owner: Owner,
-    /// The last number that the client issued before this session.
+    /// The last receipt number that the client issued before this session.
     last_of_earlier_sessions: u64,
-    /// The most recently issued number. Not reset on reconnect.
+    /// The most recently issued receipt number. Not reset on reconnect.
     last_issued: u64,
     /// Pending requests by receipt number.
     pending: BTreeMap<u64, Pending>,

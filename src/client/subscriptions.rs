@@ -163,7 +163,7 @@ impl Subscriptions {
         let route = Route {
             subscription: Some(handle),
             is_by_client: subscription.ack_mode.is_by_client(),
-            // An evicted subscription may have had this id.
+            // A subscription that was already forgotten may have had this id.
             may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
             is_ambiguous: false,
         };

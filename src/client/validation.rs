@@ -104,7 +104,7 @@ impl MessageMeta {
             route.is_by_client.then(|| positions.missing_for_ack(version)).flatten();
         let needs_no_ack = || match version {
             Version::V1_2 => route.may_be_auto,
-            // The subscription has ended.
+            // A message that arrives after its subscription has ended needs no ACK.
             Version::V1_0 | Version::V1_1 => route.subscription.is_none(),
         };
         let ack_version = match missing_for_ack {
@@ -114,7 +114,8 @@ impl MessageMeta {
                 deviations.add(Deviation::MissingAck);
                 None
             }
-            // A token with a guessed value could acknowledge another message.
+            // Without the header there is no token: a guessed value could acknowledge another
+            // message.
             Some(name) => return Err(missing(name)),
         };
         Ok(Self { positions, subscription: route.subscription, ack_version, deviations })

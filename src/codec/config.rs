@@ -75,8 +75,8 @@ impl Rules {
         }
     }
 
-    /// Before the handshake, `max_connect_head_len` also limits bodies. ERROR is exempt, because
-    /// its body may explain why the login failed.
+    /// Returns the body limit for a command. Before the handshake, `max_connect_head_len` also
+    /// limits bodies. ERROR is exempt, because its body may explain why the login failed.
     pub(super) fn max_body_len(&self, command: Command) -> usize {
         match self.version {
             None if command != Command::Error => self.limits.max_connect_head_len,

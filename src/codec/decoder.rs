@@ -246,7 +246,8 @@ impl Scanner {
         if self.skip_body(buffer) { Ok(None) } else { self.take_item(buffer) }
     }
 
-    /// Kept out of line, so that the fast path of [`Scanner::decode`] is small enough to inline.
+    /// Removes the next frame or heart-beat from `buffer`. Kept out of line, so that the fast path
+    /// of [`Scanner::decode`] is small enough to inline.
     #[inline(never)]
     fn take_item(&mut self, buffer: &mut BytesMut) -> Result<Option<Item>, DecodeError> {
         loop {

@@ -82,7 +82,7 @@ pub(crate) fn write_head(
     let headers = frame.headers();
     writer.head_len_with(headers.bytes())?;
     if writer.head.put_verbatim(headers) {
-        // Comparing only the names costs less than reading the headers.
+        // Finding `content-length` by its raw name costs less than unescaping each header.
         for (position, _) in headers.raw_names().filter(|(_, name)| *name == CONTENT_LENGTH) {
             writer.check_content_length(headers.at(position).map_or(b"", Header::raw_value))?;
         }
@@ -232,7 +232,7 @@ impl<'a, B: Buffer> FrameWriter<'a, B> {
         Ok(())
     }
 
-    /// Leaves the frame in the buffer, if it fits.
+    /// Keeps the finished frame in the buffer, or fails if it does not fit.
     #[inline]
     fn commit(self) -> Result<(), EncodeError> {
         let (end, max_len) = (self.head.out.position(), self.head.out.max_len());

@@ -129,7 +129,8 @@ impl fmt::Display for DecodeError {
             ) => kind.fmt(f),
         }?;
         write!(f, " (stream offset {offset})")?;
-        // The error does not record whether a version was set, so both limits are named.
+        // The error does not record whether the handshake was complete, so the text names both
+        // limits that may have applied.
         let before = "max_connect_head_len before the handshake (set_version)";
         match kind {
             DecodeErrorKind::HeadTooLong { .. } => {

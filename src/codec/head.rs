@@ -18,12 +18,12 @@ use crate::version::Version;
 /// The parser state for one head. Positions are relative to the first byte of the frame.
 ///
 /// Invariant: once `command` is set, the other fields describe the bytes before `scanned`. `codes`
-/// belong to `escapes`.
+/// is always the result of `escapes.codes()`, cached for the inner loop.
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) command: Option<Command>,
     pub(super) spans: Vec<Span>,
-    /// The first `content-length`.
+    /// The value of the frame's first `content-length` header.
     pub(super) content_length: Option<BodyLength>,
     escapes: EscapeRules,
     codes: Codes,
@@ -415,7 +415,8 @@ pub(super) struct BodyLength {
 }
 
 impl BodyLength {
-    /// Reads the value of one `content-length` header into `first`, or compares it with `first`.
+    /// Stores the value of a frame's first `content-length` header in `first`, and checks that a
+    /// repeated header agrees with it.
     #[inline]
     fn read(
         first: &mut Option<Self>,
@@ -451,7 +452,8 @@ impl BodyLength {
         let invalid = FrameError::new(InvalidContentLength, at);
         let bytes = text::decimal(value).ok_or(invalid)?;
         let first = *first.get_or_insert(Self { bytes, at });
-        // Two peers could choose different lengths and then read different frames.
+        // Conflicting lengths are an error, because two peers could each choose a different one
+        // and then disagree about where the frame ends.
         let conflicting = FrameError::new(ConflictingContentLength, at);
         if first.bytes == bytes { Ok(()) } else { Err(conflicting) }
     }

@@ -64,7 +64,8 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
             {
                 line
             }
-            // An ERROR that came before CONNECTED can have undefined escapes.
+            // The escapes are checked again, because an ERROR received before CONNECTED can have
+            // undefined ones.
             (None, Some(line))
                 if is_fully_escaped(header) && self.escapes.first_undefined(line).is_none() =>
             {
@@ -112,7 +113,7 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
         if name.is_empty() {
             return Err(EncodeError::EmptyName);
         }
-        // Without an escape a colon would end the name.
+        // A name cannot contain a colon where there are no escapes, because the colon would end it.
         if self.escapes == EscapeRules::None && name.contains(&b':') {
             return Err(self.unrepresentable(name));
         }

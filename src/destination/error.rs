@@ -19,6 +19,7 @@ use crate::frame::{Command, SharedStr};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DestinationError {
     /// The destination is an empty string.
+    #[doc(alias = "Empty")]
     Blank,
     /// The prefix is known, but a segment after it is missing, extra, empty or wrongly encoded.
     Invalid {
@@ -186,7 +187,7 @@ impl PlanError {
                  No more messages will be delivered for \"{}\".\n",
                 tag.origin()
             ),
-            // RabbitMQ 4.3.5 has no such limit.
+            // This text is our own, because RabbitMQ 4.3.5 has no such limit.
             Self::LimitExceeded { kind, max } => format!("more than {max} {kind}\n"),
         }
     }

@@ -184,7 +184,7 @@ fn stream_offset(value: &str) -> Result<Option<Argument>, PlanError> {
     if let Some(time) = value.strip_prefix("timestamp=") {
         return parse_number(time, X_STREAM_OFFSET).map(|time| Some(Argument::Timestamp(time)));
     }
-    // RabbitMQ 4.3.5 ignores any other form.
+    // RabbitMQ 4.3.5 ignores an `x-stream-offset` of any other form.
     Ok(None)
 }
 

@@ -15,7 +15,8 @@ const READ_BATCH_LEN: usize = 4 << 10;
 /// Bounds a step if the peer sends an endless stream of pings or empty messages.
 const MAX_READS: usize = 64;
 
-/// This many reads fill an inbox of the default size even with the smallest messages.
+/// The most reads made to detect an EOF before DISCONNECT is written. They fill an inbox of the
+/// default size even with the smallest messages.
 const MAX_READS_BEFORE_DISCONNECT: usize = 4096;
 
 /// The I/O half of a [`Driver`](super::Driver), for code that keeps the session elsewhere.
@@ -124,7 +125,8 @@ impl<T> Link<T> {
     pub(super) fn note_session_state<S: Session>(&mut self, session: &mut S) {
         let hooks = S::driver_hooks(session);
         self.is_ending = hooks.is_ending();
-        // A peer may close right after DISCONNECT. Writes then fail, but the session has not.
+        // A peer may close right after DISCONNECT. A write error is then harmless and is not
+        // reported.
         self.error.take_if(|_| hooks.has_ended_cleanly());
     }
 
@@ -149,8 +151,9 @@ impl<T: Transport> Link<T> {
         self.exchange(cx, session, now, true).0
     }
 
-    /// Takes a step, and also returns the session's deadline. With `needs_input` off, it reads only
-    /// before DISCONNECT, so the caller must know that no deadline has passed and must not wait.
+    /// Performs [`Link::step`], and also returns the session's deadline. If `needs_input` is false,
+    /// reading is skipped except before DISCONNECT. The caller must then know that no deadline has
+    /// passed, and must not wait.
     pub(super) fn exchange<S: Session>(
         &mut self,
         cx: &mut Context<'_>,

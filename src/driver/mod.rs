@@ -24,7 +24,8 @@ pub(crate) use self::schedule::Schedule;
 pub use self::transport::{Received, Transport};
 use crate::session::Session;
 
-/// Drives a session over a [`Transport`], without a runtime, timer or clock of its own.
+/// Drives a session over a [`Transport`], without a runtime, timer or clock of its own. See the
+/// [guide](crate::guide::loops#other-runtimes) for an example.
 ///
 /// The driver only works while you poll it. A handler that takes longer than the heart-beat
 /// interval should run in another task.

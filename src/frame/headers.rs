@@ -289,7 +289,8 @@ fn unescaped_text(rules: EscapeRules, raw: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Names and values are always valid UTF-8, but skipping the check would need `unsafe`.
+/// Converts a header name or value to `&str`. It is always valid UTF-8, but skipping the check
+/// would need `unsafe`.
 #[inline]
 fn as_str(bytes: &[u8]) -> &str {
     core::str::from_utf8(bytes).unwrap_or_default()

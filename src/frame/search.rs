@@ -7,7 +7,8 @@
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "a call costs as much as the comparison")]
 pub(crate) fn needs_no_escape(text: &[u8]) -> bool {
-    // The minimum is zero for a special byte. One comparison makes shorter vector code than three.
+    // The minimum is zero for a control character up to CR, a colon or a backslash. One comparison
+    // makes shorter vector code than three.
     !any_byte(text, |byte| byte.saturating_sub(13).min(byte ^ b':').min(byte ^ b'\\') == 0)
 }
 

@@ -33,7 +33,8 @@ impl From<ErrorResponse> for ErrorFrame {
 }
 
 impl ErrorFrame {
-    /// Returns `None` if the client speaks another protocol that could misread an ERROR.
+    /// Builds the ERROR for a protocol violation. Returns `None` if the client speaks another
+    /// protocol that could misread an ERROR.
     ///
     /// The body is the error's `Display` text, so it matches the server's log. Two errors use the
     /// wording of KubeMQ's documentation instead, because clients expect it.

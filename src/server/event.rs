@@ -99,6 +99,7 @@ pub enum Event<T> {
         /// The reason the session ended.
         reason: CloseReason,
         /// The deliveries that were never acknowledged, oldest first, for you to requeue.
+        #[doc(alias = "unacknowledged")]
         open: Vec<UnackedDelivery<T>>,
     },
 }

@@ -70,7 +70,8 @@ impl<T> Accepted<T> {
     }
 }
 
-/// `Ok(None)` means that the session confirms the request itself.
+/// The result of handling a request. `Ok(None)` means that the session confirms the request itself,
+/// without an event.
 type Outcome<T> = Result<Option<Accepted<T>>, ProtocolError>;
 
 impl<I: Instant, T> Server<I, T> {
@@ -203,7 +204,8 @@ impl<I: Instant, T> Server<I, T> {
             None if has_ended && accepts_repeat => return Ok(None),
             None => return Err(ProtocolError::UnknownSubscription),
         };
-        // On 1.1 the id is also needed to recognise a repeated ACK.
+        // An ended subscription's id is needed to recognise a repeated UNSUBSCRIBE, and on 1.1 also
+        // a repeated ACK.
         if accepts_repeat || version == Version::V1_1 {
             all.remember_ended(subscription, version);
         }

@@ -178,7 +178,8 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Ends the session after EOF, a transport or decoding error, or a timeout.
     fn end(&mut self, reason: CloseReason) {
-        // Waiting for late answers implies an earlier EOF, which remains the reason.
+        // If the session was only waiting for the application's last answers, the client had
+        // already closed its side. The close reason is then `Eof`, not `Lost`.
         let was_waiting =
             self.state != State::AwaitConnect && self.connection.clock.is_set(Timer::Answer);
         let reason =

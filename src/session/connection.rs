@@ -231,7 +231,8 @@ impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {
         if self.clock.is_overdue(Timer::Answer) || self.clock.is_overdue(Timer::Progress) {
-            // After a failed write, the peer may never have received the request.
+            // After a failed write the peer may never have received the frame that it should
+            // answer, so the connection counts as lost rather than timed out.
             return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
         }
         if self.clock.is_overdue(Timer::Silence) { Some(CloseReason::PeerSilent) } else { None }

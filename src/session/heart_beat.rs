@@ -19,6 +19,7 @@ use crate::version::WHITESPACE;
 /// assert_eq!(offer.to_string(), "10000,5000");
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[doc(alias = "keepalive")]
 pub struct HeartBeat {
     /// The shortest interval at which this end can send heart-beats, in milliseconds, or 0 if it
     /// sends none.
@@ -187,7 +188,7 @@ impl HeartBeatTiming {
 
 /// A millisecond clock would round a shorter delay down to zero.
 const SHORTEST: Duration = Duration::from_millis(1);
-/// The cap on the heart-beat timeout: several times the longest interval.
+/// The cap on the heart-beat timeout: several times the longest interval that can be negotiated.
 const LONGEST: Duration = Duration::from_secs(400 * 24 * 3600);
 
 fn milliseconds(number: &str) -> Option<u32> {

@@ -113,7 +113,7 @@ enum Beats<I> {
     },
 }
 
-/// The clock of one connection.
+/// The current time, the timers and the heart-beat schedule of one connection.
 #[derive(Debug)]
 pub(crate) struct KeepAlive<I> {
     /// The latest time that the driver has passed in. It only moves forward.
@@ -163,8 +163,8 @@ impl<I: Instant> KeepAlive<I> {
         if is_starting {
             *next = beat_after.and_then(|after| later(now, after));
         } else if has_written && *policy == HeartBeatPolicy::WhenIdle {
-            // The write happened some time after the previous poll, so the next heart-beat is never
-            // late.
+            // The write happened at some time since the previous poll. Counting from that poll
+            // rather than from now ensures that the next heart-beat is never late.
             *next = beat_after.and_then(|after| later(before, after));
         }
         if let Some(limit) = silent_after.filter(|_| has_read || is_starting) {
@@ -196,7 +196,7 @@ impl<I: Instant> KeepAlive<I> {
         }
     }
 
-    /// Lets a timer run until `time` at least.
+    /// Starts or extends a timer so that it does not expire before `time`.
     pub(crate) fn postpone(&mut self, timer: Timer, time: I) {
         if !matches!(self.get(timer), TimerState::Running { due, .. } if time <= due) {
             self.set(timer, Some(time));
@@ -260,8 +260,8 @@ impl<I: Instant> KeepAlive<I> {
     /// Whether the driver has just waited for the peer until the deadline.
     fn has_waited(&self, due: I) -> bool {
         let is_in_time = |awaited| later(awaited, GRACE).is_none_or(|latest| self.now <= latest);
-        // A virtual clock jumps to exactly the deadline. A slow handler does not look like that,
-        // because `poll_event` advances the time first.
+        // A virtual clock jumps to exactly the deadline, which also counts as having waited. A slow
+        // event handler is not mistaken for that, because `poll_event` advances the time first.
         self.awaited.is_some_and(is_in_time) || (self.has_moved && self.now == due)
     }
 

@@ -269,6 +269,7 @@ pub struct Stats {
     pub bytes_written: u64,
     /// The number of line endings received between frames. These are heart-beats, and the line
     /// ending that some brokers send after each frame.
+    #[doc(alias = "line_endings_received")]
     pub line_ends_received: u64,
     /// The number of heart-beats queued for writing.
     pub heart_beats_queued: u64,

@@ -39,12 +39,12 @@ pub struct Outbox {
     frames: VecDeque<Queued>,
     /// Whether the buffers have grown for more than [`BURST`] bytes or [`BURST_FRAMES`] frames.
     has_grown: bool,
-    /// Whether a part of the first frame was taken.
+    /// Whether the driver has taken a part of the first frame.
     is_within_frame: bool,
     len: usize,
-    /// How many bytes were taken since the session began.
+    /// How many bytes the driver has taken for writing since the session began.
     written: u64,
-    /// How many bytes were dropped instead of taken.
+    /// How many queued bytes were discarded without being written.
     discarded: usize,
     /// The peak number of queued bytes.
     max_len: usize,
@@ -219,7 +219,7 @@ impl Outbox {
         write(slices.get(..filled).unwrap_or_default()).map_ok(|len| self.advance(len))
     }
 
-    /// How many bytes were taken since the session began.
+    /// Returns how many bytes the driver has taken for writing since the session began.
     pub(crate) fn written(&self) -> u64 {
         self.written
     }
@@ -234,7 +234,7 @@ impl Outbox {
         self.beats
     }
 
-    /// How many bytes will have been taken when the outbox is empty.
+    /// Returns the stream offset at which the queued output ends.
     pub(crate) fn end(&self) -> u64 {
         self.written.wrapping_add(self.len as u64)
     }

@@ -31,6 +31,15 @@ use crate::transaction::Transaction;
 ///
 /// Call [`Client::disconnect`] before `main` returns. Shutting down the runtime stops the
 /// connection task at once, and unwritten frames can be lost.
+///
+/// ```no_run
+/// # async fn run() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+/// let client = stomp_tokio::Client::connect("stomp://guest:guest@localhost/%2F").await?;
+/// client.send("/queue/a").body("hello").await?;
+/// client.disconnect().await;
+/// # Ok(())
+/// # }
+/// ```
 pub struct Client {
     shared: Arc<Shared>,
     losses: LossCursor,
@@ -115,6 +124,7 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "publish")]
     pub fn send(&self, destination: impl Into<String>) -> Send<'_> {
         Send::new(&self.shared, Some(&self.losses), destination.into())
     }
@@ -138,6 +148,14 @@ impl Client {
 
     /// Returns a builder for a message that expects a reply. Await the builder to send it and
     /// receive the reply.
+    ///
+    /// ```no_run
+    /// # async fn ask(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
+    /// let reply = client.request("/queue/prices", "EUR").await?;
+    /// println!("{:?}", reply.body());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn request(&self, destination: impl Into<String>, body: impl Into<Bytes>) -> Request<'_> {
         Request::new(&self.shared, destination.into(), body.into())
     }

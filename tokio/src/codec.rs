@@ -177,7 +177,8 @@ impl Decoder for Codec {
     }
 }
 
-// A second implementation, for `Frame`, would make `flush`, `close` and `split` ambiguous.
+// `Encoder` is not also implemented for `Frame`, because that would make `flush`, `close` and
+// `split` ambiguous.
 impl Encoder<Item> for Codec {
     type Error = CodecError;
 
@@ -188,7 +189,8 @@ impl Encoder<Item> for Codec {
         };
         self.check_order(frame.command(), self.role)?;
         let selected = selected_version(&frame, self.role)?;
-        // Neither fallback writes escapes. Unlike 1.0, 1.2 lets a passcode start with a space.
+        // Before the version is known, only handshake frames pass, which are never escaped. A
+        // client writes them as 1.2, because 1.0 does not let a passcode start with a space.
         let version = selected.or(self.version()).unwrap_or(match self.role {
             Role::Client => Version::V1_2,
             Role::Server => Version::V1_0,

@@ -16,14 +16,16 @@ use crate::unacked::{Ticket, Verdict};
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
 pub(crate) type Headers = Vec<(String, String)>;
-/// The wrapper keeps the auto traits of `Subscribe`. Only the connection task calls the function,
-/// and a panic ends the task.
+/// The function given to `Subscribe::headers_from`. `AssertUnwindSafe` keeps the auto traits of
+/// `Subscribe`, and is valid because only the connection task calls the function and a panic ends
+/// that task.
 type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> Headers + Send + Sync>>;
 
 /// How the connection task refuses an acknowledgement that cannot take effect. See [`ack_error`].
 pub(crate) const STALE: RequestError = RequestError::Usage(UsageError::UnknownSubscription);
 
-/// The connection task takes commands in every state, so their channel needs no bound.
+/// A message from a handle to the connection task. The task takes commands in every state, so their
+/// channel needs no bound.
 pub(crate) enum Command {
     Call(Call),
     /// An [`Action::Subscribe`] and the inbox for its messages. The subscription has the key of the
@@ -31,7 +33,8 @@ pub(crate) enum Command {
     Subscribe(Call, Arc<Inbox>),
     /// An [`Action::Send`] and the channel for its reply.
     Request(Call, oneshot::Sender<Result<Delivery, Error>>),
-    /// A subscription accepts no more messages. The call unsubscribes, if the ack mode allows it yet.
+    /// Drains the subscription with this key. The call unsubscribes, unless messages must be
+    /// acknowledged first.
     Drain(Key, Call),
     /// The future or handle with this key was dropped.
     Release(Key),
@@ -77,9 +80,10 @@ pub(crate) enum Action {
         transaction: Key,
     },
     Flush {
-        /// How many losses were already reported to the caller.
+        /// How many of the sessions that lost unwritten frames were already reported to the caller.
         known_losses: u64,
-        /// How many bytes of the session must be written. Set once all earlier calls have ended.
+        /// The stream offset up to which the session's output must be written. Set once all earlier
+        /// calls have ended.
         until: Option<u64>,
     },
 }

@@ -205,6 +205,7 @@ impl Config {
     }
 
     /// Adds a failover address. The client tries its addresses in turn.
+    #[doc(alias = "failover")]
     pub fn or(mut self, address: Address) -> Self {
         self.addresses.push(address);
         self
@@ -281,7 +282,8 @@ impl Config {
         self.versions(stomp_proto::Version::V1_0)
     }
 
-    /// Escapes the values in CONNECT. RabbitMQ and ActiveMQ need this for a passcode with a backslash.
+    /// Applies header escapes to the values in CONNECT, which are unescaped by default. RabbitMQ
+    /// and ActiveMQ need this for a passcode with a backslash.
     pub fn escape_connect(mut self) -> Self {
         self.escapes_connect = true;
         self
@@ -302,6 +304,7 @@ impl Config {
     /// Sets the heart-beat intervals to offer. Default: none.
     ///
     /// Without heart-beats, an idle client takes minutes to notice that its broker has vanished.
+    #[doc(alias = "heartbeat")]
     pub fn heart_beat(mut self, heart_beat: HeartBeat) -> Self {
         self.heart_beat = heart_beat;
         self

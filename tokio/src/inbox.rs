@@ -66,7 +66,8 @@ pub(crate) enum Level {
     Awaited,
     HasCapacity,
     Full,
-    /// Half of `max_parked_len` is used. Other readers wait until this time, or without a limit.
+    /// Half of `max_parked_len` is used. Reading for other subscriptions pauses until this time, or
+    /// indefinitely if it is `None`.
     NearLimit(Option<Instant>),
 }
 
@@ -99,7 +100,8 @@ impl Inbox {
         if state.end.is_some() {
             return Ok(false);
         }
-        // A message that may have been read only for the prefetch must not end the subscription.
+        // Prefer pausing to overflowing if the client only kept reading because a prefetch limit is
+        // set. Reading ahead must not end the subscription.
         let prefers_pause =
             blocks_readers || (follows_prefetch && state.parked_len <= max_parked_len / 2);
         if state.deliveries.len() >= capacity {

@@ -109,7 +109,7 @@ impl Message {
     /// Reports to the broker that the message was not consumed. Otherwise it works like
     /// [`Message::ack`].
     ///
-    /// * RabbitMQ redelivers the message at once, so one that always fails returns for ever.
+    /// * RabbitMQ redelivers the message at once, so one that always fails returns forever.
     ///   Discard it with [`Message::nack_with`].
     /// * ActiveMQ moves a persistent message to its dead-letter queue, and discards any other. In
     ///   `client` mode, earlier messages are not affected.

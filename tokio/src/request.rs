@@ -65,7 +65,8 @@ impl<'a> Request<'a> {
     }
 
     /// Sets whether the request asks the broker for a receipt, like
-    /// [`Send::receipt`](crate::Send::receipt). The reply is awaited either way.
+    /// [`Send::receipt`](crate::Send::receipt). The reply is awaited either way. The default is
+    /// [`Config::receipts`](crate::Config::receipts).
     pub fn receipt(mut self, has_receipt: bool) -> Self {
         self.message.has_receipt = has_receipt;
         self

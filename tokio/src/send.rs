@@ -32,8 +32,8 @@ use crate::signals::LossCursor;
 #[must_use = "a message is sent when it is awaited"]
 pub struct Send<'a> {
     shared: &'a Shared,
-    /// Tracks the lost frames that `flush` must report. `None` for a reply, whose subscription has
-    /// already enabled that.
+    /// Tracks the lost frames that `flush` must report. `None` for a reply to a message, because
+    /// subscribing has already enabled that tracking.
     losses: Option<&'a LossCursor>,
     message: Outgoing,
     lifetime: Option<Duration>,

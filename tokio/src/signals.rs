@@ -71,7 +71,8 @@ impl Signals {
     }
 }
 
-/// Tracks which [losses](Signals::losses) `flush` has to report to one clone of the client.
+/// Tracks which [sessions with lost frames](Signals::losses) `flush` has to report to one clone of
+/// the client.
 pub(crate) struct LossCursor(AtomicU64);
 
 impl LossCursor {
@@ -79,14 +80,16 @@ impl LossCursor {
         Self(AtomicU64::new(NEVER))
     }
 
-    /// Records that the clone may queue frames without a receipt, so that later losses concern it.
+    /// Records that this clone of the client may queue frames without a receipt, so that its
+    /// `flush` reports frames lost from now on.
     pub(crate) fn arm(&self, signals: &Signals) {
         if self.0.load(Relaxed) == NEVER {
             self.0.fetch_min(signals.losses.load(Relaxed), Relaxed);
         }
     }
 
-    /// Returns how many losses need no report. One that no clone has seen always needs one.
+    /// Returns how many sessions with lost frames this clone need not report. One that no clone has
+    /// reported yet always has to be.
     pub(crate) fn known(&self, signals: &Signals) -> u64 {
         self.0.load(Relaxed).min(signals.reported_losses.load(Relaxed))
     }

@@ -207,6 +207,7 @@ impl<'a> Subscribe<'a> {
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
     /// read. That protects a slow reader as long as it takes a message every 5 s.
+    #[doc(alias = "max_buffered_bytes")]
     pub fn max_parked_len(mut self, bytes: usize) -> Self {
         self.max_parked_len = bytes;
         self

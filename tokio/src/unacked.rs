@@ -57,16 +57,17 @@ struct Enlisted {
 pub(crate) struct Scope {
     pub(crate) ack_is_cumulative: bool,
     pub(crate) nack_is_cumulative: bool,
-    /// Whether the broker is in `client-individual` mode, so that a cumulative one needs a frame for
-    /// each message.
+    /// Whether the broker is in `client-individual` mode, so that a cumulative acknowledgement needs
+    /// a frame for each message.
     pub(crate) is_emulated: bool,
-    /// Whether a cumulative one includes the messages that an open transaction has reserved.
+    /// Whether a cumulative acknowledgement includes the messages that an open transaction has
+    /// reserved.
     pub(crate) covers_reserved: bool,
     /// Whether messages can still be settled after UNSUBSCRIBE.
     pub(crate) outlives_subscription: bool,
 }
 
-/// How far a subscription has ended. It only moves forward.
+/// The progress of a subscription towards its end. It only moves forward.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     #[default]
@@ -102,7 +103,8 @@ pub(crate) struct Ticket {
     number: u64,
     /// The number of the session in which the message arrived.
     pub(crate) session: u64,
-    /// A compact copy, because a transaction can hold the ticket long after the message is gone.
+    /// The message's ack token. It does not keep the read buffer alive, because a transaction can
+    /// hold the ticket long after the message is dropped.
     pub(crate) token: AckToken,
 }
 

@@ -84,7 +84,8 @@ enum AckIds {
 }
 
 impl AckIds {
-    /// Only the KubeMQ dialect writes `ack` in `auto` mode, and KubeMQ uses UUIDs.
+    /// Selects the ids for a dialect. Only the KubeMQ dialect writes `ack` in `auto` mode, and
+    /// KubeMQ uses UUIDs.
     fn of(dialect: Dialect) -> Self {
         match dialect.ack_in_auto {
             AckInAuto::Omitted => Self::Generated,

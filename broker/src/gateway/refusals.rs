@@ -7,7 +7,8 @@ use stomp_proto::server::ErrorResponse;
 pub(super) fn failure(error: &PlanError) -> ErrorResponse {
     let failure = ErrorResponse::new(error.message()).explanation(error.body());
     match error {
-        // RabbitMQ reports only "Processing error" here.
+        // RabbitMQ reports only "Processing error" for an invalid header value, so name the header
+        // instead.
         PlanError::InvalidValue { name } => {
             let explanation = format!("header {name} {}\n", defect(name));
             ErrorResponse::new(format!("invalid {name}")).explanation(explanation)

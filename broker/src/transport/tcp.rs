@@ -48,7 +48,8 @@ impl Tcp {
     fn read(&mut self, session: &mut impl Session) -> io::Result<()> {
         let (inbox, _) = session.buffers();
         inbox.reserve(self.read_len);
-        // Unlike `try_read_buf`, this learns from a short read that the socket is empty, and saves a call.
+        // Unlike `try_read_buf`, `read_buf` learns from a short read that the socket is empty,
+        // which saves a system call.
         let Some(count) = self.stream.read_buf(inbox).now_or_never().transpose()? else {
             return Ok(());
         };

@@ -82,8 +82,8 @@ impl Scanner {
         searched: usize,
     ) -> Result<ScanResult, FrameError> {
         let body = match (command.may_have_body(), self.rules.version) {
-            // The version may still turn out to be 1.0, which tolerates a body, so the session
-            // decides.
+            // Before the handshake the version may still turn out to be 1.0, which tolerates a body
+            // on any command, so the session decides.
             (true, _) | (false, None) => Body::Deliver,
             // STOMP 1.0 ignores an unexpected body instead of rejecting it.
             (false, Some(Version::V1_0)) => Body::Drop,

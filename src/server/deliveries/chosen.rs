@@ -54,12 +54,13 @@ pub(super) struct ChosenIdIndex {
     by_age: BTreeMap<(u64, u64), Index>,
     /// Deliveries, keyed by message key, hash of the subscription's id, and subscription number.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
-    /// Counts aborted ACKs and NACKs. Each invalidates every `Message::held_below`.
+    /// Counts aborted ACKs and NACKs. An abort makes deliveries available again, so it invalidates
+    /// every `Message::held_below`.
     pub(super) aborts: u64,
-    /// This and the next two fields hold the ids of recently settled deliveries.
+    /// The `ack` ids of recently settled deliveries.
     pub(super) ack_ids: Recent<REMEMBERED>,
     pub(super) message_ids: Recent<REMEMBERED>,
-    /// Combined hashes of subscription id and `message-id`.
+    /// Hashes of the subscription id and `message-id` of recently settled deliveries.
     pub(super) pairs: Recent<REMEMBERED>,
     /// The `ack` ids of recent deliveries in `auto` mode.
     pub(super) consumed: Recent<REMEMBERED>,
@@ -70,8 +71,8 @@ struct Message {
     /// A short substitute for the `message-id`: the tag of its first delivery.
     key: u64,
     deliveries: usize,
-    /// Transactions hold all of the message's deliveries with a lower tag, as long as `aborts`
-    /// equals the index's count.
+    /// All deliveries of this message with a lower tag are held by transactions. Valid only while
+    /// `aborts` equals [`ChosenIdIndex::aborts`].
     held_below: u64,
     aborts: u64,
 }

@@ -103,8 +103,8 @@ struct List {
     len: usize,
 }
 
-/// The deliveries that a transaction holds or held. Where ACKs are cumulative, they are older
-/// than all in the chain.
+/// The deliveries that a transaction holds or held. Where ACKs are cumulative, they are older than
+/// all deliveries in the subscription's linked list.
 #[derive(Debug, Default)]
 struct Transacted {
     held: BTreeMap<Hold, Held>,
@@ -347,20 +347,22 @@ impl<T> Deliveries<T> {
     }
 }
 
-/// A selection from one list: deliveries outside its chain, plus a section of the chain.
+/// The deliveries of one subscription that are about to be removed or held: some that are not in
+/// its linked list, plus a section of that list.
 struct Covered {
     unlinked: Vec<TagAndSlot>,
     chain: Chain,
 }
 
-/// The section of a chain from `next` up to and including `last_tag`.
+/// A section of a subscription's linked list, from `next` up to and including `last_tag`.
 struct Chain {
     next: Option<Index>,
     last_tag: u64,
 }
 
 impl List {
-    /// The part of the chain that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack Header").
+    /// Returns the section of the linked list that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack
+    /// Header").
     #[inline]
     fn chain_through(&self, named: Available) -> Chain {
         let next = match self.receiver.scope {

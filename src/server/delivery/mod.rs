@@ -164,7 +164,8 @@ impl Delivery {
     /// can represent are dropped.
     #[must_use]
     pub fn with_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        // No STOMP version can represent the message's destination.
+        // Even 1.2 may be unable to represent the destination. Such a message can never be
+        // delivered, so it stays unchanged.
         let Ok(tail) = self.tail(Version::V1_2) else { return self };
         let head = self.buffer.get(tail.range.clone()).unwrap_or_default();
         let mut builder = DeliveryBuilder::new(&[], head.len()).content_length(ContentLength::Omit);

@@ -68,7 +68,8 @@ impl<I: Instant> Connection<I> {
         if self.end.is_some() {
             return;
         }
-        // After other errors the bytes can be a part of a frame, with a passcode.
+        // Only input that is not STOMP is kept. After any other error it could be part of a frame
+        // with a passcode.
         let rejected = match reason {
             CloseReason::Protocol(
                 ProtocolError::Foreign(_)

@@ -66,7 +66,7 @@ pub(super) enum Reading {
 // Subscribing and unsubscribing.
 impl Inboxes {
     pub(super) fn add(&mut self, key: Key, options: Arc<SubscribeOptions>, inbox: Arc<Inbox>) {
-        // A dropped subscription must not keep its id from a new one.
+        // A dropped subscription that is still active must give up its id to the new one.
         let namesake = options.id.as_deref().and_then(|id| self.key_of_id(id));
         if let Some(old) = namesake.filter(|old| self.lingering.contains(old)) {
             self.end(old, EndReason::Closed);
@@ -212,8 +212,8 @@ impl Inboxes {
 
 // Routing messages to their subscriptions.
 impl Inboxes {
-    /// Finds the subscription of a message and enters the message in its table. For its first message
-    /// in a session, also returns the receipt of its SUBSCRIBE.
+    /// Finds the subscription of a message and records the message as unacknowledged. For a
+    /// subscription's first message in a session, also returns the receipt id of its SUBSCRIBE.
     pub(super) fn route(
         &mut self,
         message: &Message,
@@ -240,7 +240,8 @@ impl Inboxes {
         }
     }
 
-    /// A message without a subscription belongs to one that has ended, or is an early reply.
+    /// Keeps a reply that arrived before the application subscribed to its temporary queue. Any
+    /// other message without a subscription belongs to one that has ended, and is dropped.
     fn keep_if_reply(&mut self, frame: &Frame) {
         if !frame.header("subscription").is_some_and(|id| id.starts_with(TEMP_QUEUE)) {
             return;
@@ -255,8 +256,8 @@ impl Inboxes {
         self.early_replies.push_back(reply);
     }
 
-    /// Reading pauses while an inbox is full, unless another reader is waiting and there is space to
-    /// park messages.
+    /// Returns whether to keep reading. Reading pauses while an inbox is full, unless another
+    /// reader is waiting and that inbox can buffer more messages.
     pub(super) fn reading(&mut self, now: Instant) -> Reading {
         if self.full.is_empty() {
             return Reading::On;

@@ -274,7 +274,8 @@ impl Ledger {
         transactions: &Transactions,
     ) -> Vec<(Call, SendError)> {
         let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
-        // The protocol does not list a request that an ERROR or a RECEIPT has named.
+        // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
+        // request was written.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
         let outcomes = self.outcomes(error, sent, server, transactions);
         (self.pending, self.marks) = Default::default();
@@ -391,7 +392,8 @@ impl Entry {
         }
     }
 
-    /// An error that means "not sent" is true only if no session has written the message.
+    /// Adjusts an error that means "not sent", which is true only if no session has written the
+    /// message.
     fn unless_written(&self, error: SendError) -> SendError {
         match self.sent {
             Sent::NotWritten => error,

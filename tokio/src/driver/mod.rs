@@ -92,7 +92,7 @@ fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
 
 async fn run(mut pump: Pump, config: Config) {
     let addresses = u32::try_from(config.addresses.len()).unwrap_or(u32::MAX);
-    // Consecutive failed attempts, and delays since the last useful session.
+    // The consecutive failed attempts, and the back-off delays since a session last made progress.
     let (mut failed, mut waits) = (0_u32, 0_u32);
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
@@ -124,7 +124,8 @@ async fn run(mut pump: Pump, config: Config) {
         if has_tried_all && config.backoff.waits_after(failed, addresses) {
             waits = waits.saturating_add(1);
             if config.backoff.max_attempts.is_some() {
-                // `max_attempts` should last about as long with several addresses as with one.
+                // Advance the back-off per attempt rather than per round, so that `max_attempts`
+                // lasts about as long with several addresses as with one.
                 waits = waits.max(failed.saturating_add(had_session.into()));
             }
             let wait = config.backoff.wait(waits);

@@ -9,7 +9,8 @@ use stomp_proto::client::Sent;
 use crate::config::Resend;
 use crate::profile::{ErrorClass, Server, quoted_name};
 
-/// A message that was the oldest pending request of this many lost sessions is assumed to end them.
+/// A message that was the oldest pending request in this many lost sessions is assumed to be what
+/// ends them.
 const MAX_SUSPICIONS: u8 = 10;
 
 /// A request whose receipt has not arrived.
@@ -18,7 +19,7 @@ pub(super) struct Pending<'a> {
     pub(super) destination: &'a str,
     pub(super) receipt: String,
     pub(super) sent: Sent,
-    /// How often the request's outcome was [`Outcome::RetryAsSuspect`].
+    /// How many sessions have ended with this request as a possible cause.
     pub(super) suspicions: u8,
 }
 
@@ -57,7 +58,7 @@ pub(super) enum Outcome {
 enum Cause {
     NoRequest,
     Certainly(usize),
-    /// The request at this index is rejected, but the others remain suspects.
+    /// The request at this index counts as rejected, but any of the others may have been the cause.
     Probably(usize),
     /// The server refused something, and it can be any of the requests.
     AnyRequest,

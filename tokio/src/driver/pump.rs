@@ -93,7 +93,8 @@ impl Pump {
                 }
             }
             self.count_turn().await;
-            // A write holds the lock, so it would interrupt a burst on another thread.
+            // Writing holds the lock, which would interrupt a burst of calls on another thread. So
+            // yield for as long as that burst keeps adding frames.
             let mut batch = 0;
             while has_threads && core::mem::replace(&mut batch, self.open_batch()) < batch {
                 yield_now().await;

@@ -22,7 +22,8 @@ pub(super) struct Requests<'a> {
 }
 
 impl Requests<'_> {
-    /// Queues the frames of a call. Anything from an earlier session is [`UsageError::Stale`].
+    /// Queues the frames of a call. A message or transaction from an earlier session gives
+    /// [`UsageError::Stale`].
     pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, RequestError> {
         let Self { protocol, transactions, .. } = self;
         match &call.action {
@@ -144,7 +145,7 @@ impl Requests<'_> {
         headers: &Headers,
         has_receipt: bool,
     ) -> Result<Queued, RequestError> {
-        // The protocol reserves numeric ids for the subscriptions that it tracks.
+        // The sans-IO client reserves numeric ids for the subscriptions that it tracks.
         let id = format!("ended-{}", self.inboxes.id_for(key)?);
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
         let mut frame = Frame::builder(Command::Unsubscribe).header("id", &id);

@@ -24,7 +24,7 @@ struct Refusals {
     count: u32,
     since: Instant,
     /// The time of the next attempt. It is kept across sessions, so that short sessions cannot
-    /// postpone the attempt for ever.
+    /// postpone the attempt forever.
     next_attempt: Option<Instant>,
 }
 

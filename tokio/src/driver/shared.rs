@@ -106,11 +106,12 @@ impl Shared {
             (self.submit(call), answer)
         };
         let result = if self.commands.is_closed() {
-            // Only tokio's budget makes a loop of calls on a closed client yield.
+            // On a closed client every call fails at once, so only tokio's cooperative budget makes
+            // a loop of calls yield.
             answer.await
         } else {
-            // Under tokio's cooperative budget, a task with 1,000 ready results would poll all of
-            // them to take 128.
+            // Bypass tokio's cooperative budget. With it, a task with 1,000 ready results would
+            // poll all of them to take only 128.
             tokio::task::unconstrained(answer).await
         };
         guard.disarm();

@@ -16,7 +16,7 @@ use crate::command::{Key, Outgoing, STALE, Settlement};
 use crate::profile::Server;
 use crate::unacked::{Status, Ticket, Verdict};
 
-/// A transaction stays here until its handle is dropped.
+/// The transactions of a session, by key. Each stays here until its handle is dropped.
 #[derive(Default)]
 pub(super) struct Transactions(BTreeMap<Key, Transaction>);
 
@@ -24,7 +24,8 @@ pub(super) struct Transactions(BTreeMap<Key, Transaction>);
 struct Transaction {
     /// The sans-IO client's transaction, or `None` once COMMIT or ABORT is queued.
     handle: Option<client::Transaction>,
-    /// How many SENDs have asked for a receipt, and the numbers of those that have none yet.
+    /// How many SENDs have asked for a receipt. `unconfirmed` has the numbers of those that still
+    /// wait for it.
     sends: u64,
     unconfirmed: BTreeSet<u64>,
     /// The destinations of the transaction's SENDs. An ERROR that quotes one rejects the commit.

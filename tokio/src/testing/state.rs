@@ -165,7 +165,8 @@ impl State {
             Event::Unsubscribe { frame, responder } => {
                 self.consumers.retain(|consumer| consumer.id != (id, frame.subscription()));
                 if self.is_strict {
-                    // The session refuses an ACK for a message that was released.
+                    // Releasing the messages makes the session refuse a later ACK for them, as
+                    // RabbitMQ does.
                     let Connection { session, abandoned, .. } = self.connections.get_mut(&id)?;
                     abandoned.extend(session.release(frame.subscription()));
                 }

@@ -118,7 +118,7 @@ impl Amqp {
         }
     }
 
-    /// Sets the limits on sessions and concurrent logins.
+    /// Sets the limits on sessions and concurrent logins. Default: [`AmqpLimits::default`].
     #[must_use]
     pub fn limits(mut self, limits: AmqpLimits) -> Self {
         self.admission = Arc::new(Admission::new(limits));

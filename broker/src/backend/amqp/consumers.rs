@@ -46,7 +46,7 @@ impl Started {
             let mut consumer = consumer?;
             match consumer.next().await {
                 Some(Ok(delivery)) => Some((Some(delivery), Some(consumer))),
-                // The task reports the error, after the results of earlier requests.
+                // The connection's task reports this error, after the results of earlier requests.
                 Some(Err(_)) => pending().await,
                 None => Some((None, None)),
             }
@@ -143,7 +143,8 @@ impl Consumers {
         notice(tag, delivery, token)
     }
 
-    /// Returns the messages that have waited since the previous round and must be acknowledged now.
+    /// Returns the messages that have waited since the previous periodic check, and must be
+    /// acknowledged now to avoid RabbitMQ's consumer timeout.
     pub(super) fn round(&mut self) -> Vec<Token> {
         let (mut due, mut bytes) = (Vec::new(), 0);
         for ((_, delivery), Token(tag)) in &mut self.waiting {

@@ -65,7 +65,7 @@ pub(super) struct Performed {
 }
 
 impl Performed {
-    /// Waits for the confirms and returns the started consumers.
+    /// Waits for the request's publisher confirms, and returns the consumers that it started.
     pub(super) async fn effect(self) -> Result<Vec<Started>, Fault> {
         for confirm in self.confirms {
             if confirm.await?.is_nack() {

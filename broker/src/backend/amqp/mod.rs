@@ -123,7 +123,8 @@ impl Channel for AmqpChannel {
     type Token = Token;
 
     fn is_ready(&self) -> bool {
-        // During an alarm one request waits, and its timeout ends a session whose client may be gone.
+        // During a RabbitMQ alarm, exactly one request is let through. Its timeout ends the
+        // session, whose client may be gone by then.
         let max = if matches!(self.state, State::Blocked(_)) { 1 } else { MAX_IN_FLIGHT };
         self.in_flight.len() < max && self.bytes < MAX_BYTES
     }
@@ -171,7 +172,8 @@ impl Channel for AmqpChannel {
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
         if wanted == Wanted::All {
-            // The session is not ending after all.
+            // The session accepts messages again, so it is not ending, and the ones that it could
+            // not send can be requeued.
             let unsent = self.consumers.take_unsent();
             self.send_settlement(Outcome::Unsent, unsent);
         }

@@ -87,7 +87,8 @@ impl QuorumQueues {
             (_, None) if is_quorum => QUORUM_PREFETCH_COUNT,
             (AckMode::Auto, _) => AUTO_PREFETCH_COUNT,
             (_, None) => PREFETCH_COUNT,
-            // 0 means unlimited, but a session cannot track more than this anyway.
+            // A `prefetch-count` of 0 means unlimited, but a session cannot track more messages
+            // than this anyway.
             (_, Some(0)) => u16::MAX,
             (_, Some(count)) => count,
         };

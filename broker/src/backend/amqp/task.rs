@@ -60,7 +60,7 @@ pub(super) async fn work(
     let peer = entry.peer.map(field::display);
     let admitted = select! {
         admitted = amqp.admission.enter() => admitted,
-        // The client left while it waited.
+        // The client disconnected while it waited for a login permit.
         _ = commands.recv() => return,
     };
     let (login_permit, session_permit) = match admitted {

@@ -69,7 +69,7 @@ impl MemoryLimits {
 
     /// The bytes that each queue may hold once half of the memory is in use.
     pub(super) fn share(&self) -> usize {
-        // `max_queues` applies to shared and to exclusive queues separately.
+        // Half of the memory is divided among `max_queues` shared and as many exclusive queues.
         self.max_len / 2 / 2 / self.max_queues.max(1)
     }
 

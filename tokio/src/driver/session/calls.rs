@@ -20,10 +20,10 @@ use crate::error::{EndReason, Error, SendError};
 use crate::inbox::{Bounds, Inbox};
 use crate::unacked::{Phase, Unacked};
 
-/// A frame cannot be withdrawn from the outbox. So a message that can expire is queued only after at
-/// most this many bytes, which the next write is likely to take.
+/// A message that can expire is queued only while the outbox holds at most this many bytes, which
+/// the next write is likely to take. Once in the outbox, a frame cannot be withdrawn.
 const MAX_LEN_BEFORE_EXPIRING: usize = 16 << 10;
-/// A first receipt that takes longer is logged.
+/// A warning is logged if the client's first receipt takes longer than this.
 const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a call. The caller gets it when this is dropped.
@@ -57,7 +57,8 @@ impl Session {
             Command::Call(call) => self.accept(call, now),
             Command::Subscribe(call, inbox) => {
                 let Action::Subscribe(options) = &call.action else { return };
-                // A subscription that is already cancelled would only swallow messages.
+                // If the caller has already cancelled the call, subscribing would only consume
+                // messages that nobody reads.
                 if call.is_awaited() {
                     self.inboxes.add(call.key, Arc::clone(options), inbox);
                     self.ledger.add(call);

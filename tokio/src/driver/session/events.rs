@@ -41,7 +41,8 @@ impl Session {
                         self.confirm(receipt);
                     }
                 }
-                // The ledger keeps the deadlines, because they count from the call.
+                // Receipt timeouts are tracked by the ledger instead, because they count from the
+                // call rather than from the frame.
                 Some(Event::ReceiptOverdue(_)) => {}
                 Some(Event::Closed(reason)) => self.close_reason = Some(reason),
                 None => return,
@@ -54,7 +55,8 @@ impl Session {
         self.live = Some(Live::default());
         self.count += 1;
         for key in self.inboxes.keys() {
-            // A subscription that was never confirmed still has its own call.
+            // A subscription that was never confirmed needs no resubscribe, because its original
+            // call is sent again.
             if !self.ledger.contains(key) {
                 self.resubscribes.plan(key, now);
             }
@@ -65,7 +67,8 @@ impl Session {
         self.reporter.session_started(connected, self.server.profile(), self.count);
     }
 
-    /// Starts the resubscribes that are due. Their keys are old, so they precede later calls.
+    /// Starts the resubscribes that are due. Calls are ordered by key, so these precede the
+    /// application's later calls.
     pub(super) fn resubscribe(&mut self, now: Instant) {
         while let Some(key) = self.resubscribes.next_due(now) {
             let Some(entry) = self.inboxes.get(key) else { continue };

@@ -48,7 +48,8 @@ pub(super) struct Session {
     inboxes: Inboxes,
     replies: Replies,
     resubscribes: Resubscribes,
-    /// The subscriptions of the last session, which the protocol would repeat by itself.
+    /// The subscriptions of the last session. The sans-IO client would resubscribe them with their
+    /// old headers.
     old_handles: Vec<SubscriptionHandle>,
     uses_receipts: bool,
     first_receipt: FirstReceipt,
@@ -78,11 +79,13 @@ pub(super) enum TransportState {
     Writable,
     /// The transport did not accept all of the output.
     Blocked,
-    /// The frames that have arrived must be taken now, even if an inbox is full.
+    /// The connection is ending, so the frames that have arrived must be handled now, even if an
+    /// inbox is full.
     Ending,
 }
 
-/// Some servers send no receipts at all, which looks like a hang unless the log explains it.
+/// Tracks the client's first receipt. Some servers send none at all, which looks like a hang unless
+/// the log explains it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FirstReceipt {
     NotRequested,
@@ -124,7 +127,8 @@ impl Session {
         match &mut self.protocol {
             Some(protocol) => {
                 protocol.reconnect(config, now)?;
-                // The headers of SUBSCRIBE depend on the server and on the attempt.
+                // Prevent the sans-IO client from resubscribing, because the headers of SUBSCRIBE
+                // depend on the server and on the attempt.
                 self.old_handles.drain(..).try_for_each(|handle| protocol.unsubscribe(handle))?;
             }
             None => self.protocol = Some(Protocol::new(config, now)?),
@@ -143,7 +147,8 @@ impl Session {
         core::mem::replace(&mut self.transport, state) != state
     }
 
-    /// Returns when `advance` has something to do even if nothing else happens.
+    /// Returns the earliest timer of the client: the time at which to call `advance` even without
+    /// new input or commands.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let pause = if let Reading::Paused { until } = self.reading { until } else { None };
         let warning =
@@ -161,7 +166,8 @@ impl Session {
     /// Does all work that needs no I/O. Receipts that have arrived are handled before deadlines are
     /// checked.
     pub(super) fn advance(&mut self, now: Instant) {
-        // An ACK that fits into the outbox does not wait for the broker, so it must not prevent a pause.
+        // Queue frames first: an ACK that fits into the outbox does not wait for the broker, so it
+        // must not prevent reading from pausing.
         self.queue_ready(now);
         self.take_events(now);
         while let Some((call, error)) = self.ledger.next_overdue(now) {
@@ -221,7 +227,8 @@ impl Session {
             let is_rejected = matches!(error, SendError::Rejected { .. });
             has_rejection |= is_rejected;
             let may_pass = call.is_resubscribe() && !(is_rejected && is_permanent);
-            // A request must not overtake the reply queue's SUBSCRIBE, so the next request retries it.
+            // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
+            // could overtake it. The next request retries it instead.
             if may_pass && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
                 let destination = self.inboxes.get(call.key).map(|it| &*it.options.destination);
                 warn!(destination, %reason, "cannot resubscribe; trying again later");

@@ -16,7 +16,8 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
-/// The IP addresses of a host that have not accepted a connection in this attempt. `None` until one has.
+/// The IP addresses of a host that are left to try in this connection attempt, or `None` until one
+/// address has accepted a connection.
 #[derive(Default)]
 pub(crate) struct Candidates(pub(crate) Option<Vec<SocketAddr>>);
 

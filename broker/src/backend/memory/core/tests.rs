@@ -180,7 +180,7 @@ fn backlog_does_not_starve_other_subscriptions() {
             core.settle(Outcome::Consumed, &[job]);
             overtaking += 1;
         }
-        // A full mailbox, and one turn.
+        // The topic message waits for at most a full mailbox plus one more message of the backlog.
         assert!(overtaking <= 257, "{overtaking}");
     }
 }
