@@ -69,8 +69,8 @@ impl Users {
     /// Returns the number of the first invalid line, counted from 1, and the reason. Earlier lines
     /// remain added.
     pub fn add_lines(&mut self, text: &str) -> Result<(), (usize, UserError)> {
-        let line_end = if text.contains('\n') { '\n' } else { '\r' };
-        for (number, line) in (1..).zip(text.split(line_end)) {
+        let line_ending = if text.contains('\n') { '\n' } else { '\r' };
+        for (number, line) in (1..).zip(text.split(line_ending)) {
             // Concatenated files can each have a byte order mark.
             let line = line.trim_start_matches('\u{feff}').trim_end_matches('\r');
             if line.trim_start().is_empty() || line.trim_start().starts_with('#') {

@@ -276,7 +276,7 @@ mod tests {
         assert_eq!(
             sent(&receipts, 21),
             [Received, Written],
-            "the later one says so of the earlier"
+            "a later receipt proves that the earlier request was received"
         );
         receipts.answered(30);
         assert_eq!(sent(&receipts, 40), [Received, Received]);

@@ -217,7 +217,7 @@ impl<'a> SendRequest<'a> {
             head.entry(original)?;
         }
         for header in
-            self.headers.retained_from(frame).filter(|it| !name::is_of_session(it.raw_name()))
+            self.headers.retained_from(frame).filter(|it| !name::is_session_specific(it.raw_name()))
         {
             head.entry(header)?;
         }

@@ -63,7 +63,7 @@ struct EndedSubscription {
     id: Box<str>,
     destination: Box<str>,
     /// Whether the client acknowledges its messages.
-    is_by_client: bool,
+    expects_ack: bool,
 }
 
 /// The subscription to which a message belongs.
@@ -72,7 +72,7 @@ pub(super) struct Route {
     /// The subscription's handle, or `None` if it has ended or is unknown.
     pub(super) subscription: Option<SubscriptionHandle>,
     /// Whether the client acknowledges the message.
-    pub(super) is_by_client: bool,
+    pub(super) expects_ack: bool,
     /// Whether the message may belong to an earlier `auto` subscription with the same id.
     pub(super) may_be_auto: bool,
     /// Whether several active subscriptions match.
@@ -159,10 +159,10 @@ impl Subscriptions {
     /// Adds a subscription whose SUBSCRIBE was queued.
     pub(super) fn add(&mut self, subscription: Subscription) -> SubscriptionHandle {
         let handle = subscription.handle;
-        let was_auto = |it: &EndedSubscription| !it.is_by_client && it.id == subscription.id;
+        let was_auto = |it: &EndedSubscription| !it.expects_ack && it.id == subscription.id;
         let route = Route {
             subscription: Some(handle),
-            is_by_client: subscription.ack_mode.is_by_client(),
+            expects_ack: subscription.ack_mode.expects_ack(),
             // A subscription that was already forgotten may have had this id.
             may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
             is_ambiguous: false,
@@ -208,10 +208,10 @@ impl Subscriptions {
         self.ended.push_back(EndedSubscription {
             id,
             destination,
-            is_by_client: ack_mode.is_by_client(),
+            expects_ack: ack_mode.expects_ack(),
         });
         if self.ended.len() > max {
-            self.has_forgotten_auto |= self.ended.pop_front().is_some_and(|it| !it.is_by_client);
+            self.has_forgotten_auto |= self.ended.pop_front().is_some_and(|it| !it.expects_ack);
         }
     }
 
@@ -235,10 +235,10 @@ impl Subscriptions {
         };
         let subscription = active.peek().is_none().then_some(first.handle);
         // An ACK is safe only if every candidate expects one.
-        let is_by_client = active.chain([first]).all(|it| it.ack_mode.is_by_client());
+        let expects_ack = active.chain([first]).all(|it| it.ack_mode.expects_ack());
         Some(Route {
             subscription,
-            is_by_client,
+            expects_ack,
             may_be_auto: false,
             is_ambiguous: subscription.is_none(),
         })
@@ -246,8 +246,8 @@ impl Subscriptions {
 
     #[cold]
     fn last_ended(&self, fits: impl Fn(&EndedSubscription) -> bool) -> Option<Route> {
-        let is_by_client = self.ended.iter().rfind(|it| fits(it))?.is_by_client;
-        Some(Route { subscription: None, is_by_client, may_be_auto: true, is_ambiguous: false })
+        let expects_ack = self.ended.iter().rfind(|it| fits(it))?.expects_ack;
+        Some(Route { subscription: None, expects_ack, may_be_auto: true, is_ambiguous: false })
     }
 
     /// Frees spare capacity.
@@ -308,7 +308,7 @@ mod tests {
             let active = Some(*handle).filter(|handle| *handle != handles[1]);
             assert_eq!(subscriptions.get(*handle).map(|it| it.handle).ok(), active);
             let route = subscriptions.by_id(id.as_bytes()).unwrap_or_default();
-            assert_eq!((route.subscription, route.is_by_client), (active, true));
+            assert_eq!((route.subscription, route.expects_ack), (active, true));
         }
         assert_eq!(subscriptions.by_id(b"6"), None);
     }
@@ -322,7 +322,7 @@ mod tests {
             let handle = add(&mut subscriptions, &request);
             end(&mut subscriptions, handle, 2);
         }
-        let known = |id: &str| subscriptions.by_id(id.as_bytes()).unwrap_or_default().is_by_client;
+        let known = |id: &str| subscriptions.by_id(id.as_bytes()).unwrap_or_default().expects_ack;
         assert_eq!(["s0", "s1", "s2", "s3", "s4"].map(known), [false, false, false, true, true]);
         subscriptions.reconnect();
         assert!(subscriptions.ended.is_empty());
@@ -336,7 +336,7 @@ mod tests {
         let first = add(&mut subscriptions, &by_client);
         let found = |subscriptions: &Subscriptions, destination: &str| {
             let route = subscriptions.by_destination(|it| it == destination).unwrap_or_default();
-            (route.subscription, route.is_by_client)
+            (route.subscription, route.expects_ack)
         };
         assert_eq!(found(&subscriptions, "/q"), (Some(first), true));
         assert_eq!(found(&subscriptions, "/other"), (None, false));
@@ -367,7 +367,7 @@ mod tests {
             }
             add(&mut subscriptions, &request("d", AckMode::Client));
             let route = subscriptions.by_id(b"d").unwrap_or_default();
-            assert_eq!((route.is_by_client, route.may_be_auto), (true, may_be_auto), "{max}");
+            assert_eq!((route.expects_ack, route.may_be_auto), (true, may_be_auto), "{max}");
             subscriptions.reconnect();
             assert!(
                 !subscriptions.by_id(b"d").unwrap_or_default().may_be_auto,

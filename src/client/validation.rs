@@ -46,7 +46,7 @@ impl MessageMeta {
         };
         let route = route.unwrap_or_default();
         let mut deviations = Deviations::NONE;
-        let mut ack_version = route.is_by_client.then_some(version);
+        let mut ack_version = route.expects_ack.then_some(version);
         if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
             // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
             // earlier subscription with the same id may not need it.
@@ -101,14 +101,14 @@ impl MessageMeta {
             return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
         };
         let missing_for_ack =
-            route.is_by_client.then(|| positions.missing_for_ack(version)).flatten();
+            route.expects_ack.then(|| positions.missing_for_ack(version)).flatten();
         let needs_no_ack = || match version {
             Version::V1_2 => route.may_be_auto,
             // A message that arrives after its subscription has ended needs no ACK.
             Version::V1_0 | Version::V1_1 => route.subscription.is_none(),
         };
         let ack_version = match missing_for_ack {
-            None => route.is_by_client.then_some(version),
+            None => route.expects_ack.then_some(version),
             Some(_) if needs_no_ack() => None,
             Some(_) if tolerances.accepts(Deviation::MissingAck) => {
                 deviations.add(Deviation::MissingAck);

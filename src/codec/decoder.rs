@@ -129,7 +129,7 @@ impl Decoder {
     }
 
     /// Returns the number of line endings that the session has skipped between frames.
-    pub(crate) fn line_ends(&self) -> u64 {
+    pub(crate) fn line_endings(&self) -> u64 {
         self.scanner.skipped_eols()
     }
 

@@ -184,7 +184,7 @@ impl AckMode {
     }
 
     /// Returns `true` if the client must acknowledge messages.
-    pub(crate) fn is_by_client(self) -> bool {
+    pub(crate) fn expects_ack(self) -> bool {
         self != Self::Auto
     }
 

@@ -96,7 +96,7 @@ pub(crate) fn is_owned(command: Command, name: &[u8]) -> bool {
 
 /// Returns `true` if a SEND or MESSAGE header is specific to one session and must not be relayed.
 #[inline]
-pub(crate) fn is_of_session(name: &[u8]) -> bool {
+pub(crate) fn is_session_specific(name: &[u8]) -> bool {
     is_owned(Command::Message, name)
 }
 

@@ -169,7 +169,7 @@ impl<I: Instant> Connection<I> {
             frames_queued: self.frames_queued,
             bytes_received: self.inbox.received(),
             bytes_written: self.outbox.written(),
-            line_ends_received: self.inbox.decoder.line_ends(),
+            line_ends_received: self.inbox.decoder.line_endings(),
             heart_beats_queued: self.outbox.beats(),
             errors: self.errors,
             max_inbox_len: self.inbox.max_len(),

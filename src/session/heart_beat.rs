@@ -301,7 +301,7 @@ mod tests {
         let timing = HeartBeatTiming::default();
         assert_eq!(timing.beat_after(ms(1000)), ms(750));
         assert_eq!(timing.beat_after(ms(3000)), ms(2250));
-        assert_eq!(timing.beat_after(ms(60_000)), ms(55_000), "5 s at the most");
+        assert_eq!(timing.beat_after(ms(60_000)), ms(55_000), "the margin is at most 5 s");
         assert_eq!(timing.silent_after(ms(1000)), ms(2500));
         let exact = HeartBeatTiming {
             send_margin_divisor: 0,
@@ -311,14 +311,14 @@ mod tests {
         };
         assert_eq!(exact.beat_after(ms(1000)), ms(1000));
         assert_eq!(exact.silent_after(ms(1000)), ms(1000));
-        for hasty in [
+        for earliest in [
             timing,
             HeartBeatTiming { send_margin_divisor: 1, max_send_margin: ms(9000), ..timing },
         ] {
-            assert_eq!(hasty.beat_after(ms(1)), ms(1), "which a clock of milliseconds can add");
+            assert_eq!(earliest.beat_after(ms(1)), ms(1), "which a clock of milliseconds can add");
         }
-        let patient = HeartBeatTiming { timeout_intervals: u32::MAX, ..timing };
+        let longest = HeartBeatTiming { timeout_intervals: u32::MAX, ..timing };
         let days = 400;
-        assert_eq!(patient.silent_after(ms(1000)), ms(days * 86_400_000), "a clock can add that");
+        assert_eq!(longest.silent_after(ms(1000)), ms(days * 86_400_000), "a clock can add that");
     }
 }

@@ -22,13 +22,13 @@ pub(super) fn is_reserved(name: &str) -> bool {
 /// still get the message.
 pub(super) fn of_send<'a>(sent: Headers<'a>, exchange: &str, key: &str) -> Cow<'a, str> {
     match sent.get(DESTINATION) {
-        Some(spelling) if is_carried(&spelling) => spelling,
+        Some(spelling) if is_representable(&spelling) => spelling,
         _ => message_destination(exchange, key).into(),
     }
 }
 
 /// Whether every STOMP version can represent `spelling` as a header value.
-fn is_carried(spelling: &str) -> bool {
+fn is_representable(spelling: &str) -> bool {
     !spelling.contains(['\r', '\n', '\0']) && !spelling.starts_with([' ', '\t'])
 }
 

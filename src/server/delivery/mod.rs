@@ -145,7 +145,7 @@ impl Delivery {
             Some(destination) => builder.push_relayed(destination),
             None => builder.buffer.extend_from_slice(b"destination:\n"),
         }
-        for header in headers.iter().filter(|header| !name::is_of_session(header.raw_name())) {
+        for header in headers.iter().filter(|header| !name::is_session_specific(header.raw_name())) {
             builder.push_relayed(header);
         }
         builder
@@ -241,7 +241,7 @@ impl DeliveryBuilder {
     #[inline]
     pub fn header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
-        if !name::is_of_session(name) {
+        if !name::is_session_specific(name) {
             self.push(name, value.as_ref().as_bytes());
         }
         self
@@ -274,7 +274,7 @@ impl DeliveryBuilder {
     /// ```
     pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
         let name = name.as_ref().as_bytes();
-        if name::is_of_session(name) {
+        if name::is_session_specific(name) {
             return self;
         }
         let (mut next, mut kept) = (self.lines_start(), self.lines_start());

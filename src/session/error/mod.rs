@@ -301,8 +301,8 @@ mod tests {
     #[test]
     fn names_the_error_of_the_application_on_one_line() {
         let message = SharedStr::new("Bad\u{2028}CONNECT\n");
-        let says = r#"session closed by the application: "Bad\u{2028}CONNECT\n""#;
-        assert_eq!(CloseReason::Failed { message }.to_string(), says);
+        let expected = r#"session closed by the application: "Bad\u{2028}CONNECT\n""#;
+        assert_eq!(CloseReason::Failed { message }.to_string(), expected);
         assert!(CloseReason::Lost.source().is_none());
     }
 
@@ -313,13 +313,13 @@ mod tests {
 
     #[test]
     fn protocol_errors_display_their_cause() {
-        for (error, says) in [
+        for (error, expected) in [
             (decode().into(), "header line 3 (ack) is not UTF-8 at byte 5 (stream offset 70)"),
             (ProtocolError::UnexpectedFrame(Command::Ack), "unexpected ACK"),
         ] {
-            assert_eq!(error.to_string(), says);
+            assert_eq!(error.to_string(), expected);
             let reason = CloseReason::Protocol(error);
-            assert_eq!(reason.to_string(), alloc::format!("protocol error: {says}"));
+            assert_eq!(reason.to_string(), alloc::format!("protocol error: {expected}"));
         }
     }
 

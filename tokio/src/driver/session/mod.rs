@@ -226,10 +226,10 @@ impl Session {
         for (call, error) in failed {
             let is_rejected = matches!(error, SendError::Rejected { .. });
             has_rejection |= is_rejected;
-            let may_pass = call.is_resubscribe() && !(is_rejected && is_permanent);
+            let may_retry = call.is_resubscribe() && !(is_rejected && is_permanent);
             // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
             // could overtake it. The next request retries it instead.
-            if may_pass && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
+            if may_retry && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
                 let destination = self.inboxes.get(call.key).map(|it| &*it.options.destination);
                 warn!(destination, %reason, "cannot resubscribe; trying again later");
             } else {
