@@ -121,7 +121,8 @@ impl Socket {
 
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // During a handshake, the peer answers only after it has all of our bytes.
+        // Write before reading, because in a TLS handshake the peer answers only after it has all
+        // of our bytes.
         drop(self.send_buffered());
         (&*self.tcp).read(buffer)
     }

@@ -70,7 +70,8 @@ impl Waiter {
             self.pause = (self.pause * 2).min(MAX_PAUSE);
         }
         if let Some(watcher) = watcher {
-            // The mode is shared by both threads. A `peek` that starts late merely returns early.
+            // Both threads share the socket's blocking mode. A `peek` that starts after the mode is
+            // switched back merely returns early.
             self.socket.set_nonblocking(false)?;
             if !self.signal.is_watching.swap(true, Ordering::AcqRel) {
                 let _ = watcher.send(());

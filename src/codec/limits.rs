@@ -24,8 +24,8 @@ pub struct Limits {
     /// Default: 64 KiB for a server, 1 MiB for a client. Values above 16 MiB are treated as 16 MiB.
     #[doc(alias = "max_header_size")]
     pub max_head_len: usize,
-    /// The maximum size in bytes of a frame's head, and of its body, before a version is
-    /// negotiated.
+    /// The maximum size in bytes of a frame's command and headers, and separately of its body,
+    /// before a version is negotiated.
     ///
     /// The body of an ERROR is limited by [`max_body_len`](Self::max_body_len) instead, because it
     /// may explain why the login failed.

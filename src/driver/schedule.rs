@@ -61,7 +61,8 @@ impl<I: Instant> Schedule<I> {
     ) -> Poll<Option<Next<S::Event, W>>> {
         self.calls_since_step += 1;
         if self.is_io_due(session, now) {
-            // Appending to a backlog would copy it each time, because messages share its buffer.
+            // Do not read while the inbox has a backlog. Appending to it would copy it each time,
+            // because messages share its buffer.
             let has_backlog = self.events_in_a_row > 0 && !session.buffers().0.is_empty();
             let needs_input = !has_backlog || self.deadline.is_some_and(|at| at <= now);
             let (_, deadline) = link.exchange(cx, session, now, needs_input);

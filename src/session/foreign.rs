@@ -306,19 +306,21 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol)
     };
     // The PROXY v2 signature starts with two CRLFs, which the decoder has skipped.
     let proxy = if offset == 4 { text(start, b"\0\r\nQUIT\n") } else { Match::No };
-    // The high bytes of a length prefix: four bytes long, or three in HTTP/2.
+    // Several binary protocols start with a length of four bytes (three in HTTP/2), whose high
+    // bytes are zero.
     let length = text(start, b"\0\0");
     let settings = byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |it| it < 2));
     // Kafka clients start with ApiVersions or Metadata.
     let kafka = text_at(4, b"\0\x12").or(text_at(4, b"\0\x03"));
-    // FF FE is also Telnet's IAC DONT, if an option code follows.
+    // A UTF-16 byte order mark. FF FE is also Telnet's IAC DONT, if an option code follows.
     let mark = text(start, b"\xff\xfe").and(byte(2, |it| it > 0x3f)).or(text(start, b"\xfe\xff"));
     // MQTT 3.1.1, 2.2.3: a length of up to four bytes, all but the last with the high bit set.
     let len = start.iter().skip(1).take(4).take_while(|byte| **byte >= 0x80).count();
     let name = text_at(len + 2, b"\0\x04MQTT").or(text_at(len + 2, b"\0\x06MQIsdp"));
     let mqtt_connect = text(start, b"\x10").and(if len < 4 { name } else { Match::No });
     let connack = text(start, b"\x20").and(byte(1, |len| matches!(len, 2..32)));
-    // A final data frame, close, ping or pong. Frames from clients are masked.
+    // The first byte of a WebSocket frame: final text or binary, close, ping or pong. Frames from
+    // clients are masked.
     let web_socket = byte(0, |it| matches!(it, 0x81 | 0x82 | 0x88..=0x8a));
     [
         (server, response, P::HttpResponse { status_line }),

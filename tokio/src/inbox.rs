@@ -183,7 +183,8 @@ impl Inbox {
         signals: &Signals,
     ) -> Poll<Option<Delivery>> {
         let mut state = self.lock();
-        // A reader with a backlog never has to wait, so it could stop the heart-beats.
+        // A reader with a backlog never has to wait. Make it yield, or it could starve the
+        // connection task on the same thread and so stop the heart-beats.
         if state.taken_since_yield > 0 && signals.is_task_late() {
             state.taken_since_yield = 0;
             signals.work.notify_one();

@@ -40,14 +40,14 @@ pub(super) struct Ledger {
     marks: Marks,
 }
 
-/// Positions in the bytes that the current session has queued.
+/// Byte offsets in the output of the current session.
 #[derive(Default)]
 struct Marks {
-    /// The end of the last frame whose call returned `Ok` without a receipt.
+    /// The offset after the last frame whose call returned `Ok` without a receipt.
     promised: u64,
-    /// The end of the last frame that has no pending call. An ERROR can be about such a frame.
+    /// The offset after the last frame that no call waits for. An ERROR can be about such a frame.
     untracked: u64,
-    /// The end of the last frame that the broker has confirmed.
+    /// The offset after the last frame that the broker has confirmed.
     confirmed: u64,
     flushed: u64,
 }
@@ -294,7 +294,7 @@ impl Ledger {
                 Outcome::RetryAsSuspect if entry.call.is_resubscribe() => failed.push((key, LOST)),
                 Outcome::Retry | Outcome::RetryAsSuspect => {
                     entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
-                    // The message may have expired while it was pending.
+                    // Restore the message's timer, which may have fired while it was pending.
                     self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
                 }

@@ -15,7 +15,8 @@ pub(super) const REPLY_QUEUE: Key = 0;
 
 pub(super) struct Replies {
     pub(super) queue: String,
-    /// The start of each `correlation-id`. A durable queue can hold replies to an earlier process.
+    /// The start of each `correlation-id`. It is random, because a durable queue can hold replies
+    /// to an earlier process.
     prefix: String,
     waiting: BTreeMap<Key, oneshot::Sender<Result<Delivery, Error>>>,
 }

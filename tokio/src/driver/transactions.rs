@@ -147,7 +147,8 @@ impl Transactions {
         server: &Server,
     ) -> Result<Queued, RequestError> {
         let transaction = self.get(key)?;
-        // The broker would publish the SENDs even if an acknowledgement failed.
+        // Check the acknowledgements before COMMIT, because the broker would publish the SENDs even
+        // if one of them failed.
         let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
             Status::InTransaction(owner, _) => owner == key,
             Status::Unsubscribed => {

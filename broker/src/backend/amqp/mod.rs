@@ -264,7 +264,8 @@ impl AmqpChannel {
 
     fn fail(&mut self, failure: Failure) -> ErrorResponse {
         let (response, is_outcome_unknown) = match failure {
-            // Other requests in flight may have succeeded.
+            // Even after a refusal the outcome is unknown if other requests were in flight, because
+            // they may have succeeded.
             Failure::Refused(response) => (response, self.in_flight.len() > 1),
             Failure::Unknown(response) => (response, true),
         };

@@ -107,7 +107,7 @@ impl Session {
         }
     }
 
-    /// Queues the frame of a new call. Returns the call if it has to wait for that.
+    /// Queues the frame of a new call. Returns the call if its frame cannot be queued yet.
     pub(in crate::driver) fn try_start(&mut self, call: Call, now: Instant) -> Option<Call> {
         match self.try_queue(Some(&call), now) {
             Attempt::Blocked => return Some(call),
@@ -151,7 +151,8 @@ impl Session {
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
-            // The call may reuse the id of a dropped subscription.
+            // A SUBSCRIBE may reuse the id of a dropped subscription, whose UNSUBSCRIBE must
+            // therefore come first.
             if matches!(call.action, Action::Subscribe(_)) {
                 self.unsubscribe_unwanted();
             }
@@ -217,7 +218,8 @@ impl Session {
             Err(RequestError::Full(limit))
                 if limit.kind == LimitKind::PendingReceipts && limit.max > 0 =>
             {
-                // Only a new session frees the receipts of calls that have timed out.
+                // If all pending receipts belong to calls that have timed out, only a new session
+                // frees them.
                 if self.ledger.pending().next().is_none() {
                     warn!(%limit, "reconnecting, because the broker has left too many receipts pending");
                     protocol.handle_lost();
@@ -277,7 +279,7 @@ impl Session {
                 }
             }
             Action::Unsubscribe { subscription, .. } => {
-                // The subscription may still have an unfinished resubscribe.
+                // Cancel the subscription's resubscribe, if one is unfinished.
                 self.ledger.remove(subscription);
                 self.inboxes.end(subscription, EndReason::Drained);
             }

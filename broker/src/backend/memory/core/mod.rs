@@ -313,7 +313,8 @@ fn assign_next(queue: &mut Queue, sessions: &mut BTreeMap<SessionId, Session>) -
         |session| sessions.get_mut(&session).is_some_and(|it| it.mailbox.request_space(id));
     let Some(assignment) = queue.assign(has_space) else { return false };
     let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return false };
-    // A session that wants messages sleeps only after it has found its mailbox empty.
+    // Only the first message needs to wake the session, because it sleeps only after it has found
+    // its mailbox empty.
     if session.mailbox.is_empty() {
         session.wake.notify_one();
     }
