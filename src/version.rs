@@ -221,7 +221,7 @@ mod tests {
         VersionSet::accepted(Some(value), EmptyAcceptVersion::NoVersion).highest()
     }
 
-    /// requirements C-019 to C-024
+    /// Tests requirements C-019 to C-024 in `tests/data/clauses.tsv`.
     #[test]
     fn only_exact_version_strings_parse() {
         for version in Version::ALL {

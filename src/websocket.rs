@@ -125,7 +125,7 @@ pub fn verify(offered: VersionSet, answer: Option<&str>) -> Answer {
 mod tests {
     use super::*;
 
-    /// requirements W-001, W-002
+    /// Tests requirements W-001, W-002 in `tests/data/clauses.tsv`.
     #[test]
     fn the_offer_lists_the_newest_version_first() {
         assert_eq!(offer(VersionSet::ALL), "v12.stomp, v11.stomp, v10.stomp");
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(offer(VersionSet::EMPTY), "");
     }
 
-    /// requirements W-003
+    /// Tests requirement W-003 in `tests/data/clauses.tsv`.
     #[test]
     fn the_server_chooses_the_highest_common_version_or_none() {
         let all = VersionSet::ALL;
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(select([" \tv12.stomp\t,,"], all), Some(Version::V1_2));
     }
 
-    /// requirements W-004, W-012
+    /// Tests requirements W-004, W-012 in `tests/data/clauses.tsv`.
     #[test]
     fn the_response_is_checked_against_the_offer() {
         let offered = VersionSet::of(&[Version::V1_1, Version::V1_2]);

@@ -389,7 +389,7 @@ mod tests {
 
     use super::*;
 
-    /// requirement C-009
+    /// Tests requirement C-009 in `tests/data/clauses.tsv`.
     #[test]
     fn no_credential_is_shown() {
         let config = ClientConfig::new("h")

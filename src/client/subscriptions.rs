@@ -328,7 +328,7 @@ mod tests {
         assert!(subscriptions.ended.is_empty());
     }
 
-    /// requirement M-012
+    /// Tests requirement M-012 in `tests/data/clauses.tsv`.
     #[test]
     fn a_destination_finds_its_only_subscription() {
         let mut subscriptions = subscriptions();
@@ -350,7 +350,7 @@ mod tests {
         assert_eq!(found(&subscriptions, "/q"), (None, true), "as the one that ended last");
     }
 
-    /// requirement M-008
+    /// Tests requirement M-008 in `tests/data/clauses.tsv`.
     #[test]
     fn reused_id_may_still_receive_auto_mode_messages() {
         let request = |id, ack_mode| SubscribeRequest::new("/q").id(id).ack_mode(ack_mode);

@@ -206,7 +206,7 @@ mod tests {
         Some(forms.into_iter().find(|it| token == token_of(it.clone())).unwrap())
     }
 
-    /// requirements
+    /// Tests requirements in `tests/data/clauses.tsv`.
     #[test]
     fn a_token_takes_the_form_of_the_version() {
         let all = [
@@ -229,7 +229,7 @@ mod tests {
         }
     }
 
-    /// requirements M-008, M-011
+    /// Tests requirements M-008, M-011 in `tests/data/clauses.tsv`.
     #[test]
     fn required_message_headers_depend_on_the_version() {
         let all = [("destination", "/q"), ("message-id", "7"), ("subscription", "a"), ("ack", "t")];

@@ -296,7 +296,7 @@ mod tests {
 
     use super::*;
 
-    /// requirement C-009
+    /// Tests requirement C-009 in `tests/data/clauses.tsv`.
     #[test]
     fn debug_shows_no_credential() {
         let mut decoder = Decoder::new(DecoderConfig::default());

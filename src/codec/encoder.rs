@@ -179,7 +179,7 @@ impl<'a, B: Buffer> FrameWriter<'a, B> {
         self.commit()
     }
 
-    /// Writes the empty line that ends the frame's headers, without copying the body.
+    /// Completes the frame's head, which is everything before the body, without copying the body.
     ///
     /// You must send the body and one NUL after the head, for example in a vectored write.
     ///

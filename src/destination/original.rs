@@ -1,4 +1,5 @@
-//! Planning for `Scheme::Original`. The 2010 design does not cover errors, escapes or limits.
+//! Planning for `Scheme::Original`, the 2010 design of RabbitMQ's STOMP plugin. That design does
+//! not cover errors, escapes or limits.
 
 use alloc::string::String;
 use alloc::vec;
@@ -62,8 +63,8 @@ pub(super) fn send(headers: Headers<'_>) -> Result<Vec<Action<'_>>, PlanError> {
     Ok(plan)
 }
 
-/// Accepts only the forms of the 2010 design: `/exchange/<name>[/<key>]`, `/queue/<name>` and
-/// `/topic/<name>`, without empty segments or escapes.
+/// Accepts only the destinations of RabbitMQ's 2010 design: `/exchange/<name>[/<key>]`,
+/// `/queue/<name>` and `/topic/<name>`, without empty segments or escapes.
 fn parse(text: &str) -> Result<Destination<'_>, PlanError> {
     let outside = || PlanError::OutsideOriginal(text.into());
     if !text.starts_with('/') || text.contains(SLASH) {
@@ -84,14 +85,14 @@ fn route<'a>(destination: &'a Destination<'_>) -> (&'a str, &'a str) {
     }
 }
 
-/// Flags for a `/queue` destination. The design keeps such a queue until a user deletes it, so it
-/// must outlive both the session and a broker restart.
+/// Flags for a `/queue` destination. RabbitMQ's 2010 design keeps such a queue until a user deletes
+/// it, so it must outlive both the session and a broker restart.
 const NAMED: QueueFlags =
     QueueFlags { durable: Some(true), auto_delete: Some(false), exclusive: Some(false) };
-/// Flags for the queue of an exchange or topic subscription. The design makes the former
-/// auto-delete and the latter exclusive. We set both flags: newer RabbitMQ releases refuse a queue
-/// that is neither durable nor exclusive, and without auto-delete the queue would keep collecting
-/// messages after UNSUBSCRIBE.
+/// Flags for the queue of an exchange or topic subscription. RabbitMQ's 2010 design makes the
+/// former auto-delete and the latter exclusive. We set both flags: newer RabbitMQ releases refuse a
+/// queue that is neither durable nor exclusive, and without auto-delete the queue would keep
+/// collecting messages after UNSUBSCRIBE.
 const ANONYMOUS: QueueFlags =
     QueueFlags { durable: None, auto_delete: Some(true), exclusive: Some(true) };
 

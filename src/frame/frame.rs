@@ -390,7 +390,7 @@ mod tests {
         }
     }
 
-    /// requirement C-009
+    /// Tests requirement C-009 in `tests/data/clauses.tsv`.
     #[test]
     fn debug_shows_no_credential() {
         let frame = Frame::builder(Command::Connect)

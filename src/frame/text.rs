@@ -218,7 +218,7 @@ mod tests {
         String::from_utf8(escapes.unescape(text.as_bytes()).into_owned()).unwrap()
     }
 
-    /// requirements H-001 to H-012
+    /// Tests requirements H-001 to H-012 in `tests/data/clauses.tsv`.
     #[test]
     fn escapes_are_undone_in_one_pass() {
         let (v11, v12) = (EscapeRules::V1_1, EscapeRules::V1_2);
@@ -331,7 +331,7 @@ mod tests {
         }
     }
 
-    /// requirement B-009
+    /// Tests requirement B-009 in `tests/data/clauses.tsv`.
     #[test]
     fn a_decimal_is_digits_and_nothing_else() {
         assert_eq!(decimal(b"0"), Some(0));

@@ -248,7 +248,7 @@ mod tests {
         assert_eq!(none.versions, None, "there are none to list");
     }
 
-    /// requirements ER-003, H-023
+    /// Tests requirements ER-003, H-023 in `tests/data/clauses.tsv`.
     #[test]
     fn error_message_is_sanitised_for_the_version() {
         for (message, unsettled, settled) in [

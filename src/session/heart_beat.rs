@@ -207,7 +207,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// requirements HB-001, HB-017
+    /// Tests requirements HB-001, HB-017 in `tests/data/clauses.tsv`.
     #[test]
     fn every_rounds_up_and_saturates() {
         for (interval, milliseconds) in [
@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    /// requirement HB-001
+    /// Tests requirement HB-001 in `tests/data/clauses.tsv`.
     #[test]
     fn parse_trimmed_allows_whitespace_around_numbers() {
         let read =
@@ -279,7 +279,7 @@ mod tests {
         }
     }
 
-    /// requirements HB-004 to HB-006
+    /// Tests requirements HB-004 to HB-006 in `tests/data/clauses.tsv`.
     #[test]
     fn each_direction_takes_the_larger_number_or_none() {
         let agree = |ours: &str, theirs: &str| {
@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(agree("1000,4000", "2000,3000"), (Some(ms(3000)), Some(ms(4000))));
     }
 
-    /// requirements HB-007, HB-010, HB-011
+    /// Tests requirements HB-007, HB-010, HB-011 in `tests/data/clauses.tsv`.
     #[test]
     fn timing_applies_send_margin_and_timeout_grace() {
         let timing = HeartBeatTiming::default();

@@ -107,7 +107,7 @@ pub trait Channel: Send + 'static {
         self.submit(Vec::new())
     }
 
-    /// Settles deliveries without reporting a result.
+    /// Removes or requeues delivered messages according to `outcome`, without reporting a result.
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Self::Token>);
 
     /// Completes work that the channel has deferred for batching.
@@ -153,7 +153,7 @@ pub enum Job<'a, T> {
         /// The message to publish, if the frame is a SEND.
         message: Option<Outgoing<'a>>,
     },
-    /// Settles deliveries after an ACK or NACK.
+    /// Removes or requeues delivered messages after an ACK or NACK.
     Settle(Outcome, Vec<T>),
 }
 

@@ -30,7 +30,7 @@ impl Closing {
             CloseReason::Disconnected | CloseReason::Eof | CloseReason::Lost => Self::normal(),
             CloseReason::Protocol(error) => Self::new(code_of_fault(error), "STOMP protocol error"),
             CloseReason::Failed { message } => Self::new(code_of_failure(message), message),
-            // The remaining reasons are timeouts.
+            // All other close reasons of a server session are timeouts.
             reason => Self::new(CloseCode::Policy, &reason.to_string()),
         }
     }

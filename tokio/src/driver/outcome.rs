@@ -47,7 +47,7 @@ pub(super) struct Ending<'a> {
 pub(super) enum Outcome {
     /// The next session sends the request.
     Retry,
-    /// The next session sends the request, although it may have ended this one.
+    /// The next session sends the request, although it may have ended the last session.
     RetryAsSuspect,
     Rejected,
     Unknown,

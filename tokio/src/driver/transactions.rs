@@ -2,7 +2,7 @@
 //!
 //! RabbitMQ's receipt for COMMIT only means that it has read the frame. The receipts of the
 //! transaction's SENDs follow it, and they confirm that the messages are stored. So a commit waits
-//! for all of them. They are tracked here and not by the protocol, because none arrives before
+//! for all of them. They are tracked here and not by the sans-IO client, because none arrives before
 //! COMMIT or after ABORT, so they must not count against a limit.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -35,7 +35,8 @@ struct Transaction {
     acks: Vec<(Arc<Ticket>, Verdict)>,
     /// The ACK and NACK frames that are not written yet. They precede COMMIT.
     held: VecDeque<(AckToken, Settlement)>,
-    /// Whether a NACK from outside has aborted the transaction. Only `commit` reports that.
+    /// Whether the transaction was aborted because one of its messages was nacked outside it. Only
+    /// `commit` reports that.
     is_aborted: bool,
 }
 

@@ -113,7 +113,8 @@ impl Server {
         if self.configured != Some(Profile::Spring) {
             return config.heart_beat_timing(timing);
         }
-        // A relay does not forward frames for `/app`, so its broker would see a busy client as silent.
+        // Spring's relay does not forward frames for `/app`, so its broker would see a busy client
+        // as silent.
         let timing = HeartBeatTiming { policy: HeartBeatPolicy::Always, ..timing };
         config.heart_beat_timing(timing).accept_missing_ack()
     }
