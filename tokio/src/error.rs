@@ -181,7 +181,7 @@ impl fmt::Display for SendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Rejected { message, explanation } => refusal(f, "message", message, explanation),
-            Self::Expired => f.write_str("message was not sent: it has expired"),
+            Self::Expired => f.write_str("message was not sent: it has expired (`Send::expires`)"),
             Self::Unknown { received: true } => {
                 f.write_str("connection lost after the broker received the message")
             }

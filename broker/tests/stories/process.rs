@@ -99,7 +99,8 @@ async fn require_subprotocol_option_is_enforced() {
     let Error::Http(response) = error else { panic!("{error}") };
     assert_eq!(response.status(), 400);
     let log = program.log_when_told_to_end();
-    assert!(log.contains("error=WebSocket without a subprotocol of STOMP"), "{log}");
+    let expected = "error=WebSocket without a subprotocol of STOMP (--require-subprotocol)";
+    assert!(log.contains(expected), "{log}");
 }
 
 #[tokio::test]
