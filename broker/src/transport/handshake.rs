@@ -46,7 +46,9 @@ pub(crate) async fn accept(
         }
         if let Some(origin) = headers.get(ORIGIN).filter(|_| !is_allowed(headers, local, origins)) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
-            warn!("refused a WebSocket of a page from {origin:.200}: --allow-origin does not list it");
+            warn!(
+                "refused a WebSocket of a page from {origin:.200}: --allow-origin does not list it"
+            );
             result = Err("the origin is not allowed".to_owned());
             return Err(refusal(StatusCode::FORBIDDEN, FOREIGN_ORIGIN));
         }
@@ -57,7 +59,8 @@ pub(crate) async fn accept(
             let name = HeaderValue::from_static(version.subprotocol());
             response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
         } else if subprotocol == Subprotocol::Required {
-            result = Err("WebSocket without a subprotocol of STOMP (--require-subprotocol)".to_owned());
+            result =
+                Err("WebSocket without a subprotocol of STOMP (--require-subprotocol)".to_owned());
             return Err(refusal(StatusCode::BAD_REQUEST, NO_SUBPROTOCOL));
         }
         result = Ok(chosen);

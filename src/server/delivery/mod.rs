@@ -145,7 +145,8 @@ impl Delivery {
             Some(destination) => builder.push_relayed(destination),
             None => builder.buffer.extend_from_slice(b"destination:\n"),
         }
-        for header in headers.iter().filter(|header| !name::is_session_specific(header.raw_name())) {
+        for header in headers.iter().filter(|header| !name::is_session_specific(header.raw_name()))
+        {
             builder.push_relayed(header);
         }
         builder
