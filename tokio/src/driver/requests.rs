@@ -50,7 +50,7 @@ impl Requests<'_> {
                 transactions.send(protocol, *transaction, message)
             }
             Action::SettleInTransaction { settlement, transaction, is_held } => {
-                transactions.settle_in(protocol, *transaction, settlement, *is_held, self.server)
+                transactions.settle_in(protocol, *transaction, settlement, *is_held)
             }
             Action::Commit { transaction } => {
                 transactions.commit(protocol, *transaction, self.uses_receipts, self.server)
@@ -68,9 +68,7 @@ impl Requests<'_> {
         let (id, headers) = (self.inboxes.id_for(key)?, self.subscribe_headers(options));
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
         let ack_is_cumulative = *ack_mode == AckMode::Client;
-        // RabbitMQ passes an ACK on to the AMQP channel that all subscriptions share. A cumulative one
-        // would also delete the messages of the others, including those that have ended.
-        let is_emulated = ack_is_cumulative && self.server.resolves_acks_at_commit();
+        let is_emulated = ack_is_cumulative && self.server.cumulative_ack_spans_subscriptions();
         let ack_mode = if is_emulated { AckMode::ClientIndividual } else { *ack_mode };
         let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(ack_mode);
         if let Some(receipt) = receipt {

@@ -109,7 +109,6 @@ impl Transactions {
         key: Key,
         settlement: &Settlement,
         is_held: bool,
-        server: &Server,
     ) -> Result<Queued, RequestError> {
         let (transaction, verdict) = (self.get(key)?, settlement.verdict);
         let status = settlement.ticket.status(Some(key));
@@ -129,7 +128,7 @@ impl Transactions {
             write(protocol, &first, settlement, Some(transaction.handle()?))?;
         }
         transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
-        settlement.ticket.enlist(key, verdict, !is_held && !server.resolves_acks_at_commit());
+        settlement.ticket.enlist(key, verdict, !is_held);
         transaction.acks.push((Arc::clone(&settlement.ticket), verdict));
         if is_held {
             return Ok(Queued::Nothing);

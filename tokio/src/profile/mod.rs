@@ -32,7 +32,7 @@ pub enum Profile {
     #[default]
     Generic,
     /// RabbitMQ, also with `stomp.hide_server_info`. The client sends no SUBSCRIBE for a `/temp-queue/`,
-    /// because the `reply-to` header opens it.
+    /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode.
     RabbitMq,
     /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it.
     ActiveMq,
@@ -153,8 +153,9 @@ impl Server {
         self.broker() != Profile::ActiveMq
     }
 
-    /// Returns whether an ACK in a transaction determines the messages that it covers only at COMMIT.
-    pub(crate) fn resolves_acks_at_commit(&self) -> bool {
+    /// Returns whether a cumulative ACK also settles the messages of other subscriptions, including
+    /// those that have ended. RabbitMQ applies it to the AMQP channel that they all share.
+    pub(crate) fn cumulative_ack_spans_subscriptions(&self) -> bool {
         self.broker() == Profile::RabbitMq
     }
 
