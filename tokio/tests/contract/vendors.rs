@@ -2,8 +2,10 @@
 
 use core::time::Duration;
 
-use stomp_tokio::{Client, Config, HeartBeat, Profile};
-use tokio::time::sleep;
+use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::{ClientConfig, Command, Frame, Version};
+use stomp_tokio::{AckMode, Client, Config, Driver, HeartBeat, Profile};
+use tokio::time::{Instant, sleep};
 
 use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
 use crate::runner::{Support, run, run_only};
@@ -82,6 +84,44 @@ fn subscription_outlasts_a_locked_queue() {
             drop(publisher.send(&topic).await);
         }
         ensure(news.end_reason().is_none(), "the subscription ended", news)
+    });
+}
+
+/// The emulation uses `client-individual` mode, which STOMP 1.0 does not define.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn cumulative_ack_works_in_each_version_on_rabbitmq() {
+    for version in Version::ALL {
+        run_only(&[RabbitMq], async |f| {
+            let client = f.config().versions(version).connect().await.unwrap();
+            let mut jobs = client.subscribe(&f.queue).ack_mode(AckMode::Client).await.unwrap();
+            fill(&client, &f.queue, 0..5).await;
+            f.take(&mut jobs, 5).await?[2].ack().await.unwrap();
+            f.leaves(&client, 3..5).await
+        });
+    }
+}
+
+/// ActiveMQ delivers a JMS `BytesMessage` with `content-length`, and a `TextMessage` without it.
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn relayed_text_message_stays_text_on_activemq() {
+    run_only(&[ActiveMq], async |f| {
+        let text = Frame::builder(Command::Send).header("destination", &f.queue).body("hello");
+        let frames = [text.clone().build(), text.header("content-length", "5").build()];
+        let config = ClientConfig::new("/").login("guest").passcode("guest");
+        let session = stomp_proto::Client::new(config, Instant::now()).unwrap();
+        let mut gateway = Driver::new(session, f.network.clone().open().await.unwrap());
+        assert!(matches!(gateway.next_event().await, Some(Event::Connected(_))));
+        for frame in &frames {
+            gateway.session().send(&SendRequest::relay(frame)).unwrap();
+        }
+        gateway.flush().await.unwrap();
+
+        let mut messages = f.bystander().await.subscribe(&f.queue).await.unwrap();
+        let messages = f.take(&mut messages, 2).await?;
+        let lengths: Vec<_> = messages.iter().map(|it| it.header("content-length")).collect();
+        ensure(lengths == [None, Some("5".into())], "the message type changed", lengths)
     });
 }
 
