@@ -169,6 +169,9 @@ impl<I: Instant> Client<I> {
     /// frame has the headers that the negotiated version requires, and echoes the broker's values
     /// byte for byte.
     ///
+    /// RabbitMQ applies a cumulative ACK or NACK to the earlier messages of **all** subscriptions of
+    /// the connection. Use [`AckMode::ClientIndividual`] there unless you subscribe only once.
+    ///
     /// # Errors
     ///
     /// Fails like [`Client::send`], or with [`UsageError::Stale`] if the token belongs to another
