@@ -5,7 +5,8 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use lapin::options::QueueDeleteOptions;
-use lapin::{Connection, ConnectionProperties};
+use lapin::protocol::{AMQPErrorKind, AMQPSoftError};
+use lapin::{Connection, ConnectionProperties, ErrorKind};
 use stomp_broker::backend::{Amqp, Backend, HostHeader, Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol};
 use stomp_proto::client::{
@@ -73,13 +74,21 @@ pub(crate) async fn start_on(config: Config, backend: impl Backend) -> Running {
 /// Deletes what another story may have left behind.
 pub(crate) async fn delete_queues(uri: &str) {
     let connection = Connection::connect(uri, ConnectionProperties::default()).await.unwrap();
-    let channel = connection.create_channel().await.unwrap();
+    let mut channel = connection.create_channel().await.unwrap();
     let of_load = (0..10).map(|number| format!("load-{number}"));
     let durable = r#"stomp-durable-"amq.topic"-"news"-"mine""#;
     let named = ["a", "b", "c", "again", "own", "plain", "service", "there", "shared", durable]
         .map(String::from);
     for queue in named.into_iter().chain(of_load) {
-        channel.queue_delete(queue.into(), QueueDeleteOptions::default()).await.unwrap();
+        let options = QueueDeleteOptions::default();
+        while let Err(error) = channel.queue_delete(queue.as_str().into(), options).await {
+            // An exclusive queue stays locked until RabbitMQ notices that its connection has ended.
+            let locked = AMQPErrorKind::Soft(AMQPSoftError::RESOURCELOCKED);
+            let is_locked =
+                matches!(error.kind(), ErrorKind::ProtocolError(it) if *it.kind() == locked);
+            assert!(is_locked, "{error}");
+            channel = connection.create_channel().await.unwrap();
+        }
     }
     connection.close(200, "done".into()).await.unwrap();
 }
