@@ -132,19 +132,24 @@ impl Pump {
         if let Some(deadline) = deadline.filter(|deadline| *deadline != self.timer.deadline()) {
             self.timer.as_mut().reset(deadline);
         }
+        let mut work = pin!(self.signals.work.notified());
+        let mut readers = pin!(self.signals.readers.notified());
         let mut has_waited = false;
-        let woken = poll_fn(|_| {
+        // This must see every poll of the task, because the transport wakes it only once. `select!`
+        // cannot do that: it polls no branch while tokio's cooperative budget is spent.
+        poll_fn(|context| {
+            let is_ready = work.as_mut().poll(context).is_ready()
+                || lock(&self.engine).poll_command(context).is_ready()
+                || (is_paused && readers.as_mut().poll(context).is_ready())
+                || (deadline.is_some() && self.timer.as_mut().poll(context).is_ready());
+            if is_ready || has_waited {
+                return Poll::Ready(());
+            }
+            has_waited = true;
             self.turns = 0;
-            if core::mem::replace(&mut has_waited, true) { Poll::Ready(()) } else { Poll::Pending }
-        });
-        tokio::select! {
-            biased;
-            () = self.signals.work.notified() => {}
-            () = poll_fn(|context| lock(&self.engine).poll_command(context)) => {}
-            () = self.signals.readers.notified(), if is_paused => {}
-            () = &mut self.timer, if deadline.is_some() => {}
-            () = woken => {}
-        }
+            Poll::Pending
+        })
+        .await;
     }
 }
 
