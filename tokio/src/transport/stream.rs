@@ -5,7 +5,7 @@ use core::pin::{Pin, pin};
 use core::task::{Context, Poll};
 use std::io;
 
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 use stomp_proto::Outbox;
 use stomp_proto::driver::{Received, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -13,6 +13,10 @@ use tokio::net::TcpStream;
 
 /// The size of a new read buffer.
 const READ_LEN: usize = 16 << 10;
+
+/// The most bytes of one read. A buffer that has grown for a large frame has space for megabytes,
+/// and filling that would exceed the inbox limit by as much.
+const MAX_READ_LEN: usize = 64 << 10;
 
 /// Sets the socket options that suit a STOMP connection, including one under TLS or WebSocket.
 ///
@@ -71,7 +75,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Transport for ByteStream<T> {
         if inbox.capacity() - inbox.len() < READ_LEN / 4 {
             inbox.reserve(READ_LEN);
         }
-        let read = pin!(self.0.read_buf(inbox)).poll(cx);
+        let mut free_space = inbox.limit(MAX_READ_LEN);
+        let read = pin!(self.0.read_buf(&mut free_space)).poll(cx);
         read.map_ok(|len| if len == 0 { Received::Eof } else { Received::Data })
     }
 
