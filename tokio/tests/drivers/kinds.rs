@@ -38,6 +38,7 @@ pub(crate) trait AnyDriver<S: Session> {
     fn flush(&mut self) -> io::Result<()>;
     fn session(&mut self) -> &mut S;
     fn error(&self) -> Option<&io::Error>;
+    fn into_session(self) -> S;
 
     fn event(&mut self) -> Option<S::Event> {
         let Next::Event(event) = self.next(false)? else { panic!("there is no work") };
@@ -103,6 +104,10 @@ impl<S: Session<Instant = Instant>, T: Transport> AnyDriver<S> for driver::Drive
     fn error(&self) -> Option<&io::Error> {
         self.error()
     }
+
+    fn into_session(self) -> S {
+        self.into_session()
+    }
 }
 
 fn poll_until_ready<R>(mut poll: impl FnMut(&mut Context<'_>) -> Poll<R>) -> R {
@@ -132,7 +137,7 @@ impl Kind for Blocking {
 pub(crate) struct BlockingTls;
 
 #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
-static TLS: LazyLock<(Arc<rustls::ClientConfig>, Arc<rustls::ServerConfig>)> =
+pub(crate) static TLS: LazyLock<(Arc<rustls::ClientConfig>, Arc<rustls::ServerConfig>)> =
     LazyLock::new(|| {
         rustls::crypto::ring::default_provider().install_default().unwrap();
         let identity = rcgen::generate_simple_self_signed(["localhost".into()]).unwrap();
@@ -185,6 +190,10 @@ impl<S: Session<Instant = Instant>> AnyDriver<S> for blocking::Driver<S> {
 
     fn error(&self) -> Option<&io::Error> {
         self.error()
+    }
+
+    fn into_session(self) -> S {
+        self.into_session()
     }
 }
 
@@ -271,5 +280,9 @@ impl<S: Session<Instant = tokio::time::Instant>, T: Transport> AnyDriver<S> for 
 
     fn error(&self) -> Option<&io::Error> {
         self.driver.error()
+    }
+
+    fn into_session(self) -> S {
+        self.driver.into_session()
     }
 }

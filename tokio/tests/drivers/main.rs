@@ -6,6 +6,7 @@ mod cases;
 mod faults;
 mod kinds;
 mod virtual_time;
+mod workload;
 
 macro_rules! test_drivers {
     ($($module:ident: $kind:ty),*) => {$(

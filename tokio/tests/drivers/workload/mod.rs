@@ -1,0 +1,115 @@
+//! One workload over combinations of API, transport, runtime, body, peer, handler and end.
+//!
+//! Numbered messages move in both directions, with heart-beats and timeouts off. Each run checks
+//! that nothing is lost, repeated or reordered, that progress never needs a timer, and that the
+//! buffers stay within their limits.
+//!
+//! `STOMP_TEST_FULL` adds random combinations, and `SEEDS` selects them:
+//!
+//! ```sh
+//! SEEDS=0..2000 cargo test -p stomp-tokio --test drivers random_combinations
+//! ```
+
+mod broker;
+mod clients;
+mod driving;
+mod network;
+mod plan;
+mod run;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use tokio::runtime::Builder;
+
+use self::network::Network;
+use self::plan::{Api, Plan, Runtime};
+use self::run::{Run, WINDOW};
+
+/// A run fails if no message arrives for one or two of these periods. Both together are shorter than
+/// the 20 s after which the async client's WebSocket ping would wake it.
+const WATCHDOG_PERIOD: Duration = Duration::from_secs(8);
+
+#[test]
+fn every_api_transport_and_body_with_a_fast_peer() {
+    run_all(plan::product());
+}
+
+#[test]
+fn every_other_pair_of_values() {
+    run_all(plan::remaining_pairs());
+}
+
+#[test]
+fn random_combinations() {
+    let default = if std::env::var_os("STOMP_TEST_FULL").is_some() { "0..100" } else { "0..5" };
+    let seeds = std::env::var("SEEDS").unwrap_or(default.to_owned());
+    let (start, end) = seeds.split_once("..").expect("SEEDS is a range such as 17..18");
+    run_all((start.parse().unwrap()..end.parse().unwrap()).map(plan::random).collect());
+}
+
+/// Runs every plan, so that a failure shows which values the failing ones have in common.
+fn run_all(plans: Vec<Plan>) {
+    let (count, mut failures) = (plans.len(), Vec::new());
+    for plan in plans {
+        if let Err(failure) = run_with_watchdog(plan) {
+            println!("{plan:?} {failure}");
+            failures.push(format!("{plan:?} {failure}"));
+        }
+    }
+    assert!(failures.is_empty(), "{} of {count} runs:\n{}", failures.len(), failures.join("\n"));
+}
+
+fn run_with_watchdog(plan: Plan) -> Result<(), &'static str> {
+    let run = Arc::new(Run::new(plan));
+    let (done, is_done) = mpsc::channel();
+    let watched = Arc::clone(&run);
+    thread::spawn(move || {
+        execute(&run);
+        done.send(())
+    });
+    loop {
+        let before = watched.progress.load(Relaxed);
+        match is_done.recv_timeout(WATCHDOG_PERIOD) {
+            Ok(()) => return Ok(()),
+            Err(RecvTimeoutError::Disconnected) => return Err("failed"),
+            Err(RecvTimeoutError::Timeout) if watched.progress.load(Relaxed) > before => {}
+            Err(RecvTimeoutError::Timeout) => return Err("stalled"),
+        }
+    }
+}
+
+fn execute(run: &Arc<Run>) {
+    let plan = run.plan;
+    let runtime = match plan.runtime {
+        Runtime::CurrentThread => {
+            Builder::new_current_thread().enable_all().start_paused(plan.has_paused_clock()).build()
+        }
+        Runtime::MultiThread => Builder::new_multi_thread().worker_threads(2).enable_all().build(),
+    };
+    let runtime = runtime.unwrap();
+    // In real time the broker has its own thread, which the client's handler cannot block.
+    let remote = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let handle = if plan.has_paused_clock() { runtime.handle() } else { remote.handle() };
+    let network = Arc::new(Network::new(Arc::clone(run), handle.clone()));
+    // A spawned task shares a worker with the tasks that it wakes, unlike the future of `block_on`.
+    let client = runtime.spawn(work(Arc::clone(run), network));
+    runtime.block_on(client).unwrap();
+    run.check(if plan.api == Api::Client { WINDOW.into() } else { 0 });
+}
+
+async fn work(run: Arc<Run>, network: Arc<Network>) {
+    run.count_time();
+    match run.plan.api {
+        Api::Client => clients::with_async_client(&run, Arc::clone(&network)).await,
+        Api::BlockingDriver => clients::with_driver::<std::time::Instant>(&run, &network).await,
+        Api::TokioDriver | Api::PollDriver => {
+            clients::with_driver::<tokio::time::Instant>(&run, &network).await;
+        }
+    }
+    network.join().await;
+    run.count_time();
+}
