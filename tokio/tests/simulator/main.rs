@@ -123,11 +123,15 @@ async fn echo(client: Client) {
 impl Run {
     async fn connect(&mut self) -> Client {
         let (network, task) = (self.network.clone(), Arc::clone(&self.task));
-        let config = self.broker.config();
+        let mut config = self.broker.config();
+        // A timer would rescue a client that has missed a wake-up.
+        if !self.is_calm || self.rng.u8(..4) == 0 {
+            config = config
+                .heart_beat(HeartBeat::every(Duration::from_secs(5)))
+                .receipt_timeout(RECEIPT_TIMEOUT);
+        }
         let config = config
             .versions(self.rng.choice(Version::ALL).unwrap())
-            .heart_beat(HeartBeat::every(Duration::from_secs(5)))
-            .receipt_timeout(RECEIPT_TIMEOUT)
             .resend(self.resend)
             .max_pending(1 << self.rng.u8(1..11))
             .limits(Limits { max_outbox_len: 1 << self.rng.u8(8..20), ..Limits::CLIENT });

@@ -72,7 +72,7 @@ impl Network {
         }
         state.connections += 1;
         (state.drops_bytes, state.open_transactions) = ([false; 2], 0);
-        let (theirs, ours) = tokio::io::duplex(1 << state.rng.u8(5..16));
+        let (theirs, ours) = tokio::io::duplex(1 << state.rng.u8(5..24));
         let (from_client, to_client) = tokio::io::split(ours);
         let (from_broker, to_broker) = tokio::io::split(self.broker.open());
         let network = self.clone();

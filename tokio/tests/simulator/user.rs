@@ -12,6 +12,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{ECHO, Faults, QUEUES, RECEIPT_TIMEOUT, REFUSED};
 
+/// Longer than the delays of a healthy network add up to, and shorter than any timer of the client.
+const NETWORK_DELAY: Duration = Duration::from_secs(4);
+
 pub(crate) struct User {
     name: usize,
     client: Client,
@@ -99,13 +102,12 @@ impl User {
             0 => call.into_future().now_or_never(),
             1 => timeout(Duration::from_millis(self.rng.u64(..30)), call.into_future()).await.ok(),
             _ => {
-                let limit = RECEIPT_TIMEOUT + Duration::from_secs(1);
-                let result = timeout(limit, call.into_future()).await.ok();
-                let rule = if self.is_calm {
-                    "no call waits for somebody else's reader"
+                let (limit, rule) = if self.is_calm {
+                    (NETWORK_DELAY, "no call waits for a timer or somebody else's reader")
                 } else {
-                    "every call ends within its time"
+                    (RECEIPT_TIMEOUT + Duration::from_secs(1), "every call ends within its time")
                 };
+                let result = timeout(limit, call.into_future()).await.ok();
                 self.faults.check(result.is_some(), rule, self.name);
                 result
             }
@@ -130,6 +132,15 @@ impl User {
         format!("{kind}{} {:06}", self.name, self.last_number)
     }
 
+    /// Some bodies are larger than the outbox, and need many reads and writes.
+    fn padding_len(&mut self, is_burst: bool) -> usize {
+        match self.rng.u8(..40) {
+            0 if !is_burst => 100_000,
+            1..=8 => 2_000,
+            _ => 0,
+        }
+    }
+
     async fn send(&mut self, client: &Client) {
         let (destination, has_receipt) = (self.destination(), self.rng.u8(..5) > 0);
         let is_burst = destination != REFUSED && self.rng.u8(..40) == 0;
@@ -137,8 +148,9 @@ impl User {
         let bodies: Vec<_> = (0..count).map(|_| self.body("user")).collect();
         let lifetime =
             (self.rng.u8(..4) == 0).then(|| Duration::from_millis(1 << self.rng.u8(..14)));
+        let padding = " ".repeat(self.padding_len(is_burst));
         let sends = join_all(bodies.iter().map(|body| {
-            let mut send = client.send(destination).body(body.clone());
+            let mut send = client.send(destination).body(format!("{body}{padding}"));
             if let Some(lifetime) = lifetime {
                 send = send.expires(lifetime);
             }
@@ -281,6 +293,8 @@ fn take<T>(rng: &mut Rng, items: &mut Vec<T>) -> Option<T> {
     (!items.is_empty()).then(|| items.swap_remove(rng.usize(..items.len())))
 }
 
+/// Returns a body without its padding.
 pub(crate) fn text(body: &[u8]) -> String {
-    String::from_utf8_lossy(body).into_owned()
+    let start = &body[..body.len().min(32)];
+    String::from_utf8_lossy(start).trim_end().to_owned()
 }
