@@ -169,7 +169,7 @@ impl Client {
     pub async fn begin(&self) -> Result<Transaction, Error> {
         self.losses.arm(&self.shared.signals);
         let claim = Claim::new(&self.shared);
-        self.shared.call(Action::Begin { transaction: claim.key }).await?;
+        self.shared.call::<Error>(Action::Begin { transaction: claim.key }).await?;
         Ok(Transaction::new(claim))
     }
 
@@ -193,7 +193,7 @@ impl Client {
     pub async fn flush(&self) -> Result<(), Error> {
         let flush =
             Action::Flush { known_losses: self.losses.known(&self.shared.signals), until: None };
-        let result = self.shared.call(flush).await.map_err(Error::from);
+        let result = self.shared.call(flush).await;
         if result == Err(Error::ConnectionLost) {
             self.losses.reported(&self.shared.signals);
         }

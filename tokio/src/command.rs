@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stomp_proto::codec::ContentLength;
-use stomp_proto::{AckMode, RequestError, Stats, UsageError};
+use stomp_proto::{AckMode, Stats};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::error::{Error, SendError};
+use crate::error::{CallError, Error};
 use crate::inbox::{Delivery, Inbox};
 use crate::unacked::{Ticket, Verdict};
 
@@ -20,9 +20,6 @@ pub(crate) type Headers = Vec<(String, String)>;
 /// `Subscribe`, and is valid because only the connection task calls the function and a panic ends
 /// that task.
 type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> Headers + Send + Sync>>;
-
-/// How the connection task refuses an acknowledgement that cannot take effect. See [`ack_error`].
-pub(crate) const STALE: RequestError = RequestError::Usage(UsageError::UnknownSubscription);
 
 /// A message from a handle to the connection task. The task takes commands in every state, so their
 /// channel needs no bound.
@@ -47,7 +44,7 @@ pub(crate) struct Call {
     pub(crate) action: Action,
     pub(crate) deadline: Option<Instant>,
     /// The channel for the call's result, or `None` if the client made the call itself.
-    pub(crate) reply: Option<oneshot::Sender<Result<(), SendError>>>,
+    pub(crate) reply: Option<oneshot::Sender<Result<(), CallError>>>,
 }
 
 pub(crate) enum Action {
@@ -175,12 +172,6 @@ impl Outgoing {
         let content_length = ContentLength::Automatic;
         Self { destination, headers: Vec::new(), body: Bytes::new(), content_length, has_receipt }
     }
-}
-
-/// Converts the error of an acknowledgement or a commit. `SendError` has no variant for
-/// [`Error::Stale`], because a message cannot fail that way.
-pub(crate) fn ack_error(error: SendError) -> Error {
-    if error == SendError::Refused(STALE) { Error::Stale } else { error.into() }
 }
 
 pub(crate) fn owned(headers: &[(&str, &str)]) -> Headers {

@@ -4,7 +4,7 @@ use core::fmt;
 use std::io;
 use std::sync::Arc;
 
-use stomp_proto::{CloseReason, Frame, RequestError};
+use stomp_proto::{CloseReason, Frame, RequestError, UsageError};
 
 /// The error returned when a connection attempt fails.
 #[non_exhaustive]
@@ -126,12 +126,70 @@ pub enum Error {
     Stale,
 }
 
-impl SendError {
+/// The reason the connection task failed a call. The handles convert it to a [`SendError`] or an
+/// [`Error`], whose variants of the same names have the details.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CallError {
+    Rejected {
+        message: String,
+        explanation: String,
+    },
+    /// The session that the call needs has ended.
+    Lost {
+        /// Whether the call's frame is known to have reached the broker.
+        received: bool,
+    },
+    TimedOut,
+    Expired,
+    Refused(RequestError),
+    Closed,
+    Stale,
+}
+
+impl CallError {
+    pub(crate) const LOST: Self = Self::Lost { received: false };
+
     pub(crate) fn rejected(error: &Frame) -> Self {
         let explanation = String::from_utf8_lossy(error.body()).into_owned();
         let message = error.header("message").filter(|message| !message.is_empty());
         let message = message.map_or_else(|| first_line(&explanation), Into::into);
         Self::Rejected { message, explanation }
+    }
+}
+
+impl From<RequestError> for CallError {
+    fn from(error: RequestError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<UsageError> for CallError {
+    fn from(error: UsageError) -> Self {
+        Self::Refused(error.into())
+    }
+}
+
+impl From<CallError> for SendError {
+    fn from(error: CallError) -> Self {
+        debug_assert!(error != CallError::Stale, "only an acknowledgement can be stale");
+        match error {
+            CallError::Rejected { message, explanation } => Self::Rejected { message, explanation },
+            CallError::Lost { received } => Self::Unknown { received },
+            CallError::TimedOut => Self::TimedOut,
+            CallError::Expired => Self::Expired,
+            CallError::Refused(error) => Self::Refused(error),
+            CallError::Closed => Self::Closed,
+            CallError::Stale => Self::Unknown { received: false },
+        }
+    }
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Stale => Self::Stale,
+            error => SendError::from(error).into(),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stomp_proto::Headers;
 
-use crate::command::{Action, Settlement, ack_error, owned};
+use crate::command::{Action, Settlement, owned};
 use crate::driver::Shared;
 use crate::error::Error;
 use crate::inbox::Delivery;
@@ -151,7 +151,7 @@ impl Message {
             return Err(Error::ConnectionLost);
         }
         let settlement = Settlement { verdict, headers: owned(headers), ticket };
-        client.call(action(settlement)).await.map_err(ack_error)
+        client.call(action(settlement)).await
     }
 
     /// Queues the ACK without waiting. Afterwards the message behaves as in `auto` mode.

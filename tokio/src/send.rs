@@ -3,7 +3,7 @@
 use core::fmt;
 use core::future::{Future, IntoFuture};
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::command::{Action, Outgoing};
 use crate::driver::Shared;
-use crate::error::SendError;
+use crate::error::{CallError, SendError};
 use crate::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
@@ -44,7 +44,7 @@ pub struct Send<'a> {
 /// Dropping it does not cancel the message.
 #[derive(Debug)]
 #[must_use = "only the receipt reports the outcome of the message"]
-pub struct Receipt(oneshot::Receiver<Result<(), SendError>>);
+pub struct Receipt(oneshot::Receiver<Result<(), CallError>>);
 
 impl<'a> Send<'a> {
     pub(crate) fn new(
@@ -151,7 +151,8 @@ impl Future for Receipt {
     type Output = Result<(), SendError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(context).map(|answer| answer.unwrap_or(Err(SendError::Closed)))
+        let answer = ready!(Pin::new(&mut self.0).poll(context));
+        Poll::Ready(answer.unwrap_or(Err(CallError::Closed)).map_err(SendError::from))
     }
 }
 

@@ -313,7 +313,7 @@ impl Subscription {
     /// See [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
     pub async fn unsubscribe_with(self, headers: &[(&str, &str)]) -> Result<(), Error> {
         let action = Action::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
-        Ok(self.claim.shared.call(action).await?)
+        self.claim.shared.call(action).await
     }
 
     fn message(&self, delivery: Delivery) -> Option<Message> {

@@ -7,7 +7,7 @@ use core::pin::Pin;
 use bytes::Bytes;
 use stomp_proto::codec::ContentLength;
 
-use crate::command::{Action, Outgoing, ack_error};
+use crate::command::{Action, Outgoing};
 use crate::driver::Claim;
 use crate::error::Error;
 use crate::message::Message;
@@ -125,7 +125,7 @@ impl Transaction {
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.
     pub async fn commit(self) -> Result<(), Error> {
         let commit = Action::Commit { transaction: self.claim.key };
-        self.claim.shared.call(commit).await.map_err(ack_error)
+        self.claim.shared.call(commit).await
     }
 
     async fn settle(
@@ -192,7 +192,7 @@ impl<'a> IntoFuture for TransactionSend<'a> {
     fn into_future(self) -> Self::IntoFuture {
         let Claim { shared, key } = &self.transaction.claim;
         let action = Action::SendInTransaction { message: self.message, transaction: *key };
-        Box::pin(async { Ok(shared.call(action).await?) })
+        Box::pin(shared.call(action))
     }
 }
 

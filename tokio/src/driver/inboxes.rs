@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::command::{Key, SubscribeOptions};
-use crate::error::EndReason;
+use crate::error::{CallError, EndReason};
 use crate::inbox::{Delivery, Inbox, Level};
 use crate::unacked::{Phase, Scope, Ticket, Unacked};
 
@@ -92,13 +92,13 @@ impl Inboxes {
     }
 
     /// Returns the `id` for the next SUBSCRIBE of a subscription.
-    pub(super) fn id_for(&self, key: Key) -> Result<String, UsageError> {
-        let entry = self.get(key).ok_or(UsageError::Stale)?;
+    pub(super) fn id_for(&self, key: Key) -> Result<String, CallError> {
+        let entry = self.get(key).ok_or(CallError::LOST)?;
         let has_id =
             |other: &Entry| other.id == entry.options.id && !matches!(other.route, Route::Ending);
         match (&entry.id, &entry.options.id) {
             (None, Some(_)) if self.entries.values().any(has_id) => {
-                Err(UsageError::DuplicateSubscription)
+                Err(UsageError::DuplicateSubscription.into())
             }
             (Some(id), _) | (None, Some(id)) => Ok(id.clone()),
             (None, None) => Ok(self.free_number().to_string()),
@@ -133,11 +133,11 @@ impl Inboxes {
     }
 
     /// Opens the route of a temporary queue, and delivers the replies that arrived early.
-    pub(super) fn listen(&mut self, key: Key, destination: &str) -> Result<(), UsageError> {
+    pub(super) fn listen(&mut self, key: Key, destination: &str) -> Result<(), CallError> {
         if self.key_of_id(destination).is_some_and(|other| other != key) {
-            return Err(UsageError::DuplicateSubscription);
+            return Err(UsageError::DuplicateSubscription.into());
         }
-        self.entries.get_mut(&key).ok_or(UsageError::Stale)?.route = Route::TempQueue;
+        self.entries.get_mut(&key).ok_or(CallError::LOST)?.route = Route::TempQueue;
         for reply in core::mem::take(&mut self.early_replies) {
             if reply.frame.header("subscription").as_deref() == Some(destination) {
                 self.early_len -= reply.len();

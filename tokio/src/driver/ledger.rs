@@ -15,11 +15,8 @@ use super::sorted_queue::SortedQueue;
 use super::transactions::{Transactions, parse_receipt};
 use crate::command::{Action, Call, Key};
 use crate::config::Resend;
-use crate::error::SendError;
+use crate::error::CallError;
 use crate::profile::Server;
-
-/// The connection was lost. For calls other than `send` it becomes `Error::ConnectionLost`.
-pub(super) const LOST: SendError = SendError::Unknown { received: false };
 
 #[derive(Default)]
 pub(super) struct Ledger {
@@ -233,13 +230,13 @@ impl Ledger {
     }
 
     /// Removes a call that has timed out or expired.
-    pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, SendError)> {
+    pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, CallError)> {
         while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
             let entry = self.entries.get(key)?;
             let error = if entry.call.deadline == Some(time) {
-                SendError::TimedOut
+                CallError::TimedOut
             } else if entry.frame.is_none() {
-                entry.unless_written(SendError::Expired)
+                entry.unless_written(CallError::Expired)
             } else {
                 self.expiries.remove(&(time, key));
                 continue;
@@ -250,11 +247,11 @@ impl Ledger {
     }
 
     /// Removes the oldest call if it is a flush that has its result.
-    pub(super) fn next_flush(&mut self, losses: u64) -> Option<(Call, Result<(), SendError>)> {
+    pub(super) fn next_flush(&mut self, losses: u64) -> Option<(Call, Result<(), CallError>)> {
         let (key, _) = self.entries.iter().find(|(_, it)| !it.call.is_resubscribe())?;
         let entry = self.entries.get_mut(key)?;
         let Action::Flush { known_losses, until } = &mut entry.call.action else { return None };
-        let result = if losses > *known_losses { Err(LOST) } else { Ok(()) };
+        let result = if losses > *known_losses { Err(CallError::LOST) } else { Ok(()) };
         if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
             return None;
         }
@@ -272,7 +269,7 @@ impl Ledger {
         unconfirmed: impl Iterator<Item = Unconfirmed>,
         server: &Server,
         transactions: &Transactions,
-    ) -> Vec<(Call, SendError)> {
+    ) -> Vec<(Call, CallError)> {
         let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
         // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
         // request was written.
@@ -281,7 +278,7 @@ impl Ledger {
         (self.pending, self.marks) = Default::default();
 
         let lost = self.ready().filter(|call| call.action.ends_with_session());
-        let mut failed: Vec<_> = lost.map(|call| (call.key, LOST)).collect();
+        let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
         for (key, outcome) in outcomes {
             let Some(entry) = self.entries.get_mut(key) else { continue };
             let Some(PendingFrame { receipt, .. }) = entry.frame.take() else { continue };
@@ -289,9 +286,13 @@ impl Ledger {
                 entry.sent = sent(receipt);
             }
             match outcome {
-                Outcome::Rejected => failed.push((key, error.map_or(LOST, SendError::rejected))),
-                Outcome::Unknown => failed.push((key, entry.unless_written(LOST))),
-                Outcome::RetryAsSuspect if entry.call.is_resubscribe() => failed.push((key, LOST)),
+                Outcome::Rejected => {
+                    failed.push((key, error.map_or(CallError::LOST, CallError::rejected)))
+                }
+                Outcome::Unknown => failed.push((key, entry.unless_written(CallError::LOST))),
+                Outcome::RetryAsSuspect if entry.call.is_resubscribe() => {
+                    failed.push((key, CallError::LOST))
+                }
                 Outcome::Retry | Outcome::RetryAsSuspect => {
                     entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
                     // Restore the message's timer, which may have fired while it was pending.
@@ -369,9 +370,9 @@ impl Drop for Ledger {
     fn drop(&mut self) {
         for entry in core::mem::take(&mut self.entries).into_values() {
             let error = match entry.call.action {
-                _ if entry.frame.is_some() => LOST,
-                Action::Send { .. } => entry.unless_written(SendError::Closed),
-                _ => SendError::Closed,
+                _ if entry.frame.is_some() => CallError::LOST,
+                Action::Send { .. } => entry.unless_written(CallError::Closed),
+                _ => CallError::Closed,
             };
             if let Some(reply) = entry.call.reply {
                 drop(reply.send(Err(error)));
@@ -394,10 +395,10 @@ impl Entry {
 
     /// Adjusts an error that means "not sent", which is true only if no session has written the
     /// message.
-    fn unless_written(&self, error: SendError) -> SendError {
+    fn unless_written(&self, error: CallError) -> CallError {
         match self.sent {
             Sent::NotWritten => error,
-            sent => SendError::Unknown { received: sent == Sent::Received },
+            sent => CallError::Lost { received: sent == Sent::Received },
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Turns a call into frames of the session.
 
 use stomp_proto::client::{SubscribeRequest, UnsubscribeRequest};
-use stomp_proto::{AckMode, Command, Frame, RequestError, UsageError};
+use stomp_proto::{AckMode, Command, Frame};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
 use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
 use super::transactions::Transactions;
 use crate::command::{Action, Call, Headers, Key, SubscribeOptions};
+use crate::error::CallError;
 use crate::profile::Server;
 use crate::unacked::Scope;
 
@@ -23,8 +24,8 @@ pub(super) struct Requests<'a> {
 
 impl Requests<'_> {
     /// Queues the frames of a call. A message or transaction from an earlier session gives
-    /// [`UsageError::Stale`].
-    pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, RequestError> {
+    /// [`CallError::LOST`].
+    pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, CallError> {
         let Self { protocol, transactions, .. } = self;
         match &call.action {
             Action::Send { message, .. } if message.has_receipt => {
@@ -33,7 +34,8 @@ impl Requests<'_> {
                 Ok(Queued::Pending(receipt))
             }
             Action::Send { message, .. } => {
-                protocol.send(&send_request(message)).map(|()| Queued::Frame)
+                protocol.send(&send_request(message))?;
+                Ok(Queued::Frame)
             }
             Action::Subscribe(options) => self.subscribe(call.key, options),
             Action::Unsubscribe { subscription, headers } => {
@@ -42,7 +44,7 @@ impl Requests<'_> {
             Action::Settle(settlement) | Action::SettleInTransaction { settlement, .. }
                 if settlement.ticket.session != self.session =>
             {
-                Err(UsageError::Stale.into())
+                Err(CallError::LOST)
             }
             Action::Settle(settlement) => transactions.settle(protocol, settlement),
             Action::Begin { transaction } => transactions.begin(protocol, *transaction),
@@ -59,7 +61,7 @@ impl Requests<'_> {
         }
     }
 
-    fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, RequestError> {
+    fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, CallError> {
         let SubscribeOptions { destination, ack_mode, has_receipt, .. } = options;
         if self.server.opens_temp_queues() && destination.starts_with(TEMP_QUEUE) {
             self.inboxes.listen(key, destination)?;
@@ -105,8 +107,8 @@ impl Requests<'_> {
         headers
     }
 
-    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, RequestError> {
-        let entry = self.inboxes.get(key).ok_or(UsageError::Stale)?;
+    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, CallError> {
+        let entry = self.inboxes.get(key).ok_or(CallError::LOST)?;
         let (route, has_receipt) = (entry.route, entry.options.has_receipt);
         let needs_two_frames = self.server.needs_plain_unsubscribe_first(headers);
         match route {
@@ -131,7 +133,7 @@ impl Requests<'_> {
                 Ok(receipt.into())
             }
             // Without an UNSUBSCRIBE frame, the broker would never see the caller's headers.
-            Route::None | Route::Ending if !headers.is_empty() => Err(UsageError::Stale.into()),
+            Route::None | Route::Ending if !headers.is_empty() => Err(CallError::LOST),
             Route::None | Route::Ending | Route::TempQueue => Ok(Queued::Nothing),
         }
     }
@@ -142,7 +144,7 @@ impl Requests<'_> {
         key: Key,
         headers: &Headers,
         has_receipt: bool,
-    ) -> Result<Queued, RequestError> {
+    ) -> Result<Queued, CallError> {
         // The sans-IO client reserves numeric ids for the subscriptions that it tracks.
         let id = format!("ended-{}", self.inboxes.id_for(key)?);
         let receipt = has_receipt.then(|| self.protocol.next_receipt());

@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 use super::engine::{Engine, in_burst};
 use crate::command::{Action, Call, Command, Key};
-use crate::error::SendError;
+use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
 use crate::signals::Signals;
 
-type Answer = oneshot::Receiver<Result<(), SendError>>;
+type Answer = oneshot::Receiver<Result<(), CallError>>;
 
 /// What all handles of a client share. Dropping it closes the channel, and the connection task
 /// disconnects.
@@ -94,12 +94,12 @@ impl Shared {
     }
 
     /// Submits an action to the connection task and waits for its result.
-    pub(crate) async fn call(&self, action: Action) -> Result<(), SendError> {
+    pub(crate) async fn call<E: From<CallError>>(&self, action: Action) -> Result<(), E> {
         let (guard, answer) = {
             let call = Call::internal(self.next_key(), action);
             if call.action.returns_when_queued() {
                 if let Some(result) = in_burst(&self.engine, |it, now| it.try_execute(&call, now)) {
-                    return result;
+                    return Ok(result?);
                 }
             }
             let (call, answer) = self.prepare(call.key, call.action);
@@ -115,7 +115,7 @@ impl Shared {
             tokio::task::unconstrained(answer).await
         };
         guard.disarm();
-        result.unwrap_or(Err(SendError::Closed))
+        Ok(result.unwrap_or(Err(CallError::Closed))?)
     }
 }
 

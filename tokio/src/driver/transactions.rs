@@ -8,11 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use stomp_proto::RequestError;
 use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
-use stomp_proto::{RequestError, UsageError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
-use crate::command::{Key, Outgoing, STALE, Settlement};
+use crate::command::{Key, Outgoing, Settlement};
+use crate::error::CallError;
 use crate::profile::Server;
 use crate::unacked::{Status, Ticket, Verdict};
 
@@ -41,11 +42,7 @@ struct Transaction {
 }
 
 impl Transactions {
-    pub(super) fn begin(
-        &mut self,
-        protocol: &mut Protocol,
-        key: Key,
-    ) -> Result<Queued, RequestError> {
+    pub(super) fn begin(&mut self, protocol: &mut Protocol, key: Key) -> Result<Queued, CallError> {
         self.0
             .insert(key, Transaction { handle: Some(protocol.begin()?), ..Transaction::default() });
         Ok(Queued::Frame)
@@ -56,14 +53,15 @@ impl Transactions {
         protocol: &mut Protocol,
         key: Key,
         message: &Outgoing,
-    ) -> Result<Queued, RequestError> {
+    ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
         }
         let request = send_request(message).transaction(transaction.handle()?);
         if !message.has_receipt {
-            return protocol.send(&request).map(|()| Queued::Frame);
+            protocol.send(&request)?;
+            return Ok(Queued::Frame);
         }
         let number = transaction.sends + 1;
         protocol.send(&request.untracked_receipt(&format!("tx-{key}-{number}")))?;
@@ -80,7 +78,7 @@ impl Transactions {
         &mut self,
         protocol: &mut Protocol,
         settlement: &Settlement,
-    ) -> Result<Queued, RequestError> {
+    ) -> Result<Queued, CallError> {
         match settlement.ticket.status(None) {
             Status::Unsettled => {
                 // If the outbox fills up, the next call continues.
@@ -99,7 +97,9 @@ impl Transactions {
                 self.settle(protocol, settlement)
             }
             Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
-            Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => Err(STALE),
+            Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => {
+                Err(CallError::Stale)
+            }
         }
     }
 
@@ -109,14 +109,14 @@ impl Transactions {
         key: Key,
         settlement: &Settlement,
         is_held: bool,
-    ) -> Result<Queued, RequestError> {
+    ) -> Result<Queued, CallError> {
         let (transaction, verdict) = (self.get(key)?, settlement.verdict);
         let status = settlement.ticket.status(Some(key));
         if status == Status::Settled(verdict) || status == Status::InTransaction(key, verdict) {
             return Ok(Queued::Nothing);
         }
         if status != Status::Unsettled {
-            return Err(STALE);
+            return Err(CallError::Stale);
         }
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
@@ -124,7 +124,7 @@ impl Transactions {
         let mut tokens = settlement.ticket.tokens().into_iter();
         if !is_held {
             // Only the first frame can fail the call, which has then changed nothing.
-            let first = tokens.next().ok_or(STALE)?;
+            let first = tokens.next().ok_or(CallError::Stale)?;
             write(protocol, &first, settlement, Some(transaction.handle()?))?;
         }
         transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
@@ -145,7 +145,7 @@ impl Transactions {
         key: Key,
         uses_receipts: bool,
         server: &Server,
-    ) -> Result<Queued, RequestError> {
+    ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         // Check the acknowledgements before COMMIT, because the broker would publish the SENDs even
         // if one of them failed.
@@ -157,17 +157,17 @@ impl Transactions {
             Status::Unsettled | Status::Settled(_) => false,
         };
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
-            return Err(STALE);
+            return Err(CallError::Stale);
         }
         transaction.write_held(protocol)?;
         let receipt = (uses_receipts || transaction.sends > 0).then(|| protocol.next_receipt());
-        let mut request = EndTransaction::new(transaction.handle.take().ok_or(UsageError::Stale)?);
+        let mut request = EndTransaction::new(transaction.handle.take().ok_or(CallError::LOST)?);
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
         }
         if let Err(refused) = protocol.commit(request) {
             transaction.handle = Some(refused.value);
-            return Err(refused.error);
+            return Err(refused.error.into());
         }
         for (ticket, verdict) in transaction.acks.drain(..) {
             ticket.settle(verdict);
@@ -204,17 +204,17 @@ impl Transactions {
         self.0.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
     }
 
-    fn get(&mut self, key: Key) -> Result<&mut Transaction, UsageError> {
-        self.0.get_mut(&key).ok_or(UsageError::Stale)
+    fn get(&mut self, key: Key) -> Result<&mut Transaction, CallError> {
+        self.0.get_mut(&key).ok_or(CallError::LOST)
     }
 }
 
 impl Transaction {
-    fn handle(&self) -> Result<&client::Transaction, UsageError> {
-        self.handle.as_ref().ok_or(UsageError::Stale)
+    fn handle(&self) -> Result<&client::Transaction, CallError> {
+        self.handle.as_ref().ok_or(CallError::LOST)
     }
 
-    fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), RequestError> {
+    fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), CallError> {
         while let Some((token, settlement)) = self.held.front() {
             write(protocol, token, settlement, Some(self.handle()?))?;
             self.held.pop_front();

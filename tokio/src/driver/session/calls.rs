@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Buf;
 use stomp_proto::client::ReceiptId;
-use stomp_proto::{AckMode, LimitKind, RequestError, UsageError};
+use stomp_proto::{AckMode, LimitKind, RequestError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::warn;
@@ -13,10 +13,9 @@ use tracing::warn;
 use super::{FirstReceipt, Session, TransportState};
 use crate::command::{Action, Call, Command, Key, SubscribeOptions};
 use crate::driver::frames::{Protocol, Queued, queued_len};
-use crate::driver::ledger::LOST;
 use crate::driver::replies::REPLY_QUEUE;
 use crate::driver::requests::Requests;
-use crate::error::{EndReason, Error, SendError};
+use crate::error::{CallError, EndReason, Error};
 use crate::inbox::{Bounds, Inbox};
 use crate::unacked::{Phase, Unacked};
 
@@ -28,8 +27,8 @@ const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a call. The caller gets it when this is dropped.
 pub(in crate::driver) struct Answer {
-    reply: Option<oneshot::Sender<Result<(), SendError>>>,
-    error: Option<SendError>,
+    reply: Option<oneshot::Sender<Result<(), CallError>>>,
+    error: Option<CallError>,
     _queued: Option<oneshot::Sender<()>>,
 }
 
@@ -39,7 +38,7 @@ enum Attempt {
     Blocked,
     /// The frame ends at this position, and the call waits for the receipt.
     Pending(ReceiptId, u64),
-    Done(Result<(), SendError>),
+    Done(Result<(), CallError>),
 }
 
 impl Session {
@@ -100,7 +99,7 @@ impl Session {
 
     fn accept(&mut self, call: Call, now: Instant) {
         if self.live.is_none() && call.action.ends_with_session() {
-            return self.finish(call, Err(LOST));
+            return self.finish(call, Err(CallError::LOST));
         }
         if let Some(call) = self.try_start(call, now) {
             self.ledger.add(call);
@@ -122,7 +121,7 @@ impl Session {
         &mut self,
         call: &Call,
         now: Instant,
-    ) -> Option<Result<(), SendError>> {
+    ) -> Option<Result<(), CallError>> {
         if let Attempt::Done(result) = self.try_queue(Some(call), now) {
             Some(result)
         } else {
@@ -211,11 +210,15 @@ impl Session {
                 }
                 Attempt::Pending(receipt, queued_len(protocol))
             }
-            Err(RequestError::NotConnected | RequestError::Ended) => Attempt::Blocked,
-            Err(RequestError::Full(limit)) if limit.kind == LimitKind::OutboxBytes => {
+            Err(CallError::Refused(RequestError::NotConnected | RequestError::Ended)) => {
                 Attempt::Blocked
             }
-            Err(RequestError::Full(limit))
+            Err(CallError::Refused(RequestError::Full(limit)))
+                if limit.kind == LimitKind::OutboxBytes =>
+            {
+                Attempt::Blocked
+            }
+            Err(CallError::Refused(RequestError::Full(limit)))
                 if limit.kind == LimitKind::PendingReceipts && limit.max > 0 =>
             {
                 // If all pending receipts belong to calls that have timed out, only a new session
@@ -226,8 +229,7 @@ impl Session {
                 }
                 Attempt::Blocked
             }
-            Err(RequestError::Usage(UsageError::Stale)) => Attempt::Done(Err(LOST)),
-            Err(error) => Attempt::Done(Err(SendError::Refused(error))),
+            Err(error) => Attempt::Done(Err(error)),
         }
     }
 
@@ -251,7 +253,7 @@ impl Session {
     }
 
     /// Gives a call its result after the next write.
-    pub(super) fn finish(&mut self, call: Call, result: Result<(), SendError>) {
+    pub(super) fn finish(&mut self, call: Call, result: Result<(), CallError>) {
         let answer = self.conclude(call, result);
         if answer.reply.is_some() {
             self.answers.push(answer);
@@ -259,7 +261,7 @@ impl Session {
     }
 
     /// Applies the result of a call to its subscription or request.
-    pub(super) fn conclude(&mut self, call: Call, result: Result<(), SendError>) -> Answer {
+    pub(super) fn conclude(&mut self, call: Call, result: Result<(), CallError>) -> Answer {
         let Call { key, action, reply, .. } = call;
         let mut started = None;
         match action {
@@ -288,12 +290,12 @@ impl Session {
         Answer { reply, error: result.err(), _queued: started }
     }
 
-    fn fail_subscription(&mut self, key: Key, error: SendError) {
+    fn fail_subscription(&mut self, key: Key, error: CallError) {
         if key == REPLY_QUEUE {
             self.replies.fail(&error.clone().into(), |_| true);
         }
         let reason = match error {
-            SendError::Rejected { message, explanation } => {
+            CallError::Rejected { message, explanation } => {
                 EndReason::Rejected { message, explanation }
             }
             _ => EndReason::NotRenewed,

@@ -25,7 +25,7 @@ use super::resubscribe::Resubscribes;
 use super::transactions::Transactions;
 use crate::command::Call;
 use crate::config::Config;
-use crate::error::{Error, SendError};
+use crate::error::{CallError, Error};
 use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
 use crate::signals::Signals;
 
@@ -224,7 +224,7 @@ impl Session {
         let is_permanent = frame.is_some_and(|it| self.server.classify(it) == ErrorClass::Refusal);
         let mut has_rejection = false;
         for (call, error) in failed {
-            let is_rejected = matches!(error, SendError::Rejected { .. });
+            let is_rejected = matches!(error, CallError::Rejected { .. });
             has_rejection |= is_rejected;
             let may_retry = call.is_resubscribe() && !(is_rejected && is_permanent);
             // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
