@@ -24,7 +24,7 @@ pub use self::layer::Socket;
 use self::layer::{Layer, Wrapped};
 use self::transport::StdTransport;
 use self::waiter::{Signal, Waiter};
-use crate::driver::{Link, Next, Schedule, Step};
+use crate::driver::{Activity, Link, Next, Schedule, Step};
 use crate::session::Session;
 
 /// Drives a [`Client`](crate::Client) or a [`Server`](crate::Server) over TCP or TLS, blocking the
@@ -128,9 +128,10 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// Waits for the next event or for outgoing work, such as `|| receiver.try_recv().ok()`.
     ///
     /// `work` must not block, and is called again after each [`Waker::wake`]. It is called only
-    /// while the session is connected and its outbox has capacity, so a slow peer slows the source
-    /// down. Events and work cannot starve each other. To wait for another thread during the
-    /// handshake, such as for a login check, use [`complete_io`](Self::complete_io).
+    /// while the session is connected and little output is waiting, so a slow peer
+    /// [slows the source down](crate::driver#back-pressure). Events and work cannot starve each
+    /// other. To wait for another thread during the handshake, such as for a login check, use
+    /// [`complete_io`](Self::complete_io).
     ///
     /// A request can still fail with [`Ended`](crate::RequestError::Ended) if the peer is leaving.
     pub fn next_event_or<W>(
@@ -138,7 +139,25 @@ impl<S: Session<Instant = Instant>> Driver<S> {
         mut work: impl FnMut() -> Option<W>,
     ) -> Option<Next<S::Event, W>> {
         self.block_on(|Self { session, link, schedule, .. }, cx| {
-            schedule.poll_next(cx, session, link, Instant::now(), |_| {
+            schedule.poll_next(cx, session, link, Instant::now(), false, |_| {
+                work().map_or(Poll::Pending, Poll::Ready)
+            })
+        })
+    }
+
+    /// Waits like [`next_event_or`](Self::next_event_or), but takes no events if `is_paused`.
+    ///
+    /// Pause while you cannot handle another event, to
+    /// [slow the peer down](crate::driver#back-pressure). The pause applies to this call only, so
+    /// have `work` return when you can resume. A connection that ends is reported as
+    /// [`Activity::Ending`]; see [`poll_activity`](crate::driver::Driver::poll_activity).
+    pub fn next_activity<W>(
+        &mut self,
+        is_paused: bool,
+        mut work: impl FnMut() -> Option<W>,
+    ) -> Option<Activity<S::Event, W>> {
+        self.block_on(|Self { session, link, schedule, .. }, cx| {
+            schedule.poll_activity(cx, session, link, Instant::now(), is_paused, |_| {
                 work().map_or(Poll::Pending, Poll::Ready)
             })
         })

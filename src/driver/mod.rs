@@ -8,9 +8,31 @@
 //! are built on this module.
 //!
 //! The driver follows all the [rules for drivers](crate::Io#rules-for-drivers).
+//!
+//! # Back-pressure
+//!
+//! These rules hold for all three drivers.
+//!
+//! **A slow peer slows your work down.** Work is taken only while the session is connected and at
+//! most 64 KiB wait in the outbox, or half of [`max_outbox_len`](crate::Limits::max_outbox_len) if
+//! that is less. The rest of the outbox stays free for responses such as ACKs. Responses that are
+//! queued while work waits do not make it wait longer.
+//!
+//! **A stalled peer does not hide the end of your work.** When nothing was written for 5 s, work is
+//! taken up to `max_outbox_len`, until the peer reads again. While the transport is flushing a large
+//! frame, that time is 5 s for each 64 KiB of it, and at most 60 s.
+//!
+//! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be
+//! queued.
+//!
+//! **To slow the peer down**, pause events with [`Driver::poll_activity`] or the other drivers'
+//! `next_activity`. Writing, heart-beats and work continue. Reading continues until the inbox
+//! exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), and the peer's heart-beats are checked
+//! only until then. [`Activity::Ending`] reports a connection that ends meanwhile.
 
 mod link;
 mod schedule;
+mod throttle;
 mod transport;
 
 use core::convert::Infallible;
@@ -19,8 +41,8 @@ use core::task::{Context, Poll};
 use std::io;
 
 pub use self::link::{Link, Step};
-pub use self::schedule::Next;
 pub(crate) use self::schedule::Schedule;
+pub use self::schedule::{Activity, Next};
 pub use self::transport::{Received, Transport};
 use crate::session::Session;
 
@@ -54,8 +76,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// Polls for the [next event](Self::poll_event) or for outgoing work, such as a channel's next
     /// item.
     ///
-    /// `work` is polled only while the session is connected and its outbox has capacity, so a slow
-    /// peer slows the source down. Events and work cannot starve each other.
+    /// `work` is polled only while the session is connected and little output is waiting, so a slow
+    /// peer [slows the source down](self#back-pressure). Events and work cannot starve each other.
     ///
     /// A server also polls `work` while a client that is leaving waits for receipts. It can then
     /// still `confirm`, but `deliver` fails with [`Ended`](crate::RequestError::Ended).
@@ -65,7 +87,23 @@ impl<S: Session, T: Transport> Driver<S, T> {
         now: S::Instant,
         work: impl FnMut(&mut Context<'_>) -> Poll<W>,
     ) -> Poll<Option<Next<S::Event, W>>> {
-        self.schedule.poll_next(cx, &mut self.session, &mut self.link, now, work)
+        self.schedule.poll_next(cx, &mut self.session, &mut self.link, now, false, work)
+    }
+
+    /// Polls like [`poll_event_or`](Self::poll_event_or), but takes no events if `is_paused`.
+    ///
+    /// Pause while you cannot handle another event, to [slow the peer down](self#back-pressure).
+    /// The pause applies to this call only. A connection that ends is reported as
+    /// [`Activity::Ending`] as soon as a read, a write or a timeout shows it. While the inbox is
+    /// full, only a write can.
+    pub fn poll_activity<W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: S::Instant,
+        is_paused: bool,
+        work: impl FnMut(&mut Context<'_>) -> Poll<W>,
+    ) -> Poll<Option<Activity<S::Event, W>>> {
+        self.schedule.poll_activity(cx, &mut self.session, &mut self.link, now, is_paused, work)
     }
 
     /// Writes and flushes all queued frames. After [`Poll::Pending`], wait as for
@@ -111,6 +149,13 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// [reconnect](crate::Client::reconnect).
     pub fn into_session(self) -> S {
         self.session
+    }
+
+    /// Returns the session and the transport, without flushing or closing.
+    ///
+    /// Bytes that were read stay in the session's inbox, and unwritten ones in its outbox.
+    pub fn into_parts(self) -> (S, T) {
+        (self.session, self.link.into_transport())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Decides whose turn it is: I/O, the session's events or the application's work.
 
+use core::mem::{Discriminant, discriminant};
 use core::task::{Context, Poll};
 use core::time::Duration;
 use std::io::{self, ErrorKind};
@@ -7,10 +8,11 @@ use std::io::{self, ErrorKind};
 use bytes::Buf;
 
 use super::link::{Link, Step};
+use super::throttle::Throttle;
 use super::transport::Transport;
 use crate::session::connection::Hooks;
 use crate::session::keep_alive::later;
-use crate::session::{Instant, Session};
+use crate::session::{CloseReason, Instant, Session};
 
 /// While events or work are ready, I/O is postponed for at most this long, so that the output of
 /// quick handlers shares one write.
@@ -38,17 +40,75 @@ pub enum Next<E, W> {
     Work(W),
 }
 
+/// The result of a call that can pause events. See
+/// [`Driver::poll_activity`](super::Driver::poll_activity).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Activity<E, W> {
+    /// The session produced an event. While events are paused, this can only be `Closed`, after you
+    /// have ended the session yourself.
+    Event(E),
+    /// The application's work is ready, and the outbox has capacity for a frame.
+    Work(W),
+    /// Events are paused, and the connection has ended. The frames that arrived before are kept:
+    /// resume to receive their events and `Closed`, or drop the driver to discard them.
+    ///
+    /// | reason | cause | work |
+    /// |---|---|---|
+    /// | [`Eof`](CloseReason::Eof) | The peer closed its sending direction, and may still read. | continues |
+    /// | [`Lost`](CloseReason::Lost) | A read or a write failed. | stops |
+    /// | [`PeerSilent`](CloseReason::PeerSilent), [`TimedOut`](CloseReason::TimedOut) | The peer missed a deadline. | stops |
+    ///
+    /// This is returned once, and again if the reason changes, for example from `Eof` to `Lost`.
+    /// `Closed` can have another reason, because the remaining frames may include DISCONNECT or
+    /// ERROR. A silent peer that sends again before you resume keeps its session.
+    Ending(CloseReason),
+}
+
 pub(crate) struct Schedule<I> {
-    /// The session's deadline at the last step.
+    /// When to poll again if nothing else happens.
     pub(crate) deadline: Option<I>,
     last_step: Option<I>,
     calls_since_step: u32,
     events_in_a_row: u32,
+    throttle: Throttle<I>,
+    /// The reason of the last [`Activity::Ending`].
+    reported_ending: Option<Discriminant<CloseReason>>,
 }
 
 impl<I: Instant> Schedule<I> {
     pub(crate) fn new() -> Self {
-        Self { deadline: None, last_step: None, calls_since_step: 0, events_in_a_row: 0 }
+        Self {
+            deadline: None,
+            last_step: None,
+            calls_since_step: 0,
+            events_in_a_row: 0,
+            throttle: Throttle::new(),
+            reported_ending: None,
+        }
+    }
+
+    pub(crate) fn poll_activity<S: Session<Instant = I>, W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut S,
+        link: &mut Link<impl Transport>,
+        now: I,
+        is_paused: bool,
+        work: impl FnMut(&mut Context<'_>) -> Poll<W>,
+    ) -> Poll<Option<Activity<S::Event, W>>> {
+        // The check comes before polling, so that work cannot starve it, and again before waiting.
+        if let Some(reason) = self.take_ending(session, is_paused) {
+            return Poll::Ready(Some(Activity::Ending(reason)));
+        }
+        match self.poll_next(cx, session, link, now, is_paused, work) {
+            Poll::Ready(Some(Next::Event(event))) => Poll::Ready(Some(Activity::Event(event))),
+            Poll::Ready(Some(Next::Work(work))) => Poll::Ready(Some(Activity::Work(work))),
+            Poll::Ready(None) => Poll::Ready(None),
+            Poll::Pending => match self.take_ending(session, is_paused) {
+                Some(reason) => Poll::Ready(Some(Activity::Ending(reason))),
+                None => Poll::Pending,
+            },
+        }
     }
 
     pub(crate) fn poll_next<S: Session<Instant = I>, W>(
@@ -57,10 +117,11 @@ impl<I: Instant> Schedule<I> {
         session: &mut S,
         link: &mut Link<impl Transport>,
         now: I,
+        is_paused: bool,
         mut work: impl FnMut(&mut Context<'_>) -> Poll<W>,
     ) -> Poll<Option<Next<S::Event, W>>> {
         self.calls_since_step += 1;
-        if self.is_io_due(session, now) {
+        if self.is_io_due(session, now, is_paused) {
             // Do not read while the inbox has a backlog. Appending to it would copy it each time,
             // because messages share its buffer.
             let has_backlog = self.events_in_a_row > 0 && !session.buffers().0.is_empty();
@@ -69,13 +130,18 @@ impl<I: Instant> Schedule<I> {
             self.note_step(now, deadline);
         }
         for _ in 0..MAX_STEPS {
-            if let Some(next) = self.take_ready(session, now, || work(cx)) {
+            if let Some(next) =
+                self.take_ready(session, link.flushed(), now, is_paused, || work(cx))
+            {
                 link.note_session_state(session);
                 return Poll::Ready(Some(next));
             }
             match self.step(cx, session, link, now) {
                 Step::Progress => {}
-                Step::Wait { .. } => return Poll::Pending,
+                Step::Wait { deadline } => {
+                    self.deadline = deadline.into_iter().chain(self.throttle.deadline(now)).min();
+                    return Poll::Pending;
+                }
                 Step::Finished => return Poll::Ready(None),
             }
         }
@@ -122,38 +188,60 @@ impl<I: Instant> Schedule<I> {
         (self.last_step, self.calls_since_step, self.deadline) = (Some(now), 0, deadline);
     }
 
-    fn is_io_due<S: Session>(&self, session: &mut S, now: I) -> bool {
+    fn is_io_due<S: Session>(&self, session: &mut S, now: I, is_paused: bool) -> bool {
         let queued = session.outbox().remaining();
         queued >= BATCH_LEN
-            || (queued > 0 && !S::driver_hooks(session).accepts_output())
+            || (queued > 0 && !S::driver_hooks(session).accepts_output(is_paused))
             || self.calls_since_step >= BATCH_CALLS
             || self.last_step.and_then(|at| later(at, BATCH_TIME)).is_none_or(|due| due <= now)
+    }
+
+    /// Returns how the connection has ended, if events are paused and that was not reported yet.
+    fn take_ending<S: Session>(&mut self, session: &mut S, is_paused: bool) -> Option<CloseReason> {
+        if !is_paused {
+            return None;
+        }
+        let ending = S::driver_hooks(session).ending();
+        let kind = ending.as_ref().map(discriminant);
+        if kind == self.reported_ending {
+            return None;
+        }
+        self.reported_ending = kind;
+        ending
     }
 
     /// Returns an event or work that is available without I/O.
     fn take_ready<S: Session<Instant = I>, W>(
         &mut self,
         session: &mut S,
+        flushed: u64,
         now: I,
+        is_paused: bool,
         mut work: impl FnMut() -> Poll<W>,
     ) -> Option<Next<S::Event, W>> {
-        let mut take_work = |session: &mut S, events_in_a_row: &mut u32| {
-            if !S::driver_hooks(session).accepts_output() {
+        let mut take_work = |this: &mut Self, session: &mut S| {
+            let hooks = S::driver_hooks(session);
+            let mark = hooks.low_water_mark();
+            if !hooks.accepts_output(is_paused)
+                || !this.throttle.admits(session.outbox(), mark, flushed, now)
+            {
                 return None;
             }
-            *events_in_a_row = 0;
-            match work() {
-                Poll::Ready(work) => Some(Next::Work(work)),
-                Poll::Pending => None,
-            }
+            this.events_in_a_row = 0;
+            let Poll::Ready(work) = work() else { return None };
+            this.throttle.note_work();
+            Some(Next::Work(work))
         };
+        if is_paused && !S::driver_hooks(session).has_ended() {
+            return take_work(self, session);
+        }
         if self.events_in_a_row >= MAX_EVENTS_IN_A_ROW {
-            if let Some(work) = take_work(session, &mut self.events_in_a_row) {
+            if let Some(work) = take_work(self, session) {
                 return Some(work);
             }
         }
         let Some(event) = session.poll_event(now) else {
-            return take_work(session, &mut self.events_in_a_row);
+            return take_work(self, session);
         };
         self.events_in_a_row = self.events_in_a_row.saturating_add(1);
         Some(Next::Event(event))

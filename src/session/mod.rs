@@ -8,6 +8,8 @@ mod identity;
 mod inbox;
 pub(crate) mod keep_alive;
 mod outbox;
+#[cfg(feature = "std")]
+pub(crate) mod transit;
 
 use core::fmt;
 

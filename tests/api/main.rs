@@ -152,13 +152,14 @@ public_types! {
 }
 
 /// These need `std`. A driver belongs to one thread at a time, so it is not `Sync`.
-const OF_DRIVERS: [&str; 8] =
-    ["Driver", "Socket", "Waker", "Driver", "Link", "Next", "Received", "Step"];
+const OF_DRIVERS: [&str; 9] =
+    ["Driver", "Socket", "Waker", "Activity", "Driver", "Link", "Next", "Received", "Step"];
 #[cfg(feature = "std")]
 const _: () = {
-    use stomp_proto::driver::{Driver, Link, Next, Received, Step};
+    use stomp_proto::driver::{Activity, Driver, Link, Next, Received, Step};
     const fn check<T: Send + Unpin + Debug>() {}
     check::<(Driver<client::Client, ()>, Link<()>, Next<(), ()>, Received, Step<Now>)>();
+    check::<Activity<(), ()>>();
     check::<stomp_proto::blocking::Socket>();
     check::<stomp_proto::blocking::Driver<client::Client>>();
     check::<(stomp_proto::blocking::Waker, &stomp_proto::blocking::Waker)>();

@@ -58,7 +58,7 @@ pub use send::{Receipt, Send};
 pub use session_driver::Driver;
 pub use stomp_proto as proto;
 pub use stomp_proto::codec::ContentLength;
-pub use stomp_proto::driver::Next;
+pub use stomp_proto::driver::{Activity, Next};
 pub use stomp_proto::{AckMode, CloseReason, HeartBeat, Version};
 pub use subscription::{Overflow, Subscribe, Subscription};
 #[cfg(feature = "tls-no-provider")]

@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::io;
 
 use stomp_proto::Session;
-use stomp_proto::driver::{self, Next, Transport};
+use stomp_proto::driver::{self, Activity, Next, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep_until};
@@ -29,8 +29,8 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// its methods. A handler that takes longer than the heart-beat interval should run in another
 /// task. The runtime must have its timer enabled.
 ///
-/// A gateway that pauses one connection's events while the other is full can use a
-/// [`Link`](driver::Link) instead, which keeps writing and sending heart-beats.
+/// A gateway pauses one connection's events while the other has no capacity, with
+/// [`next_activity`](Self::next_activity). See the rules for [back-pressure](driver#back-pressure).
 ///
 /// # Examples
 ///
@@ -116,9 +116,10 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
 
     /// Waits for the next event or for outgoing work, such as `receiver.recv()`.
     ///
-    /// `work` is polled only while the session is connected and its outbox has capacity, so a slow
-    /// peer slows the source down. Events and work cannot starve each other. For a future that must
-    /// run in any state, such as a login check or a shutdown signal, use `tokio::select!`.
+    /// `work` is polled only while the session is connected and little output is waiting, so a slow
+    /// peer [slows the source down](driver#back-pressure). Events and work cannot starve each other.
+    /// For a future that must run in any state, such as a login check or a shutdown signal, use
+    /// `tokio::select!`.
     ///
     /// # Cancel safety
     ///
@@ -131,6 +132,29 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
         let mut work = pin!(work);
         poll_fn(|cx| {
             self.poll_with(cx, |it, cx, now| it.poll_event_or(cx, now, |cx| work.as_mut().poll(cx)))
+        })
+        .await
+    }
+
+    /// Waits like [`next_event_or`](Self::next_event_or), but takes no events if `is_paused`.
+    ///
+    /// Pause while you cannot handle another event, to [slow the peer down](driver#back-pressure).
+    /// The pause applies to this call only. A connection that ends is reported as
+    /// [`Activity::Ending`]; see [`poll_activity`](driver::Driver::poll_activity).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe if `work` is.
+    pub async fn next_activity<W>(
+        &mut self,
+        is_paused: bool,
+        work: impl Future<Output = W>,
+    ) -> Option<Activity<S::Event, W>> {
+        let mut work = pin!(work);
+        poll_fn(|cx| {
+            self.poll_with(cx, |driver, cx, now| {
+                driver.poll_activity(cx, now, is_paused, |cx| work.as_mut().poll(cx))
+            })
         })
         .await
     }
@@ -171,6 +195,13 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// [reconnect](stomp_proto::Client::reconnect).
     pub fn into_session(self) -> S {
         self.inner.into_session()
+    }
+
+    /// Returns the session and the transport, without flushing or closing.
+    ///
+    /// Bytes that were read stay in the session's inbox, and unwritten ones in its outbox.
+    pub fn into_parts(self) -> (S, T) {
+        self.inner.into_parts()
     }
 
     /// Runs `poll` with the current time, and again whenever its deadline passes.

@@ -1,7 +1,10 @@
 //! What the drivers of this crate need from a session, beyond its public methods.
 
 use super::{Connection, HalfClose, Phase, Transport};
-use crate::session::{Instant, Timer};
+use crate::session::{CloseReason, Instant, Timer};
+
+/// The low-water mark, unless the outbox limit is less than twice as much.
+const LOW_WATER_MARK: usize = 64 << 10;
 
 /// The driver's view of a connection. It is `pub` only because a sealed trait names it.
 pub trait Hooks {
@@ -9,7 +12,10 @@ pub trait Hooks {
     fn accepts_input(&self) -> bool;
 
     /// Whether the session is connected and the outbox has capacity.
-    fn accepts_output(&self) -> bool;
+    fn accepts_output(&self, is_paused: bool) -> bool;
+
+    /// The number of queued bytes above which the application's work waits for the peer.
+    fn low_water_mark(&self) -> usize;
 
     fn is_writable(&self) -> bool;
 
@@ -19,6 +25,12 @@ pub trait Hooks {
     fn has_timed_out(&self) -> bool;
 
     fn is_ending(&self) -> bool;
+
+    /// How the connection has ended, regardless of the frames that are still in the inbox.
+    fn ending(&self) -> Option<CloseReason>;
+
+    /// Whether the session has ended, so that no event other than `Closed` is left.
+    fn has_ended(&self) -> bool;
 
     fn has_ended_cleanly(&self) -> bool;
 
@@ -31,10 +43,22 @@ impl<I: Instant> Hooks for Connection<I> {
         self.wants_read()
     }
 
-    fn accepts_output(&self) -> bool {
-        // After a client's EOF, a server still waits for the application's pending responses.
-        let awaits_responses = self.can_write() && self.clock.is_set(Timer::Answer);
-        self.phase == Phase::Connected && (!self.is_ending() || awaits_responses) && !self.is_full()
+    fn accepts_output(&self, is_paused: bool) -> bool {
+        if self.phase != Phase::Connected || self.is_full() {
+            return false;
+        }
+        // After a client's EOF, a server still waits for the application's pending responses, and
+        // paused events may wait for work.
+        let is_awaited = self.clock.is_set(Timer::Answer) || (is_paused && !self.is_closed());
+        !self.is_ending() || (self.transport == Transport::WriteOnly && is_awaited)
+    }
+
+    fn low_water_mark(&self) -> usize {
+        // The last responses to a client that has half-closed have a time limit.
+        if self.clock.is_set(Timer::Answer) {
+            return usize::MAX;
+        }
+        LOW_WATER_MARK.min(self.limits().max_outbox_len / 2)
     }
 
     fn is_writable(&self) -> bool {
@@ -51,6 +75,19 @@ impl<I: Instant> Hooks for Connection<I> {
 
     fn is_ending(&self) -> bool {
         self.is_closed() || self.transport != Transport::Open || self.has_timed_out()
+    }
+
+    fn ending(&self) -> Option<CloseReason> {
+        match self.transport {
+            _ if self.is_closed() => None,
+            Transport::Open => self.timeout(),
+            Transport::ReadOnly => Some(CloseReason::Lost),
+            Transport::WriteOnly | Transport::Lost => self.input_end(),
+        }
+    }
+
+    fn has_ended(&self) -> bool {
+        self.is_closed()
     }
 
     fn has_ended_cleanly(&self) -> bool {

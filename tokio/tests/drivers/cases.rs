@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use socket2::SockRef;
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::driver::Next;
+use stomp_proto::driver::{Activity, Next};
 use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse, SubscriptionId};
 use stomp_proto::{Client, ClientConfig, CloseReason, Limits, Role, Server, ServerConfig};
 
@@ -106,6 +106,34 @@ pub(crate) fn backlog_does_not_starve_work<K: Kind>() {
             assert!(in_a_row <= 16);
         }
     });
+}
+
+/// The client stays paused while it sends more than the sockets hold, and until the server closes.
+pub(crate) fn paused_events_survive_the_end_of_the_connection<K: Kind>() {
+    const COUNT: usize = 20;
+    run::<K>(
+        |driver| {
+            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            for _ in 0..COUNT {
+                assert_eq!(driver.next_paused(true), Some(Activity::Work(())));
+                driver.session().send(&request().body(vec![0; 100_000])).unwrap();
+            }
+            assert_eq!(driver.next_paused(false), Some(Activity::Ending(CloseReason::Eof)));
+            for _ in 0..COUNT {
+                assert!(matches!(driver.event(), Some(Event::Message(_))));
+            }
+            assert!(matches!(driver.event(), Some(Event::Closed(CloseReason::Error { .. }))));
+        },
+        |driver| {
+            let subscription = accept::<K>(driver);
+            deliver::<K>(driver, subscription, COUNT);
+            for _ in 0..COUNT {
+                assert!(matches!(driver.event(), Some(server::Event::Send { .. })));
+            }
+            driver.session().fail(None, &ErrorResponse::new("shutting down"));
+            serve::<K>(driver);
+        },
+    );
 }
 
 pub(crate) fn eof_and_errors_end_the_session_at_any_point<K: Kind>() {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use stomp_proto::driver::{self, Next, Received, Transport};
+use stomp_proto::driver::{self, Activity, Next, Received, Transport};
 use stomp_proto::{Outbox, Role, Session, blocking};
 use stomp_tokio::rustls::{self, ClientConnection, ServerConnection, StreamOwned};
 use stomp_tokio::transport::{ByteStream, WebSocket};
@@ -35,6 +35,8 @@ pub(crate) trait Kind {
 pub(crate) trait AnyDriver<S: Session> {
     /// Waits for an event, or for capacity if the caller `has_work`.
     fn next(&mut self, has_work: bool) -> Option<Next<S::Event, ()>>;
+    /// Like `next`, with events paused.
+    fn next_paused(&mut self, has_work: bool) -> Option<Activity<S::Event, ()>>;
     fn flush(&mut self) -> io::Result<()>;
     fn session(&mut self) -> &mut S;
     fn error(&self) -> Option<&io::Error>;
@@ -91,6 +93,10 @@ impl Transport for Faulty<TcpStream> {
 impl<S: Session<Instant = Instant>, T: Transport> AnyDriver<S> for driver::Driver<S, T> {
     fn next(&mut self, has_work: bool) -> Option<Next<S::Event, ()>> {
         poll_until_ready(|cx| self.poll_event_or(cx, Instant::now(), work(has_work)))
+    }
+
+    fn next_paused(&mut self, has_work: bool) -> Option<Activity<S::Event, ()>> {
+        poll_until_ready(|cx| self.poll_activity(cx, Instant::now(), true, work(has_work)))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -180,6 +186,10 @@ impl<S: Session<Instant = Instant>> AnyDriver<S> for blocking::Driver<S> {
         self.next_event_or(|| has_work.then_some(()))
     }
 
+    fn next_paused(&mut self, has_work: bool) -> Option<Activity<S::Event, ()>> {
+        self.next_activity(true, || has_work.then_some(()))
+    }
+
     fn flush(&mut self) -> io::Result<()> {
         self.flush()
     }
@@ -264,6 +274,10 @@ impl<S: Session<Instant = tokio::time::Instant>, T: Transport> OnTokio<S, T> {
 impl<S: Session<Instant = tokio::time::Instant>, T: Transport> AnyDriver<S> for OnTokio<S, T> {
     fn next(&mut self, has_work: bool) -> Option<Next<S::Event, ()>> {
         self.run(async |driver| driver.next_event_or(poll_fn(work(has_work))).await)
+    }
+
+    fn next_paused(&mut self, has_work: bool) -> Option<Activity<S::Event, ()>> {
+        self.run(async |driver| driver.next_activity(true, poll_fn(work(has_work))).await)
     }
 
     fn event(&mut self) -> Option<S::Event> {

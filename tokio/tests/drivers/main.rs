@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod back_pressure;
 mod cases;
 mod faults;
 mod kinds;
@@ -16,6 +17,7 @@ macro_rules! test_drivers {
                 both_ends_flood,
                 slow_handler_does_not_delay_output,
                 backlog_does_not_starve_work,
+                paused_events_survive_the_end_of_the_connection,
                 eof_and_errors_end_the_session_at_any_point,
                 error_frame_is_read_after_a_failed_write,
                 failed_write_is_no_error_after_a_clean_disconnect,

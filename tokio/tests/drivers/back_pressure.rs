@@ -1,0 +1,238 @@
+//! The rules for back-pressure that all drivers share, on pipes and a paused clock.
+
+use std::future::{pending, ready};
+use std::time::Duration;
+
+use bytes::Buf;
+use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::server::{self, ConnectResponse, ErrorResponse};
+use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, Limits, Server, ServerConfig};
+use stomp_tokio::transport::ByteStream;
+use stomp_tokio::{Activity, Driver, Next};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::time::{Instant, sleep, timeout};
+
+type ClientDriver = Driver<Client<Instant>, ByteStream<DuplexStream>>;
+type ServerDriver = Driver<Server<Instant, ()>, ByteStream<DuplexStream>>;
+
+const PIPE_LEN: usize = 16 << 10;
+const SEND: &[u8] = b"SEND\ndestination:/q\n\n\0";
+const MESSAGE: &[u8] = b"MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n\n\0";
+const HOUR: Duration = Duration::from_secs(3600);
+
+async fn client(max_outbox_len: usize) -> (ClientDriver, DuplexStream) {
+    let (near, mut broker) = duplex(PIPE_LEN);
+    let config = ClientConfig::new("/").limits(Limits { max_outbox_len, ..Limits::CLIENT });
+    let mut driver = Driver::new(Client::new(config, Instant::now()).unwrap(), near);
+    broker.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
+    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    (driver, broker)
+}
+
+async fn server(client_heart_beat: &str) -> (ServerDriver, DuplexStream) {
+    let (near, mut client) = duplex(PIPE_LEN);
+    let mut driver = Driver::new(Server::new(ServerConfig::new(), Instant::now()), near);
+    let connect =
+        format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:{client_heart_beat}\n\n\0");
+    client.write_all(connect.as_bytes()).await.unwrap();
+    let Some(server::Event::Connect { responder, .. }) = driver.next_event().await else {
+        panic!()
+    };
+    let response = ConnectResponse::new("s").heart_beat(HeartBeat::every(Duration::from_secs(1)));
+    driver.session().accept(responder, &response).unwrap();
+    driver.flush().await.unwrap();
+    client.read_buf(&mut Vec::new()).await.unwrap();
+    (driver, client)
+}
+
+/// Reads 100 kB/s after `delay`, and closes after `frames` frames.
+async fn read_steadily(mut broker: DuplexStream, delay: Duration, mut frames: usize) {
+    sleep(delay).await;
+    let mut buffer = [0; 10_000];
+    while frames > 0 {
+        let len = broker.read(&mut buffer).await.unwrap();
+        assert_ne!(len, 0, "{frames} frames are missing");
+        frames -= buffer[..len].split(|byte| *byte == 0).count() - 1;
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn request() -> SendRequest<'static> {
+    SendRequest::new("/q").body("x".repeat(1000))
+}
+
+/// Sends `count` messages as work and disconnects. Returns the time of DISCONNECT and the result.
+async fn send_all(driver: &mut ClientDriver, count: usize) -> (Duration, CloseReason) {
+    let (start, mut left, mut elapsed) = (Instant::now(), count, Duration::MAX);
+    loop {
+        match timeout(HOUR, driver.next_event_or(ready(()))).await.unwrap().unwrap() {
+            Next::Work(()) if left == 0 => {
+                elapsed = start.elapsed();
+                driver.session().disconnect(Instant::now()).unwrap();
+            }
+            Next::Work(()) => {
+                driver.session().send(&request()).unwrap();
+                left -= 1;
+            }
+            Next::Event(Event::Closed(reason)) => return (elapsed, reason),
+            Next::Event(event) => panic!("{event:?}"),
+        }
+    }
+}
+
+/// Returns what a paused driver without work reports within an hour.
+async fn ending(driver: &mut ServerDriver) -> Option<CloseReason> {
+    match timeout(HOUR, driver.next_activity(true, pending::<()>())).await.ok()? {
+        Some(Activity::Ending(reason)) => Some(reason),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Resumes events, and returns the number of SENDs and the close reason.
+async fn backlog(driver: &mut ServerDriver) -> (usize, CloseReason) {
+    let mut sends = 0;
+    loop {
+        match driver.next_event().await.unwrap() {
+            server::Event::Send { .. } => sends += 1,
+            server::Event::Closed { reason, .. } => return (sends, reason),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_peer_keeps_work_at_the_low_water_mark() {
+    for (max_outbox_len, mark) in [(16 << 20, 64 << 10), (10_000, 5000)] {
+        let (mut driver, broker) = client(max_outbox_len).await;
+        let broker = tokio::spawn(read_steadily(broker, Duration::ZERO, 8002));
+        assert_eq!(send_all(&mut driver, 8000).await.1, CloseReason::Disconnected);
+        broker.await.unwrap();
+        let peak = driver.session().stats().max_outbox_len;
+        assert!((mark..mark + 1100).contains(&peak), "{peak}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_peer_does_not_hide_the_end_of_the_work() {
+    let (mut driver, _broker) = client(16 << 20).await;
+    assert_eq!(send_all(&mut driver, 1000).await, (Duration::from_secs(5), CloseReason::TimedOut));
+}
+
+#[tokio::test(start_paused = true)]
+async fn low_water_mark_applies_again_when_a_stalled_peer_resumes() {
+    let (mut driver, broker) = client(500_000).await;
+    let broker = tokio::spawn(read_steadily(broker, Duration::from_secs(20), 2002));
+    let (elapsed, reason) = send_all(&mut driver, 2000).await;
+    broker.await.unwrap();
+    assert_eq!(reason, CloseReason::Disconnected);
+    assert!((500_000..501_100).contains(&driver.session().stats().max_outbox_len));
+    // Reading takes 20 s. With a full outbox, the work would end 5 s before that.
+    assert!(elapsed > Duration::from_secs(39), "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_above_the_low_water_mark_do_not_starve_work() {
+    let (mut driver, mut broker) = client(16 << 20).await;
+    // The broker keeps 200 messages in flight, and each gets a reply of 1 kB.
+    tokio::spawn(async move {
+        let (mut buffer, mut credit) = ([0; 10_000], 200);
+        while broker.write_all(&MESSAGE.repeat(credit)).await.is_ok() {
+            sleep(Duration::from_millis(100)).await;
+            let len = broker.read(&mut buffer).await.unwrap();
+            credit = buffer[..len].split(|byte| *byte == 0).count() - 1;
+        }
+    });
+    for _ in 0..200 {
+        driver.next_event().await.unwrap();
+        driver.session().send(&request()).unwrap();
+    }
+    let start = Instant::now();
+    while let Next::Event(_) = driver.next_event_or(ready(())).await.unwrap() {
+        driver.session().send(&request()).unwrap();
+        assert!(start.elapsed() < Duration::from_secs(3));
+    }
+    assert!(driver.session().outbox().remaining() > 100_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_driver_sends_heart_beats_and_bounds_its_inbox() {
+    let (mut driver, client) = server("1000,1000").await;
+    let (mut input, mut output) = tokio::io::split(client);
+    let beats = tokio::spawn(async move { input.read_to_end(&mut Vec::new()).await.unwrap() });
+    tokio::spawn(async move {
+        output.write_all(&SEND.repeat(20_000)).await.unwrap();
+        output.shutdown().await.unwrap();
+    });
+    // The client cannot send, and does not time out.
+    assert_eq!(ending(&mut driver).await, None);
+    assert!(driver.session().stats().max_inbox_len <= Limits::SERVER.max_inbox_len + PIPE_LEN);
+    assert_eq!(backlog(&mut driver).await, (20_000, CloseReason::Eof));
+    drop(driver);
+    assert!(beats.await.unwrap() >= 3600);
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_driver_reports_eof_once_and_then_a_failed_write() {
+    let (mut driver, mut client) = server("0,0").await;
+    client.write_all(&SEND.repeat(3)).await.unwrap();
+    client.shutdown().await.unwrap();
+    assert_eq!(ending(&mut driver).await, Some(CloseReason::Eof));
+    assert_eq!(ending(&mut driver).await, None);
+    assert!(matches!(driver.next_activity(true, ready(())).await, Some(Activity::Work(()))));
+
+    drop(client);
+    let subscription = driver.session().open_subscription("a").unwrap();
+    driver.session().deliver(subscription, &server::Delivery::builder("/q").build(), ()).unwrap();
+    assert_eq!(ending(&mut driver).await, Some(CloseReason::Lost));
+    assert!(timeout(HOUR, driver.next_activity(true, ready(()))).await.is_err());
+    assert_eq!(backlog(&mut driver).await, (3, CloseReason::Lost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_driver_reports_a_silent_peer() {
+    let (mut driver, mut client) = server("1000,0").await;
+    client.write_all(&SEND.repeat(3)).await.unwrap();
+    let start = Instant::now();
+    assert_eq!(ending(&mut driver).await, Some(CloseReason::PeerSilent));
+    assert_eq!(start.elapsed(), Duration::from_millis(2500));
+    assert_eq!(backlog(&mut driver).await, (3, CloseReason::PeerSilent));
+}
+
+#[tokio::test(start_paused = true)]
+async fn endless_work_does_not_hide_the_end_of_a_paused_connection() {
+    let (mut driver, mut client) = server("0,0").await;
+    client.shutdown().await.unwrap();
+    for _ in 0..10_000 {
+        if let Some(Activity::Ending(reason)) = driver.next_activity(true, ready(())).await {
+            assert_eq!(reason, CloseReason::Eof);
+            return;
+        }
+    }
+    panic!("the EOF was not reported");
+}
+
+#[tokio::test(start_paused = true)]
+async fn session_that_the_application_ends_finishes_while_paused() {
+    let (mut driver, mut client) = server("0,0").await;
+    client.write_all(SEND).await.unwrap();
+    assert_eq!(ending(&mut driver).await, None);
+    driver.session().fail(None, &ErrorResponse::new("shutting down"));
+    let closed = driver.next_activity(true, ready(())).await;
+    assert!(matches!(closed, Some(Activity::Event(server::Event::Closed { .. }))));
+    assert!(driver.next_activity(true, ready(())).await.is_none());
+    let mut output = String::new();
+    client.read_to_string(&mut output).await.unwrap();
+    assert!(output.starts_with("ERROR\n"), "{output}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn parts_of_a_driver_continue_the_session() {
+    let (mut driver, mut client) = server("0,0").await;
+    client.write_all(&SEND.repeat(2)).await.unwrap();
+    assert!(matches!(driver.next_event().await, Some(server::Event::Send { .. })));
+    let (session, transport) = driver.into_parts();
+    client.write_all(SEND).await.unwrap();
+    drop(client);
+    let mut driver = Driver::with_transport(session, transport);
+    assert_eq!(backlog(&mut driver).await, (2, CloseReason::Eof));
+}
