@@ -45,7 +45,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
     }
 
     pub(super) fn add(&mut self, receipt: ReceiptId, request: OutboxRange) {
-        self.waiting.insert(request.start, (receipt, None));
+        let earlier = self.waiting.insert(request.start, (receipt, None));
+        debug_assert!(earlier.is_none(), "no two requests start at the same offset");
     }
 
     pub(super) fn remove(&mut self, request: OutboxRange) {

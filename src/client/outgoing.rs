@@ -154,7 +154,9 @@ impl<I: Instant> Client<I> {
             write(&mut HeadWriter::new(&mut BytesMut::new(), Command::Unsubscribe, version))?;
             self.queue(version, Command::Subscribe, None, &[], |head| subscription.write(head))?;
         }
-        self.queue(version, Command::Unsubscribe, request.receipt, &[], write)?;
+        let queued = self.queue(version, Command::Unsubscribe, request.receipt, &[], write);
+        debug_assert!(queued.is_ok() || !is_repeated, "a refused call must queue no SUBSCRIBE");
+        queued?;
         let max = self.connection.limits().max_subscriptions;
         self.harmless_errors.unsubscribe_queued(self.connection.outbox.end());
         self.resubscriptions.unsubscribe_queued(&subscription, request.receipt, max);

@@ -112,7 +112,8 @@ impl Receipts {
     /// Starts tracking a frame that was just queued.
     pub(super) fn add_pending(&mut self, receipt: ReceiptId, command: Command, frame: OutboxRange) {
         debug_assert!(self.is_issued(receipt.number), "`check` has refused other receipts");
-        self.pending.insert(receipt.number, Pending { command, frame });
+        let earlier = self.pending.insert(receipt.number, Pending { command, frame });
+        debug_assert!(earlier.is_none(), "`check` has refused a pending receipt");
     }
 
     /// Parses a header value as a receipt id that this session issued.

@@ -52,6 +52,7 @@ impl Resubscriptions {
         connection: &mut Connection<impl Instant>,
         version: Version,
     ) -> Vec<SubscriptionHandle> {
+        debug_assert!(self.pending.is_empty(), "a session resubscribes only once");
         let mut not_renewed = Vec::new();
         for subscription in subscriptions.active() {
             let handle = subscription.handle;

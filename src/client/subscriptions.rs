@@ -168,8 +168,10 @@ impl Subscriptions {
             is_ambiguous: false,
         };
         self.by_id.insert(subscription.id.as_bytes().into(), route);
+        debug_assert!(self.last_number < handle.number.get(), "`active` stays sorted by handle");
         self.last_number = handle.number.get();
         self.active.push(subscription);
+        debug_assert_eq!(self.by_id.len(), self.active.len(), "`prepare` refuses an active id");
         handle
     }
 
@@ -192,10 +194,12 @@ impl Subscriptions {
         self.active.len()
     }
 
-    /// Removes a subscription without recording it as ended.
+    /// Removes a subscription without recording it as ended. The subscription of a repeated
+    /// UNSUBSCRIBE is not active, so nothing is removed then.
     pub(super) fn remove(&mut self, handle: SubscriptionHandle) {
         let Ok(at) = self.active.binary_search_by_key(&handle, |it| it.handle) else { return };
-        self.by_id.remove(self.active.remove(at).id.as_bytes());
+        let route = self.by_id.remove(self.active.remove(at).id.as_bytes());
+        debug_assert_eq!(route.and_then(|route| route.subscription), Some(handle));
         if self.active.len() <= self.active.capacity() / 4 {
             self.active.shrink_to_fit();
         }

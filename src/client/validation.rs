@@ -40,7 +40,9 @@ impl MessageMeta {
         let route = if let Some(id) = bytes(positions.subscription) {
             subscriptions.by_id(&id)
         } else {
-            let destination = bytes(positions.destination).unwrap_or_default();
+            let destination = bytes(positions.destination);
+            debug_assert!(destination.is_some(), "a message without one takes the slow path");
+            let destination = destination.unwrap_or_default();
             let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
             same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
         };
@@ -88,6 +90,7 @@ impl MessageMeta {
             }
             first_missing = first_missing.or(Some(name));
         }
+        debug_assert!(first_missing.is_some(), "a complete message takes the fast path");
         let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
         let id = bytes(positions.subscription);
         let route = match (&id, bytes(positions.destination)) {

@@ -135,6 +135,7 @@ impl Decoder {
 
     /// Frees the memory of an empty inbox.
     pub(crate) fn shrink(&mut self) {
+        debug_assert!(self.inbox.is_empty(), "buffered input would be lost");
         self.inbox = BytesMut::new();
         self.scanner.shrink();
     }
@@ -269,6 +270,7 @@ impl Scanner {
 
     #[inline]
     fn owned_frame(&self, layout: Layout, bytes: Bytes) -> Frame {
+        debug_assert_eq!(bytes.len(), layout.consumed(), "these are the bytes of the found frame");
         let Layout { command, encoding, head_len, len, body } = layout;
         let mut head = bytes;
         let body = match body {

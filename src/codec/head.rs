@@ -122,6 +122,8 @@ impl Head {
         // Local variables stay in registers: this loop reads every byte of every head.
         let mut line = self.line;
         let mut at = self.scanned;
+        debug_assert!(at <= window.len(), "the scanner starts over if the buffer has shrunk");
+        debug_assert!(line.start <= at, "the current line starts in the scanned part");
         let mut rest = window.get(at..).unwrap_or_default();
         loop {
             let marks = match rest.split_first_chunk::<BLOCK>() {
@@ -196,6 +198,7 @@ impl Head {
         window: &[u8],
         rules: &Rules,
     ) -> Result<(), FrameError> {
+        debug_assert!(line.start < line.colon && line.colon < end, "a name precedes the colon");
         self.check_count(line, rules)?;
         if name_len == name::CONTENT_LENGTH.len() {
             self.check_content_length(line, end, window, rules)?;
@@ -221,6 +224,7 @@ impl Head {
         if end == line.start {
             return Ok(LineKind::Empty);
         }
+        debug_assert!(line.start < end && end < window.len(), "the line is in the window");
         let bytes = window.get(line.start..end).unwrap_or_default();
         let colon = memchr::memchr(b':', bytes);
         let line = Line { colon: colon.map_or(NO_COLON, |at| line.start + at), ..line };
@@ -262,6 +266,7 @@ impl Head {
             return Ok(());
         }
         let at = line.colon + 1;
+        debug_assert!(at <= end && end < window.len(), "the value is in the window");
         let value = window.get(at..end).unwrap_or_default();
         BodyLength::read(&mut self.content_length, value, at, rules)
     }
@@ -270,6 +275,7 @@ impl Head {
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "no position in a head is beyond MAX_HEAD_LEN")]
 fn narrow(position: usize) -> u32 {
+    debug_assert!(position <= MAX_HEAD_LEN, "`Rules` caps the limits for a head");
     position as u32
 }
 
@@ -386,6 +392,7 @@ fn find_error(
     escapes: EscapeRules,
 ) -> Option<(DecodeErrorKind, usize)> {
     let Some(colon) = colon else { return Some((MissingColon, line.len())) };
+    debug_assert_eq!(line.get(colon), Some(&b':'));
     let (name, value) = line.split_at_checked(colon)?;
     if name.is_empty() {
         return Some((EmptyName, 0));

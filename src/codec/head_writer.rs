@@ -246,5 +246,6 @@ fn starts_with_whitespace(value: &[u8]) -> bool {
 pub(crate) fn put_decimal(number: u64, out: &mut impl Buffer) {
     let mut digits = [0; 20];
     let unused = text::write_decimal(number, &mut digits);
+    debug_assert!(unused < digits.len(), "a number has at least one digit");
     out.append_bytes(digits.get(unused..).unwrap_or_default());
 }

@@ -245,12 +245,14 @@ impl Scanner {
     /// Returns the headers of the frame that `scan` has just found.
     #[inline]
     pub(super) fn headers<'a>(&'a self, layout: Layout, buffer: &'a [u8]) -> Headers<'a> {
+        debug_assert!(layout.consumed() <= buffer.len(), "the frame was found in this buffer");
         let head = buffer.get(..layout.head_len).unwrap_or_default();
         Headers::new(head, self.spans(), layout.encoding)
     }
 
     #[inline]
     fn frame<'a>(&'a self, layout: Layout, buffer: &'a [u8]) -> FrameRef<'a> {
+        debug_assert!(layout.consumed() <= buffer.len(), "the frame was found in this buffer");
         let (head, rest) = buffer.split_at_checked(layout.head_len).unwrap_or_default();
         let body = match layout.body {
             Body::Deliver => rest.get(..layout.len).unwrap_or_default(),
@@ -269,7 +271,14 @@ impl Scanner {
             Ok(ScanResult::Eol { consumed } | ScanResult::Nul { consumed }) => {
                 self.offset = self.at(*consumed);
             }
-            Ok(ScanResult::Frame(layout)) => self.offset = self.at(layout.consumed()),
+            Ok(ScanResult::Frame(layout)) => {
+                debug_assert_eq!(
+                    buffer.get(layout.consumed() - 1),
+                    Some(&0),
+                    "a frame ends at NUL"
+                );
+                self.offset = self.at(layout.consumed());
+            }
             Err(error) => self.fail(*error, buffer),
         }
         found
@@ -349,9 +358,9 @@ impl Scanner {
     /// Returns the error that ended decoding.
     #[cold]
     pub(super) fn failure(&self) -> DecodeError {
+        debug_assert!(self.has_failed(), "only called after a failure");
         match self.phase {
             Phase::Failed(error) => error,
-            // Unreachable, because this is only called after a failure.
             _ => self.error(FrameError::new(Truncated, 0), &[]),
         }
     }

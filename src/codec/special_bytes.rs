@@ -28,6 +28,7 @@ impl Marks {
     /// offset in `window` that the marks are relative to.
     #[inline]
     pub(super) fn of_last(window: &[u8], unread: usize) -> (Self, usize) {
+        debug_assert!(unread < BLOCK && unread <= window.len(), "only the last block is unread");
         Self::of_tail::<16>(window, unread)
             .or_else(|| Self::of_tail::<32>(window, unread))
             .or_else(|| Self::of_tail::<BLOCK>(window, unread))
@@ -68,6 +69,7 @@ impl Iterator for Marks {
 
 /// Extends `bytes` to a block with bytes that are not special.
 fn padded(bytes: &[u8]) -> [u8; BLOCK] {
+    debug_assert!(bytes.len() <= BLOCK, "a longer window has a whole last block");
     let mut block = [b' '; BLOCK];
     if let Some(start) = block.get_mut(..bytes.len()) {
         start.copy_from_slice(bytes);
@@ -153,6 +155,7 @@ fn marks_of_register(bytes: &[u8]) -> u64 {
 
     let signed = |byte| i8::from_le_bytes([byte]);
     let all = |byte| i8x16::splat(signed(byte));
+    debug_assert_eq!(bytes.len(), REGISTER);
     let bytes: [u8; REGISTER] = bytes.try_into().unwrap_or_default();
     let bytes = i8x16::new(bytes.map(signed));
     // In a signed comparison, non-ASCII bytes are negative and so count as control characters.
@@ -174,6 +177,7 @@ fn gather(marks: u64) -> u8 {
 
 #[inline]
 fn word_of(bytes: &[u8]) -> u64 {
+    debug_assert_eq!(bytes.len(), WORD);
     u64::from_le_bytes(bytes.try_into().unwrap_or_default())
 }
 

@@ -107,6 +107,7 @@ impl Scanner {
         let max_nul = head_len.saturating_add(limit);
         // Search one byte beyond the body limit, where the terminating NUL may be.
         let window = buffer.get(..=max_nul).unwrap_or(buffer);
+        debug_assert!((head_len..=window.len()).contains(&searched), "the search is in the body");
         let unsearched = window.get(searched..).unwrap_or_default();
         match memchr::memchr(0, unsearched) {
             Some(found) => {
@@ -131,6 +132,8 @@ impl Scanner {
         len: usize,
         body: Body,
     ) -> ScanResult {
+        debug_assert!(head_len <= self.rules.max_head_len(), "the head is within its limit");
+        debug_assert!(len <= self.rules.max_body_len(command), "the body is within its limit");
         self.phase = Phase::BetweenFrames;
         self.eols = 0;
         let encoding = self.head.encoding(&self.rules);
