@@ -14,7 +14,7 @@ from pathlib import Path
 from harness import place
 from harness.ports import Ports
 from harness.process import ProcessError, accepts, output_of, running
-from peers.rabbitmq import rabbitmq
+from peers.rabbitmq import RabbitMq, rabbitmq
 from peers.spring import spring
 
 # With `--workspace`, cargo reuses the build of `cargo test --workspace`.
@@ -29,21 +29,24 @@ def stomp_url(port: int) -> str:
 
 
 @contextmanager
-def servers(folder: Path, ports: Ports, rabbit: int, activemq: int, gateway: int) -> Iterator[dict[str, str]]:
-    """Starts Spring and the scripted Artemis. Yields the URLs of all servers, as environment variables."""
+def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, gateway: int) -> Iterator[dict[str, str]]:
+    """Starts Spring and the scripted Artemis. Yields the environment variables that name all servers."""
     default, prefixed = ports.take(), ports.take()
     artemis = [sys.executable, place.INTEROP / "peers" / "artemis.py", default, prefixed]
     with (
         running(artemis, folder / "artemis.log", lambda: accepts(prefixed)),
         spring(folder, ports.take()) as simple,
-        spring(folder, ports.take(), relay=rabbit) as relay,
+        spring(folder, ports.take(), relay=rabbit.tcp) as relay,
     ):
         yield {
+            "SSL_CERT_FILE": str(rabbit.certificates.authority),
             "STOMP_ACTIVEMQ": stomp_url(activemq),
             "STOMP_ARTEMIS": stomp_url(prefixed),
             "STOMP_ARTEMIS_MULTICAST": stomp_url(default),
             "STOMP_GATEWAY": stomp_url(gateway),
-            "STOMP_RABBITMQ": stomp_url(rabbit),
+            "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
+            "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
+            "STOMP_RABBITMQ_WS": f"ws://guest:guest@127.0.0.1:{rabbit.ws}/ws",
             "STOMP_SPRING": simple,
             "STOMP_SPRING_RELAY": relay,
         }
@@ -61,7 +64,7 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         count = out.count(f" at 127.0.0.1:{urllib.parse.urlsplit(url).port}: ")
-        if not count and variable != "STOMP_ARTEMIS_MULTICAST":
+        if not count and variable not in ("SSL_CERT_FILE", "STOMP_ARTEMIS_MULTICAST"):
             raise ProcessError(f"the contract suite did not use {variable}")
         if count:
             print(f"ok    contract suite  {variable}  {count} checks", flush=True)

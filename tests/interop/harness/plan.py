@@ -32,7 +32,7 @@ PLAYERS = 3
 QUICK_PARTS = ("broker", "commands", "contract", "recipes")
 PARTS = (*QUICK_PARTS, "chat", "crashes")
 # Programs that may come from anywhere, and the Debian package of each.
-TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "xz": "xz-utils"}
+TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
 
 class CheckError(Exception):
@@ -91,7 +91,7 @@ class Run:
             self._play_all(CLIENTS, ours, FEATURES, self.results)
             self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
             if self._includes("contract") or self._includes("recipes"):
-                urls = start(contract.servers(folder, ports, rabbit.tcp, classic.tcp, ours[1].tcp))
+                urls = start(contract.servers(folder, ports, rabbit, classic.tcp, ours[1].tcp))
                 if self._includes("contract"):
                     self.guarantees = contract.check_guarantees(urls, self.is_quick)
                 if self._includes("recipes"):

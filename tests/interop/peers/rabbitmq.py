@@ -1,4 +1,4 @@
-"""RabbitMQ with STOMP, as an ordinary process that knows nothing of the system's own."""
+"""RabbitMQ with STOMP, TLS and WebSocket, as an ordinary process that knows nothing of the system's own."""
 
 import json
 import os
@@ -12,6 +12,7 @@ from pathlib import Path
 from harness import place
 from harness.process import accepts, running
 from peers import install
+from peers.certificates import Certificates, certificates
 
 # The wrappers in /usr/sbin would change the user, and insist on the folders of the system.
 DEBIAN = Path("/usr/lib/rabbitmq")
@@ -29,9 +30,19 @@ NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
 CONFIG = """\
 load_definitions = {definitions}
 listeners.tcp.1 = 127.0.0.1:{amqp}
+listeners.ssl.1 = 127.0.0.1:{amqps}
+ssl_options.cacertfile = {files.authority}
+ssl_options.certfile = {files.server}
+ssl_options.keyfile = {files.server_key}
+ssl_options.verify = verify_none
+ssl_options.fail_if_no_peer_cert = false
 stomp.listeners.tcp.1 = 127.0.0.1:{stomp}
+stomp.listeners.ssl.1 = 127.0.0.1:{stomps}
 stomp.default_user = guest
 stomp.default_pass = guest
+web_stomp.tcp.ip = 127.0.0.1
+web_stomp.tcp.port = {ws}
+web_stomp.ws_frame = binary
 log.console = false
 disk_free_limit.absolute = 50MB
 """
@@ -43,7 +54,12 @@ class RabbitMq:
 
     name: str
     amqp: int
+    amqps: int
+    # STOMP, on each transport.
     tcp: int
+    tls: int
+    ws: int
+    certificates: Certificates
     # Its rabbitmqctl, for a shell.
     control: str
     pid: int
@@ -77,10 +93,14 @@ def rabbitmq(folder, ports):
     for name in ("home", "mnesia", "log"):
         (base / name).mkdir(parents=True, exist_ok=True)
     amqp, stomp, mapper, distribution = (ports.take() for _ in range(4))
-    (base / "enabled_plugins").write_text("[rabbitmq_stomp].\n")
+    amqps, stomps, ws = (ports.take() for _ in range(3))
+    (base / "enabled_plugins").write_text("[rabbitmq_stomp,rabbitmq_web_stomp].\n")
     definitions = base / "definitions.json"
     definitions.write_text(json.dumps(_definitions()))
-    config = CONFIG.format(amqp=amqp, stomp=stomp, definitions=definitions)
+    files = certificates(base)
+    config = CONFIG.format(
+        amqp=amqp, amqps=amqps, stomp=stomp, stomps=stomps, ws=ws, definitions=definitions, files=files
+    )
     (base / "rabbitmq.conf").write_text(config)
     env = _env(base, amqp, mapper, distribution)
     env["PATH"] = f"{programs}{os.pathsep}{os.environ['PATH']}"
@@ -90,13 +110,14 @@ def rabbitmq(folder, ports):
 
         def is_ready():
             """Plugins listen before or after the core, as the version has it."""
-            return accepts(stomp) and accepts(amqp)
+            return all(accepts(port) for port in (amqp, amqps, stomp, stomps, ws))
 
         with running([programs / "rabbitmq-server"], base / "out.log", is_ready, env, timeout=180):
             name = re.search(r"RabbitMQ \d[\d.]+", (base / "out.log").read_text())[0]
             settings = [f"{variable}={value}" for variable, value in env.items()]
             control = shlex.join(["env", *settings, str(programs / "rabbitmqctl")])
-            yield RabbitMq(name, amqp, stomp, control, int((base / "pid").read_text()))
+            pid = int((base / "pid").read_text())
+            yield RabbitMq(name, amqp, amqps, stomp, stomps, ws, files, control, pid)
 
 
 def _definitions():

@@ -10,7 +10,7 @@ use stomp_proto::{AckMode, Client, ClientConfig, CloseReason, Command, HeartBeat
 
 use crate::fixture::{Fixture, ensure, fill};
 use crate::network::Upstream;
-use crate::runner::run_only;
+use crate::runner::run_over_tcp;
 use crate::server::Server::{ActiveMq, RabbitMq};
 
 fn config() -> ClientConfig {
@@ -34,7 +34,7 @@ fn disconnect(mut driver: Driver<Client>) {
 #[test]
 #[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
 fn repeated_unsubscribe_consumes_nothing() {
-    run_only(&[RabbitMq, ActiveMq], async |f| {
+    run_over_tcp(&[RabbitMq, ActiveMq], async |f| {
         let mut driver = connect(f, Client::new(config(), Instant::now()).unwrap());
         let client = driver.session();
         let subscription = client.subscribe(&SubscribeRequest::new(&f.queue)).unwrap();
@@ -66,7 +66,7 @@ fn repeated_unsubscribe_consumes_nothing() {
 #[test]
 #[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
 fn slow_worker_writes_acks_during_a_backlog() {
-    run_only(&[RabbitMq, ActiveMq], async |f| {
+    run_over_tcp(&[RabbitMq, ActiveMq], async |f| {
         let producer = f.client().await;
         fill(&producer, &f.queue, 0..120).await;
         let config = config().heart_beat(HeartBeat::every(Duration::from_secs(2)));

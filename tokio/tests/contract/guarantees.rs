@@ -1,6 +1,6 @@
 //! The guarantees in the client's documentation, and which servers give them.
 
-use crate::runner::Support::{self, No, Racy, Skip, Yes, YesIf};
+use crate::runner::Support::{self, No, NotOverWebSocket, Racy, Skip, Yes, YesIf};
 use crate::server::Server::{self, ActiveMq, Artemis, RabbitMq, Relay, Spring};
 
 pub(crate) struct Guarantee {
@@ -39,6 +39,9 @@ const BYTE_WINDOW: &str = "Artemis limits bytes, not messages, so the count is a
 const NOT_ATOMIC: &str = "The broker can apply the other frames of the transaction.";
 const STALE_COMMIT: &str = "`commit` returns `Error::Stale` and applies nothing.";
 const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction. Use `hold_acks`.";
+const SMALL_FRAMES: &str = "By default, Spring ends a session that sends a frame above 64 KiB.";
+const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection without an ERROR, so \
+    the result is `Unknown`.";
 
 guarantees! {
     sending::ok_means_received: "`send` returns `Ok` only if the server has the message",
@@ -51,6 +54,7 @@ guarantees! {
     sending::at_least_once_resends: "`AtLeastOnce` resends after a lost connection",
         Spring => No(NO_RECEIPTS);
     sending::refused_send_is_rejected: "A refused `send` is `Rejected`, and later ones work",
+        RabbitMq => NotOverWebSocket(CLOSES_SILENTLY),
         Spring => No(NO_RECEIPTS), Artemis => Skip(NOT_SCRIPTED);
     sending::unsent_message_never_arrives: "`Refused`, `Expired` and `Closed` mean not sent";
     sending::expires_while_blocked: "`expires` works while the server is not reading";
@@ -70,6 +74,9 @@ guarantees! {
     subscribing::prefetch_is_not_exceeded: "`prefetch(n)` leaves the rest to other consumers",
         Spring => No(NO_QUEUES), Artemis => No(BYTE_WINDOW);
     subscribing::unread_subscription_blocks_nothing: "An unread subscription blocks no other call";
+    backlog::backlog_arrives_without_a_pause:
+        "A backlog of 100 × 100 kB or 30 × 1 MB arrives without a pause",
+        Spring | Relay => Skip(SMALL_FRAMES);
     #[ignore = "takes 45 s"]
     subscribing::slow_job_keeps_session: "With `prefetch`, a 45 s job keeps the session",
         Spring => Skip(NO_QUEUES);

@@ -13,6 +13,7 @@ mod server;
 
 // The table of guarantees and its checks.
 mod acknowledging;
+mod backlog;
 mod guarantees;
 mod sending;
 mod subscribing;

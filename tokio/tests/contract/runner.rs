@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::thread;
 
 use crate::fixture::{Fixture, Verdict};
-use crate::server::{Endpoint, Server};
+use crate::server::{Endpoint, Server, Transport};
 
 /// The time limit for a whole check. The longest one idles for 70 s.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(150);
@@ -15,6 +15,8 @@ pub(crate) enum Support {
     Yes,
     /// The check must pass, but the guarantee has a condition.
     YesIf(&'static str),
+    /// The check must find the guarantee broken over WebSocket, and must pass on other transports.
+    NotOverWebSocket(&'static str),
     /// The check must find the guarantee broken.
     No(&'static str),
     /// The server breaks the guarantee depending on timing, so either verdict is accepted.
@@ -23,19 +25,46 @@ pub(crate) enum Support {
     Skip(&'static str),
 }
 
+/// Runs a check on every transport of each server.
 pub(crate) fn run(
     support: impl Fn(Server) -> Support,
+    check: impl AsyncFn(&Fixture) -> Verdict + Sync,
+) {
+    let support = |server, transport| match support(server) {
+        Support::NotOverWebSocket(note) if transport == Transport::WebSocket => Support::No(note),
+        Support::NotOverWebSocket(_) => Support::Yes,
+        support => support,
+    };
+    run_on_endpoints(support, check);
+}
+
+/// Runs a check that is not in the table, and that must pass on these servers.
+pub(crate) fn run_only(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
+    run(|server| if servers.contains(&server) { Support::Yes } else { Support::Skip("") }, check);
+}
+
+/// Like [`run_only`], without TLS and WebSocket, for a check that opens its own stream.
+pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
+    let support = |server, transport| match transport {
+        Transport::Memory | Transport::Tcp if servers.contains(&server) => Support::Yes,
+        _ => Support::Skip(""),
+    };
+    run_on_endpoints(support, check);
+}
+
+fn run_on_endpoints(
+    support: impl Fn(Server, Transport) -> Support,
     check: impl AsyncFn(&Fixture) -> Verdict + Sync,
 ) {
     let (check, mut failures) = (&check, Vec::new());
     thread::scope(|scope| {
         let mut runs = Vec::new();
         for server in Server::ALL {
-            let support = support(server);
-            if matches!(support, Support::Skip(_)) {
-                continue;
-            }
             for endpoint in server.endpoints() {
+                let support = support(server, endpoint.transport());
+                if matches!(support, Support::Skip(_)) {
+                    continue;
+                }
                 let name = format!("{} at {}", server.title(), endpoint.name());
                 let thread = thread::Builder::new().name(name.clone());
                 let run =
@@ -59,11 +88,6 @@ pub(crate) fn run(
         }
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-}
-
-/// Runs a check that is not in the table, and that must pass on these servers.
-pub(crate) fn run_only(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
-    run(|server| if servers.contains(&server) { Support::Yes } else { Support::Skip("") }, check);
 }
 
 fn run_on(

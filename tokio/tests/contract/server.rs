@@ -5,6 +5,7 @@ use stomp_broker::{Address, Protocol};
 use stomp_tokio::Config;
 use stomp_tokio::Profile;
 use stomp_tokio::testing::Broker;
+use tokio_rustls::rustls::crypto::ring;
 
 use crate::network::Upstream;
 
@@ -25,6 +26,14 @@ pub(crate) enum Endpoint {
     Memory,
     InProcess(Protocol),
     Url(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Transport {
+    Memory,
+    Tcp,
+    Tls,
+    WebSocket,
 }
 
 impl Server {
@@ -72,7 +81,12 @@ impl Server {
             }
             _ => Vec::new(),
         };
-        built_in.into_iter().chain(self.url().map(Endpoint::Url))
+        let other_transports: &[_] = match self {
+            Self::RabbitMq => &["STOMP_RABBITMQ_TLS", "STOMP_RABBITMQ_WS"],
+            _ => &[],
+        };
+        let other_urls = other_transports.iter().filter_map(|name| std::env::var(name).ok());
+        built_in.into_iter().chain(self.url().into_iter().chain(other_urls).map(Endpoint::Url))
     }
 
     /// Adds the settings that the guide prescribes for this server.
@@ -102,6 +116,16 @@ impl Endpoint {
         }
     }
 
+    pub(crate) fn transport(&self) -> Transport {
+        match self {
+            Self::Memory => Transport::Memory,
+            Self::InProcess(Protocol::Tcp) => Transport::Tcp,
+            Self::Url(url) if url.starts_with("stomp:") => Transport::Tcp,
+            Self::Url(url) if url.starts_with("stomp") => Transport::Tls,
+            Self::InProcess(_) | Self::Url(_) => Transport::WebSocket,
+        }
+    }
+
     /// Starts the server if it runs in this process.
     pub(crate) async fn start(self) -> (Config, Upstream) {
         let url = match self {
@@ -124,6 +148,9 @@ impl Endpoint {
             }
             Self::Url(url) => url,
         };
+        // This fails if another check has installed the provider.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
+        let _ = ring::default_provider().install_default();
         (Config::new(url.parse().unwrap()), Upstream::Tcp(socket_address(&url)))
     }
 }

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexS
 use tokio::time::sleep;
 
 use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
-use crate::runner::run_only;
+use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, RabbitMq, Testing};
 
 const QUEUE: &str = "/queue/a";
@@ -67,7 +67,7 @@ fn strict_and_real_brokers_refuse_bad_acks() {
             BadAck::Late => &[Testing, RabbitMq],
             _ => &[Testing, RabbitMq, ActiveMq],
         };
-        run_only(servers, async |f| {
+        run_over_tcp(servers, async |f| {
             fill(&f.client().await, &f.queue, 0..2).await;
             let stream = f.network.clone().open().await.unwrap();
             ensure(ack.is_refused(stream, &f.queue).await, "the ACK was accepted", ack)

@@ -8,7 +8,7 @@ use stomp_tokio::{AckMode, Client, Config, Driver, HeartBeat, Profile};
 use tokio::time::{Instant, sleep};
 
 use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
-use crate::runner::{Support, run, run_only};
+use crate::runner::{Support, run, run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, Artemis, RabbitMq, Relay, Spring, StompBroker, Testing};
 
 #[test]
@@ -106,7 +106,7 @@ fn cumulative_ack_works_in_each_version_on_rabbitmq() {
 #[test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
 fn relayed_text_message_stays_text_on_activemq() {
-    run_only(&[ActiveMq], async |f| {
+    run_over_tcp(&[ActiveMq], async |f| {
         let text = Frame::builder(Command::Send).header("destination", &f.queue).body("hello");
         let frames = [text.clone().build(), text.header("content-length", "5").build()];
         let config = ClientConfig::new("/").login("guest").passcode("guest");

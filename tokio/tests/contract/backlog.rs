@@ -1,0 +1,49 @@
+//! Large messages that already wait in a queue when the client subscribes.
+
+use core::time::Duration;
+
+use stomp_tokio::{Client, HeartBeat};
+use tokio::time::timeout;
+
+use crate::fixture::{Fixture, Verdict, ensure, one_session};
+
+/// The number of messages and the size of each body.
+const BACKLOGS: [(u8, usize); 2] = [(100, 100_000), (30, 1_000_000)];
+/// A longer wait for one message is a stall.
+const MAX_PAUSE: Duration = Duration::from_secs(15);
+/// Any timer would wake a stalled client. One without heart-beats sends WebSocket pings instead, so
+/// this offers heart-beats that are not due before the check ends.
+const HOURLY: HeartBeat = HeartBeat { outgoing: 3_600_000, incoming: 0 };
+
+pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
+    // The proxy would hand over the bytes in small pieces, unlike a socket that has filled up.
+    let client = f.direct.clone().heart_beat(HOURLY).connect().await.unwrap();
+    for (count, len) in BACKLOGS {
+        fill(&client, &f.queue, count, len).await?;
+        // In `auto` mode, no ACK wakes the client either.
+        let mut backlog = client.subscribe(&f.queue).await.unwrap();
+        for number in 0..count {
+            let Ok(message) = timeout(MAX_PAUSE, backlog.next()).await else {
+                return Err(format!("stalled after {number} of {count} messages"));
+            };
+            ensure(message.unwrap().body() == &body(number, len), "wrong message", number)?;
+        }
+        backlog.unsubscribe().await.unwrap();
+    }
+    one_session(&client)?;
+    f.leaves(&client, []).await
+}
+
+async fn fill(client: &Client, queue: &str, count: u8, len: usize) -> Verdict {
+    for number in 0..count {
+        let send = client.send(queue).body(body(number, len));
+        let result = timeout(MAX_PAUSE, send).await;
+        ensure(result == Ok(Ok(())), &format!("message {number} was not sent"), result)?;
+    }
+    Ok(())
+}
+
+/// Returns ASCII, which every transport carries.
+fn body(number: u8, len: usize) -> Vec<u8> {
+    vec![number + 1; len]
+}
