@@ -47,7 +47,6 @@ pub struct Config {
     leniency: Leniency,
     pub(crate) versions: VersionSet,
     pub(crate) heart_beat: HeartBeat,
-    pub(crate) heart_beat_timing: HeartBeatTiming,
     pub(crate) connect_timeout: Duration,
     pub(crate) waits_for_broker: bool,
     pub(crate) receipt_timeout: Option<Duration>,
@@ -113,7 +112,6 @@ impl Config {
             leniency: Leniency::LENIENT,
             versions: VersionSet::ALL,
             heart_beat: HeartBeat::NONE,
-            heart_beat_timing: HeartBeatTiming::default(),
             connect_timeout: Duration::from_secs(10),
             waits_for_broker: false,
             receipt_timeout: None,
@@ -158,7 +156,7 @@ impl Config {
     ///
     /// A Spring application cannot be detected and needs [`Profile::Spring`].
     pub fn profile(mut self, profile: Profile) -> Self {
-        self.server.configured = Some(profile);
+        self.server.configure(profile);
         self
     }
 
@@ -313,7 +311,7 @@ impl Config {
     /// Sets how early the client sends its heart-beats, and how late the broker's may arrive. Default:
     /// [`HeartBeatTiming::default`].
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
-        self.heart_beat_timing = timing;
+        self.server.timing = Some(timing);
         self
     }
 
@@ -396,7 +394,7 @@ impl Config {
     }
 
     pub(crate) fn uses_receipts(&self) -> bool {
-        self.receipts.unwrap_or(self.server.sends_receipts())
+        self.receipts.unwrap_or(self.server.endpoint().sends_receipts)
     }
 
     /// Returns the HTTP headers for one WebSocket handshake.
@@ -427,7 +425,7 @@ impl Config {
         };
         let mut config = self
             .server
-            .adapt(config, self.heart_beat_timing)
+            .adapt(config)
             .versions(self.versions)
             .heart_beat(self.heart_beat)
             .leniency(self.leniency)
@@ -450,7 +448,7 @@ impl fmt::Debug for Config {
         let names: Vec<_> = self.headers.iter().map(|(name, _)| name).collect();
         f.debug_struct("Config")
             .field("addresses", &self.addresses)
-            .field("profile", &self.server.configured)
+            .field("profile", &self.server.configured_profile())
             .field("receipts", &self.uses_receipts())
             .field("headers", &names)
             .field("versions", &self.versions)

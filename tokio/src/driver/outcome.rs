@@ -204,7 +204,9 @@ mod tests {
                 if has("names-b") { error.header("receipt-id", "b") } else { error }.build()
             });
             let mut server = Server::default();
-            server.configured = has("identified").then_some(crate::Profile::RabbitMq);
+            if has("identified") {
+                server.configure(crate::Profile::RabbitMq);
+            }
             let ending = Ending {
                 server: &server,
                 error: error.as_ref(),

@@ -63,14 +63,15 @@ impl Requests<'_> {
 
     fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, CallError> {
         let SubscribeOptions { destination, ack_mode, has_receipt, .. } = options;
-        if self.server.opens_temp_queues() && destination.starts_with(TEMP_QUEUE) {
+        let broker = self.server.broker();
+        if broker.opens_temp_queues && destination.starts_with(TEMP_QUEUE) {
             self.inboxes.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
         let (id, headers) = (self.inboxes.id_for(key)?, self.subscribe_headers(options));
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
         let ack_is_cumulative = *ack_mode == AckMode::Client;
-        let is_emulated = ack_is_cumulative && self.server.cumulative_ack_spans_subscriptions();
+        let is_emulated = ack_is_cumulative && broker.cumulative_ack_spans_subscriptions;
         let ack_mode = if is_emulated { AckMode::ClientIndividual } else { *ack_mode };
         let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(ack_mode);
         if let Some(receipt) = receipt {
@@ -78,13 +79,13 @@ impl Requests<'_> {
         }
         let handle =
             self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
-        let nack_is_cumulative = ack_is_cumulative && self.server.nack_is_cumulative();
+        let nack_is_cumulative = ack_is_cumulative && broker.nack_is_cumulative;
         let scope = Scope {
             ack_is_cumulative,
             nack_is_cumulative,
             is_emulated,
-            covers_reserved: self.server.ack_overrides_open_acks(),
-            outlives_subscription: self.server.accepts_late_acks(),
+            covers_reserved: broker.ack_overrides_open_acks,
+            outlives_subscription: broker.accepts_late_acks,
         };
         self.inboxes.subscribed(key, handle, id, receipt, scope);
         Ok(receipt.into())
@@ -110,7 +111,8 @@ impl Requests<'_> {
     fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, CallError> {
         let entry = self.inboxes.get(key).ok_or(CallError::LOST)?;
         let (route, has_receipt) = (entry.route, entry.options.has_receipt);
-        let needs_two_frames = self.server.needs_plain_unsubscribe_first(headers);
+        let durable = self.server.broker().inactive_durable_header;
+        let needs_two_frames = headers.iter().any(|(name, _)| Some(name.as_str()) == durable);
         match route {
             Route::Live(handle) if needs_two_frames => {
                 self.protocol.unsubscribe(handle)?;

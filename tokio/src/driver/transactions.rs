@@ -152,7 +152,7 @@ impl Transactions {
         let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
             Status::InTransaction(owner, _) => owner == key,
             Status::Unsubscribed => {
-                transaction.held.is_empty() && !server.unsubscribe_voids_open_acks()
+                transaction.held.is_empty() && !server.broker().unsubscribe_voids_open_acks
             }
             Status::Unsettled | Status::Settled(_) => false,
         };

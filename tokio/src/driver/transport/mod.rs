@@ -94,7 +94,7 @@ impl Connection {
         server: &Server,
     ) {
         let agreed = protocol.heart_beat();
-        let idle_timeout = server.idle_timeout().filter(|_| agreed.outgoing.is_none());
+        let idle_timeout = server.broker().idle_timeout.filter(|_| agreed.outgoing.is_none());
         if idle_timeout.is_some_and(|timeout| self.heart_beats.is_due(cx, timeout / 3)) {
             // Queueing a heart-beat fails only when the session is ending.
             let _: Result<(), _> = protocol.send_heart_beat();

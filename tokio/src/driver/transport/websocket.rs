@@ -56,8 +56,10 @@ impl MonitoredWebSocket {
         let socket = Observed { socket, has_read: false, is_blocked: false, has_unblocked: false };
         let stream =
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
-        let (interval, timing) =
-            (Duration::from_millis(config.heart_beat.incoming.into()), config.heart_beat_timing);
+        let (interval, timing) = (
+            Duration::from_millis(config.heart_beat.incoming.into()),
+            config.server.heart_beat_timing(),
+        );
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
             max_message_len: config.websocket_max_message_len,
@@ -74,7 +76,7 @@ impl MonitoredWebSocket {
     }
 
     pub(super) fn limit_messages(&mut self, server: &Server) {
-        if let Some(len) = self.max_message_len.or(server.websocket_max_message_len()) {
+        if let Some(len) = self.max_message_len.or(server.endpoint().websocket_max_message_len) {
             self.inner.set_max_message_len(len);
         }
     }

@@ -1,0 +1,140 @@
+//! The table of how servers differ, with one row for each. A row lists what differs from
+//! [`GENERIC`].
+
+use core::time::Duration;
+
+use super::Profile;
+
+/// The behaviour of one server.
+#[expect(clippy::struct_excessive_bools, reason = "servers differ in each of them")]
+pub(crate) struct Traits {
+    pub(super) profile: Profile,
+    /// The start of the `server` header of CONNECTED, if the server identifies itself.
+    pub(super) name: Option<&'static str>,
+
+    // Traits of the endpoint that the client connects to. See `Server::endpoint`.
+    /// Whether it may forward frames to a broker, whose CONNECTED it then passes on.
+    pub(super) is_relay: bool,
+    /// Whether it answers a `receipt` header.
+    pub(crate) sends_receipts: bool,
+    /// Whether a MESSAGE can lack the `ack` header that STOMP 1.2 requires.
+    pub(super) omits_ack_header: bool,
+    /// Whether its ERROR frames are known well enough that an unknown one need not be a refusal.
+    pub(super) has_known_errors: bool,
+    /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
+    #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
+    pub(crate) websocket_max_message_len: Option<usize>,
+
+    // Traits of the broker that holds the queues. See `Server::broker`.
+    /// How long it tolerates an idle client that has negotiated no heart-beats.
+    pub(crate) idle_timeout: Option<Duration>,
+    /// Whether `reply-to` opens a temporary queue. Such a broker refuses a SUBSCRIBE to it.
+    pub(crate) opens_temp_queues: bool,
+    pub(super) prefetch: Prefetch,
+    /// The header of an UNSUBSCRIBE that deletes a durable subscription, if that is refused while
+    /// the subscription is active.
+    pub(crate) inactive_durable_header: Option<&'static str>,
+    /// Whether a NACK in `client` mode also covers the earlier messages of its subscription.
+    pub(crate) nack_is_cumulative: bool,
+    /// Whether a cumulative ACK also settles the messages of other subscriptions, including those
+    /// that have ended. RabbitMQ applies it to the AMQP channel that they all share.
+    pub(crate) cumulative_ack_spans_subscriptions: bool,
+    /// Whether a cumulative ACK also consumes what an open transaction has acknowledged, so that
+    /// its COMMIT fails.
+    pub(crate) ack_overrides_open_acks: bool,
+    /// Whether an ACK after UNSUBSCRIBE may take effect. The specification leaves that open.
+    pub(crate) accepts_late_acks: bool,
+    /// Whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.
+    pub(crate) unsubscribe_voids_open_acks: bool,
+}
+
+/// How SUBSCRIBE limits the unacknowledged messages.
+#[derive(Clone, Copy)]
+pub(super) enum Prefetch {
+    Count,
+    /// A window in bytes, of which one message is assumed to take `message_len` with its headers.
+    Window {
+        message_len: u32,
+    },
+}
+
+/// The `server` header of `testing::Broker::strict`.
+pub(crate) const STRICT_TEST_BROKER: &str = "stomp-tokio-strict";
+
+/// A lookup takes the first row that matches, so the order matters where two rows have the same
+/// profile, or where one name starts with another.
+pub(super) const TABLE: &[Traits] =
+    &[GENERIC, RABBITMQ, ARTEMIS, ACTIVEMQ, SPRING, STOMP_BROKER, STRICT];
+
+pub(super) const GENERIC: Traits = Traits {
+    profile: Profile::Generic,
+    name: None,
+    is_relay: false,
+    sends_receipts: true,
+    omits_ack_header: false,
+    has_known_errors: false,
+    websocket_max_message_len: None,
+    idle_timeout: None,
+    opens_temp_queues: false,
+    prefetch: Prefetch::Count,
+    inactive_durable_header: None,
+    nack_is_cumulative: true,
+    cumulative_ack_spans_subscriptions: false,
+    ack_overrides_open_acks: false,
+    accepts_late_acks: true,
+    unsubscribe_voids_open_acks: false,
+};
+
+pub(super) const RABBITMQ: Traits = Traits {
+    profile: Profile::RabbitMq,
+    name: Some("RabbitMQ"),
+    has_known_errors: true,
+    opens_temp_queues: true,
+    cumulative_ack_spans_subscriptions: true,
+    accepts_late_acks: false,
+    ..GENERIC
+};
+
+const ARTEMIS: Traits = Traits {
+    profile: Profile::Artemis,
+    name: Some("ActiveMQ-Artemis"),
+    has_known_errors: true,
+    websocket_max_message_len: Some(64_000),
+    idle_timeout: Some(Duration::from_secs(60)),
+    prefetch: Prefetch::Window { message_len: 1024 },
+    accepts_late_acks: false,
+    ..GENERIC
+};
+
+const ACTIVEMQ: Traits = Traits {
+    profile: Profile::ActiveMq,
+    name: Some("ActiveMQ"),
+    has_known_errors: true,
+    inactive_durable_header: Some("activemq.subscriptionName"),
+    nack_is_cumulative: false,
+    ack_overrides_open_acks: true,
+    accepts_late_acks: false,
+    unsubscribe_voids_open_acks: true,
+    ..GENERIC
+};
+
+const SPRING: Traits = Traits {
+    profile: Profile::Spring,
+    is_relay: true,
+    sends_receipts: false,
+    omits_ack_header: true,
+    has_known_errors: true,
+    websocket_max_message_len: Some(8000),
+    ..GENERIC
+};
+
+const STOMP_BROKER: Traits = Traits {
+    profile: Profile::StompBroker,
+    name: Some("stomp-broker"),
+    has_known_errors: true,
+    opens_temp_queues: true,
+    ..GENERIC
+};
+
+const STRICT: Traits =
+    Traits { name: Some(STRICT_TEST_BROKER), accepts_late_acks: false, ..GENERIC };
