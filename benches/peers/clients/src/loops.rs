@@ -1,11 +1,12 @@
 //! The measured loops, written once for each client.
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use async_stomp::{FromServer, ToServer};
+use async_stomp::{FromServer, Message, ToServer};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
+use tokio::sync::{mpsc, oneshot};
 
 pub(crate) const BODY: [u8; 100] = [b'x'; 100];
 pub(crate) const QUEUE: &str = "/queue/a";
@@ -28,16 +29,33 @@ pub(crate) enum Loop {
     OneByOne,
 }
 
-impl Loop {
-    pub(crate) const ALL: [(&str, Self); 6] = [
-        ("next", Self::Next),
-        ("ack", Self::Ack),
-        ("no-receipt", Self::NoReceipt),
-        ("confirmed", Self::Confirmed),
-        ("start", Self::Start),
-        ("one-by-one", Self::OneByOne),
-    ];
+/// How a loop is written for a client that offers several ways.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Style {
+    /// async-stomp batches its writes with `feed`, and only counts receipts.
+    Usual,
+    /// async-stomp writes each frame separately, with `send`.
+    Unbatched,
+    /// async-stomp runs in a task of its own, which gives each caller a result.
+    Results,
+    /// stomp-tokio runs async-stomp's usual loop, on a `Driver`.
+    Driver,
+}
 
+pub(crate) const JOBS: [(&str, Loop, Style); 10] = [
+    ("next", Loop::Next, Style::Usual),
+    ("ack", Loop::Ack, Style::Usual),
+    ("ack-unbatched", Loop::Ack, Style::Unbatched),
+    ("no-receipt", Loop::NoReceipt, Style::Usual),
+    ("no-receipt-unbatched", Loop::NoReceipt, Style::Unbatched),
+    ("confirmed", Loop::Confirmed, Style::Usual),
+    ("confirmed-results", Loop::Confirmed, Style::Results),
+    ("confirmed-driver", Loop::Confirmed, Style::Driver),
+    ("start", Loop::Start, Style::Usual),
+    ("one-by-one", Loop::OneByOne, Style::Usual),
+];
+
+impl Loop {
     fn window(self) -> usize {
         if self == Self::OneByOne { 1 } else { WINDOW }
     }
@@ -60,11 +78,19 @@ impl Client {
         ("iridium-stomp", Self::Iridium),
     ];
 
-    pub(crate) async fn run(self, address: &str, kind: Loop, count: usize) -> Connection {
-        match self {
-            Self::Ours => ours(address, kind, count).await,
-            Self::AsyncStomp => async_stomp(address, kind, count).await,
-            Self::Iridium => iridium(address, kind, count).await,
+    pub(crate) async fn run(
+        self,
+        address: &str,
+        kind: Loop,
+        style: Style,
+        count: usize,
+    ) -> Connection {
+        match (self, style) {
+            (Self::Ours, Style::Driver) => our_driver(address, count).await,
+            (Self::Ours, _) => ours(address, kind, count).await,
+            (Self::AsyncStomp, Style::Results) => async_stomp_with_results(address, count).await,
+            (Self::AsyncStomp, _) => async_stomp(address, kind, style, count).await,
+            (Self::Iridium, _) => iridium(address, kind, count).await,
         }
     }
 }
@@ -114,6 +140,27 @@ async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
     Box::new(client)
 }
 
+async fn our_driver(address: &str, count: usize) -> Connection {
+    use stomp_tokio::proto::client::{Client, ClientConfig, Event, SendRequest};
+
+    let socket = tokio::net::TcpStream::connect(address).await.unwrap();
+    let client = Client::new(ClientConfig::new("/"), tokio::time::Instant::now()).unwrap();
+    let mut driver = stomp_tokio::Driver::tcp(client, socket).unwrap();
+    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    let (mut sent, mut confirmed) = (0, 0);
+    while confirmed < count {
+        while sent < count.min(confirmed + WINDOW) {
+            let client = driver.session();
+            let receipt = client.next_receipt();
+            client.send(&SendRequest::new(QUEUE).body(BODY.to_vec()).receipt(receipt)).unwrap();
+            sent += 1;
+        }
+        assert!(matches!(driver.next_event().await, Some(Event::Receipt(_))));
+        confirmed += 1;
+    }
+    Box::new(driver)
+}
+
 async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     use iridium_stomp::{AckMode, Frame};
     const TIMEOUT: Duration = Duration::from_secs(60);
@@ -161,32 +208,41 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     Box::new(client)
 }
 
-async fn async_stomp(address: &str, kind: Loop, count: usize) -> Connection {
-    let connector = async_stomp::client::Connector::builder().server(address).virtualhost("/");
-    let mut client = connector.connect().await.unwrap();
-    let frame = |headers| {
-        let (destination, body) = (QUEUE.to_owned(), Some(BODY.to_vec()));
-        ToServer::Send { destination, transaction: None, headers, body }.into()
-    };
+async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
+    let mut client = connect_async_stomp(address).await;
     match kind {
         Loop::Next | Loop::Ack => {
             let ack = (kind == Loop::Ack).then_some(async_stomp::AckMode::ClientIndividual);
             let request = ToServer::Subscribe { destination: QUEUE.into(), id: "1".into(), ack };
             client.send(request.into()).await.unwrap();
             for _ in 0..count {
-                let message = client.next().await.unwrap().unwrap().content;
+                let next = match client.next().now_or_never() {
+                    Some(next) => next,
+                    None => {
+                        // The broker may be waiting for the ACKs that were batched.
+                        client.flush().await.unwrap();
+                        client.next().await
+                    }
+                };
+                let message = next.unwrap().unwrap().content;
                 let FromServer::Message { ack: Some(id), body: Some(body), .. } = message else {
                     panic!("expected a MESSAGE");
                 };
                 assert_eq!(body.len(), BODY.len());
                 if kind == Loop::Ack {
-                    client.send(ToServer::Ack { id, transaction: None }.into()).await.unwrap();
+                    client.feed(ToServer::Ack { id, transaction: None }.into()).await.unwrap();
+                }
+                if style == Style::Unbatched {
+                    client.flush().await.unwrap();
                 }
             }
         }
         Loop::NoReceipt => {
             for _ in 0..count {
-                client.send(frame(None)).await.unwrap();
+                client.feed(send_frame(None)).await.unwrap();
+                if style == Style::Unbatched {
+                    client.flush().await.unwrap();
+                }
             }
         }
         // It is a stream of frames without a task. So this loop batches the writes, and only counts
@@ -195,8 +251,7 @@ async fn async_stomp(address: &str, kind: Loop, count: usize) -> Connection {
             let (mut sent, mut confirmed) = (0, 0);
             while confirmed < count {
                 while sent < count.min(confirmed + kind.window()) {
-                    let headers = vec![("receipt".to_owned(), sent.to_string())];
-                    client.feed(frame(Some(headers))).await.unwrap();
+                    client.feed(send_frame(Some(sent))).await.unwrap();
                     sent += 1;
                 }
                 client.flush().await.unwrap();
@@ -209,5 +264,56 @@ async fn async_stomp(address: &str, kind: Loop, count: usize) -> Connection {
             }
         }
     }
+    client.flush().await.unwrap();
     Box::new(client)
+}
+
+/// Does what `stomp_tokio::Client` does for a confirmed send: concurrent callers pass their
+/// messages to a task, which batches the writes and answers each caller.
+async fn async_stomp_with_results(address: &str, count: usize) -> Connection {
+    let mut client = connect_async_stomp(address).await;
+    let (calls, mut queue) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        let (mut pending, mut batch) = (HashMap::<usize, oneshot::Sender<()>>::new(), Vec::new());
+        loop {
+            tokio::select! {
+                taken = queue.recv_many(&mut batch, WINDOW) => {
+                    if taken == 0 {
+                        return;
+                    }
+                    for (number, frame, reply) in batch.drain(..) {
+                        pending.insert(number, reply);
+                        client.feed(frame).await.unwrap();
+                    }
+                    client.flush().await.unwrap();
+                }
+                mut next = client.next().map(Some) => while let Some(frame) = next {
+                    let FromServer::Receipt { receipt_id } = frame.unwrap().unwrap().content else {
+                        panic!("expected a RECEIPT");
+                    };
+                    pending.remove(&receipt_id.parse().unwrap()).unwrap().send(()).unwrap();
+                    next = client.next().now_or_never();
+                },
+            }
+        }
+    });
+    let send = async |number| {
+        let (reply, result) = oneshot::channel();
+        calls.send((number, send_frame(Some(number)), reply)).unwrap();
+        // As in stomp-tokio, ready results are not held back by tokio's cooperative budget.
+        tokio::task::unconstrained(result).await.unwrap();
+    };
+    stream::iter(0..count).for_each_concurrent(WINDOW, send).await;
+    Box::new(calls)
+}
+
+async fn connect_async_stomp(address: &str) -> async_stomp::client::ClientTransport {
+    let connector = async_stomp::client::Connector::builder().server(address).virtualhost("/");
+    connector.connect().await.unwrap()
+}
+
+fn send_frame(receipt: Option<usize>) -> Message<ToServer> {
+    let headers = receipt.map(|number| vec![("receipt".to_owned(), number.to_string())]);
+    let (destination, body) = (QUEUE.to_owned(), Some(BODY.to_vec()));
+    ToServer::Send { destination, transaction: None, headers, body }.into()
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cpu_time::ProcessTime;
 use lexopt::prelude::*;
-use loops::{Client, Loop};
+use loops::{Client, JOBS, Loop, Style};
 use tokio::runtime::{Builder, Runtime};
 
 const USAGE: &str = "\
@@ -22,7 +22,8 @@ Prints messages per second as a Markdown table: the median of the rounds.
 
 A job is named RUNTIME/LOOP/CLIENT:
   RUNTIME     current-thread, multi-thread
-  LOOP        next, ack, no-receipt, confirmed, start, one-by-one
+  LOOP        next, ack, ack-unbatched, no-receipt, no-receipt-unbatched, confirmed,
+              confirmed-results, confirmed-driver, start, one-by-one
   CLIENT      stomp-tokio, async-stomp, iridium-stomp";
 
 /// A round that takes longer has stalled or lost messages.
@@ -64,7 +65,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ("current-thread", Builder::new_current_thread()),
         ("multi-thread", Builder::new_multi_thread()),
     ] {
-        for (name, kind) in Loop::ALL {
+        for (name, kind, style) in JOBS {
             let mut rates = Client::ALL.map(|_| Vec::new());
             // The clients take turns, so that a slow phase of the machine affects all of them.
             for _ in 0..options.rounds {
@@ -72,7 +73,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                     let job = format!("{runtime}/{name}/{client_name}");
                     let filters = &options.filters;
                     if filters.is_empty() || filters.iter().any(|filter| job.contains(filter)) {
-                        let rate = measure(builder.enable_all().build()?, client, kind, &options);
+                        let runtime = builder.enable_all().build()?;
+                        let rate = measure(runtime, client, kind, style, &options);
                         rates.push(rate.ok_or(format!("{job} did not finish"))?);
                     }
                 }
@@ -89,12 +91,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// Runs one round on a new connection, and returns messages per second.
 ///
 /// The round ends when the loop has returned and the broker has received every frame.
-fn measure(runtime: Runtime, client: Client, kind: Loop, options: &Options) -> Option<f64> {
+fn measure(
+    runtime: Runtime,
+    client: Client,
+    kind: Loop,
+    style: Style,
+    options: &Options,
+) -> Option<f64> {
     let count = options.count.unwrap_or(if kind == Loop::OneByOne { 10_000 } else { 100_000 });
     let (address, broker_done) = broker::start(kind, count);
     let round = async {
         let (start, cpu_start) = (Instant::now(), ProcessTime::now());
-        let _connection = client.run(&address, kind, count).await;
+        let _connection = client.run(&address, kind, style, count).await;
         let broker_cpu = broker_done.await.ok()?;
         let time = if options.cpu { cpu_start.elapsed() - broker_cpu } else { start.elapsed() };
         Some(count as f64 / time.as_secs_f64())
