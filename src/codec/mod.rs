@@ -21,6 +21,7 @@
 //! nothing. An encoded `content-length` always matches the body.
 
 mod buffer;
+mod command_line;
 mod config;
 mod decoder;
 mod encoder;
