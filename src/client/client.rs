@@ -14,7 +14,7 @@ use super::receipts::{Receipts, Unconfirmed};
 use super::resubscriptions::Resubscriptions;
 use super::state::{Reply, SessionId, State};
 use super::subscriptions::Subscriptions;
-use crate::codec::DecoderConfig;
+use crate::codec::{DecoderConfig, MalformedHeader};
 use crate::frame::Role;
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
@@ -142,6 +142,9 @@ impl<I: Instant> Client<I> {
             malformed_header: config.malformed_header,
         };
         let mut connection = Connection::new(Role::Server, decoder, config.heart_beat_timing, now);
+        if config.malformed_header == MalformedHeader::Keep && config.tolerances.is_lenient() {
+            connection.inbox.decoder.keep_nul_values();
+        }
         connection.queue(|out| offer.write_connect(config, out), &[])?;
         Ok((connection, offer))
     }

@@ -173,6 +173,10 @@ impl ClientConfig {
 
     /// Sets how malformed header lines are handled. Default: [`MalformedHeader::Keep`], because
     /// brokers relay headers from other clients unchecked.
+    ///
+    /// With `Keep` and [`Leniency::LENIENT`], a header line of a MESSAGE is also set aside if its
+    /// value contains a NUL, as a binary correlation id from RabbitMQ can. A NUL in a name, in
+    /// `content-length` or in another frame's headers always ends the session.
     pub fn malformed_header(mut self, malformed_header: MalformedHeader) -> Self {
         self.malformed_header = malformed_header;
         self
@@ -283,6 +287,9 @@ pub struct Leniency {
 impl Leniency {
     /// Accepts every violation of the specification that [`Leniency`] covers. This is the default,
     /// because a client's user can rarely fix the broker.
+    ///
+    /// Unlike any other value, it also accepts a
+    /// [NUL in a header value](super::ClientConfig::malformed_header).
     pub const LENIENT: Self = Self {
         missing_destination: Tolerance::Accept,
         missing_message_id: Tolerance::Accept,
@@ -307,6 +314,11 @@ pub(super) struct Tolerances {
 }
 
 impl Tolerances {
+    /// Whether to accept the violations that have no field in [`Leniency`].
+    pub(super) fn is_lenient(self) -> bool {
+        self.leniency == Leniency::LENIENT
+    }
+
     pub(super) fn accepts(self, deviation: Deviation) -> bool {
         let tolerance = match deviation {
             Deviation::MissingDestination => self.leniency.missing_destination,

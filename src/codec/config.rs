@@ -30,8 +30,9 @@ impl Default for DecoderConfig {
 /// A line is malformed if it has no colon, an empty name, an undefined escape, invalid UTF-8 or, in
 /// STOMP 1.2, a CR that is not part of its line ending.
 ///
-/// A NUL in a head and an invalid `content-length` are always errors, so that both ends agree where
-/// a frame ends.
+/// A NUL in a head and an invalid `content-length` are always errors for a decoder, so that both
+/// ends agree where a frame ends. Only a [`Client`](crate::Client) makes
+/// [an exception](crate::ClientConfig::malformed_header).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MalformedHeader {
     /// Fails with a [`DecodeError`](super::DecodeError) at a malformed line. Recommended for
@@ -56,6 +57,9 @@ pub(super) struct Rules {
     pub(super) version: Option<Version>,
     pub(super) malformed_header: MalformedHeader,
     pub(super) limits: Limits,
+    /// Whether a MESSAGE's header line with a NUL in its value is set aside as malformed. Only a
+    /// client session may do that: a proxy's next hop could end the frame at the NUL.
+    pub(super) keeps_nul_values: bool,
 }
 
 impl Rules {
@@ -65,7 +69,7 @@ impl Rules {
         for limit in [&mut limits.max_head_len, &mut limits.max_connect_head_len] {
             *limit = (*limit).min(MAX_HEAD_LEN);
         }
-        Self { version: None, malformed_header, limits }
+        Self { version: None, malformed_header, limits, keeps_nul_values: false }
     }
 
     pub(super) fn max_head_len(&self) -> usize {

@@ -140,6 +140,11 @@ impl Decoder {
         self.scanner.shrink();
     }
 
+    /// Sets a MESSAGE's header line aside if its value contains a NUL, instead of failing.
+    pub(crate) fn keep_nul_values(&mut self) {
+        self.scanner.rules_mut().keeps_nul_values = true;
+    }
+
     pub(crate) fn limits(&self) -> &Limits {
         self.scanner.limits()
     }

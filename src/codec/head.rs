@@ -32,6 +32,8 @@ pub(super) struct Head {
     last_escape_end: usize,
     /// Whether a backslash started an undefined escape, or was the last byte of a read.
     has_undefined_escape: bool,
+    /// Where the last line with a tolerated NUL starts; 0 if there was none.
+    nul_line: u32,
     scanned: usize,
     line: Line,
 }
@@ -46,6 +48,7 @@ impl Head {
             codes: EscapeRules::None.codes(),
             last_escape_end: 0,
             has_undefined_escape: false,
+            nul_line: 0,
             scanned: 0,
             line: Line::starting_at(0),
         }
@@ -111,6 +114,7 @@ impl Head {
         self.codes = self.escapes.codes();
         self.last_escape_end = 0;
         self.has_undefined_escape = false;
+        self.nul_line = 0;
         self.scanned = line_len;
         self.line = Line::starting_at(line_len);
         Ok(self.command)
@@ -157,9 +161,12 @@ impl Head {
                         }
                         line = Line::starting_at(position + 1);
                     }
-                    // A NUL in a head is never tolerated: a peer that splits frames at each NUL
-                    // would disagree with us about where this frame ends.
-                    0 => return Err(FrameError::new(NulInHead, position)),
+                    0 => {
+                        if !self.tolerate_nul(line.start, position, window, rules) {
+                            return Err(FrameError::new(NulInHead, position));
+                        }
+                        line.require_full_check();
+                    }
                     b'\\' => self.check_escape(&mut line, position, window),
                     b'\r' | 0x80.. => line.require_full_check(),
                     _ => {}
@@ -170,6 +177,38 @@ impl Head {
         self.line = line;
         self.scanned = window.len();
         Ok(None)
+    }
+
+    /// Marks the line at `start` as malformed if its NUL at `position` can be tolerated. Returns
+    /// `false` otherwise.
+    ///
+    /// A peer that splits frames at each NUL would disagree with us about where this frame ends. So
+    /// the only exception is for a value that a broker has relayed, and that does not affect framing.
+    #[cold]
+    #[inline(never)]
+    fn tolerate_nul(
+        &mut self,
+        start: usize,
+        position: usize,
+        window: &[u8],
+        rules: &Rules,
+    ) -> bool {
+        // Searching the name again for each NUL of a line would take quadratic time.
+        if self.nul_line == narrow(start) {
+            return true;
+        }
+        let is_message = self.command == Some(Command::Message) && rules.version.is_some();
+        if !rules.keeps_nul_values || !is_message {
+            return false;
+        }
+        debug_assert!(start <= position && position < window.len(), "the NUL is in this line");
+        let before = window.get(start..position).unwrap_or_default();
+        let Some(colon) = memchr::memchr(b':', before) else { return false };
+        if before.get(..colon) == Some(name::CONTENT_LENGTH.as_bytes()) {
+            return false;
+        }
+        self.nul_line = narrow(start);
+        true
     }
 
     /// Checks the escape that starts at `position`. An undefined or incomplete one is left to
@@ -229,13 +268,15 @@ impl Head {
         let bytes = window.get(line.start..end).unwrap_or_default();
         let colon = memchr::memchr(b':', bytes);
         let line = Line { colon: colon.map_or(NO_COLON, |at| line.start + at), ..line };
-        let error = find_error(bytes, colon, rules.version, self.escapes);
-        let Some((kind, at)) = error else {
-            self.end_line(line, line.name_len(), end, window, rules)?;
-            return Ok(LineKind::Header);
-        };
-        if rules.malformed_header == MalformedHeader::Reject {
-            return Err(FrameError::new(kind, line.start + at));
+        match find_error(bytes, colon, rules.version, self.escapes) {
+            None if self.nul_line != narrow(line.start) => {
+                self.end_line(line, line.name_len(), end, window, rules)?;
+                return Ok(LineKind::Header);
+            }
+            Some((kind, at)) if rules.malformed_header == MalformedHeader::Reject => {
+                return Err(FrameError::new(kind, line.start + at));
+            }
+            _ => {}
         }
         self.check_count(line, rules)?;
         // Even a malformed `content-length` is checked, so that both sides agree where the frame
@@ -308,8 +349,8 @@ impl Line {
         Self { start, colon: NO_COLON }
     }
 
-    /// Takes the line off the fast path, because it has a CR, a non-ASCII byte or an escape that
-    /// may be undefined.
+    /// Takes the line off the fast path, because it has a CR, a NUL, a non-ASCII byte or an escape
+    /// that may be undefined.
     #[inline]
     fn require_full_check(&mut self) {
         self.colon = FULL_CHECK;

@@ -228,6 +228,11 @@ impl Scanner {
         &self.rules.limits
     }
 
+    /// Returns the rules, for a session to adjust before any input arrives.
+    pub(super) fn rules_mut(&mut self) -> &mut Rules {
+        &mut self.rules
+    }
+
     /// Returns the offset of the buffer in the stream.
     pub(super) fn offset(&self) -> u64 {
         self.offset

@@ -81,7 +81,8 @@ impl Frame {
     /// Returns the raw bytes of each malformed header line, without its line ending.
     ///
     /// Only frames decoded with [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep) can
-    /// have such lines.
+    /// have such lines. In a [client's](crate::ClientConfig::malformed_header) MESSAGE they can
+    /// contain NUL.
     pub fn malformed_headers(&self) -> impl Iterator<Item = &[u8]> {
         self.headers().malformed()
     }

@@ -15,6 +15,7 @@ mod leniencies;
 mod limits;
 mod messages;
 mod notices;
+mod nul_values;
 mod prelude;
 mod promises;
 mod receipts;

@@ -4,9 +4,24 @@ use crate::prelude::*;
 use crate::user::{self, Outcome, Received};
 
 #[test]
-fn only_a_relayed_nul_header_causes_a_protocol_error() {
+fn relayed_nul_header_does_not_end_the_session() {
+    for broker in ["activemq", "rabbitmq"] {
+        let name = format!("raw-error-{broker} body_on_SUBSCRIBE/10");
+        let [recording] = recording::starting_with(&name)[..] else { panic!("{name}") };
+        let outcome = user::replay(recording);
+        let bytes = recording.bytes(Role::Server);
+        let sent = bytes.windows(8).filter(|window| window == b"MESSAGE\n").count();
+        assert_eq!(outcome.received.len(), sent, "{name}");
+        let mut kept = outcome.frames.iter().flat_map(Frame::malformed_headers);
+        assert!(kept.any(|line| line == b"x:a\0b"), "{name}");
+        assert!(ended_well(outcome.closed.as_ref()), "{name}: {:?}", outcome.closed);
+    }
+}
+
+#[test]
+fn only_a_relayed_nul_header_is_a_protocol_error_for_a_stricter_client() {
     let mut broken = Vec::new();
-    for_all(|recording, outcome| match &outcome.closed {
+    for_all_refusing_nul(|recording, outcome| match &outcome.closed {
         Some(CloseReason::Protocol(error)) => {
             broken.push(format!("{}: {error}", recording.name()));
         }
@@ -70,7 +85,7 @@ fn first_error_frame_ends_the_session() {
 
 #[test]
 fn broker_frames_become_events() {
-    for_all(|recording, outcome| {
+    for_all_refusing_nul(|recording, outcome| {
         assert_eq!(outcome.frames, events_of(recording, outcome), "{}", recording.name());
     });
 }
@@ -90,7 +105,7 @@ fn messages_are_routed_to_their_subscription() {
             count += 1;
         }
     });
-    assert_eq!(count, 394, "all but one, which comes behind an ERROR");
+    assert_eq!(count, 400, "all but one, which comes behind an ERROR");
 }
 
 #[test]
@@ -150,6 +165,15 @@ fn events_do_not_depend_on_how_bytes_arrive() {
 fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
     for recording in recording::all() {
         check(recording, &user::replay(recording));
+    }
+}
+
+/// Replays with a client that stops at a NUL in a header, like the decoder that reads the recordings.
+fn for_all_refusing_nul(mut check: impl FnMut(&Recording, &Outcome)) {
+    let leniency = Leniency { invalid_heart_beat: Tolerance::Refuse, ..Leniency::LENIENT };
+    for recording in recording::all() {
+        let config = user::config_of(recording).leniency(leniency);
+        check(recording, &user::replay_with(recording, config, usize::MAX));
     }
 }
 
