@@ -289,7 +289,8 @@ impl Leniency {
     /// because a client's user can rarely fix the broker.
     ///
     /// Unlike any other value, it also accepts a
-    /// [NUL in a header value](super::ClientConfig::malformed_header).
+    /// [NUL in a header value](super::ClientConfig::malformed_header), and the STOMP 1.2 MESSAGE
+    /// without `ack` that [ends browsing](super::Message::token) on ActiveMQ.
     pub const LENIENT: Self = Self {
         missing_destination: Tolerance::Accept,
         missing_message_id: Tolerance::Accept,

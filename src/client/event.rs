@@ -150,6 +150,9 @@ impl Message {
     /// `None` if the message takes no acknowledgement, as in `auto` mode.
     ///
     /// A message that arrives after UNSUBSCRIBE still has its token.
+    ///
+    /// On a subscription with the header `browser:true`, ActiveMQ's final message has the header
+    /// `browser:end` and no token.
     #[must_use]
     pub fn token(&self) -> Option<AckToken> {
         let raw = |position: u32| self.frame.shared_raw_value(position as usize);

@@ -12,6 +12,9 @@ use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, name};
 use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
 
+/// The header with which a SUBSCRIBE starts browsing a queue on ActiveMQ, and a MESSAGE ends it.
+pub(super) const BROWSER: &str = "browser";
+
 /// Identifies a subscription. Returned by [`Client::subscribe`](super::Client::subscribe).
 ///
 /// A handle is distinct from the `id` header. It stays valid until you unsubscribe, even across
@@ -40,6 +43,12 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
+    /// Whether this is one of ActiveMQ's queue browsers, which `browser:true` creates.
+    fn is_browser(&self) -> bool {
+        let header = self.headers.iter().find(|(name, _)| **name == *BROWSER);
+        header.is_some_and(|(_, value)| &**value == "true")
+    }
+
     /// Writes the headers of SUBSCRIBE, without `receipt`.
     pub(super) fn write(&self, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
         head.header(name::ID.as_bytes(), self.id.as_bytes())?;
@@ -64,6 +73,7 @@ struct EndedSubscription {
     destination: Box<str>,
     /// Whether the client acknowledges its messages.
     expects_ack: bool,
+    is_browser: bool,
 }
 
 /// The subscription to which a message belongs.
@@ -75,6 +85,8 @@ pub(super) struct Route {
     pub(super) expects_ack: bool,
     /// Whether the message may belong to an earlier `auto` subscription with the same id.
     pub(super) may_be_auto: bool,
+    /// Whether the subscription browses a queue.
+    pub(super) is_browser: bool,
     /// Whether several active subscriptions match.
     pub(super) is_ambiguous: bool,
 }
@@ -165,6 +177,7 @@ impl Subscriptions {
             expects_ack: subscription.ack_mode.expects_ack(),
             // A subscription that was already forgotten may have had this id.
             may_be_auto: self.has_forgotten_auto || self.ended.iter().any(was_auto),
+            is_browser: subscription.is_browser(),
             is_ambiguous: false,
         };
         self.by_id.insert(subscription.id.as_bytes().into(), route);
@@ -207,12 +220,14 @@ impl Subscriptions {
 
     /// Ends a subscription, and remembers it among the last `max` ended ones.
     pub(super) fn end(&mut self, subscription: Subscription, max: usize) {
+        let is_browser = subscription.is_browser();
         let Subscription { handle, id, destination, ack_mode, .. } = subscription;
         self.remove(handle);
         self.ended.push_back(EndedSubscription {
             id,
             destination,
             expects_ack: ack_mode.expects_ack(),
+            is_browser,
         });
         if self.ended.len() > max {
             self.has_forgotten_auto |= self.ended.pop_front().is_some_and(|it| !it.expects_ack);
@@ -244,14 +259,21 @@ impl Subscriptions {
             subscription,
             expects_ack,
             may_be_auto: false,
+            is_browser: subscription.is_some() && first.is_browser(),
             is_ambiguous: subscription.is_none(),
         })
     }
 
     #[cold]
     fn last_ended(&self, fits: impl Fn(&EndedSubscription) -> bool) -> Option<Route> {
-        let expects_ack = self.ended.iter().rfind(|it| fits(it))?.expects_ack;
-        Some(Route { subscription: None, expects_ack, may_be_auto: true, is_ambiguous: false })
+        let ended = self.ended.iter().rfind(|ended| fits(ended))?;
+        Some(Route {
+            subscription: None,
+            expects_ack: ended.expects_ack,
+            may_be_auto: true,
+            is_browser: ended.is_browser,
+            is_ambiguous: false,
+        })
     }
 
     /// Frees spare capacity.

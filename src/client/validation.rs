@@ -1,7 +1,7 @@
 //! Checks a MESSAGE for its required headers and finds its subscription.
 
 use super::config::{Deviation, Deviations, Tolerances};
-use super::subscriptions::{SubscriptionHandle, Subscriptions};
+use super::subscriptions::{BROWSER, Route, SubscriptionHandle, Subscriptions};
 use crate::frame::{Command, Header, Headers, name};
 use crate::session::ProtocolError;
 use crate::version::Version;
@@ -47,6 +47,9 @@ impl MessageMeta {
             same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
         };
         let route = route.unwrap_or_default();
+        if route.is_browser && ends_browsing(headers, positions, version, tolerances) {
+            return Ok(Self::of_browser_end(positions, route, version, Deviations::NONE));
+        }
         let mut deviations = Deviations::NONE;
         let mut ack_version = route.expects_ack.then_some(version);
         if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
@@ -103,6 +106,9 @@ impl MessageMeta {
         let Some(route) = route.filter(|it| !it.is_ambiguous) else {
             return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
         };
+        if route.is_browser && ends_browsing(headers, positions, version, tolerances) {
+            return Ok(Self::of_browser_end(positions, route, version, deviations));
+        }
         let missing_for_ack =
             route.expects_ack.then(|| positions.missing_for_ack(version)).flatten();
         let needs_no_ack = || match version {
@@ -123,6 +129,36 @@ impl MessageMeta {
         };
         Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
     }
+
+    /// Describes a browser's last MESSAGE. It has no token, because ActiveMQ closes the connection
+    /// if it is acknowledged.
+    #[cold]
+    fn of_browser_end(
+        positions: Positions,
+        route: Route,
+        version: Version,
+        mut deviations: Deviations,
+    ) -> Self {
+        if version == Version::V1_2 && route.expects_ack && !route.may_be_auto {
+            deviations.add(Deviation::MissingAck);
+        }
+        Self { positions, subscription: route.subscription, ack_version: None, deviations }
+    }
+}
+
+/// Returns whether a MESSAGE for a queue browser is accepted as its end marker.
+#[cold]
+fn ends_browsing(
+    headers: Headers<'_>,
+    positions: Positions,
+    version: Version,
+    tolerances: Tolerances,
+) -> bool {
+    // Any producer can set the header. On 1.2, only the broker's own marker lacks `ack`, which
+    // violates the specification.
+    let may_be_marker =
+        version < Version::V1_2 || (positions.ack == MISSING && tolerances.is_lenient());
+    may_be_marker && headers.get(BROWSER).as_deref() == Some("end")
 }
 
 /// Returns whether a wildcard subscription could match `destination`. Wildcards differ between

@@ -5,6 +5,7 @@
 
 mod acknowledgements;
 mod any_order;
+mod browsing;
 mod clock;
 mod closing;
 mod connecting;
