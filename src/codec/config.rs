@@ -60,6 +60,8 @@ pub(super) struct Rules {
     /// Whether a MESSAGE's header line with a NUL in its value is set aside as malformed. Only a
     /// client session may do that: a proxy's next hop could end the frame at the NUL.
     pub(super) keeps_nul_values: bool,
+    /// Whether a body of only line endings is dropped from a frame that must not have a body.
+    pub(super) ignores_blank_body: bool,
 }
 
 impl Rules {
@@ -69,7 +71,13 @@ impl Rules {
         for limit in [&mut limits.max_head_len, &mut limits.max_connect_head_len] {
             *limit = (*limit).min(MAX_HEAD_LEN);
         }
-        Self { version: None, malformed_header, limits, keeps_nul_values: false }
+        Self {
+            version: None,
+            malformed_header,
+            limits,
+            keeps_nul_values: false,
+            ignores_blank_body: false,
+        }
     }
 
     pub(super) fn max_head_len(&self) -> usize {

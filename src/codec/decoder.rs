@@ -145,6 +145,12 @@ impl Decoder {
         self.scanner.rules_mut().keeps_nul_values = true;
     }
 
+    /// Drops a body of only line endings from a frame that must not have a body, instead of failing.
+    /// Until the version is known, the session has to do that itself.
+    pub(crate) fn ignore_blank_body(&mut self) {
+        self.scanner.rules_mut().ignores_blank_body = true;
+    }
+
     pub(crate) fn limits(&self) -> &Limits {
         self.scanner.limits()
     }

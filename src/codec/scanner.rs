@@ -414,7 +414,7 @@ pub(crate) struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Body {
     Deliver,
-    /// STOMP 1.0 ignores a body on a command that does not take one.
+    /// The command takes no body. STOMP 1.0 ignores one, and a server may ignore a blank one.
     Drop,
 }
 

@@ -206,6 +206,11 @@ pub(crate) fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t')
 }
 
+/// Returns `true` for CR and LF.
+pub(crate) fn is_line_ending(byte: u8) -> bool {
+    matches!(byte, b'\r' | b'\n')
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::string::String;

@@ -21,6 +21,7 @@ pub struct ServerConfig {
     pub(super) versions: VersionSet,
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
+    pub(super) ignores_blank_body: bool,
     pub(super) frame_end: FrameEnd,
     pub(super) message_id_prefix: String,
     pub(super) limits: Limits,
@@ -35,6 +36,7 @@ impl ServerConfig {
             versions: VersionSet::ALL,
             subprotocol: None,
             dialect: Dialect::default(),
+            ignores_blank_body: false,
             frame_end: FrameEnd::default(),
             message_id_prefix: String::new(),
             limits: Limits::SERVER,
@@ -60,6 +62,16 @@ impl ServerConfig {
     /// Sets how strictly the server follows the specification. Default: [`Dialect::LENIENT`].
     pub fn dialect(mut self, dialect: Dialect) -> Self {
         self.dialect = dialect;
+        self
+    }
+
+    /// Ignores a body of only CR and LF bytes on a frame that must not have a body, such as CONNECT
+    /// or SUBSCRIBE. By default any body on such a frame ends a STOMP 1.1 or 1.2 session.
+    ///
+    /// A frame that is typed by hand often has an extra line ending before its NUL, which RabbitMQ
+    /// and ActiveMQ accept. The limits for a body still apply, and the body of a SEND is unaffected.
+    pub fn ignore_blank_body(mut self) -> Self {
+        self.ignores_blank_body = true;
         self
     }
 

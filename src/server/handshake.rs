@@ -9,7 +9,7 @@ use super::response::{ConnectResponder, ConnectResponse};
 use super::server::Server;
 use super::state::{Handshake, State};
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name};
+use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name, text};
 use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Tolerance, UsageError};
 use crate::version::{Version, VersionSet};
 
@@ -38,6 +38,9 @@ impl<I: Instant, T> Server<I, T> {
             available: self.available_versions,
             subprotocol: self.subprotocol,
         })?;
+        if self.ignores_blank_body && frame.body().iter().copied().all(text::is_line_ending) {
+            frame.drop_body();
+        }
         match version {
             // 1.0 allows padded values, but the frame was decoded before the version was known.
             Version::V1_0 => {

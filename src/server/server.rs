@@ -63,6 +63,7 @@ pub struct Server<
     /// The version of the WebSocket subprotocol.
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
+    pub(super) ignores_blank_body: bool,
     write_timeout: Duration,
     /// The number of unanswered requests that asked for a receipt.
     pub(super) pending_receipts: u64,
@@ -90,6 +91,7 @@ impl<I: Instant, T> Server<I, T> {
         let ServerConfig {
             subprotocol,
             dialect,
+            ignores_blank_body,
             limits,
             heart_beat_timing: timing,
             frame_end,
@@ -102,12 +104,16 @@ impl<I: Instant, T> Server<I, T> {
         if frame_end == FrameEnd::NulAndEol {
             connection.outbox.end_frames_with_eol();
         }
+        if ignores_blank_body {
+            connection.inbox.decoder.ignore_blank_body();
+        }
         let identity = Identity::new();
         let subscriptions = Subscriptions::new(identity.owner());
         Self {
             available_versions,
             subprotocol,
             dialect,
+            ignores_blank_body,
             write_timeout,
             pending_receipts: 0,
             identity,

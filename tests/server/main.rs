@@ -5,6 +5,7 @@
 
 mod acknowledgements;
 mod any_order;
+mod blank_bodies;
 mod clock;
 mod counts;
 mod deliveries;

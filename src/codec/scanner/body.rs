@@ -5,6 +5,7 @@ use crate::codec::error::DecodeErrorKind::{BodyTooLong, MissingNul, UnexpectedBo
 use crate::codec::error::FrameError;
 use crate::frame::Command;
 use crate::frame::search::contains;
+use crate::frame::text::is_line_ending;
 use crate::version::Version;
 
 /// The longest read for which an inline search for NUL is used instead of `memchr`.
@@ -99,7 +100,7 @@ impl Scanner {
                         Ok(ScanResult::NeedMore)
                     }
                     Some(0) => Ok(self.end_frame(command, head_len, 0, Body::Deliver)),
-                    Some(_) => Err(FrameError::new(UnexpectedBody, head_len)),
+                    Some(_) => self.read_unexpected_body(buffer, command, head_len, searched),
                 };
             }
         };
@@ -118,6 +119,39 @@ impl Scanner {
             None => {
                 self.phase =
                     Phase::BodyToNul { command, head_len, searched: window.len(), max_nul };
+                Ok(ScanResult::NeedMore)
+            }
+        }
+    }
+
+    /// Rejects the body of a frame that must not have one, unless it is blank and the rules ignore
+    /// that.
+    #[cold]
+    #[inline(never)]
+    fn read_unexpected_body(
+        &mut self,
+        buffer: &[u8],
+        command: Command,
+        head_len: usize,
+        searched: usize,
+    ) -> Result<ScanResult, FrameError> {
+        let unexpected = FrameError::new(UnexpectedBody, head_len);
+        if !self.rules.ignores_blank_body {
+            return Err(unexpected);
+        }
+        let limit = self.rules.max_body_len(command);
+        let max_nul = head_len.saturating_add(limit);
+        let window = buffer.get(..=max_nul).unwrap_or(buffer);
+        let unsearched = window.iter().skip(searched);
+        let end = searched + unsearched.take_while(|byte| is_line_ending(**byte)).count();
+        match window.get(end) {
+            Some(0) => Ok(self.end_frame(command, head_len, end - head_len, Body::Drop)),
+            Some(_) => Err(unexpected),
+            None if buffer.len() > max_nul => Err(FrameError::new(BodyTooLong { limit }, max_nul)),
+            None => {
+                // This `max_nul` disables `skip_body`, which would skip any byte but NUL.
+                self.phase =
+                    Phase::BodyToNul { command, head_len, searched: end, max_nul: head_len };
                 Ok(ScanResult::NeedMore)
             }
         }
