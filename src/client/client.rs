@@ -1,5 +1,6 @@
 //! The `Client` type: construction, reconnection, getters and the `Session` implementation.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -15,7 +16,7 @@ use super::resubscriptions::Resubscriptions;
 use super::state::{Reply, SessionId, State};
 use super::subscriptions::Subscriptions;
 use crate::codec::{DecoderConfig, MalformedHeader};
-use crate::frame::Role;
+use crate::frame::{Frame, Headers, Role};
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
@@ -49,6 +50,8 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) session: SessionId,
     pub(super) receipts: Receipts,
     pub(super) receipt_deadlines: Option<ReceiptDeadlines<I>>,
+    /// The RECEIPT that was reported last, if it had headers besides `receipt-id`.
+    pub(super) last_receipt: Option<Box<Frame>>,
     pub(super) subscriptions: Subscriptions,
     pub(super) resubscriptions: Resubscriptions,
     pub(super) harmless_errors: HarmlessErrors<I>,
@@ -87,6 +90,7 @@ impl<I: Instant> Client<I> {
             session: SessionId::first(owner),
             receipts: Receipts::new(owner),
             receipt_deadlines: config.receipt_timeout.map(ReceiptDeadlines::new),
+            last_receipt: None,
             subscriptions: Subscriptions::new(owner),
             resubscriptions: Resubscriptions::default(),
             harmless_errors: HarmlessErrors::NONE,
@@ -128,6 +132,7 @@ impl<I: Instant> Client<I> {
         self.session = self.session.next();
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::new);
+        self.last_receipt = None;
         self.subscriptions.reconnect();
         self.resubscriptions.reconnect();
         self.harmless_errors = HarmlessErrors::NONE;
@@ -165,6 +170,35 @@ impl<I: Instant> Client<I> {
     /// and out of order: RabbitMQ confirms a persistent message only once it is stored.
     pub fn next_receipt(&mut self) -> ReceiptId {
         self.receipts.issue()
+    }
+
+    /// Returns the headers of the RECEIPT that was reported last, or `None` if it had only
+    /// `receipt-id`. Some servers return a request's result in them.
+    ///
+    /// Call it after [`Event::Receipt`] or [`Event::UnknownReceipt`] and before you poll again,
+    /// because the next RECEIPT replaces the headers. Once DISCONNECT
+    /// [is confirmed](Client::is_disconnect_confirmed), they are those of its RECEIPT.
+    ///
+    /// ```
+    /// # use core::time::Duration;
+    /// # use stomp_proto::client::{Event, SendRequest};
+    /// # use stomp_proto::{Client, ClientConfig};
+    /// # let now = Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// let receipt = client.next_receipt();
+    /// client.send(&SendRequest::new("/orders").receipt(receipt))?;
+    /// # while client.outbox().next_frame().is_some() {}
+    /// client.receive(b"RECEIPT\nreceipt-id:1\norder-number:4711\n\n\0");
+    /// assert_eq!(client.poll_event(now), Some(Event::Receipt(receipt)));
+    /// let number = client.receipt_headers().and_then(|headers| headers.get("order-number"));
+    /// assert_eq!(number.as_deref(), Some("4711"));
+    /// # Ok::<(), stomp_proto::RequestError>(())
+    /// ```
+    #[must_use]
+    pub fn receipt_headers(&self) -> Option<Headers<'_>> {
+        self.last_receipt.as_deref().map(Frame::headers)
     }
 
     /// Returns the requests that are still waiting for a receipt, ordered by receipt id.

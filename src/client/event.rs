@@ -23,6 +23,9 @@ pub enum Event {
     /// The broker delivered a message.
     Message(Message),
     /// The broker has processed the request that asked for this receipt.
+    ///
+    /// [`Client::receipt_headers`](super::Client::receipt_headers) returns any further headers of
+    /// the RECEIPT.
     Receipt(ReceiptId),
     /// A receipt did not arrive within
     /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout).

@@ -138,6 +138,7 @@ impl<I: Instant> Client<I> {
             if command == Command::Subscribe {
                 self.resubscriptions.subscribe_confirmed();
             }
+            self.keep_receipt_headers(frame);
             return Ok(Some(Event::Receipt(receipt)));
         }
         if let Some((_, resubscription)) = self.resubscriptions.answer(&id) {
@@ -153,13 +154,22 @@ impl<I: Instant> Client<I> {
             {
                 disconnect.reply = Some(Reply::Receipt);
                 self.receipts.answered(disconnect.frame.start);
+                self.keep_receipt_headers(frame);
                 return Err(CloseReason::Disconnected);
             }
         }
         // An unknown receipt may confirm an untracked request. Those are queued after all
         // resubscriptions, so the broker has received the resubscriptions.
         self.receipts.answered(self.resubscriptions.end());
+        self.keep_receipt_headers(frame);
         Ok(Some(Event::UnknownReceipt(SharedStr::new(&receipt_id.value()))))
+    }
+
+    /// Keeps a RECEIPT for [`Client::receipt_headers`], unless it has only `receipt-id`.
+    #[inline]
+    fn keep_receipt_headers(&mut self, receipt: &Frame) {
+        // The copy does not keep the read buffer allocated.
+        self.last_receipt = (receipt.headers().len() > 1).then(|| Box::new(receipt.to_compact()));
     }
 
     /// Removes the pending request that a RECEIPT or ERROR identifies.

@@ -40,29 +40,71 @@ impl<I: Instant, T> Server<I, T> {
     /// [`CloseReason::Disconnected`].
     ///
     /// Does nothing if the session has ended or the responder belongs to another session.
+    #[expect(clippy::needless_pass_by_value, reason = "a request is answered only once")]
     pub fn confirm(&mut self, responder: Responder) {
-        let Responder { receipt, on_confirm, owner } = responder;
-        if !self.is_answerable(owner) {
-            return;
+        let Ok(()) = self.try_confirm(&responder, |_| Ok::<_, Infallible>(()));
+    }
+
+    /// Confirms a request like [`confirm`](Self::confirm), and adds `headers` to its RECEIPT, for
+    /// example to return a result. They are not sent if the client asked for no receipt.
+    ///
+    /// # Errors
+    ///
+    /// The request is then not confirmed. The error contains the responder, so that you can answer
+    /// again.
+    ///
+    /// * [`UsageError::OwnedHeader`]: a header is `receipt-id` or `content-length`.
+    /// * [`UsageError::Encode`]: a RECEIPT is due, and the negotiated version cannot represent a
+    ///   header.
+    pub fn confirm_with(
+        &mut self,
+        responder: Responder,
+        headers: &[(&str, &str)],
+    ) -> Result<(), Refused<Responder, UsageError>> {
+        for (name, _) in headers {
+            if name::is_owned(Command::Receipt, name.as_bytes()) {
+                return Err(Refused::new(UsageError::OwnedHeader(SharedStr::new(name)), responder));
+            }
         }
-        if let (Some(receipt), Some(version)) = (receipt, self.version()) {
+        let write_headers = |head: &mut HeadWriter<'_>| {
+            for (name, value) in headers {
+                head.header(name.as_bytes(), value.as_bytes())?;
+            }
+            Ok(())
+        };
+        self.try_confirm(&responder, write_headers).map_err(|error| Refused::new(error, responder))
+    }
+
+    /// Confirms a request, unless `write_headers` fails to add the headers of its RECEIPT.
+    #[inline]
+    fn try_confirm<E>(
+        &mut self,
+        responder: &Responder,
+        write_headers: impl FnOnce(&mut HeadWriter<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if !self.is_answerable(responder.owner) {
+            return Ok(());
+        }
+        if let (Some(receipt), Some(version)) = (&responder.receipt, self.version()) {
             let head = |out: &mut BytesMut| {
                 let mut head = HeadWriter::new(out, Command::Receipt, version);
                 head.raw_header(name::RECEIPT_ID, receipt.as_bytes());
+                write_headers(&mut head)?;
                 head.finish();
-                Ok::<_, Infallible>(())
+                Ok(())
             };
-            let Ok(()) = self.connection.queue(head, &[]);
+            self.connection.queue(head, &[])?;
             self.pending_receipts = self.pending_receipts.saturating_sub(1);
             if self.pending_receipts == 0 && !self.connection.can_read() {
                 self.connection.require_poll();
             }
         }
-        match on_confirm {
+        match responder.on_confirm {
             OnConfirm::Subscribe(subscription) => self.subscriptions.confirm(subscription),
             OnConfirm::Disconnect => self.connection.close(CloseReason::Disconnected),
             OnConfirm::Nothing => {}
         }
+        Ok(())
     }
 
     /// Queues an ERROR frame and ends the session. Pass the failed request's responder, or `None`

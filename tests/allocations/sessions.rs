@@ -41,6 +41,18 @@ fn a_client_does_not_allocate_for_a_message() {
 }
 
 #[test]
+fn a_client_does_not_allocate_for_a_plain_receipt() {
+    let stream = b"RECEIPT\nreceipt-id:mine\n\n\0".repeat(64);
+    let mut client = client();
+    let mut run = || {
+        client.receive(&stream);
+        assert_eq!(core::iter::from_fn(|| client.poll_event(Duration::from_secs(5))).count(), 64);
+    };
+    run();
+    assert_eq!(counted(run), Count::NONE);
+}
+
+#[test]
 fn a_server_does_not_allocate_for_a_send_that_is_confirmed_before_the_next_read() {
     let stream = SEND.repeat(64);
     let mut server = server();

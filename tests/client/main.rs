@@ -19,6 +19,7 @@ mod notices;
 mod nul_values;
 mod prelude;
 mod promises;
+mod receipt_headers;
 mod receipts;
 mod reconnecting;
 mod requests;

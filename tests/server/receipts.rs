@@ -91,3 +91,45 @@ fn an_error_has_one_line_and_may_explain_in_a_body() {
         assert_eq!(broker.written(), [expected]);
     }
 }
+
+#[test]
+fn confirm_with_adds_headers_to_the_receipt() {
+    for (version, line) in [(V1_0, "k:a:b"), (V1_1, "k:a\\cb"), (V1_2, "k:a\\cb")] {
+        let mut broker = ServerEnd::connected(version);
+        broker.feed("SEND\ndestination:/q\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0");
+        assert_eq!(broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0").len(), 3);
+        for responder in broker.responders.drain(..) {
+            broker.server.confirm_with(responder, &[("k", "a:b"), ("n", "1")]).unwrap();
+        }
+        let receipt_with_headers = |id| receipt(&format!("{id}\n{line}\nn:1"));
+        assert_eq!(broker.written(), ["s", "r"].map(receipt_with_headers));
+        assert_eq!(broker.deliver(0, 1).header("subscription"), Some("0"));
+
+        broker.hears("DISCONNECT\nreceipt:d\n\n\0");
+        broker.server.confirm_with(broker.responders.remove(0), &[]).unwrap();
+        assert_eq!(broker.written(), [receipt("d")]);
+        assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
+    }
+}
+
+#[test]
+fn refused_confirm_with_changes_nothing() {
+    let unrepresentable =
+        EncodeError::Unrepresentable { name: "k".into(), command: Command::Receipt, version: V1_0 };
+    for (header, expected) in [
+        (("receipt-id", "other"), UsageError::OwnedHeader("receipt-id".into())),
+        (("content-length", "1"), UsageError::OwnedHeader("content-length".into())),
+        (("k", "a\nb"), unrepresentable.clone().into()),
+        (("k", "a\0"), unrepresentable.into()),
+        (("", "v"), EncodeError::EmptyName.into()),
+    ] {
+        let mut broker = ServerEnd::connected(V1_0);
+        broker.hears("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r\n\n\0");
+        let responder = broker.responders.remove(0);
+        let refused = broker.server.confirm_with(responder, &[("a", "1"), header]).unwrap_err();
+        assert_eq!((refused.error, broker.written()), (expected, vec![]));
+        assert_eq!(broker.cannot_deliver(0, &plain()), UsageError::UnknownSubscription.into());
+        broker.server.confirm(refused.value);
+        assert_eq!(broker.written(), [receipt("r")]);
+    }
+}
