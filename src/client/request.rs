@@ -50,8 +50,17 @@ pub struct SendRequest<'a> {
     pub(super) headers: ExtraHeaders<'a>,
     pub(super) receipt: SendReceipt<'a>,
     pub(super) body: Bytes,
-    /// Whether to write `content-length`. `None` omits it unless the body needs it.
-    content_length: Option<ContentLength>,
+    content_length: LengthRule,
+}
+
+/// When a SEND has `content-length`. ActiveMQ reads a message without it as text.
+#[derive(Clone, Copy, Debug)]
+enum LengthRule {
+    Chosen(ContentLength),
+    /// The relayed frame had the header, so even an empty body gets it.
+    Always,
+    /// The relayed frame was text, but its body may have been replaced.
+    UnlessText,
 }
 
 /// The receipt that a SEND requests.
@@ -79,21 +88,25 @@ impl<'a> SendRequest<'a> {
             headers: ExtraHeaders::default(),
             receipt: SendReceipt::None,
             body: Bytes::new(),
-            content_length: Some(ContentLength::default()),
+            content_length: LengthRule::Chosen(ContentLength::default()),
         }
     }
 
     /// Creates a request that forwards the destination, headers and body of a SEND or MESSAGE.
     ///
     /// Headers that belong to the frame's own session are omitted: `receipt`, `transaction`,
-    /// `message-id`, `subscription` and `ack`. `content-length` is written only if the frame had it
-    /// or the body contains a NUL, so a text message stays one on ActiveMQ.
+    /// `message-id`, `subscription` and `ack`.
+    ///
+    /// A message keeps its type on ActiveMQ: `content-length` is written if the frame had it, even
+    /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     ///
     /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
     /// and [`remove_header`](Self::remove_header). Sending fails if it has no destination.
     pub fn relay(frame: &'a Frame) -> Self {
-        let content_length =
-            frame.headers().find(name::CONTENT_LENGTH).map(|_| ContentLength::Automatic);
+        let content_length = match frame.headers().find(name::CONTENT_LENGTH) {
+            Some(_) => LengthRule::Always,
+            None => LengthRule::UnlessText,
+        };
         Self {
             destination: None,
             relayed: Some(frame),
@@ -174,7 +187,7 @@ impl<'a> SendRequest<'a> {
     ///
     /// ActiveMQ treats a message with this header as binary, and one without it as text.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
-        self.content_length = Some(content_length);
+        self.content_length = LengthRule::Chosen(content_length);
         self
     }
 
@@ -205,8 +218,12 @@ impl<'a> SendRequest<'a> {
             head.header(name::RECEIPT.as_bytes(), id.as_bytes())?;
         }
         match self.content_length {
-            None if !self.body.contains(&0) => Ok(()),
-            content_length => head.content_length(&self.body, content_length.unwrap_or_default()),
+            LengthRule::Chosen(content_length) => head.content_length(&self.body, content_length),
+            LengthRule::UnlessText if is_text(&self.body) => Ok(()),
+            LengthRule::UnlessText | LengthRule::Always => {
+                head.decimal(name::CONTENT_LENGTH, self.body.len() as u64);
+                Ok(())
+            }
         }
     }
 
@@ -225,6 +242,10 @@ impl<'a> SendRequest<'a> {
     }
 }
 
+fn is_text(body: &[u8]) -> bool {
+    !body.contains(&0) && core::str::from_utf8(body).is_ok()
+}
+
 impl fmt::Debug for SendRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SendRequest")
@@ -234,7 +255,7 @@ impl fmt::Debug for SendRequest<'_> {
             .field("headers", &self.headers)
             .field("receipt", &self.receipt)
             .field("body_len", &self.body.len())
-            .field("content_length", &self.content_length.unwrap_or(ContentLength::Omit))
+            .field("content_length", &self.content_length)
             .finish()
     }
 }

@@ -22,6 +22,7 @@ mod promises;
 mod receipt_headers;
 mod receipts;
 mod reconnecting;
+mod relaying;
 mod requests;
 mod states;
 mod transactions;
