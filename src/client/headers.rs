@@ -5,7 +5,7 @@ use core::fmt;
 use smallvec::SmallVec;
 
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::{Command, Frame, Header, SharedStr, name};
+use crate::frame::{Command, Header, SharedStr, name};
 use crate::session::{ReceiptId, UsageError};
 
 /// The headers that the application added, replaced or removed.
@@ -34,9 +34,19 @@ impl<'a> ExtraHeaders<'a> {
         self.all.iter().take(self.replacing).map(|(name, _)| *name)
     }
 
-    /// Returns the headers of `relayed` that were neither replaced nor removed.
-    pub(super) fn retained_from<'b>(&self, relayed: &'b Frame) -> impl Iterator<Item = Header<'b>> {
-        relayed.headers().iter().filter(|it| !self.replaced_names().any(|name| it.name() == name))
+    /// Returns whether a relayed header was replaced or removed.
+    pub(super) fn replaces(&self, relayed: Header<'_>) -> bool {
+        self.replaced_names().any(|name| relayed.name() == name)
+    }
+
+    /// Removes the headers that `keep` rejects. A relayed header that one of them replaced stays
+    /// removed.
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
+        for (name, value) in &mut self.all {
+            if value.is_some_and(|value| !keep(name, value)) {
+                *value = None;
+            }
+        }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {

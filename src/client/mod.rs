@@ -58,6 +58,7 @@ mod incoming;
 mod notice;
 mod outgoing;
 mod receipts;
+mod relayed;
 mod request;
 mod resubscriptions;
 mod settlement;

@@ -8,6 +8,7 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::headers::ExtraHeaders;
+use super::relayed::Relayed;
 use super::settlement::Transaction;
 use super::subscriptions::SubscriptionHandle;
 #[cfg(doc)]
@@ -45,7 +46,7 @@ use crate::session::ReceiptId;
 pub struct SendRequest<'a> {
     /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
-    relayed: Option<&'a Frame>,
+    relayed: Option<Relayed<'a>>,
     pub(super) transaction: Option<&'a Transaction>,
     pub(super) headers: ExtraHeaders<'a>,
     pub(super) receipt: SendReceipt<'a>,
@@ -101,7 +102,7 @@ impl<'a> SendRequest<'a> {
     /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     ///
     /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
-    /// and [`remove_header`](Self::remove_header). Sending fails if it has no destination.
+    /// and [`retain_headers`](Self::retain_headers). Sending fails if it has no destination.
     pub fn relay(frame: &'a Frame) -> Self {
         let content_length = match frame.headers().find(name::CONTENT_LENGTH) {
             Some(_) => LengthRule::Always,
@@ -109,7 +110,8 @@ impl<'a> SendRequest<'a> {
         };
         Self {
             destination: None,
-            relayed: Some(frame),
+            // A relayed SEND also omits the headers with which a broker identifies a MESSAGE.
+            relayed: Some(Relayed::new(frame, Command::Message)),
             content_length,
             body: frame.body().clone(),
             ..Self::new("")
@@ -136,10 +138,32 @@ impl<'a> SendRequest<'a> {
 
     /// Removes every header with this name that was [relayed](Self::relay) or added so far.
     ///
-    /// Names are case-sensitive. Headers that the request
-    /// [owns](SendRequest#headers-that-a-request-owns) are still written.
+    /// Names are case-sensitive, so use [`retain_headers`](Self::retain_headers) to remove
+    /// credentials. Headers that the request [owns](SendRequest#headers-that-a-request-owns) are
+    /// still written.
     pub fn remove_header(mut self, name: &'a str) -> Self {
         self.headers.replace(name, None);
+        self
+    }
+
+    /// Removes the headers for which `keep` returns `false`, among those that were
+    /// [relayed](Self::relay) or added so far.
+    ///
+    /// `keep` is called at once, with the unescaped name and value of each header. It does not see
+    /// the destination, or the other headers that `relay` leaves to the session.
+    ///
+    /// ```
+    /// use stomp_proto::{Frame, client::SendRequest};
+    /// fn forward(frame: &Frame) -> SendRequest<'_> {
+    ///     SendRequest::relay(frame).retain_headers(|name, _| !name.eq_ignore_ascii_case("authorization"))
+    /// }
+    /// ```
+    #[doc(alias = "filter")]
+    pub fn retain_headers(mut self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
+        if let Some(relayed) = &mut self.relayed {
+            relayed.retain(&self.headers, &mut keep);
+        }
+        self.headers.retain(keep);
         self
     }
 
@@ -197,7 +221,8 @@ impl<'a> SendRequest<'a> {
             Some(destination) => !destination.is_empty(),
             None => self
                 .relayed
-                .and_then(|frame| frame.headers().find(name::DESTINATION))
+                .as_ref()
+                .and_then(|relayed| relayed.frame.headers().find(name::DESTINATION))
                 .is_some_and(|it| !it.raw_value().is_empty()),
         }
     }
@@ -207,8 +232,8 @@ impl<'a> SendRequest<'a> {
         if let Some(destination) = self.destination {
             head.inlined_header(name::DESTINATION.as_bytes(), destination.as_bytes())?;
         }
-        if let Some(frame) = self.relayed {
-            self.write_relayed(frame, head)?;
+        if let Some(relayed) = &self.relayed {
+            self.write_relayed(relayed, head)?;
         }
         if let Some(transaction) = self.transaction {
             transaction.write(head);
@@ -228,14 +253,16 @@ impl<'a> SendRequest<'a> {
     }
 
     #[cold]
-    fn write_relayed(&self, frame: &Frame, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
-        if let (None, Some(original)) = (self.destination, frame.headers().find(name::DESTINATION))
-        {
+    fn write_relayed(
+        &self,
+        relayed: &Relayed<'_>,
+        head: &mut HeadWriter<'_>,
+    ) -> Result<(), EncodeError> {
+        let original = relayed.frame.headers().find(name::DESTINATION);
+        if let (None, Some(original)) = (self.destination, original) {
             head.entry(original)?;
         }
-        for header in
-            self.headers.retained_from(frame).filter(|it| !name::is_session_specific(it.raw_name()))
-        {
+        for header in relayed.headers(&self.headers) {
             head.entry(header)?;
         }
         Ok(())
@@ -271,7 +298,7 @@ impl fmt::Debug for SendRequest<'_> {
 pub struct SubscribeRequest<'a> {
     /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
-    pub(super) relayed: Option<&'a Frame>,
+    relayed: Option<Relayed<'a>>,
     pub(super) id: Option<&'a str>,
     pub(super) ack_mode: AckMode,
     pub(super) headers: ExtraHeaders<'a>,
@@ -302,7 +329,7 @@ impl<'a> SubscribeRequest<'a> {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
         Self {
             destination: None,
-            relayed: Some(frame),
+            relayed: Some(Relayed::new(frame, Command::Subscribe)),
             ..Self::new("").ack_mode(ack_mode.unwrap_or_default())
         }
     }
@@ -336,6 +363,16 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
+    /// Removes the headers for which `keep` returns `false`. See [`SendRequest::retain_headers`].
+    #[doc(alias = "filter")]
+    pub fn retain_headers(mut self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
+        if let Some(relayed) = &mut self.relayed {
+            relayed.retain(&self.headers, &mut keep);
+        }
+        self.headers.retain(keep);
+        self
+    }
+
     /// Sets a header, replacing any with the same name. See [`SendRequest::set_header`].
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.replace(name, Some(value));
@@ -358,18 +395,16 @@ impl<'a> SubscribeRequest<'a> {
 
 impl SubscribeRequest<'_> {
     pub(super) fn effective_destination(&self) -> Cow<'_, str> {
-        let relayed = || self.relayed?.header(name::DESTINATION);
+        let relayed = || self.relayed.as_ref()?.frame.header(name::DESTINATION);
         self.destination.map(Cow::Borrowed).or_else(relayed).unwrap_or_default()
     }
 
     /// Returns the relayed headers that the request does not own, followed by the added ones.
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-        let relayed = self.relayed.into_iter().flat_map(|frame| self.headers.retained_from(frame));
+        let relayed = self.relayed.iter().flat_map(|relayed| relayed.headers(&self.headers));
         let relayed = relayed.map(|header| (header.name(), header.value()));
         let added = self.headers.iter().map(|(name, value)| (name.into(), value.into()));
-        relayed
-            .filter(|(name, _)| !name::is_owned(Command::Subscribe, name.as_bytes()))
-            .chain(added)
+        relayed.chain(added)
     }
 }
 

@@ -186,3 +186,46 @@ fn empty_replacement_destination_does_not_fall_back_to_the_relayed_one() {
     assert_eq!(client.send(&SendRequest::relay(&frame).destination("")).err(), missing);
     assert_eq!(client.subscribe(&SubscribeRequest::relay(&frame).destination("")).err(), missing);
 }
+
+#[test]
+fn gateway_filters_headers_with_a_predicate() {
+    let lines = "Authorization:1\nk:drop\ndestination:/q\nauthorization:2\nk:v\na\\cb:c\\nd\n\
+                 AUTHORIZATION:3\nreceipt:r\ncontent-length:2\n";
+    let frame = received(V1_2, &format!("SEND\n{lines}\nhi\0"));
+    let mut seen = Vec::new();
+    let mut keep = |name: &str, value: &str| {
+        seen.push(format!("{name}={value}"));
+        !name.eq_ignore_ascii_case("authorization") && name != "a:b"
+    };
+    let keep_too = |_: &str, value: &str| value != "drop";
+    let head = "destination:/q\nk:v\nlater:drop\n";
+
+    // 1.0 cannot represent one of the removed headers, which must not matter.
+    let mut app = ClientEnd::connected(V1_0);
+    let send = SendRequest::relay(&frame).header("added", "drop").retain_headers(&mut keep);
+    app.client.send(&send.retain_headers(keep_too).header("later", "drop")).unwrap();
+    assert_eq!(app.written(), [format!("SEND\n{head}content-length:2\n\nhi\0")]);
+
+    let request = SubscribeRequest::relay(&frame).header("added", "drop").retain_headers(&mut keep);
+    app.client.subscribe(&request.retain_headers(keep_too).header("later", "drop")).unwrap();
+    assert_eq!(app.written(), [format!("SUBSCRIBE\nid:1\n{head}\n\0")]);
+
+    let mut broker = ServerEnd::subscribed(server::Dialect::SPEC, V1_0, &["auto"]);
+    let delivery = Delivery::relay_frame(&frame).header("added", "drop").retain_headers(&mut keep);
+    let delivery = delivery.retain_headers(keep_too).header("later", "drop").build();
+    let expected = format!("MESSAGE\nsubscription:0\nmessage-id:1\n{head}content-length:2\n\nhi\0");
+    assert_eq!(broker.send(0, &delivery, 1).0, expected);
+
+    let each = "Authorization=1 k=drop authorization=2 k=v a:b=c\nd AUTHORIZATION=3 added=drop";
+    assert_eq!(seen.join(" "), [each; 3].join(" "));
+}
+
+#[test]
+fn filtering_out_a_replacement_does_not_restore_the_relayed_header() {
+    let frame = received(V1_2, "SEND\ndestination:/q\nuser:forged\n\n\0");
+    let keep = |_: &str, value: &str| value == "forged";
+    let mut app = ClientEnd::connected(V1_2);
+    let send = SendRequest::relay(&frame).set_header("user", "alice").retain_headers(keep);
+    app.client.send(&send.set_header("via", "gateway")).unwrap();
+    assert_eq!(app.written(), ["SEND\ndestination:/q\nvia:gateway\n\n\0"]);
+}

@@ -1,5 +1,7 @@
 //! A message that is encoded once and delivered to any number of sessions.
 
+mod editing;
+
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::fmt;
@@ -118,9 +120,8 @@ impl Delivery {
     /// Starts building a message from a SEND's destination, headers and body. Headers that the
     /// server [owns](Delivery#headers-that-the-server-owns) are omitted.
     ///
-    /// All other headers reach the subscribers. Use [`DeliveryBuilder::remove_header`] for
-    /// credentials, and [`DeliveryBuilder::set_header`] for values that the sender must not
-    /// control.
+    /// All other headers reach the subscribers. Use [`DeliveryBuilder::retain_headers`] to remove
+    /// credentials, and [`DeliveryBuilder::set_header`] for values that the sender must not control.
     ///
     /// Bodies up to 64 KiB are copied, so that a queued message does not keep the read buffer
     /// allocated.
@@ -245,61 +246,6 @@ impl DeliveryBuilder {
         if !name::is_session_specific(name) {
             self.push(name, value.as_ref().as_bytes());
         }
-        self
-    }
-
-    /// Sets a header, replacing any with the same name. Headers that the server
-    /// [owns](Delivery#headers-that-the-server-owns) are not affected.
-    ///
-    /// ```
-    /// use stomp_proto::server::{Delivery, SendFrame};
-    /// fn again(send: &SendFrame) -> Delivery {
-    ///     // The sender may have written `redelivered:false`.
-    ///     Delivery::relay(send).set_header("redelivered", "true").build()
-    /// }
-    /// ```
-    pub fn set_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        self.remove_header(&name).header(name, value)
-    }
-
-    /// Removes every header with this name that was relayed or added so far.
-    ///
-    /// Names are case-sensitive. Headers that the server
-    /// [owns](Delivery#headers-that-the-server-owns) are not affected.
-    ///
-    /// ```
-    /// use stomp_proto::server::{Delivery, SendFrame};
-    /// fn broadcast(send: &SendFrame) -> Delivery {
-    ///     Delivery::relay(send).destination("/topic/chat").remove_header("Authorization").build()
-    /// }
-    /// ```
-    pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
-        let name = name.as_ref().as_bytes();
-        if name::is_session_specific(name) {
-            return self;
-        }
-        let (mut next, mut kept) = (self.lines_start(), self.lines_start());
-        while let Some(line) = self.buffer.get(next..).and_then(|rest| lines(rest).next()) {
-            let len = line.len();
-            if *unescape_line(line).0 != *name {
-                self.buffer.copy_within(next..next + len, kept);
-                kept += len;
-            }
-            next += len;
-        }
-        self.buffer.truncate(kept);
-        self
-    }
-
-    /// Replaces the destination, for example that of a [relayed](Delivery::relay) SEND.
-    pub fn destination(mut self, destination: impl AsRef<str>) -> Self {
-        let start = self.lines_start();
-        let old_line = self.buffer.get(start..).and_then(|all| lines(all).next());
-        self.buffer.drain(start..start + old_line.map_or(0, <[u8]>::len));
-        let others_len = self.buffer.len() - start;
-        self.push(name::DESTINATION.as_bytes(), destination.as_ref().as_bytes());
-        // `write_tails` expects the destination in the first line.
-        self.buffer.get_mut(start..).unwrap_or_default().rotate_left(others_len);
         self
     }
 
