@@ -6,15 +6,15 @@ use core::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::command::Command;
-use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
+use super::headers::{DebugHeaders, Header, HeaderEncoding, Headers, Span, Spans};
 
 /// An owned STOMP frame: a command, headers and a body.
 ///
 /// A received frame shares its read buffer with neighbouring frames, and keeps the whole buffer
 /// alive. Call [`Frame::to_compact`] before storing a frame for a long time.
 ///
-/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and truncates the body to
-/// 64 bytes.
+/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
+/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes.
 ///
 /// ```
 /// use stomp_proto::{Command, Frame};
@@ -167,8 +167,8 @@ pub(crate) use frame_access;
 
 /// A STOMP frame that borrows from a read buffer or from a [`Frame`].
 ///
-/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and truncates the body to
-/// 64 bytes.
+/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
+/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes.
 #[derive(Clone, Copy)]
 pub struct FrameRef<'a> {
     command: Command,
@@ -244,7 +244,7 @@ impl Eq for FrameRef<'_> {}
 impl fmt::Debug for FrameRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct(self.command.as_str())
-            .field("headers", &self.headers)
+            .field("headers", &DebugHeaders(Some(self.command), self.headers))
             .field("body", &DebugBody(self.body))
             .finish()
     }

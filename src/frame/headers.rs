@@ -6,9 +6,10 @@ use core::fmt;
 
 use smallvec::SmallVec;
 
+use super::command::Command;
 use super::name;
 use super::search::needs_no_escape;
-use super::text::{EscapeRules, trim_leading_whitespace};
+use super::text::{EscapeRules, is_line_ending, trim_leading_whitespace};
 
 /// A borrowed view of a frame's headers, in wire order.
 ///
@@ -157,7 +158,20 @@ impl<'a> Headers<'a> {
 
 impl fmt::Debug for Headers<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = self.iter().map(|header| (header.name(), header.redacted_value()));
+        // The head of a received frame starts with its command line.
+        let line = self.head.split(|byte| is_line_ending(*byte)).next();
+        let command = core::str::from_utf8(line.unwrap_or_default()).ok();
+        DebugHeaders(command.and_then(|command| command.parse().ok()), *self).fmt(f)
+    }
+}
+
+/// Formats the headers of a frame with this command, without their credentials.
+pub(super) struct DebugHeaders<'a>(pub(super) Option<Command>, pub(super) Headers<'a>);
+
+impl fmt::Debug for DebugHeaders<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(command, headers) = *self;
+        let shown = headers.iter().map(|header| (header.name(), header.redacted_value(command)));
         f.debug_map().entries(shown).finish()
     }
 }
@@ -232,8 +246,8 @@ impl<'a> Header<'a> {
     }
 
     /// Returns the value for `Debug` output, with `…` in place of a credential.
-    fn redacted_value(self) -> Cow<'a, str> {
-        if name::is_secret(&self.name()) { Cow::Borrowed("…") } else { self.value() }
+    fn redacted_value(self, command: Option<Command>) -> Cow<'a, str> {
+        if name::is_secret_in(command, &self.name()) { Cow::Borrowed("…") } else { self.value() }
     }
 }
 
@@ -248,7 +262,7 @@ impl Eq for Header<'_> {}
 
 impl fmt::Debug for Header<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {:?}", self.name(), self.redacted_value())
+        write!(f, "{:?}: {:?}", self.name(), self.redacted_value(None))
     }
 }
 

@@ -105,3 +105,11 @@ pub(crate) fn is_secret(name: &str) -> bool {
     const SECRETS: [&str; 3] = [LOGIN, PASSCODE, "authorization"];
     SECRETS.iter().any(|secret| name.trim().eq_ignore_ascii_case(secret))
 }
+
+/// Returns `true` if `Debug` must redact this header in a frame with this command. Any custom header
+/// of the handshake can be a token.
+pub(super) fn is_secret_in(command: Option<Command>, name: &str) -> bool {
+    let is_handshake =
+        matches!(command, Some(Command::Connect | Command::Stomp | Command::Connected));
+    is_secret(name) || (is_handshake && !DEFINED.contains(&name))
+}

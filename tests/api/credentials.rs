@@ -194,3 +194,25 @@ fn errors_hide_credentials() {
         check_refusal(ServerEnd::connected(stomp_test::V1_2), wrong);
     }
 }
+
+#[test]
+fn handshake_frames_hide_the_values_of_custom_headers() {
+    for eol in ["\n", "\r\n"] {
+        let rest = "host:h\ntoken:hush\nX-XSRF-TOKEN:hush\n\n\0".replace('\n', eol);
+        for command in [Command::Connect, Command::Stomp] {
+            let mut broker = ServerEnd::default();
+            broker.feed(format!("{command}{eol}{rest}"));
+            let event = broker.event();
+            check(&event);
+            assert!(format!("{event:?}").contains(r#""host": "h", "token": "…""#), "{event:?}");
+            let Some(Event::Connect { frame, .. }) = event else { panic!("no CONNECT") };
+            check((frame.headers(), frame.as_frame().to_compact()));
+        }
+        let mut client = Client::new(ClientConfig::new("h"), Duration::ZERO).unwrap();
+        client.receive(format!("CONNECTED{eol}{rest}").as_bytes());
+        check(client.poll_event(Duration::ZERO).unwrap());
+    }
+    check(Frame::builder(Command::Connect).header("token", "hush"));
+    let send = Frame::builder(Command::Send).header("token", "shown").build();
+    assert!(format!("{send:?}").contains("shown"));
+}
