@@ -26,9 +26,10 @@ use crate::session::ReceiptId;
 ///
 /// # Headers that a request owns
 ///
-/// The session writes the following headers itself, based on the request or the
-/// [`ClientConfig`](super::ClientConfig). Adding one with `header` makes the request fail with
-/// [`UsageError::OwnedHeader`], in every STOMP version. All other headers are allowed.
+/// The following headers are reserved for the session, which writes those that the request, the
+/// [`ClientConfig`](super::ClientConfig) and the version call for. Adding one with `header` makes
+/// the request fail with [`UsageError::OwnedHeader`], in every STOMP version. All other headers are
+/// allowed.
 ///
 /// | request | headers that it owns |
 /// |---|---|

@@ -90,6 +90,9 @@ impl<'a> AckRequest<'a> {
 
     /// Appends a header, such as RabbitMQ's `requeue` for a NACK. It must not be one that the
     /// request [owns](super::SendRequest#headers-that-a-request-owns).
+    ///
+    /// That includes the id headers of other STOMP versions. If a server needs them, build the frame
+    /// yourself and pass it to [`Client::send_frame`](super::Client::send_frame).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self

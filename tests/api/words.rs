@@ -52,8 +52,10 @@ fn usage_errors_have_messages_and_sources() {
     for (error, words) in [
         (
             UsageError::OwnedHeader("id".into()),
-            "header \"id\" is reserved: the session writes it itself",
+            "header \"id\" is reserved for the session in every STOMP version; to set it, use \
+             Client::send_frame",
         ),
+        (UsageError::OwnedHeader("host".into()), "header \"host\" is reserved for the session"),
         (
             UsageError::ReservedNumber("receipt"),
             "numeric id in header \"receipt\" is reserved for the session",

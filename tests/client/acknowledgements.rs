@@ -91,3 +91,22 @@ fn ended_subscriptions_are_remembered_up_to_the_limit() {
     let is_known = ["a", "b", "c"].map(|id| app.message(message(id, "m")).token().is_some());
     assert_eq!(is_known, [false, true, true]);
 }
+
+#[test]
+fn id_headers_of_other_versions_need_send_frame() {
+    for version in Version::ALL {
+        let mut app = ClientEnd::subscribed(version, AckMode::Client);
+        let token = app.token(message("0", "m"));
+        let mut frame = Frame::builder(Command::Ack);
+        for (name, value) in [("id", "ack-m"), ("subscription", "0"), ("message-id", "m")] {
+            let request = AckRequest::new(&token).header(name, value);
+            let error = app.client.ack(request.clone()).unwrap_err();
+            assert_eq!(error, UsageError::OwnedHeader(name.into()).into());
+            assert!(error.to_string().ends_with("use Client::send_frame"), "{error}");
+            assert_eq!(app.client.nack(request), Err(error));
+            frame = frame.header(name, value);
+        }
+        app.client.send_frame(&frame.build()).unwrap();
+        assert_eq!(app.written(), ["ACK\nid:ack-m\nsubscription:0\nmessage-id:m\n\n\0"]);
+    }
+}

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use crate::codec::EncodeError;
-use crate::frame::{Command, SharedStr};
+use crate::frame::{Command, SharedStr, name};
 
 /// A mistake by the caller. Repeating the same call fails again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +11,8 @@ use crate::frame::{Command, SharedStr};
 pub enum UsageError {
     /// The negotiated STOMP version cannot represent the frame.
     Encode(EncodeError),
-    /// The caller added a header that the session writes itself.
+    /// The caller added a header that is
+    /// [reserved for the session](crate::client::SendRequest#headers-that-a-request-owns).
     #[doc(alias = "reserved")]
     OwnedHeader(SharedStr),
     /// The named header has a numeric id, which could collide with one that the session generates.
@@ -60,7 +61,12 @@ impl fmt::Display for UsageError {
         match self {
             Self::Encode(error) => error.fmt(f),
             Self::OwnedHeader(name) => {
-                write!(f, "header {name:?} is reserved: the session writes it itself")
+                write!(f, "header {name:?} is reserved for the session")?;
+                // A few servers need the id headers of another version in ACK and NACK.
+                if [name::ID, name::MESSAGE_ID, name::SUBSCRIPTION].contains(&name.as_str()) {
+                    f.write_str(" in every STOMP version; to set it, use Client::send_frame")?;
+                }
+                Ok(())
             }
             Self::ReservedNumber(name) => {
                 write!(f, "numeric id in header {name:?} is reserved for the session")
