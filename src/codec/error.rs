@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use crate::frame::text::EscapeRules;
 use crate::frame::{Command, SharedStr, name};
 use crate::version::Version;
 
@@ -247,7 +248,8 @@ impl fmt::Display for EncodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unrepresentable { name, command, version } => {
-                write!(f, "header {name:?} of {command} cannot be written on STOMP {version}")
+                write!(f, "header {name:?} of {command} cannot be written on STOMP {version}")?;
+                write!(f, ": it must not contain {}", forbidden_text(*command, *version))
             }
             Self::EmptyName => f.write_str("header name is empty"),
             Self::ContentLengthMismatch { body_len } => {
@@ -262,6 +264,18 @@ impl fmt::Display for EncodeError {
             Self::UnexpectedBody { command } => write!(f, "{command} frame must not have a body"),
             Self::HeadTooLong { limit } => write!(f, "head exceeds {limit} bytes"),
         }
+    }
+}
+
+/// Lists what a header cannot contain. The error does not record which of them it found.
+fn forbidden_text(command: Command, version: Version) -> &'static str {
+    match (EscapeRules::of(Some(version), command), version) {
+        (EscapeRules::None, Version::V1_0) => {
+            "a line ending or NUL, a colon in its name, or whitespace at the start of its value"
+        }
+        (EscapeRules::None, _) => "a line ending or NUL, or a colon in its name",
+        (EscapeRules::V1_1, _) => "a carriage return or NUL",
+        (EscapeRules::V1_2, _) => "a NUL",
     }
 }
 

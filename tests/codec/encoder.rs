@@ -168,6 +168,28 @@ fn assert_refused(command: Command, (name, value): (&str, &str), version: Versio
     let frame = Frame::builder(command).header("a", "1").header(name, value).build();
     let error = written(&frame, version).unwrap_err();
     assert_eq!(error, EncodeError::Unrepresentable { name: name.into(), command, version });
-    let text = format!("header {name:?} of {command} cannot be written on STOMP {version}");
-    assert_eq!(error.to_string(), text);
+    let text = format!("header {name:?} of {command} cannot be written on STOMP {version}: ");
+    assert!(error.to_string().starts_with(&text), "{error}");
+}
+
+#[test]
+fn error_lists_exactly_what_cannot_be_written() {
+    let causes: [(_, &[_]); 5] = [
+        (("k", "a\0"), &["NUL"]),
+        (("k", "hush\n"), &["line ending"]),
+        (("k", "a\rb"), &["line ending", "carriage return"]),
+        (("k:", "a"), &["colon in its name"]),
+        (("k", " a"), &["whitespace at the start of its value"]),
+    ];
+    for command in Command::ALL {
+        for version in Version::ALL {
+            let error = EncodeError::Unrepresentable { name: "k".into(), command, version };
+            let text = error.to_string();
+            for ((name, value), phrases) in causes {
+                let frame = Frame::builder(command).header(name, value).build();
+                let is_listed = phrases.iter().any(|phrase| text.contains(phrase));
+                assert_eq!(written(&frame, version).is_err(), is_listed, "{frame:?}: {text}");
+            }
+        }
+    }
 }

@@ -110,8 +110,13 @@ fn client_refuses_to_send_detectably_invalid_frames() {
         let errors: Vec<_> = errors.map(|error| error.to_string()).collect();
         // What else is wrong is for the broker to judge.
         let expected = match recording.connection.split_once("/1").expect("a version") {
-            ("CR_in_the_middle_of_a_header_value", minor @ ("0" | "1")) => {
-                &format!("header \"x\" of SEND cannot be written on STOMP 1.{minor}")
+            ("CR_in_the_middle_of_a_header_value", "0") => {
+                "header \"x\" of SEND cannot be written on STOMP 1.0: it must not contain a line \
+                 ending or NUL, a colon in its name, or whitespace at the start of its value"
+            }
+            ("CR_in_the_middle_of_a_header_value", "1") => {
+                "header \"x\" of SEND cannot be written on STOMP 1.1: it must not contain a \
+                 carriage return or NUL"
             }
             ("SUBSCRIBE_no_destination", _) => "request has no destination",
             ("SUBSCRIBE_same_id_twice", _) => {

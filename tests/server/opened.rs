@@ -35,7 +35,9 @@ fn open_subscription_fails_when_delivery_is_impossible() {
 
     let mut broker = ServerEnd::connected(V1_0);
     let error = broker.server.open_subscription("a\nb").unwrap_err();
-    let words = "header \"subscription\" of MESSAGE cannot be written on STOMP 1.0";
+    let words = "header \"subscription\" of MESSAGE cannot be written on STOMP 1.0: it must not \
+                 contain a line ending or NUL, a colon in its name, or whitespace at the start of \
+                 its value";
     assert_eq!(error.to_string(), words);
     assert_eq!(core::error::Error::source(&error).unwrap().to_string(), words);
     assert!(broker.server.open_subscription("a").is_ok(), "nothing has changed");

@@ -133,7 +133,9 @@ fn what_was_not_printed_is_not_acknowledged() {
 #[test]
 fn broker_error_is_printed_on_one_line() {
     let refused = r#"broker reported "access refused""#;
-    let unwritable = r#"header "destination" of SEND cannot be written on STOMP 1.0"#;
+    let unwritable = "header \"destination\" of SEND cannot be written on STOMP 1.0: it must not \
+                      contain a line ending or NUL, a colon in its name, or whitespace at the \
+                      start of its value";
     for (args, status, complaint) in [
         (&*format!("ADDR send {FORBIDDEN} x"), 1, &*format!(r"{refused}: not for you:\nleave")),
         ("--login alice --passcode wrong ADDR subscribe /q", 1, refused),
@@ -247,7 +249,11 @@ fn invalid_arguments_fail_before_connecting() {
     for (args, complaint) in [
         ("subscribe ''", "DESTINATION is empty"),
         ("send '' x", "DESTINATION is empty"),
-        ("--host a\nb send /q x", r#"header "host" of CONNECT cannot be written on STOMP 1.2"#),
+        (
+            "--host a\nb send /q x",
+            "header \"host\" of CONNECT cannot be written on STOMP 1.2: it must not contain a line \
+             ending or NUL, or a colon in its name",
+        ),
     ] {
         assert_eq!(client(&format!("{address} {args}")), failed(2, complaint));
     }
