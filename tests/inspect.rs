@@ -527,9 +527,11 @@ fn broken_pipe_is_not_an_error() {
 }
 
 /// A text as editors save it.
-fn as_saved(text: &str) -> [String; 5] {
+fn as_saved(text: &str) -> [String; 9] {
     let (marked, padded) = (format!("\u{feff}{text}"), format!("\n \n{text}  \n\n"));
-    [text.into(), text.replace('\n', "\r\n"), text.trim_end().into(), marked, padded]
+    let [crlf, cr, space, spaces, tab] =
+        ["\r\n", "\r", " \n", "   \r", "\t\r\n"].map(|end| text.replace('\n', end));
+    [text.into(), text.trim_end().into(), marked, padded, crlf, cr, space, spaces, tab]
 }
 
 #[test]
@@ -543,6 +545,46 @@ fn a_transcript_is_read_however_it_was_saved() {
     }
     let said = format!("line 1 of the transcript is malformed: {NO_TITLE}");
     assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(said));
+}
+
+#[test]
+fn padding_is_removed_from_a_line_of_any_length_but_data_is_not() {
+    // The line's own spaces, its padding and its line ending span two pieces of the line.
+    for len in [0].into_iter().chain(16_360..16_372) {
+        let body = "x".repeat(len) + "  ";
+        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n{body}\n2 c2s \\x00\n");
+        let expected = inspect(&["--json", "-"], &text).unwrap();
+        assert!(expected.1.contains(&format!(r#""body":"{body}""#)));
+        for saved in as_saved(&text) {
+            assert_eq!(inspect(&["--json", "-"], &saved).unwrap(), expected, "{len}");
+        }
+    }
+}
+
+#[test]
+fn error_for_stray_whitespace_names_the_cause() {
+    for (rest, is_named) in [(" ", true), (r"\n  ", true), ("\t", true), (" SEND", false)] {
+        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n\\x00{rest}\n");
+        let (verdict, shown) = inspect(&["-"], text).unwrap();
+        let cause = "in line 2 of the input; that line ends with whitespace, which is read as data";
+        assert_eq!((verdict, shown.contains(cause)), (Broken, is_named), "{shown}");
+    }
+}
+
+#[test]
+fn line_endings_are_recognised_in_reads_of_one_byte() {
+    struct Drip<'a>(&'a [u8]);
+    impl io::Read for Drip<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            io::Read::take(&mut self.0, 1).read(buffer)
+        }
+    }
+    let (_, expected) = inspect(&["-"], SESSION).unwrap();
+    for text in ["\r", "\r\n"].map(|end| SESSION.replace('\n', end)) {
+        let mut out = Vec::new();
+        inspect::run(["-"], &mut Drip(text.as_bytes()), &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
 }
 
 #[test]

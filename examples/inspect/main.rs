@@ -7,6 +7,7 @@
 mod foreign;
 mod hex;
 pub(crate) mod json;
+mod line_endings;
 mod options;
 mod plain;
 pub(crate) mod stream;
@@ -23,6 +24,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
+use line_endings::CrToLf;
 use options::{Options, Request};
 use stomp_proto::Role;
 use stream::{Entry, Happening, Stream, VersionSource};
@@ -141,11 +143,11 @@ fn inspect(
         && !start.contains(&0)
         && !file_has_nul(&options.file).map_err(Failure::Input)?;
     if is_dump && is_followed {
-        return inspect_followed(text.chain(input), options, output);
+        return inspect_followed(CrToLf::new(text.chain(input)), options, output);
     }
     if is_dump {
         return inspect(
-            &mut hex::OneDirection::new(BufReader::new(text.chain(input))),
+            &mut hex::OneDirection::new(BufReader::new(CrToLf::new(text.chain(input)))),
             options,
             output,
         );
@@ -156,7 +158,7 @@ fn inspect(
                 "--from and --version are not for transcripts, which tell both",
             ));
         }
-        return inspect_transcript(text.chain(input), output);
+        return inspect_transcript(CrToLf::new(text.chain(input)), output);
     }
     if let Some(hint) = foreign::hint(&start) {
         return Err(Failure::Foreign(hint));

@@ -27,6 +27,7 @@ TRANSCRIPT holds both directions in time order:
 
 A line is a read: milliseconds, c2s (client to server) or s2c, and the bytes as Rust's escape_ascii
 writes them; without bytes it is the end of that direction. There may be several connections.
+Whitespace at the end of a line is data, except for as much as the connection line also ends with.
 
 Input that contains a NUL is never read as a hex dump; of a pipe, only the first read is checked.
 

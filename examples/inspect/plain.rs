@@ -30,13 +30,17 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
     write!(out, "{time}{} ", arrow(entry.from))?;
     match &entry.happening {
         Happening::Frame(frame) => write_frame(frame, time.len() + 4, out),
-        Happening::Error { error, foreign, line } => {
+        Happening::Error { error, foreign, line, is_at_whitespace } => {
             let what = foreign.as_ref().map_or_else(|| error.to_string(), ToString::to_string);
             let place = line.map(|line| format!(", in line {line} of the input"));
             write!(out, "error: {}{}", visible(&what), place.unwrap_or_default())?;
             // Only a single direction takes `--version`, and it has no line numbers.
             if line.is_none() && matches!(error.kind, DecodeErrorKind::TooManyEols { .. }) {
                 write!(out, "; if the capture starts after the handshake, pass --version")?;
+            }
+            // Only a transcript has times.
+            if *is_at_whitespace && entry.at_ms.is_some() {
+                write!(out, "; that line ends with whitespace, which is read as data")?;
             }
             writeln!(out)
         }

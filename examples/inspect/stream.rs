@@ -36,6 +36,8 @@ pub(crate) enum Happening {
         foreign: Option<ForeignProtocol>,
         /// The line of the input, if that is text with both directions.
         line: Option<usize>,
+        /// Whether only whitespace is left, where a frame should start.
+        is_at_whitespace: bool,
     },
 }
 
@@ -161,7 +163,10 @@ impl Stream {
 
     fn fail(&mut self, error: DecodeError, at_ms: Option<u64>, entries: &mut Vec<Entry>) {
         let foreign = foreign_protocol(self.from, &self.start);
-        self.add(Happening::Error { error, foreign, line: self.line }, at_ms, entries);
+        let rest = self.decoder.buffer();
+        let is_at_whitespace = rest.iter().all(|byte| matches!(byte, b' ' | b'\t'));
+        let happening = Happening::Error { error, foreign, line: self.line, is_at_whitespace };
+        self.add(happening, at_ms, entries);
         self.has_failed = true;
     }
 

@@ -34,6 +34,9 @@ pub(crate) struct Reader<R> {
     going_on: Option<(u64, Role)>,
     /// Whether a `connection` line has been seen. Reads are invalid before it.
     has_title: bool,
+    /// The whitespace after the last `connection` line. A recorder writes none, so an editor or a
+    /// terminal has added it, and it is not data at the end of the following lines either.
+    padding: Vec<u8>,
 }
 
 /// A parsed line.
@@ -81,6 +84,7 @@ impl<R: BufRead> Reader<R> {
             number: 0,
             going_on: None,
             has_title: false,
+            padding: Vec::new(),
         }
     }
 
@@ -105,11 +109,13 @@ impl<R: BufRead> Reader<R> {
 
     fn parse(&mut self) -> Result<Line, Failure> {
         if let Some(title) = self.line.strip_prefix(b"connection ") {
+            self.padding = title.get(title.trim_ascii_end().len()..).unwrap_or_default().to_vec();
             let title = parse_title(title).filter(|_| self.is_whole);
             let title = title.ok_or(Failure::Malformed(self.number, NO_TITLE))?;
             self.has_title = true;
             return Ok(Line::Connection(title));
         }
+        self.remove_padding();
         let why = if self.has_title { NO_READ } else { NO_TITLE };
         let head = parse_head(&self.line).filter(|_| self.has_title);
         let (at_ms, from, bytes) = head.ok_or(Failure::Malformed(self.number, why))?;
@@ -124,6 +130,7 @@ impl<R: BufRead> Reader<R> {
     fn go_on(&mut self) -> Result<Option<Read>, Failure> {
         let Some((at_ms, from)) = self.going_on else { return Ok(None) };
         self.fill()?;
+        self.remove_padding();
         let bytes = self.bytes()?;
         if self.is_whole {
             self.going_on = None;
@@ -131,6 +138,12 @@ impl<R: BufRead> Reader<R> {
         // An empty last piece must not be mistaken for EOF.
         Ok(Some(Read { at_ms, from, bytes, line: self.number })
             .filter(|read| !read.bytes.is_empty()))
+    }
+
+    fn remove_padding(&mut self) {
+        if self.is_whole && self.line.ends_with(&self.padding) {
+            self.line.truncate(self.line.len() - self.padding.len());
+        }
     }
 
     /// Unescapes the buffered piece, leaving an incomplete escape or line ending for the next one.
@@ -143,10 +156,10 @@ impl<R: BufRead> Reader<R> {
             if !rest.is_empty() {
                 return Err(Failure::Malformed(self.number, NO_ESCAPE));
             }
-        } else if rest.is_empty() && self.line.ends_with(b"\r") {
-            // This may be the first half of CRLF.
-            bytes.pop();
-            rest.push(b'\r');
+        } else if rest.is_empty() {
+            // The last bytes may be padding, and the first half of CRLF.
+            let whitespace_len = self.line.len() - self.line.trim_ascii_end().len();
+            rest = bytes.split_off(bytes.len() - whitespace_len.min(self.padding.len() + 1));
         }
         self.line = rest;
         Ok(bytes)
