@@ -67,7 +67,8 @@ pub enum Event<T> {
     /// The client did not consume these messages, and the session no longer tracks them. You decide
     /// whether to requeue or discard them.
     ///
-    /// An ABORT can also produce this event: see [`AckFrame::is_from_abort`].
+    /// An ABORT can also produce this event. **Check [`AckFrame::is_from_abort`] before you
+    /// discard the messages**, and requeue them if it is `true`: the client has not rejected them.
     Nack {
         /// The NACK frame.
         frame: AckFrame,

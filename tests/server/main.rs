@@ -10,6 +10,7 @@ mod clock;
 mod counts;
 mod deliveries;
 mod dialects;
+mod differences;
 mod errors;
 mod field_cases;
 mod foreign;
