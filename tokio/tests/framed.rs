@@ -1,14 +1,16 @@
-//! `Codec` inside `Framed`: version negotiation, limits and the end of the stream.
+//! `Codec` inside `Framed`: version negotiation, limits, the end of the stream, and properties of
+//! seeded random sessions.
 
 #![cfg(test)]
 #![cfg(feature = "codec")]
 
 use std::io;
 
+use fastrand::Rng;
 use futures_util::{SinkExt, StreamExt};
 use stomp_tokio::codec::{Codec, CodecError, Framed, Item};
 use stomp_tokio::proto::codec::DecodeErrorKind;
-use stomp_tokio::proto::{Command, Frame};
+use stomp_tokio::proto::{Command, Frame, Role};
 use stomp_tokio::{ContentLength, Version};
 use tokio::io::{AsyncWriteExt, Join, duplex, join};
 
@@ -140,4 +142,149 @@ async fn proxy_keeps_content_length_as_it_was_sent() {
     let mut outgoing = connection(codec, "");
     incoming.forward(&mut outgoing).await.unwrap();
     assert_eq!(written(&outgoing), input);
+}
+
+const SEEDS: core::ops::Range<u64> = 0..300;
+
+fn codec(role: Role) -> Codec {
+    match role {
+        Role::Client => Codec::client(),
+        Role::Server => Codec::server(),
+    }
+}
+
+/// Returns a frame with headers that `version` can represent.
+fn random_frame(rng: &mut Rng, command: Command, version: Version) -> Frame {
+    let (in_names, in_values) = match version {
+        Version::V1_0 => ("aé\\", "aé\\:"),
+        Version::V1_1 => ("aé\\:\n ", "aé\\:\n "),
+        Version::V1_2 => ("aé\\:\n\r ", "aé\\:\n\r "),
+    };
+    let mut frame = Frame::builder(command);
+    for _ in 0..rng.usize(1..5) {
+        let [name, value] = [(in_names, 1), (in_values, 0)].map(|(alphabet, min_len)| {
+            let alphabet: Vec<_> = alphabet.chars().collect();
+            let len = rng.usize(min_len..40);
+            (0..len).map(|_| alphabet[rng.usize(..alphabet.len())]).collect::<String>()
+        });
+        frame = frame.header(&name, &value);
+    }
+    if command.may_have_body() && rng.bool() {
+        let body: Vec<_> = (0..rng.usize(1..200)).map(|_| rng.u8(..20)).collect();
+        frame = frame.header("content-length", &body.len().to_string()).body(body);
+    }
+    frame.build()
+}
+
+/// What one side of a session sends.
+struct Traffic {
+    items: Vec<Item>,
+    bytes: Vec<u8>,
+    sender: Role,
+    version: Version,
+}
+
+impl Traffic {
+    async fn random(rng: &mut Rng) -> Self {
+        let version = Version::ALL[rng.usize(..3)];
+        let (sender, commands) = match rng.bool() {
+            true => (Role::Client, [Command::Send, Command::Subscribe, Command::Ack]),
+            false => (Role::Server, [Command::Message, Command::Receipt, Command::Error]),
+        };
+        // A server's codec and its client's both learn the version from CONNECTED.
+        let (codec, first) = match sender {
+            Role::Client => (Codec::client().with_version(version), Item::Eol),
+            Role::Server => {
+                (Codec::server(), frame(Command::Connected, "version", version.as_str()))
+            }
+        };
+        let mut items = vec![first];
+        for _ in 0..rng.usize(1..6) {
+            let command = commands[rng.usize(..3)];
+            items.push(random_frame(rng, command, version).into());
+            items.extend(vec![Item::Eol; rng.usize(..3)]);
+        }
+        let mut framed = connection(codec, "");
+        for item in &items {
+            framed.send(item.clone()).await.unwrap();
+        }
+        Self { items, bytes: framed.get_ref().writer().clone(), sender, version }
+    }
+
+    /// Decodes the bytes in reads of `read_len`. Returns the items, and the error that follows them.
+    async fn decode(&self, read_len: usize) -> (Vec<Item>, Option<CodecError>) {
+        let codec = match self.sender {
+            Role::Client => Codec::server().with_version(self.version),
+            Role::Server => Codec::client(),
+        };
+        let (socket, mut peer) = duplex(read_len);
+        let bytes = self.bytes.clone();
+        tokio::spawn(async move { peer.write_all(&bytes).await });
+        let mut framed = Framed::new(socket, codec);
+        let mut items = Vec::new();
+        loop {
+            match framed.next().await.transpose() {
+                Ok(Some(item)) => items.push(item),
+                Ok(None) => return (items, None),
+                Err(error) => return (items, Some(error)),
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn random_items_arrive_unchanged_in_reads_of_any_size() {
+    for seed in SEEDS {
+        let mut rng = Rng::with_seed(seed);
+        let traffic = Traffic::random(&mut rng).await;
+        let (items, error) = traffic.decode(rng.usize(1..100)).await;
+        assert!(error.is_none(), "seed {seed}: {error:?}");
+        assert_eq!(items, traffic.items, "seed {seed}");
+    }
+}
+
+#[tokio::test]
+async fn damaged_traffic_has_the_same_result_in_reads_of_any_size() {
+    let mut failures = 0;
+    for seed in SEEDS {
+        let mut rng = Rng::with_seed(seed);
+        let mut traffic = Traffic::random(&mut rng).await;
+        for _ in 0..rng.usize(1..4) {
+            let at = rng.usize(..traffic.bytes.len());
+            match rng.u8(..8) {
+                0 => traffic.bytes.truncate(at + 1),
+                _ => traffic.bytes[at] = rng.choice(*b"\0\n\r:\\ 9A\xff").unwrap(),
+            }
+        }
+        let (expected, expected_error) = traffic.decode(traffic.bytes.len()).await;
+        failures += u64::from(expected_error.is_some());
+        for read_len in [1, rng.usize(2..100)] {
+            let (items, error) = traffic.decode(read_len).await;
+            assert_eq!(items, expected, "seed {seed}");
+            assert_eq!(format!("{error:?}"), format!("{expected_error:?}"), "seed {seed}");
+        }
+    }
+    assert!((30..SEEDS.end - 30).contains(&failures), "{failures} of the streams were invalid");
+}
+
+/// A `Client` tolerates a NUL in a value of MESSAGE. A proxy must not, because its next hop could
+/// end the frame there.
+#[tokio::test]
+async fn nul_anywhere_in_the_headers_is_refused() {
+    for seed in 0..10 {
+        let mut rng = Rng::with_seed(seed);
+        for (role, command) in [(Role::Client, Command::Message), (Role::Server, Command::Send)] {
+            let version = Version::ALL[rng.usize(..3)];
+            let mut sender = connection(codec(role).with_version(version), "");
+            sender.send(random_frame(&mut rng, command, version).into()).await.unwrap();
+            let valid = written(&sender);
+            let headers = command.as_str().len() + 1..=valid.find("\n\n").unwrap() + 1;
+            for at in headers.filter(|at| valid.is_char_boundary(*at)) {
+                let input = format!("{}\0{}", &valid[..at], &valid[at..]);
+                let item = connection(codec(role).with_version(version), &input).next().await;
+                let Some(Err(CodecError::Decode(error))) = item else { panic!("{input:?}") };
+                assert_eq!((error.kind, error.offset), (DecodeErrorKind::NulInHead, at as u64));
+            }
+        }
+    }
 }
