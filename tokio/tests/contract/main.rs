@@ -23,5 +23,6 @@ mod transactions;
 // Tests for particular servers.
 mod blocking;
 mod crashes;
+mod odd_frames;
 mod test_broker;
 mod vendors;

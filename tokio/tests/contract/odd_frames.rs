@@ -1,0 +1,99 @@
+//! Frames from real brokers that violate the specification, and must not stop a consumer.
+
+use stomp_proto::Version;
+use stomp_tokio::AckMode;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+use crate::fixture::{Fixture, ensure, fill, number, one_session, stays_empty};
+use crate::runner::{run_only, run_over_tcp};
+use crate::server::Server::{ActiveMq, RabbitMq};
+
+/// Sends numbered jobs with these correlation ids. This crate's encoder would refuse a NUL.
+async fn send_raw(f: &Fixture, ids: &[&[u8]]) {
+    let mut producer = BufReader::new(f.network.clone().open().await.unwrap());
+    let mut exchange = async |frame: &[u8], answer: &[u8]| {
+        producer.write_all(frame).await.unwrap();
+        let mut reply = Vec::new();
+        producer.read_until(0, &mut reply).await.unwrap();
+        assert!(reply.trim_ascii_start().starts_with(answer), "{}", reply.escape_ascii());
+    };
+    let connect = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0";
+    exchange(connect, b"CONNECTED").await;
+    for (job, id) in ids.iter().enumerate() {
+        let start = format!("SEND\ndestination:{}\nreceipt:r\ncorrelation-id:", f.queue);
+        let end = format!("\n\n{job}\0");
+        exchange(&[start.as_bytes(), id, end.as_bytes()].concat(), b"RECEIPT").await;
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn header_with_a_nul_does_not_block_its_queue() {
+    for version in Version::ALL {
+        run_over_tcp(&[RabbitMq, ActiveMq], async |f| {
+            send_raw(f, &[b"7\x007", b"\x8f\x00\xfe\x00", b"plain", b"left\x00"]).await;
+            let client = f.config().versions(version).connect().await.unwrap();
+            let mut jobs = client.subscribe(&f.queue).ack_mode(AckMode::Client).await.unwrap();
+            let mut found = Vec::new();
+            for job in f.take(&mut jobs, 3).await? {
+                found.push((number(&job), job.header("correlation-id").map(String::from)));
+                job.ack().await.unwrap();
+            }
+            let expected = [(0, None), (1, None), (2, Some("plain".to_owned()))];
+            ensure(found == expected, "wrong jobs", found)?;
+            one_session(&client)?;
+            f.leaves(&client, [3]).await
+        });
+    }
+}
+
+/// ActiveMQ does not support browsing on STOMP 1.0.
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn browsing_with_acknowledgements_ends_and_leaves_the_queue_unchanged() {
+    for version in [Version::V1_1, Version::V1_2] {
+        for mode in [None, Some(AckMode::Client), Some(AckMode::ClientIndividual)] {
+            run_only(&[ActiveMq], async |f| {
+                let client = f.config().versions(version).connect().await.unwrap();
+                fill(&client, &f.queue, 0..5).await;
+                let request = client.subscribe(&f.queue).header("browser", "true");
+                let request = match mode {
+                    Some(mode) => request.ack_mode(mode),
+                    None => request.ack_on_take(),
+                };
+                let mut view = request.await.unwrap();
+                let mut found = Vec::new();
+                loop {
+                    let message = f.next(&mut view).await?;
+                    message.ack().await.unwrap();
+                    if message.header("browser").as_deref() == Some("end") {
+                        break;
+                    }
+                    found.push(number(&message));
+                }
+                ensure(found == [0, 1, 2, 3, 4], "wrong messages", found)?;
+                stays_empty(&mut view).await?;
+                view.unsubscribe().await.unwrap();
+                one_session(&client)?;
+                f.leaves(&client, 0..5).await
+            });
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn browser_header_of_a_producer_does_not_prevent_an_ack() {
+    for version in Version::ALL {
+        run_only(&[RabbitMq, ActiveMq], async |f| {
+            let client = f.config().versions(version).connect().await.unwrap();
+            client.send(&f.queue).header("browser", "end").body("0").await.unwrap();
+            let mut jobs = client.subscribe(&f.queue).ack_mode(AckMode::Client).await.unwrap();
+            let job = f.next(&mut jobs).await?;
+            ensure(job.header("browser").as_deref() == Some("end"), "not relayed", &job)?;
+            job.ack().await.unwrap();
+            one_session(&client)?;
+            f.leaves(&client, []).await
+        });
+    }
+}
