@@ -1,4 +1,4 @@
-//! The read-only HTTP API that lists connections and queues as JSON.
+//! The read-only HTTP API that reports health, connections and queues as JSON.
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;
@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::backend::{Backend, QueueRecord, Queues};
+use crate::backend::{Backend, QueueRecord, Queues, Totals};
 use crate::origins::is_local;
 use crate::records::Records;
 
@@ -29,6 +29,8 @@ use crate::records::Records;
 const MAX_CONNECTIONS: usize = 16;
 /// The time limit for a connection, which carries one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long `/health` waits for the backend.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a request head, in bytes.
 const MAX_HEAD_LEN: usize = 16 << 10;
 /// The delay after `accept` fails, for example for lack of file descriptors.
@@ -75,9 +77,9 @@ impl Admin {
 
 /// Serves one HTTP connection.
 async fn handle<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
-    let answer = service_fn(|request| {
-        let response = answer(&request, &sources);
-        async { Ok::<_, core::convert::Infallible>(response) }
+    let sources = &*sources;
+    let answer = service_fn(|request| async move {
+        Ok::<_, core::convert::Infallible>(answer(request, sources).await)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -127,19 +129,31 @@ struct QueueEntry {
 }
 
 #[derive(Serialize)]
+struct Health {
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    connections: usize,
+    #[serde(flatten)]
+    totals: Totals,
+}
+
+#[derive(Serialize)]
 struct Index {
     software: &'static str,
     paths: [&'static str; 2],
+    health: &'static str,
     page: usize,
 }
 
 const INDEX: Index = Index {
     software: concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERSION")),
     paths: ["/connections?from=0", "/queues?from=0"],
+    health: "/health",
     page: PAGE_LEN,
 };
 
-fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response<Full<Bytes>> {
+async fn answer<B: Backend, T>(request: Request<T>, sources: &Sources<B>) -> Response<Full<Bytes>> {
     if sources.hosts == Hosts::Loopback && !is_local(request.headers().get(HOST)) {
         return refuse(StatusCode::FORBIDDEN, "the host has to be localhost or an address");
     }
@@ -153,6 +167,7 @@ fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response
     };
     match request.uri().path() {
         "/" => json(StatusCode::OK, &INDEX),
+        "/health" => health(sources).await,
         "/connections" => json(StatusCode::OK, &sources.records.connections(from, PAGE_LEN)),
         "/queues" => match sources.backend.queues(from, PAGE_LEN) {
             Some(Queues { total, queues }) => {
@@ -164,7 +179,25 @@ fn answer<B: Backend, T>(request: &Request<T>, sources: &Sources<B>) -> Response
             }
             None => refuse(StatusCode::NOT_FOUND, "the queues are in a RabbitMQ: ask that"),
         },
-        _ => refuse(StatusCode::NOT_FOUND, "there are /connections and /queues"),
+        _ => refuse(StatusCode::NOT_FOUND, "there are /connections, /queues and /health"),
+    }
+}
+
+async fn health<B: Backend>(sources: &Sources<B>) -> Response<Full<Bytes>> {
+    let checked = match timeout(HEALTH_TIMEOUT, sources.backend.health()).await {
+        Ok(checked) => checked.map_err(|error| error.to_string()),
+        Err(_) => Err("the backend does not answer".to_owned()),
+    };
+    let connections = sources.records.len();
+    match checked {
+        Ok(totals) => {
+            json(StatusCode::OK, &Health { status: "ok", error: None, connections, totals })
+        }
+        Err(error) => {
+            let (error, totals) = (Some(error), Totals::default());
+            let health = Health { status: "unavailable", error, connections, totals };
+            json(StatusCode::SERVICE_UNAVAILABLE, &health)
+        }
     }
 }
 
@@ -206,17 +239,18 @@ mod tests {
     use super::*;
     use crate::backend::{Memory, MemoryLimits};
 
-    fn status(hosts: Hosts, method: &str, uri: &str, host: &str) -> u16 {
+    async fn status(hosts: Hosts, method: &str, uri: &str, host: &str) -> u16 {
         let backend = Memory::new(MemoryLimits::default());
         let sources = Sources { records: Records::default(), backend, hosts };
         let request = Request::builder().method(method).uri(uri).header(HOST, host);
-        answer(&request.body(()).unwrap(), &sources).status().as_u16()
+        answer(request.body(()).unwrap(), &sources).await.status().as_u16()
     }
 
-    #[test]
-    fn only_get_of_known_paths_succeeds() {
+    #[tokio::test]
+    async fn only_get_of_known_paths_succeeds() {
         for (method, uri, expected) in [
             ("GET", "/", 200),
+            ("GET", "/health", 200),
             ("GET", "/connections", 200),
             ("GET", "/queues?from=10", 200),
             ("GET", "/queues?from=99999999999999999999", 400),
@@ -230,15 +264,15 @@ mod tests {
             ("OPTIONS", "/", 405),
         ] {
             assert_eq!(
-                status(Hosts::Loopback, method, uri, "localhost"),
+                status(Hosts::Loopback, method, uri, "localhost").await,
                 expected,
                 "{method} {uri}"
             );
         }
     }
 
-    #[test]
-    fn foreign_host_is_refused_on_loopback() {
+    #[tokio::test]
+    async fn foreign_host_is_refused_on_loopback() {
         for (host, expected) in [
             ("localhost", 200),
             ("LOCALHOST:15672", 200),
@@ -252,8 +286,8 @@ mod tests {
             ("127.0.0.1.evil.example", 403),
             ("", 403),
         ] {
-            assert_eq!(status(Hosts::Loopback, "GET", "/", host), expected, "{host}");
-            assert_eq!(status(Hosts::Any, "GET", "/", host), 200, "{host}");
+            assert_eq!(status(Hosts::Loopback, "GET", "/", host).await, expected, "{host}");
+            assert_eq!(status(Hosts::Any, "GET", "/", host).await, 200, "{host}");
         }
     }
 }

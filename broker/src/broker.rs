@@ -7,13 +7,14 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io::{self, ErrorKind};
 
+use stomp_proto::Version;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{FrameEnd, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
 use crate::admin::Admin;
@@ -24,14 +25,15 @@ use crate::gateway::Gateway;
 use crate::names;
 use crate::origins::Origin;
 use crate::records::{Entry, Records};
-use crate::transport::{Tcp, WebSocket, accept, configure};
+use crate::tls::Tls;
+use crate::transport::{Stream, Tcp, WebSocket, accept, accept_tls, configure};
 
-/// How long a WebSocket handshake may take.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long connections may take to close at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The shortest time between two warnings that a listener is at its connection limit.
+const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A STOMP broker with bound listeners, ready to [`run`](Self::run).
 ///
@@ -50,6 +52,7 @@ struct Listener {
     protocol: Protocol,
     socket: TcpListener,
     address: SocketAddr,
+    tls: Option<Tls>,
 }
 
 impl<B: Backend> Broker<B> {
@@ -66,12 +69,27 @@ impl<B: Backend> Broker<B> {
         let mut listeners = Vec::new();
         for Address { protocol, address } in addresses {
             let (socket, address) = listen(address).await?;
-            listeners.push(Listener { protocol: *protocol, socket, address });
+            listeners.push(Listener { protocol: *protocol, socket, address, tls: None });
         }
         Ok(Self { config, backend, listeners, admin: None, origins: Arc::default() })
     }
 
-    /// Serves the admin API, which lists connections and queues as JSON, on `address`
+    /// Adds a listener that serves the protocol of `address` over TLS.
+    ///
+    /// A connection counts against [`Config::max_connections`] from the start of its handshake, and
+    /// has 10 s for the handshake and CONNECT together.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address cannot be resolved or bound.
+    pub async fn listen_tls(mut self, address: &Address, tls: &Tls) -> Result<Self, BindError> {
+        let protocol = address.protocol;
+        let (socket, address) = listen(&address.address).await?;
+        self.listeners.push(Listener { protocol, socket, address, tls: Some(tls.clone()) });
+        Ok(self)
+    }
+
+    /// Serves the admin API, which reports health, connections and queues as JSON, on `address`
     /// (`host:port`).
     ///
     /// The API has no authentication, so prefer a loopback address.
@@ -101,10 +119,18 @@ impl<B: Backend> Broker<B> {
         self.admin.as_ref().map(|admin| admin.address)
     }
 
-    /// Returns the protocol and local address of each listener, in the order given to
+    /// Returns the protocol and local address of each listener without TLS, in the order given to
     /// [`Broker::bind`].
     pub fn addresses(&self) -> impl Iterator<Item = (Protocol, SocketAddr)> {
-        self.listeners.iter().map(|listener| (listener.protocol, listener.address))
+        let plain = self.listeners.iter().filter(|listener| listener.tls.is_none());
+        plain.map(|listener| (listener.protocol, listener.address))
+    }
+
+    /// Returns the protocol and local address of each TLS listener, in the order in which they were
+    /// added.
+    pub fn tls_addresses(&self) -> impl Iterator<Item = (Protocol, SocketAddr)> {
+        let encrypted = self.listeners.iter().filter(|listener| listener.tls.is_some());
+        encrypted.map(|listener| (listener.protocol, listener.address))
     }
 
     /// Serves clients until `shutdown` completes.
@@ -140,15 +166,23 @@ impl Listener {
         let max_connections = service.config.max_connections;
         let shutdown = service.shutdown();
         tokio::pin!(shutdown);
+        let mut next_warning = Instant::now();
         loop {
+            if connections.len() >= max_connections && Instant::now() >= next_warning {
+                next_warning = Instant::now() + LIMIT_WARNING_INTERVAL;
+                warn!(
+                    address = %self.address,
+                    "{max_connections} connections are open, and further ones wait; see --max-connections"
+                );
+            }
             select! {
                 () = &mut shutdown => break,
                 _ = connections.join_next(), if !connections.is_empty() => {}
                 accepted = self.socket.accept(), if connections.len() < max_connections => {
                     match accepted {
                         Ok((stream, peer)) => {
-                            let service = service.clone();
-                            connections.spawn(service.handle(self.protocol, stream, peer));
+                            let (service, tls) = (service.clone(), self.tls.clone());
+                            connections.spawn(service.handle(self.protocol, tls, stream, peer));
                         }
                         Err(error) => {
                             warn!(%error, "cannot accept a connection");
@@ -175,9 +209,15 @@ struct Service<B> {
 
 impl<B: Backend> Service<B> {
     /// Serves one connection, and logs why if it fails before its session starts.
-    async fn handle(self, protocol: Protocol, stream: TcpStream, peer: SocketAddr) {
+    async fn handle(
+        self,
+        protocol: Protocol,
+        tls: Option<Tls>,
+        socket: TcpStream,
+        peer: SocketAddr,
+    ) {
         debug!(%peer, "accepted");
-        if let Err(error) = self.connect(protocol, stream, peer).await {
+        if let Err(error) = self.connect(protocol, tls, socket, peer).await {
             info!(%peer, %error, "connection closed before its session started");
         }
     }
@@ -186,11 +226,30 @@ impl<B: Backend> Service<B> {
     async fn connect(
         &self,
         protocol: Protocol,
-        mut stream: TcpStream,
+        tls: Option<Tls>,
+        socket: TcpStream,
         peer: SocketAddr,
     ) -> io::Result<()> {
-        configure(&stream)?;
-        let limits = Limits::SERVER;
+        configure(&socket)?;
+        let mut limits = Limits::SERVER;
+        let deadline = Instant::now() + limits.connect_timeout;
+        // Boxed, so that an open connection does not reserve space for the handshakes.
+        let handshakes = Box::pin(self.handshakes(protocol, tls.as_ref(), socket));
+        let (stream, subprotocol) = select! {
+            // A client that needs no handshake gets its ERROR at shutdown.
+            biased;
+            result = timeout_at(deadline, handshakes) => {
+                result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "the handshake timed out"))??
+            }
+            () = self.shutdown() => return Ok(()),
+        };
+        let entry = if tls.is_some() {
+            limits.connect_timeout = deadline.saturating_duration_since(Instant::now());
+            self.records.register(peer, protocol.tls_name())
+        } else {
+            self.records.register(peer, protocol)
+        };
+        let gateway = self.gateway(&limits, &entry).await?;
         let server = ServerConfig::new()
             .dialect(self.config.dialect)
             .limits(limits.clone())
@@ -198,25 +257,37 @@ impl<B: Backend> Service<B> {
         match protocol {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);
-                let entry = self.records.register(peer, protocol);
-                let gateway = self.gateway(&limits, &entry).await?;
                 let transport = Tcp::new(stream, entry.record().clone());
                 serve(transport, server, gateway, self.shutdown()).await;
             }
             Protocol::WebSocket => {
-                let subprotocol = select! {
-                    accepted = accept(&mut stream, self.config.subprotocol, &self.origins) => accepted?,
-                    () = sleep(HANDSHAKE_TIMEOUT) => return Err(ErrorKind::TimedOut.into()),
-                    () = self.shutdown() => return Ok(()),
-                };
                 let server = server.subprotocol(subprotocol);
-                let entry = self.records.register(peer, protocol);
-                let gateway = self.gateway(&limits, &entry).await?;
                 let transport = WebSocket::new(stream, &limits, entry.record().clone()).await;
                 serve(transport, server, gateway, self.shutdown()).await;
             }
         }
         Ok(())
+    }
+
+    /// Performs the handshakes of TLS and WebSocket, where the listener uses them. Returns the
+    /// stream and the version of the chosen subprotocol.
+    async fn handshakes(
+        &self,
+        protocol: Protocol,
+        tls: Option<&Tls>,
+        socket: TcpStream,
+    ) -> io::Result<(Stream, Option<Version>)> {
+        let mut stream = match tls {
+            Some(tls) => accept_tls(socket, tls).await?,
+            None => Stream::Plain(socket),
+        };
+        let subprotocol = match protocol {
+            Protocol::Tcp => None,
+            Protocol::WebSocket => {
+                accept(&mut stream, self.config.subprotocol, &self.origins).await?
+            }
+        };
+        Ok((stream, subprotocol))
     }
 
     /// Opens a backend channel and wraps it in a gateway.

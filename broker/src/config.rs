@@ -84,6 +84,17 @@ pub enum Protocol {
     WebSocket,
 }
 
+impl Protocol {
+    /// Returns the name of this transport over TLS: `tls` or `wss`.
+    #[must_use]
+    pub fn tls_name(self) -> &'static str {
+        match self {
+            Self::Tcp => "tls",
+            Self::WebSocket => "wss",
+        }
+    }
+}
+
 impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {

@@ -5,15 +5,17 @@ use core::ops::Range;
 use core::time::Duration;
 
 use futures_util::FutureExt;
+use stomp_proto::codec::Limits;
 use stomp_proto::server::{ErrorResponse, ServerConfig};
 use stomp_proto::{Io, Server};
+use tokio::io::AsyncWriteExt;
 use tokio::task::{consume_budget, yield_now};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio::{join, select};
 
 use crate::backend::{Channel, Notice, Wanted};
 use crate::gateway::Gateway;
-use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Transport};
+use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Stream, Transport};
 
 /// How long pending backend requests may take at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -129,7 +131,7 @@ async fn finish<T: Send>(
                 transport.close_write(&closing);
                 continue;
             }
-            Io::Finished => return,
+            Io::Finished => break,
         };
         select! {
             biased;
@@ -141,6 +143,10 @@ async fn finish<T: Send>(
             },
             () = sleep(deadline) => {}
         }
+    }
+    if let Some(mut stream @ Stream::Tls(_)) = transport.into_stream() {
+        // TLS may still hold the last frames, and `close_notify` follows them.
+        let _ = timeout(Limits::SERVER.close_timeout, stream.shutdown()).await;
     }
 }
 

@@ -1,5 +1,5 @@
-//! A STOMP 1.0, 1.1 and 1.2 broker on tokio, over TCP and WebSocket, with its queues in memory or
-//! in RabbitMQ.
+//! A STOMP 1.0, 1.1 and 1.2 broker on tokio, over TCP and WebSocket, with or without TLS, with its
+//! queues in memory or in RabbitMQ.
 //!
 //! Bind a [`Broker`] with a [`backend`], and run it until a future of your choice completes:
 //!
@@ -40,7 +40,7 @@
 // | `transport` | reads and writes TCP and WebSocket |
 // | `backend` | stores and routes messages |
 // | `records` | keeps connection statistics |
-// | `users`, `origins`, `config` | access rules and settings |
+// | `users`, `origins`, `tls`, `config` | access rules and settings |
 
 #![forbid(unsafe_code)]
 
@@ -55,10 +55,12 @@ mod gateway;
 mod names;
 mod origins;
 mod records;
+mod tls;
 mod transport;
 mod users;
 
 pub use broker::{BindError, Broker};
 pub use config::{Address, Config, Protocol, Selectors, Subprotocol};
 pub use origins::{Origin, OriginError};
+pub use tls::{Tls, TlsError};
 pub use users::{UserError, Users};

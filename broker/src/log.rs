@@ -27,7 +27,12 @@ pub(crate) fn start(level: LevelFilter) {
 fn lines(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Layer<Registry> {
     let has_colour =
         io::stderr().is_terminal() && env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
-    tracing_subscriber::fmt::layer().with_ansi(has_colour).with_writer(writer).fmt_fields(fields())
+    tracing_subscriber::fmt::layer()
+        .with_ansi(has_colour)
+        .with_writer(writer)
+        // After a hangup, standard error cannot be written, and reporting that to it would panic.
+        .log_internal_errors(false)
+        .fmt_fields(fields())
 }
 
 /// Formats fields so that text from a client or RabbitMQ cannot break or reorder the line.

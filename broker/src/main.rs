@@ -1,13 +1,15 @@
-//! The `stomp-broker` binary, which runs until SIGINT or SIGTERM.
+//! The `stomp-broker` binary, which runs until SIGINT, SIGTERM or SIGHUP.
 
 #![deny(unsafe_code)]
 
 #[cfg(all(target_os = "linux", any(target_env = "gnu", feature = "jemalloc")))]
 mod allocator;
+mod files;
 mod log;
 mod options;
 #[cfg(feature = "amqp")]
 mod rabbitmq;
+mod signals;
 
 use core::error::Error;
 use std::collections::HashMap;
@@ -16,7 +18,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use stomp_broker::backend::{Backend, Memory, Queues};
-use stomp_broker::{Broker, Origin, Protocol, Users};
+use stomp_broker::{Broker, Origin, Tls, Users};
 use tracing::{info, warn};
 
 use options::Options;
@@ -40,15 +42,19 @@ fn main() -> ExitCode {
 #[tokio::main]
 async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
     let users = options.users()?;
+    let tls = options.tls()?;
+    options.warn_about_ignored();
+    #[cfg(unix)]
+    raise_file_limit(options.open_files());
     #[cfg(feature = "amqp")]
     if let Some(amqp) = options.rabbitmq.backend()? {
         let amqp = amqp.request_timeout(options.request_timeout());
         #[cfg(all(feature = "jemalloc", target_os = "linux"))]
         let amqp = amqp.on_thread_start(allocator::disable_thread_cache);
         amqp.check().await?;
-        return serve(options, amqp).await;
+        return serve(options, tls, amqp).await;
     }
-    serve(options, memory(options, users)).await
+    serve(options, tls, memory(options, users)).await
 }
 
 /// Creates the in-memory backend and logs who may log in.
@@ -62,10 +68,19 @@ fn memory(options: &Options, users: Option<Users>) -> Memory {
     memory.users(users)
 }
 
-async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn Error>> {
-    let shutdown = signals()?;
+async fn serve(
+    options: &Options,
+    tls: Option<Tls>,
+    backend: impl Backend,
+) -> Result<(), Box<dyn Error>> {
+    let shutdown = signals::shutdown()?;
     let mut broker = Broker::bind(options.config(), backend.clone(), &options.addresses()).await?;
-    if broker.addresses().any(|(protocol, _)| protocol == Protocol::WebSocket) {
+    if let Some(tls) = &tls {
+        for address in options.tls_addresses() {
+            broker = broker.listen_tls(&address, tls).await?;
+        }
+    }
+    if options.has_websocket() {
         log_origins(&options.allow_origin);
         broker = broker.allow_origins(options.allow_origin.clone());
     }
@@ -74,6 +89,9 @@ async fn serve(options: &Options, backend: impl Backend) -> Result<(), Box<dyn E
     }
     for (protocol, address) in broker.addresses() {
         writeln!(io::stdout(), "listening on {protocol}://{address}")?;
+    }
+    for (protocol, address) in broker.tls_addresses() {
+        writeln!(io::stdout(), "listening on {}://{address}", protocol.tls_name())?;
     }
     if let Some(address) = broker.admin_address() {
         if !address.ip().is_loopback() {
@@ -114,27 +132,16 @@ fn log_origins(origins: &[Origin]) {
     }
 }
 
-/// Returns a future that completes at the first SIGINT or SIGTERM.
+/// Raises the soft limit of open files to `needed`, and warns if the hard limit is lower.
 #[cfg(unix)]
-fn signals() -> io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
-}
-
-#[cfg(not(unix))]
-fn signals() -> io::Result<impl Future<Output = ()>> {
-    Ok(async {
-        // Without a signal handler the system ends the process.
-        if tokio::signal::ctrl_c().await.is_err() {
-            core::future::pending().await
-        }
-    })
+fn raise_file_limit(needed: usize) {
+    let needed = needed as u64;
+    match rlimit::increase_nofile_limit(needed) {
+        Ok(limit) if limit >= needed => {}
+        Ok(limit) => warn!(
+            "the limit of open files is {limit}, and the broker can need {needed}; \
+             raise it (ulimit -n, or LimitNOFILE in systemd), or lower --max-connections"
+        ),
+        Err(error) => warn!(%error, "cannot raise the limit of open files to {needed}"),
+    }
 }

@@ -2,30 +2,45 @@
 
 use core::num::{NonZeroU32, NonZeroUsize};
 use core::time::Duration;
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::path::PathBuf;
 
-use clap::{Parser, ValueEnum};
+use clap::{ArgGroup, Parser, ValueEnum};
 use stomp_broker::backend::MemoryLimits;
-use stomp_broker::{Address, Config, Origin, Protocol, Selectors, Subprotocol, Users};
+use stomp_broker::{Address, Config, Origin, Protocol, Selectors, Subprotocol, Tls, Users};
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
+use tracing::warn;
 use tracing_subscriber::filter::LevelFilter;
+
+use crate::files;
 
 /// A STOMP 1.0, 1.1 and 1.2 broker with its queues in memory or in RabbitMQ.
 ///
-/// On SIGINT or SIGTERM each client gets its queued output and an ERROR. The log goes to standard
+/// On SIGINT, SIGTERM or SIGHUP each client gets its queued output and an ERROR. The log goes to standard
 /// error.
 #[derive(Parser)]
-#[command(version)]
+#[command(version, group(ArgGroup::new("encrypted").multiple(true).requires("tls_cert")))]
 pub(crate) struct Options {
-    /// Address for STOMP over TCP, as HOST:PORT [default without --ws: 127.0.0.1:61613]
+    /// Address for STOMP over TCP: PORT (on loopback) or HOST:PORT [default without another listener:
+    /// 127.0.0.1:61613]
     #[arg(long, value_name = "ADDR")]
     tcp: Option<String>,
-    /// Address for STOMP over WebSocket, as HOST:PORT
+    /// Address for STOMP over WebSocket: PORT or HOST:PORT
     #[arg(long, value_name = "ADDR")]
     ws: Option<String>,
-    /// Serve connections and queues as JSON over HTTP, without login: PORT (on loopback) or HOST:PORT
+    /// Address for STOMP over TLS: PORT or HOST:PORT
+    #[arg(long, value_name = "ADDR", group = "encrypted", help_heading = "TLS")]
+    tls: Option<String>,
+    /// Address for STOMP over WebSocket over TLS: PORT or HOST:PORT
+    #[arg(long, value_name = "ADDR", group = "encrypted", help_heading = "TLS")]
+    wss: Option<String>,
+    /// PEM file with the certificate of the TLS listeners, and its intermediate certificates
+    #[arg(long, value_name = "FILE", requires = "encrypted", help_heading = "TLS")]
+    tls_cert: Option<PathBuf>,
+    /// PEM file with the certificate's private key, not encrypted [default: the file of --tls-cert]
+    #[arg(long, value_name = "FILE", requires = "encrypted", help_heading = "TLS")]
+    tls_key: Option<PathBuf>,
+    /// Serve health, connections and queues as JSON over HTTP, without login: PORT or HOST:PORT
     #[arg(long, value_name = "ADDR")]
     admin: Option<String>,
     /// Maximum number of connections for each address. Further connections wait
@@ -69,9 +84,9 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", help_heading = "Queues in memory")]
     users: Option<PathBuf>,
     /// Memory for all messages, in MiB. Backlogs can fill half of it; the rest is reserved for
-    /// active consumers and short queues
-    #[arg(long, value_name = "MIB", default_value_t = 1024, help_heading = "Queues in memory")]
-    memory: usize,
+    /// active consumers and short queues [default: 1024]
+    #[arg(long, value_name = "MIB", help_heading = "Queues in memory")]
+    memory: Option<usize>,
     /// Maximum size of one queue, in MiB. Senders wait for a full queue; a slow topic subscriber loses
     /// its oldest messages instead
     #[arg(long, value_name = "MIB", default_value = "64", help_heading = "Queues in memory")]
@@ -132,7 +147,7 @@ impl Options {
             return Ok(None);
         }
         #[cfg(feature = "amqp")]
-        if self.rabbitmq.amqp.is_some() {
+        if self.rabbitmq.is_selected() {
             return Err("--user and --users are for queues in memory; \
                 with --amqp, RabbitMQ decides who may log in"
                 .into());
@@ -143,8 +158,7 @@ impl Options {
         }
         if let Some(path) = &self.users {
             let file = path.display();
-            let text =
-                read_text(path).map_err(|error| format!("--users: cannot read {file}: {error}"))?;
+            let text = files::read_text("--users", path)?;
             users
                 .add_lines(&text)
                 .map_err(|(line, error)| format!("--users: line {line} of {file}: {error}"))?;
@@ -158,7 +172,7 @@ impl Options {
     /// Returns the limits of the in-memory backend.
     pub(crate) fn memory(&self) -> MemoryLimits {
         MemoryLimits {
-            max_len: self.memory.saturating_mul(1 << 20),
+            max_len: self.memory.unwrap_or(1024).saturating_mul(1 << 20),
             max_queue_len: self.max_queue_size.get().saturating_mul(1 << 20),
             max_queues: self.max_queues.get(),
             max_bindings: self.max_queues.get().saturating_mul(4),
@@ -171,45 +185,83 @@ impl Options {
         Duration::from_secs(self.request_timeout.get().into())
     }
 
-    /// Returns the address of the admin API. A bare port means loopback.
+    /// Returns the address of the admin API.
     pub(crate) fn admin(&self) -> Option<String> {
-        let address = self.admin.as_deref()?;
-        let is_port = address.parse::<u16>().is_ok();
-        Some(if is_port { format!("127.0.0.1:{address}") } else { address.to_owned() })
+        self.admin.as_deref().map(with_host)
     }
 
+    /// Returns the listeners without TLS.
     pub(crate) fn addresses(&self) -> Vec<Address> {
-        let default = "127.0.0.1:61613".to_owned();
-        let tcp = self.tcp.clone().or_else(|| self.ws.is_none().then_some(default));
-        let address = |protocol, address| Address { protocol, address };
-        let tcp = tcp.map(|it| address(Protocol::Tcp, it));
-        let ws = self.ws.clone().map(|it| address(Protocol::WebSocket, it));
-        tcp.into_iter().chain(ws).collect()
+        if [&self.tcp, &self.ws, &self.tls, &self.wss].iter().all(|option| option.is_none()) {
+            return addresses(Some("61613"), None);
+        }
+        addresses(self.tcp.as_deref(), self.ws.as_deref())
+    }
+
+    pub(crate) fn tls_addresses(&self) -> Vec<Address> {
+        addresses(self.tls.as_deref(), self.wss.as_deref())
+    }
+
+    pub(crate) fn has_websocket(&self) -> bool {
+        self.ws.is_some() || self.wss.is_some()
+    }
+
+    /// Reads the certificate and key of the TLS listeners, if there are any.
+    pub(crate) fn tls(&self) -> Result<Option<Tls>, String> {
+        let Some(path) = &self.tls_cert else { return Ok(None) };
+        let certificates = files::read("--tls-cert", path)?;
+        let path = path.display();
+        let tls = match &self.tls_key {
+            Some(key) => {
+                Tls::from_pem(&certificates, &files::read("--tls-key", key)?).map_err(|error| {
+                    format!("--tls-cert {path}, --tls-key {}: {error}", key.display())
+                })
+            }
+            None => Tls::from_pem(&certificates, &certificates)
+                .map_err(|error| format!("--tls-cert {path}, without --tls-key: {error}")),
+        };
+        tls.map(Some)
+    }
+
+    /// Returns how many files the broker can hold open at its limits.
+    #[cfg(unix)]
+    pub(crate) fn open_files(&self) -> usize {
+        /// For the listeners, the admin API and the runtime.
+        const RESERVE: usize = 64;
+
+        let listeners = self.addresses().len() + self.tls_addresses().len();
+        let files = self.max_connections.get().saturating_mul(listeners);
+        #[cfg(feature = "amqp")]
+        let files = files.saturating_add(self.rabbitmq.open_files());
+        files.saturating_add(RESERVE)
+    }
+
+    /// Warns about options that have no effect with the chosen backend and listeners.
+    pub(crate) fn warn_about_ignored(&self) {
+        #[cfg(feature = "amqp")]
+        if self.rabbitmq.is_selected() && self.memory.is_some() {
+            warn!("--memory is ignored: it limits queues in memory, and these are in RabbitMQ");
+        }
+        if !self.has_websocket() && !self.allow_origin.is_empty() {
+            warn!("--allow-origin is ignored without --ws or --wss");
+        }
+        if !self.has_websocket() && self.require_subprotocol {
+            warn!("--require-subprotocol is ignored without --ws or --wss");
+        }
     }
 }
 
-/// Reads a file in UTF-8, or in UTF-16 with a byte order mark, as PowerShell writes it.
-fn read_text(path: &Path) -> io::Result<String> {
-    let bytes = fs::read(path)?;
-    let unit = match bytes.first_chunk() {
-        Some([0xff, 0xfe]) => u16::from_le_bytes,
-        Some([0xfe, 0xff]) => u16::from_be_bytes,
-        _ => {
-            // UTF-16 without the mark has NULs, and no CONNECT can carry one.
-            let is_text = |line: &[u8]| core::str::from_utf8(line).is_ok() && !line.contains(&0);
-            return match (1..)
-                .zip(bytes.split(|byte| *byte == b'\n'))
-                .find(|(_, line)| !is_text(line))
-            {
-                Some((number, _)) => Err(io::Error::other(format!(
-                    "line {number} is not UTF-8 text; save the file as UTF-8"
-                ))),
-                None => String::from_utf8(bytes).map_err(io::Error::other),
-            };
-        }
-    };
-    let units: Option<Vec<_>> =
-        bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit)).collect();
-    let text = units.and_then(|units| String::from_utf16(&units).ok());
-    text.ok_or_else(|| io::Error::other("the file is not valid UTF-16; save the file as UTF-8"))
+fn addresses(tcp: Option<&str>, websocket: Option<&str>) -> Vec<Address> {
+    let given = [(Protocol::Tcp, tcp), (Protocol::WebSocket, websocket)].into_iter();
+    given
+        .filter_map(|(protocol, address)| Some(Address { protocol, address: with_host(address?) }))
+        .collect()
+}
+
+/// Completes a bare port with the loopback address.
+fn with_host(address: &str) -> String {
+    match address.parse::<u16>() {
+        Ok(port) => format!("127.0.0.1:{port}"),
+        Err(_) => address.to_owned(),
+    }
 }

@@ -2,44 +2,79 @@
 
 use core::num::{NonZeroU32, NonZeroUsize};
 use core::time::Duration;
+use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use stomp_broker::backend::{Amqp, AmqpLimits, HostHeader};
 use tracing::{info, warn};
 
+use crate::files;
+
 #[derive(Args)]
+#[command(group(
+    ArgGroup::new("uri").multiple(true).conflicts_with_all(["max_queues", "max_queue_size"])
+))]
 pub(crate) struct RabbitMq {
-    /// Keep the queues in RabbitMQ: amqp://user:password@host:port/vhost. Clients log in as its
-    /// users. It must be reachable at startup
-    #[arg(long, value_name = "URI", conflicts_with_all = ["max_queues", "max_queue_size"])]
-    pub(crate) amqp: Option<String>,
+    /// Keep the queues in RabbitMQ: amqp://user:password@host:port/vhost, or amqps:// for TLS.
+    /// Clients log in as its users. It must be reachable at startup. The process list shows the
+    /// password, so prefer the variable or --amqp-file
+    #[arg(long, value_name = "URI", group = "uri")]
+    #[arg(env = "STOMP_BROKER_AMQP_URI", hide_env_values = true)]
+    amqp: Option<String>,
+    /// Read the URI from a file. Takes precedence over --amqp
+    #[arg(long, value_name = "FILE", group = "uri")]
+    amqp_file: Option<PathBuf>,
+    /// Verify RabbitMQ's certificate with the CAs in this PEM file [default: the system's roots]
+    #[arg(long, value_name = "FILE", requires = "uri")]
+    amqp_ca: Option<PathBuf>,
     /// Accept a client without a login, as the user of the URI. If that is guest,
     /// --allow-remote-guest applies too
-    #[arg(long, requires = "amqp")]
+    #[arg(long, requires = "uri")]
     allow_anonymous: bool,
     /// Let the user guest log in from other machines [default: from loopback only]
-    #[arg(long, requires = "amqp")]
+    #[arg(long, requires = "uri")]
     allow_remote_guest: bool,
     /// Give every client the virtual host of the URI, regardless of its `host` header
-    #[arg(long, requires = "amqp")]
+    #[arg(long, requires = "uri")]
     ignore_host: bool,
     /// Maximum number of sessions. Each takes a thread and up to 8 MiB. Further clients are refused
-    #[arg(long, value_name = "NUMBER", default_value = "300", requires = "amqp")]
+    #[arg(long, value_name = "NUMBER", default_value = "300", requires = "uri")]
     max_sessions: NonZeroUsize,
     /// Maximum number of logins that RabbitMQ checks at a time. Further logins wait
-    #[arg(long, value_name = "NUMBER", default_value = "32", requires = "amqp")]
+    #[arg(long, value_name = "NUMBER", default_value = "32", requires = "uri")]
     max_pending_logins: NonZeroUsize,
     /// The consumer timeout configured in RabbitMQ. Messages that wait for a paused subscriber with
     /// ack:auto are acknowledged before it expires
-    #[arg(long, value_name = "SECONDS", default_value = "1800", requires = "amqp")]
+    #[arg(long, value_name = "SECONDS", default_value = "1800", requires = "uri")]
     consumer_timeout: NonZeroU32,
 }
 
 impl RabbitMq {
-    /// Creates the backend if `--amqp` is given, and logs who may log in.
+    /// Returns whether the queues are in RabbitMQ.
+    pub(crate) fn is_selected(&self) -> bool {
+        self.amqp.is_some() || self.amqp_file.is_some()
+    }
+
+    /// Returns how many files the connections to RabbitMQ can hold open.
+    #[cfg(unix)]
+    pub(crate) fn open_files(&self) -> usize {
+        // The socket, and the handle that shuts it down.
+        if self.is_selected() { self.max_sessions.get().saturating_mul(2) } else { 0 }
+    }
+
+    /// Creates the backend if a URI is given, and logs who may log in.
     pub(crate) fn backend(&self) -> Result<Option<Amqp>, String> {
-        let Some(uri) = &self.amqp else { return Ok(None) };
-        let amqp = Amqp::new(uri)?
+        let mut amqp = match (&self.amqp_file, &self.amqp) {
+            (Some(path), _) => from_file(path)?,
+            (None, Some(uri)) => Amqp::new(uri)?,
+            (None, None) => return Ok(None),
+        };
+        if let Some(path) = &self.amqp_ca {
+            amqp = amqp
+                .root_certificates(&files::read("--amqp-ca", path)?)
+                .map_err(|error| format!("--amqp-ca {}: {error}", path.display()))?;
+        }
+        let amqp = amqp
             .limits(AmqpLimits {
                 max_sessions: self.max_sessions.get(),
                 max_pending_logins: self.max_pending_logins.get(),
@@ -65,4 +100,23 @@ impl RabbitMq {
         }
         Ok(Some(amqp))
     }
+}
+
+/// Creates the backend from a file with one URI, and possibly blank lines and `#` comments.
+fn from_file(path: &Path) -> Result<Amqp, String> {
+    let text = files::read_text("--amqp-file", path)?;
+    let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim());
+    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let amqp = match (lines.next(), lines.next()) {
+        (Some(line), None) => Amqp::new(unquote(line)),
+        (Some(_), Some(_)) => Err("the file has several lines; expected one URI".into()),
+        (None, _) => Err("the file has no URI".into()),
+    };
+    amqp.map_err(|error| format!("--amqp-file {}: {error}", path.display()))
+}
+
+/// Removes the quotes that `echo` on Windows writes to a file.
+fn unquote(line: &str) -> &str {
+    let inside = |quote| line.strip_prefix(quote)?.strip_suffix(quote);
+    inside('"').or_else(|| inside('\'')).unwrap_or(line)
 }

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use core::fmt;
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
@@ -10,7 +11,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use stomp_proto::{HeartBeatIntervals, Version};
 
-use crate::config::Protocol;
 use crate::names;
 
 /// The length in bytes to which a user name is truncated.
@@ -39,7 +39,7 @@ pub(crate) struct Entry {
 pub(crate) struct Record {
     session: String,
     peer: SocketAddr,
-    protocol: Protocol,
+    protocol: String,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     stats: Mutex<SessionStats>,
@@ -91,11 +91,11 @@ struct HeartBeat {
 
 impl Records {
     /// Registers a connection and generates its session name.
-    pub(crate) fn register(&self, peer: SocketAddr, protocol: Protocol) -> Entry {
+    pub(crate) fn register(&self, peer: SocketAddr, protocol: impl fmt::Display) -> Entry {
         let record = Arc::new(Record {
             session: names::session(),
             peer,
-            protocol,
+            protocol: protocol.to_string(),
             bytes_in: AtomicU64::new(0),
             bytes_out: AtomicU64::new(0),
             stats: Mutex::default(),
@@ -106,6 +106,11 @@ impl Records {
         all.records.insert(number, record.clone());
         drop(all);
         Entry { records: self.clone(), number, record }
+    }
+
+    /// Returns the number of open connections.
+    pub(crate) fn len(&self) -> usize {
+        lock(&self.0).records.len()
     }
 
     /// Lists up to `count` connections, starting at the zero-based offset `from`.
@@ -159,7 +164,7 @@ impl Record {
         Connection {
             session: self.session.clone(),
             peer: self.peer,
-            protocol: self.protocol.to_string(),
+            protocol: self.protocol.clone(),
             version: stats.version.map(Version::as_str),
             user: stats.user,
             heart_beat: stats.heart_beat.map(|HeartBeatIntervals { outgoing, incoming }| {
@@ -198,6 +203,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Protocol;
 
     fn peer(port: u16) -> SocketAddr {
         ([127, 0, 0, 1], port).into()

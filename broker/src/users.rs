@@ -39,6 +39,8 @@ pub struct Users {
 impl Users {
     /// Adds a user given as `NAME:PASSCODE`. The name ends at the first colon.
     ///
+    /// The passcode is plain text. One that looks like a hash causes a warning in the log.
+    ///
     /// # Errors
     ///
     /// Fails if the colon is missing, either part is empty, or the name was already added.
@@ -55,6 +57,13 @@ impl Users {
             return Err(UserError::Duplicate);
         }
         self.hashes.push(hash(name, passcode));
+        if looks_like_hash(passcode) {
+            warn!(
+                "the passcode of user number {} looks like a hash; passcodes are plain text, \
+                so a client must send exactly this text",
+                self.hashes.len()
+            );
+        }
         Ok(())
     }
 
@@ -132,6 +141,16 @@ impl fmt::Debug for Users {
         // `Debug` omits the hashes, which must not reach a log.
         f.debug_struct("Users").field("count", &self.hashes.len()).finish_non_exhaustive()
     }
+}
+
+/// Recognises what `htpasswd`, `mkpasswd`, LDAP, Spring, Django and `sha256sum` write.
+fn looks_like_hash(passcode: &str) -> bool {
+    const PREFIXES: &str = "$1$ $2a$ $2b$ $2y$ $5$ $6$ $7$ $y$ $apr1$ $argon2 $pbkdf2 $scrypt \
+        {sha {ssha {md5} {smd5} {crypt} {bcrypt} pbkdf2_";
+    let passcode = passcode.trim().to_ascii_lowercase();
+    let is_hex = passcode.bytes().all(|byte| byte.is_ascii_hexdigit());
+    PREFIXES.split(' ').any(|prefix| passcode.starts_with(prefix))
+        || (is_hex && matches!(passcode.len(), 32 | 40 | 64 | 128))
 }
 
 /// Hashes a name and passcode. The length prefix makes the boundary between them unambiguous.

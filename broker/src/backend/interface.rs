@@ -50,6 +50,30 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn dropped(&self, _queue: &str) -> u64 {
         0
     }
+
+    /// Checks that the backend can serve clients, and returns its totals.
+    ///
+    /// The admin API calls this for each request of `/health`, so it should be cheap. The default
+    /// implementation succeeds and reports no totals.
+    ///
+    /// # Errors
+    ///
+    /// Fails while the backend is unavailable. The admin API shows the text of the error.
+    fn health(&self) -> impl Future<Output = std::io::Result<Totals>> + Send {
+        async { Ok(Totals::default()) }
+    }
+}
+
+/// The totals of a backend. See [`Backend::health`]. A field is `None` if the backend does not count it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Totals {
+    /// The size of all stored messages, in bytes, as counted against the limits.
+    pub memory_bytes: Option<usize>,
+    /// The number of sessions whose request waits for capacity.
+    pub waiting_senders: Option<usize>,
+    /// The number of messages that were dropped for slow subscribers since the start.
+    pub dropped: Option<u64>,
 }
 
 /// One page of a backend's queues. See [`Backend::queues`].

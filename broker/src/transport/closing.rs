@@ -80,6 +80,7 @@ fn code_of_failure(message: &str) -> CloseCode {
         | "broker is unavailable"
         | "broker does not answer"
         | "commit is incomplete"
+        | "message cannot be read"
         | "not confirmed" => CloseCode::Error,
         // Any other refusal, such as of a login, destination or header, is a policy violation.
         _ => CloseCode::Policy,

@@ -7,7 +7,6 @@ use hyper::StatusCode;
 use hyper::header::{HOST, HeaderValue, ORIGIN, SEC_WEBSOCKET_PROTOCOL};
 use stomp_proto::{Version, VersionSet, websocket};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, sink};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::accept_hdr_async;
 use tokio_tungstenite::tungstenite::error::{Error, ProtocolError};
@@ -16,6 +15,7 @@ use tokio_tungstenite::tungstenite::handshake::server::{
 };
 use tracing::warn;
 
+use super::stream::Stream;
 use crate::config::Subprotocol;
 use crate::origins::{Origin, is_allowed};
 
@@ -31,11 +31,11 @@ const FOREIGN_ORIGIN: &str = "pages of this Origin may not use the broker: see -
 /// Answers the handshake and returns the version of the chosen subprotocol, if any. Errors are for
 /// the log; the client has already received a response.
 pub(crate) async fn accept(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     subprotocol: Subprotocol,
     origins: &[Origin],
 ) -> io::Result<Option<Version>> {
-    let local = stream.local_addr()?.ip();
+    let local = stream.socket().local_addr()?.ip();
     let mut result = Ok(None);
     #[expect(clippy::result_large_err, reason = "tungstenite dictates the error type")]
     let check = |request: &Request, mut response: Response| {
@@ -72,8 +72,11 @@ pub(crate) async fn accept(
         Ok(()) | Err(Error::Http(_)) => result.map_err(io::Error::other),
         Err(Error::Io(error)) => Err(error),
         Err(error) => {
-            // Log the problem with the request even if the response cannot be sent.
-            let _ = timeout(LINGER, answer(stream, &malformed(&error))).await;
+            let response = malformed(&error);
+            let mut bytes = Vec::new();
+            write_response(&mut bytes, &response).map_err(io::Error::other)?;
+            bytes.extend(response.body().iter().flat_map(String::as_bytes));
+            send_refusal(stream, &bytes).await;
             Err(io::Error::other(error))
         }
     }
@@ -134,11 +137,13 @@ fn refusal(status: StatusCode, why: &str) -> ErrorResponse {
     response
 }
 
-async fn answer(stream: &mut TcpStream, response: &ErrorResponse) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    write_response(&mut bytes, response).map_err(io::Error::other)?;
-    bytes.extend(response.body().iter().flat_map(String::as_bytes));
-    stream.write_all(&bytes).await?;
-    stream.shutdown().await?;
-    copy(&mut stream.take(LINGER_LEN), &mut sink()).await.map(drop)
+/// Sends a last response, and discards the client's input for a while.
+pub(super) async fn send_refusal(stream: &mut Stream, response: &[u8]) {
+    let send = async {
+        stream.write_all(response).await?;
+        stream.shutdown().await?;
+        copy(&mut stream.take(LINGER_LEN), &mut sink()).await
+    };
+    // The caller logs the problem with the request even if the response cannot be sent.
+    let _ = timeout(LINGER, send).await;
 }

@@ -5,6 +5,7 @@ use std::io;
 use stomp_proto::Session;
 
 use super::closing::{Closing, Fault};
+use super::stream::Stream;
 
 /// The progress of closing the write side.
 #[derive(PartialEq, Eq)]
@@ -54,6 +55,9 @@ pub(crate) trait Transport: Send {
 
     /// Makes the next call of `progress` close the write side with this reason.
     fn close_write(&mut self, closing: &Closing);
+
+    /// Returns the byte stream, whose TLS layer may still hold output.
+    fn into_stream(self) -> Option<Stream>;
 
     /// Passes the state of the login to a transport that buffers input outside the session.
     fn set_access(&mut self, _access: Access) {}

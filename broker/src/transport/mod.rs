@@ -1,16 +1,20 @@
-//! The transports of a session: TCP and WebSocket.
+//! The transports of a session: TCP and WebSocket, each with or without TLS.
 
 mod closing;
 mod handshake;
 mod interface;
+mod stream;
 mod tcp;
+mod tls;
 mod tracked;
 mod websocket;
 
 pub(crate) use closing::{Closing, SHUTTING_DOWN};
 pub(crate) use handshake::accept;
 pub(crate) use interface::{Access, Broken, Reading, Transport};
+pub(crate) use stream::Stream;
 pub(crate) use tcp::{Tcp, configure};
+pub(crate) use tls::accept_tls;
 pub(crate) use websocket::WebSocket;
 
 #[cfg(test)]
@@ -77,9 +81,9 @@ mod tests {
     #[tokio::test]
     async fn write_side_is_closed_once() {
         let (_near, far) = sockets().await;
-        check_end(Tcp::new(far, record())).await;
+        check_end(Tcp::new(Stream::Plain(far), record())).await;
 
         let (_near, far) = sockets().await;
-        check_end(WebSocket::new(far, &Limits::SERVER, record()).await).await;
+        check_end(WebSocket::new(Stream::Plain(far), &Limits::SERVER, record()).await).await;
     }
 }

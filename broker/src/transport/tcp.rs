@@ -1,18 +1,20 @@
 //! The TCP transport, which reads directly into the inbox and writes directly from the outbox.
 
 use alloc::sync::Arc;
-use core::future::{pending, poll_fn};
-use core::pin::Pin;
-use std::io::{self, ErrorKind, IoSlice};
+use core::future::poll_fn;
+use core::mem;
+use core::pin::{Pin, pin};
+use core::task::{Context, Poll, ready};
+use std::io::{self, IoSlice};
 
 use bytes::Buf;
-use futures_util::FutureExt;
 use stomp_proto::Session;
-use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
+use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 
 use super::closing::Closing;
 use super::interface::{Broken, End, Reading, Transport};
+use super::stream::Stream;
 use crate::records::Record;
 
 /// The number of slices per write. It fits a full batch of messages with two slices each.
@@ -33,45 +35,62 @@ pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
 }
 
 pub(crate) struct Tcp {
-    stream: TcpStream,
+    stream: Stream,
     end: End,
+    /// Whether TLS may hold unwritten output.
+    is_unflushed: bool,
     /// The capacity for the next read. It is large only while the client fills it.
     read_len: usize,
     record: Arc<Record>,
 }
 
 impl Tcp {
-    pub(crate) fn new(stream: TcpStream, record: Arc<Record>) -> Self {
-        Self { stream, end: End::Open, read_len: MIN_READ_LEN, record }
+    pub(crate) fn new(stream: Stream, record: Arc<Record>) -> Self {
+        Self { stream, end: End::Open, is_unflushed: false, read_len: MIN_READ_LEN, record }
     }
 
-    fn read(&mut self, session: &mut impl Session) -> io::Result<()> {
+    fn poll_read(
+        &mut self,
+        session: &mut impl Session,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.stream.poll_read_ready(context))?;
         let (inbox, _) = session.buffers();
         inbox.reserve(self.read_len);
-        // Unlike `try_read_buf`, `read_buf` learns from a short read that the socket is empty,
-        // which saves a system call.
-        let Some(count) = self.stream.read_buf(inbox).now_or_never().transpose()? else {
-            return Ok(());
-        };
+        let count = ready!(pin!(self.stream.read_buf(inbox)).poll(context))?;
         self.read_len = (4 * count).clamp(MIN_READ_LEN, MAX_READ_LEN);
         self.record.received(count);
         if count == 0 {
             session.handle_eof();
         }
-        Ok(())
+        Poll::Ready(Ok(()))
     }
 
-    fn write(&self, session: &mut impl Session) -> io::Result<()> {
+    /// Writes once, and flushes. Returns whether the stream accepted bytes.
+    fn poll_write(
+        &mut self,
+        session: &mut impl Session,
+        context: &mut Context<'_>,
+    ) -> io::Result<bool> {
         let outbox = session.outbox();
-        let mut slices = [IoSlice::new(&[]); SLICES];
-        let filled = outbox.chunks_vectored(&mut slices);
-        let count = match self.stream.try_write_vectored(slices.get(..filled).unwrap_or_default()) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
-            written => written?,
-        };
-        outbox.advance(count);
-        self.record.sent(count);
-        Ok(())
+        let mut has_written = false;
+        if outbox.has_remaining() {
+            let mut slices = [IoSlice::new(&[]); SLICES];
+            let filled = outbox.chunks_vectored(&mut slices);
+            let slices = slices.get(..filled).unwrap_or_default();
+            let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices)?;
+            if let Poll::Ready(count) = written {
+                outbox.advance(count);
+                self.record.sent(count);
+                self.is_unflushed = true;
+                has_written = true;
+            }
+        }
+        // A failed flush is not retried, because the connection cannot recover.
+        if mem::take(&mut self.is_unflushed) {
+            self.is_unflushed = Pin::new(&mut self.stream).poll_flush(context)?.is_pending();
+        }
+        Ok(has_written)
     }
 }
 
@@ -81,29 +100,26 @@ impl Transport for Tcp {
         session: &mut S,
         reading: Reading,
     ) -> Result<(), Broken> {
-        if self.end == End::Wanted {
-            self.end = End::Done;
-            poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await?;
-            return Ok(());
-        }
-        let writes = session.outbox().has_remaining();
-        let interest = match (reading, writes) {
-            (Reading::Wanted, true) => Interest::READABLE | Interest::WRITABLE,
-            (Reading::Wanted, false) => Interest::READABLE,
-            (Reading::Paused, true) => Interest::WRITABLE,
-            (Reading::Paused, false) => return pending().await,
-        };
-        let ready = self.stream.ready(interest).await?;
-        if writes && ready.is_writable() {
-            self.write(session).map_err(|_| Broken::Write)?;
-        }
-        if reading == Reading::Wanted && ready.is_readable() {
-            self.read(session)?;
-        }
-        Ok(())
+        poll_fn(|context| {
+            if self.end == End::Wanted {
+                if let Poll::Ready(result) = Pin::new(&mut self.stream).poll_shutdown(context) {
+                    self.end = End::Done;
+                    return Poll::Ready(result.map_err(Broken::from));
+                }
+            }
+            let has_written = self.poll_write(session, context).map_err(|_| Broken::Write)?;
+            let has_read =
+                reading == Reading::Wanted && self.poll_read(session, context)?.is_ready();
+            if has_written || has_read { Poll::Ready(Ok(())) } else { Poll::Pending }
+        })
+        .await
     }
 
     fn close_write(&mut self, _: &Closing) {
         self.end = End::Wanted;
+    }
+
+    fn into_stream(self) -> Option<Stream> {
+        Some(self.stream)
     }
 }

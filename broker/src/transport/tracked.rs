@@ -11,9 +11,10 @@ use std::io::{self, Cursor, ErrorKind};
 
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::OpCode;
+
+use super::stream::Stream;
 
 /// The longest frame header (RFC 6455, 5.2).
 const MAX_HEADER_LEN: usize = 14;
@@ -22,7 +23,7 @@ const MAX_HEADER_LEN: usize = 14;
 pub(super) struct Tracked {
     /// The socket. It is `None` only in the placeholder left when the socket moves to a new
     /// instance.
-    stream: Option<TcpStream>,
+    stream: Option<Stream>,
     position: Position,
     /// Reading pauses inside a message that is longer than this. No waker is registered, because the
     /// connection's own task lifts the limit.
@@ -75,7 +76,7 @@ impl Position {
 }
 
 impl Tracked {
-    pub(super) fn new(stream: TcpStream, limit: usize) -> Self {
+    pub(super) fn new(stream: Stream, limit: usize) -> Self {
         Self { stream: Some(stream), position: Position::default(), limit: Some(limit) }
     }
 
@@ -93,7 +94,11 @@ impl Tracked {
         self.limit.filter(|limit| self.position.declared_len > *limit as u64)
     }
 
-    pub(super) fn stream(&mut self) -> io::Result<Pin<&mut TcpStream>> {
+    pub(super) fn take_stream(&mut self) -> Option<Stream> {
+        self.stream.take()
+    }
+
+    pub(super) fn stream(&mut self) -> io::Result<Pin<&mut Stream>> {
         self.stream.as_mut().map(Pin::new).ok_or_else(|| ErrorKind::NotConnected.into())
     }
 }

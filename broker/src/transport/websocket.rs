@@ -10,7 +10,6 @@ use futures_util::{FutureExt, SinkExt, StreamExt};
 use stomp_proto::codec::Limits;
 use stomp_proto::{FramePiece, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
@@ -19,6 +18,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::closing::{Closing, Fault};
 use super::interface::{Access, Broken, End, Reading, Transport};
+use super::stream::Stream;
 use super::tracked::Tracked;
 use crate::records::Record;
 
@@ -60,7 +60,7 @@ enum Input {
 
 impl WebSocket {
     /// Wraps a socket whose handshake is complete.
-    pub(crate) async fn new(stream: TcpStream, limits: &Limits, record: Arc<Record>) -> Self {
+    pub(crate) async fn new(stream: Stream, limits: &Limits, record: Arc<Record>) -> Self {
         let max = limits.max_head_len + limits.max_body_len + 1;
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_LEN)
@@ -243,6 +243,10 @@ impl Transport for WebSocket {
             if has_written || has_read { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
         .await
+    }
+
+    fn into_stream(mut self) -> Option<Stream> {
+        self.socket.get_mut().take_stream()
     }
 
     fn set_access(&mut self, access: Access) {

@@ -38,6 +38,7 @@ mod replies;
 mod shutdown;
 mod socket;
 mod support;
+mod tls;
 mod topics;
 mod transactions;
 mod versions;

@@ -134,7 +134,7 @@ async fn exits_if_its_port_is_in_use() {
 async fn exits_if_rabbitmq_is_unreachable() {
     for (uri, expected) in [
         ("amqp://guest:secret@127.0.0.1:1/%2f", "cannot use RabbitMQ at 127.0.0.1:1: "),
-        ("amqps://guest:secret@127.0.0.1:1/%2f", "AMQP over TLS is not built in"),
+        ("amqps://guest:secret@127.0.0.1:1/%2f", "cannot use RabbitMQ at 127.0.0.1:1: "),
         ("http://guest:secret@127.0.0.1:1/", "not an AMQP URI"),
     ] {
         let ended = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", uri]).ended();

@@ -6,19 +6,18 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 
-use lapin::uri::{AMQPScheme, AMQPUri};
 use stomp_proto::server::ErrorResponse;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-use url::{Host, Url};
 
 use super::failure::{Denial, is_access_refused};
-use super::login::{Connected, connect};
+use super::health::Monitor;
+use super::login::{Connected, Endpoint};
 use super::quorum::QuorumQueues;
+use super::uri::{self, MAX_VIRTUAL_HOST};
+use crate::tls::{TlsError, trust_pem};
 use crate::users::Login;
 
-/// The maximum length of a virtual host name in bytes. AMQP encodes it in one byte.
-const MAX_VIRTUAL_HOST: usize = 255;
 /// How long pending requests may take after their session has ended.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -45,12 +44,12 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// ```
 #[derive(Clone)]
 pub struct Amqp {
-    uri: AMQPUri,
+    pub(super) endpoint: Endpoint,
+    pub(super) monitor: Arc<Monitor>,
     host_header: HostHeader,
     pub(super) admission: Arc<Admission>,
     allows_anonymous: bool,
     allows_remote_guest: bool,
-    on_thread_start: fn(),
     pub(super) request_timeout: Duration,
     pub(super) consumer_timeout: Duration,
     pub(super) quorum_queues: QuorumQueues,
@@ -82,40 +81,39 @@ pub enum HostHeader {
 impl Amqp {
     /// Creates a backend for `amqp://user:password@host:port/vhost`, without connecting.
     ///
-    /// Clients without a login act as the user of the URI; see [`Amqp::allow_anonymous`].
+    /// With `amqps://` it uses TLS, and verifies RabbitMQ's certificate with the system's roots or
+    /// with [`Amqp::root_certificates`]. Clients without a login act as the user of the URI; see
+    /// [`Amqp::allow_anonymous`].
     ///
     /// # Errors
     ///
-    /// Fails if the URI is invalid, uses `amqps`, or names a virtual host longer than 255 bytes.
+    /// Fails if the URI is invalid, names a virtual host longer than 255 bytes, or evidently has an
+    /// unescaped `/`, `?` or `#` in its user or password. The error never quotes the URI.
     pub fn new(uri: &str) -> Result<Self, String> {
-        // The parser's error may quote the password.
-        let (Ok(mut uri), Ok(url)) = (uri.parse::<AMQPUri>(), Url::parse(uri)) else {
-            return Err("not an AMQP URI; expected amqp://user:password@host:port/vhost".into());
-        };
-        // lapin's parser replaces an IPv6 literal with `localhost`.
-        if let Some(Host::Ipv6(address)) = url.host() {
-            uri.authority.host = address.to_string();
+        Ok(Self {
+            endpoint: Endpoint::new(uri::parse(uri)?),
+            monitor: Arc::default(),
+            host_header: HostHeader::default(),
+            admission: Arc::new(Admission::new(AmqpLimits::default())),
+            allows_anonymous: true,
+            allows_remote_guest: false,
+            request_timeout: Duration::from_secs(30),
+            consumer_timeout: Duration::from_secs(30 * 60),
+            quorum_queues: QuorumQueues::default(),
+        })
+    }
+
+    /// Trusts only the certificates in this PEM text, instead of the system's roots.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the text has no certificate or a malformed one, or if the URI is not `amqps://`.
+    pub fn root_certificates(mut self, pem: &[u8]) -> Result<Self, TlsError> {
+        if self.endpoint.tls.is_none() {
+            return Err(TlsError::not_amqps());
         }
-        if uri.vhost.len() > MAX_VIRTUAL_HOST {
-            return Err("the name of the virtual host exceeds 255 bytes".into());
-        }
-        match uri.scheme {
-            AMQPScheme::AMQP => {
-                let admission = Arc::new(Admission::new(AmqpLimits::default()));
-                Ok(Self {
-                    uri,
-                    host_header: HostHeader::default(),
-                    admission,
-                    allows_anonymous: true,
-                    allows_remote_guest: false,
-                    on_thread_start: || (),
-                    request_timeout: Duration::from_secs(30),
-                    consumer_timeout: Duration::from_secs(30 * 60),
-                    quorum_queues: QuorumQueues::default(),
-                })
-            }
-            AMQPScheme::AMQPS => Err("AMQP over TLS is not built in".into()),
-        }
+        self.endpoint.tls = Some(Ok(trust_pem(pem)?));
+        Ok(self)
     }
 
     /// Sets the limits on sessions and concurrent logins. Default: [`AmqpLimits::default`].
@@ -173,7 +171,7 @@ impl Amqp {
     /// example to disable the allocator's thread cache.
     #[must_use]
     pub fn on_thread_start(mut self, function: fn()) -> Self {
-        self.on_thread_start = function;
+        self.endpoint.on_thread_start = function;
         self
     }
 
@@ -184,7 +182,9 @@ impl Amqp {
     ///
     /// Fails if the connection or the login is refused, or if either step takes more than 10 s.
     pub async fn check(&self) -> io::Result<()> {
-        let connected = connect(&self.uri, &self.uri.vhost, None, self.on_thread_start)
+        let connected = self
+            .endpoint
+            .connect(&self.endpoint.uri.vhost, None)
             .await
             .map_err(|error| self.unavailable(error))?;
         let closed =
@@ -198,20 +198,19 @@ impl Amqp {
         let host = entry.host.as_deref();
         let virtual_host = match (self.host_header, host) {
             (HostHeader::Ignored, _) | (HostHeader::VirtualHost, None | Some("/")) => {
-                &self.uri.vhost
+                &self.endpoint.uri.vhost
             }
             (HostHeader::VirtualHost, Some(host)) if host.len() <= MAX_VIRTUAL_HOST => host,
             (HostHeader::VirtualHost, Some(_)) => return Err(Denial::LongHost),
         };
         let mut logins = entry.logins.into_iter();
-        let mut connected =
-            connect(&self.uri, virtual_host, logins.next(), self.on_thread_start).await;
+        let mut connected = self.endpoint.connect(virtual_host, logins.next()).await;
         for login in logins {
             // Other credentials can help only if these were the reason for the refusal.
             if !connected.as_ref().is_err_and(is_access_refused) {
                 break;
             }
-            connected = connect(&self.uri, virtual_host, Some(login), self.on_thread_start).await;
+            connected = self.endpoint.connect(virtual_host, Some(login)).await;
         }
         connected.map_err(|error| Denial::of(&error, virtual_host))
     }
@@ -220,7 +219,7 @@ impl Amqp {
     fn admit(&self, LoginRequest { peer, logins, .. }: &LoginRequest) -> Result<(), Denial> {
         let is_guest = match logins.as_slice() {
             [] if !self.allows_anonymous => return Err(Denial::Anonymous),
-            [] => self.uri.authority.userinfo.username == "guest",
+            [] => self.endpoint.uri.authority.userinfo.username == "guest",
             // SASL PLAIN separates fields with NUL, so RabbitMQ could read a different name.
             logins
                 if logins.iter().any(|it| it.name.contains('\0') || it.passcode.contains('\0')) =>
@@ -237,7 +236,7 @@ impl Amqp {
     }
 
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {
-        let (host, port) = (&self.uri.authority.host, self.uri.authority.port);
+        let (host, port) = (&self.endpoint.uri.authority.host, self.endpoint.uri.authority.port);
         let host = if host.contains(':') { &format!("[{host}]") } else { host };
         io::Error::other(format!("cannot use RabbitMQ at {host}:{port}: {why}"))
     }
@@ -246,7 +245,9 @@ impl Amqp {
 impl fmt::Debug for Amqp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `Debug` omits the full URI, which would reveal the password.
-        f.debug_struct("Amqp").field("host", &self.uri.authority.host).finish_non_exhaustive()
+        f.debug_struct("Amqp")
+            .field("host", &self.endpoint.uri.authority.host)
+            .finish_non_exhaustive()
     }
 }
 
@@ -328,7 +329,7 @@ mod tests {
     fn uri_keeps_its_host() {
         for host in ["[::1]", "[::ffff:127.0.0.2]", "127.0.0.2", "localhost"] {
             let amqp = Amqp::new(&format!("amqp://u:p@{host}:1/%2f")).unwrap();
-            assert_eq!(amqp.uri.authority.host, host.trim_matches(['[', ']']));
+            assert_eq!(amqp.endpoint.uri.authority.host, host.trim_matches(['[', ']']));
             assert!(amqp.unavailable("").to_string().contains(&format!(" {host}:1:")));
         }
     }

@@ -24,7 +24,11 @@ impl Failure {
     /// body of the ERROR `not_found`.
     pub(super) fn of(error: &Error) -> Self {
         info!(%error, "AMQP operation failed");
-        let ErrorKind::ProtocolError(error) = error.kind() else { return Self::gone() };
+        let error = match error.kind() {
+            ErrorKind::ProtocolError(error) => error,
+            ErrorKind::ParsingError(_) => return Self::unreadable(),
+            _ => return Self::gone(),
+        };
         let text = error.get_message().as_str();
         let name = text.split_once(" - ").map_or("broker error", |(name, _)| name);
         let response = ErrorResponse::new(name.to_ascii_lowercase()).explanation(text);
@@ -44,6 +48,15 @@ impl Failure {
     /// The connection to RabbitMQ was lost.
     pub(super) fn gone() -> Self {
         Self::Unknown(ErrorResponse::new(UNAVAILABLE).explanation(format!("{MAY_HAPPEN}\n")))
+    }
+
+    /// lapin closes the connection at a frame that it cannot parse.
+    fn unreadable() -> Self {
+        const CAUSE: &str = "RabbitMQ sent a message that the AMQP library cannot parse, \
+            such as one whose correlation-id or header name is not UTF-8";
+        warn!("{CAUSE}; remove it from its queue with another client");
+        let explanation = format!("{CAUSE}\nthe message stays in its queue\n{MAY_HAPPEN}\n");
+        Self::Unknown(ErrorResponse::new("message cannot be read").explanation(explanation))
     }
 
     /// A request timed out. `alarm` is the reason given by `connection.blocked`.
@@ -111,7 +124,10 @@ pub(super) enum Denial {
     LongHost,
     MissingHost(String),
     ClosedHost(String),
+    StoppedHost(String),
     ConnectionLimit,
+    /// RabbitMQ closed the connection with this reply code, for example while it shuts down.
+    Interrupted(u16),
     Unavailable(Error),
 }
 
@@ -129,7 +145,11 @@ impl Denial {
             AMQPErrorKind::Hard(_) if text.starts_with("NOT_ALLOWED - vhost ") => {
                 Self::MissingHost(virtual_host.into())
             }
-            AMQPErrorKind::Hard(_) => Self::ClosedHost(virtual_host.into()),
+            AMQPErrorKind::Hard(_) if text.ends_with("' is down") => {
+                Self::StoppedHost(virtual_host.into())
+            }
+            AMQPErrorKind::Hard(AMQPHardError::NOTALLOWED) => Self::ClosedHost(virtual_host.into()),
+            AMQPErrorKind::Hard(_) => Self::Interrupted(refusal.get_id()),
         }
     }
 
@@ -149,6 +169,9 @@ impl Denial {
             }
             Self::ClosedHost(host) => bad.explanation(format!("Virtual host '{host}' access denied\n")),
             Self::ConnectionLimit => bad.explanation("connection limit of RabbitMQ is reached\n"),
+            Self::StoppedHost(_) | Self::Interrupted(_) => {
+                ErrorResponse::new(UNAVAILABLE).explanation(format!("{self}\n"))
+            }
             Self::Unavailable(_) => ErrorResponse::new(UNAVAILABLE),
         }
     }
@@ -165,6 +188,10 @@ impl fmt::Display for Denial {
                 write!(f, "virtual host '{host}' does not exist; see --ignore-host")
             }
             Self::ClosedHost(host) => write!(f, "the user has no access to virtual host '{host}'"),
+            Self::StoppedHost(host) => write!(f, "virtual host '{host}' is down in RabbitMQ"),
+            Self::Interrupted(code) => {
+                write!(f, "RabbitMQ closed the connection during the login, with reply code {code}")
+            }
             Self::ConnectionLimit => f.write_str("a connection limit of RabbitMQ is reached"),
             Self::Unavailable(error) => write!(f, "RabbitMQ is not available: {error}"),
         }

@@ -9,10 +9,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use lapin::runtime::default_runtime;
 use lapin::tcp::{AMQPUriTcpExt, AsyncTcpStream};
-use lapin::uri::AMQPUri;
+use lapin::uri::{AMQPScheme, AMQPUri};
 use lapin::{Connection, ConnectionProperties, Error};
 use tokio::time::timeout;
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
 
+use crate::tls::{TlsError, trust_system};
 use crate::users::Login;
 
 /// The time limit for connecting and logging in.
@@ -21,6 +23,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum AMQP frame size in bytes, which is RabbitMQ's default.
 const FRAME_MAX: u32 = 131_072;
 
+const SEE_CA: &str = "pass the certificate of RabbitMQ's CA with --amqp-ca";
+
 /// An AMQP connection. Its socket is shut down when this is dropped.
 pub(super) struct Connected {
     pub(super) connection: Connection,
@@ -28,48 +32,90 @@ pub(super) struct Connected {
     _guard: Guard,
 }
 
-/// Connects to a virtual host with `login`, or else as the user of the URI.
-///
-/// # Panics
-///
-/// lapin panics if `virtual_host` is longer than 255 bytes.
-pub(super) async fn connect(
-    uri: &AMQPUri,
-    virtual_host: &str,
-    login: Option<Login>,
-    on_thread_start: fn(),
-) -> Result<Connected, Error> {
-    let mut uri = uri.clone();
-    virtual_host.clone_into(&mut uri.vhost);
-    if let Some(Login { name, passcode }) = login {
-        uri.authority.userinfo.username = name;
-        uri.authority.userinfo.password = passcode;
+/// The address of RabbitMQ, and how to connect to it.
+#[derive(Clone)]
+pub(super) struct Endpoint {
+    pub(super) uri: AMQPUri,
+    /// The trusted roots for `amqps`. The error matters only if no others are set before connecting.
+    pub(super) tls: Option<Result<Arc<ClientConfig>, TlsError>>,
+    pub(super) on_thread_start: fn(),
+}
+
+impl Endpoint {
+    pub(super) fn new(uri: AMQPUri) -> Self {
+        let tls = (uri.scheme == AMQPScheme::AMQPS).then(trust_system);
+        Self { uri, tls, on_thread_start: || () }
     }
-    // Without `frame_max`, lapin allocates two buffers of 32 frames of whatever size the server
-    // proposes.
-    uri.query.frame_max.get_or_insert(FRAME_MAX);
-    let properties =
-        ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
-    let guard = Guard::default();
-    let socket = guard.0.clone();
-    let connection = Connection::connector(
-        uri,
-        default_runtime()?,
-        async move |uri: AMQPUri, runtime| {
-            // Connecting runs on lapin's thread and cannot be cancelled from outside, so it needs
-            // its own timeout.
-            on_thread_start();
-            let connecting = uri.connect_async(&runtime);
-            let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
-            if let AsyncTcpStream::Plain(stream) = &stream {
-                Socket::open(&socket, duplicate(stream.get_ref())?)?;
-            }
-            Ok(stream)
-        },
-        properties,
-    );
-    let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(timed_out)??;
-    Ok(Connected { connection, virtual_host: virtual_host.into(), _guard: guard })
+
+    /// Connects to a virtual host with `login`, or else as the user of the URI.
+    ///
+    /// # Panics
+    ///
+    /// lapin panics if `virtual_host` is longer than 255 bytes.
+    pub(super) async fn connect(
+        &self,
+        virtual_host: &str,
+        login: Option<Login>,
+    ) -> Result<Connected, Error> {
+        let Self { mut uri, tls, on_thread_start } = self.clone();
+        let tls =
+            tls.transpose().map_err(|error| io::Error::other(format!("{error}; {SEE_CA}")))?;
+        virtual_host.clone_into(&mut uri.vhost);
+        if let Some(Login { name, passcode }) = login {
+            uri.authority.userinfo.username = name;
+            uri.authority.userinfo.password = passcode;
+        }
+        // Without `frame_max`, lapin allocates two buffers of 32 frames of whatever size the server
+        // proposes.
+        uri.query.frame_max.get_or_insert(FRAME_MAX);
+        let properties =
+            ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
+        let guard = Guard::default();
+        let socket = guard.0.clone();
+        let connection = Connection::connector(
+            uri,
+            default_runtime()?,
+            async move |mut uri: AMQPUri, runtime| {
+                on_thread_start();
+                // TLS is started below, after the guard has taken the socket.
+                uri.scheme = AMQPScheme::AMQP;
+                // Connecting runs on lapin's thread and cannot be cancelled from outside, so it
+                // needs its own timeout.
+                let connecting = uri.connect_async(&runtime);
+                let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
+                if let AsyncTcpStream::Plain(stream) = &stream {
+                    Socket::open(&socket, duplicate(stream.get_ref())?)?;
+                }
+                let Some(tls) = tls.clone() else { return Ok(stream) };
+                let stream = stream.into_rustls(&tls.into(), &uri.authority.host).await;
+                Ok(stream.map_err(|error| explain_handshake(&error))?)
+            },
+            properties,
+        );
+        let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(timed_out)??;
+        Ok(Connected { connection, virtual_host: virtual_host.into(), _guard: guard })
+    }
+}
+
+/// Adds the likely cause to the error of a TLS handshake.
+fn explain_handshake(error: &io::Error) -> io::Error {
+    use rustls::Error::{InvalidCertificate, InvalidMessage};
+
+    let hint = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        )) => SEE_CA,
+        // rustls has no variant for this error, which the defaults of `openssl req -x509` cause.
+        Some(InvalidCertificate(other)) if other.to_string().contains("CaUsedAsEndEntity") => {
+            "RabbitMQ presents the certificate of a CA; give it one with CA:FALSE"
+        }
+        Some(InvalidCertificate(_)) => {
+            "the certificate must be valid now, and name the host of the URI in subjectAltName"
+        }
+        Some(InvalidMessage(_)) | None => "is this RabbitMQ's TLS port?",
+        Some(_) => return io::Error::other(format!("TLS handshake failed: {error}")),
+    };
+    io::Error::other(format!("TLS handshake failed: {error}; {hint}"))
 }
 
 fn timed_out(_: impl Sized) -> io::Error {
@@ -78,8 +124,8 @@ fn timed_out(_: impl Sized) -> io::Error {
 
 /// Shuts the socket down on drop.
 ///
-/// A lapin connection that is blocked, or gets no answer to its login, keeps its thread and 8 MiB
-/// until the socket closes.
+/// A lapin connection that is blocked, or gets no answer to its TLS handshake or login, keeps its
+/// thread and 8 MiB until the socket closes.
 #[derive(Default)]
 struct Guard(Arc<Mutex<Socket>>);
 
@@ -141,6 +187,7 @@ mod tests {
     use tokio::time::{advance, pause, resume, sleep};
 
     use super::*;
+    use crate::tls::trust_pem;
 
     /// Counts lapin's threads.
     fn threads() -> usize {
@@ -156,17 +203,20 @@ mod tests {
         // This server accepts connections and never answers.
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let uri = format!("amqp://guest:guest@{}/%2f", silent.local_addr().unwrap());
-        let uri: AMQPUri = uri.parse().unwrap();
+        let plain = Endpoint::new(uri.parse().unwrap());
+        let root = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+        let encrypted = Endpoint { tls: Some(trust_pem(root.as_bytes())), ..plain.clone() };
+        let mut endpoints = [plain, encrypted].into_iter().cycle();
         let mut logins = JoinSet::new();
         for _ in 0..20 {
-            let uri = uri.clone();
-            logins.spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
+            let endpoint = endpoints.next().unwrap();
+            logins.spawn(async move { endpoint.connect("/", None).await.map(drop) });
         }
         // These clients leave before the timeout.
         let mut abandoned = JoinSet::new();
         for _ in 0..5 {
-            let uri = uri.clone();
-            abandoned.spawn(async move { connect(&uri, "/", None, || ()).await.map(drop) });
+            let endpoint = endpoints.next().unwrap();
+            abandoned.spawn(async move { endpoint.connect("/", None).await.map(drop) });
         }
         let mut sockets = Vec::new();
         while sockets.len() < 25 {

@@ -11,12 +11,14 @@
 mod config;
 mod consumers;
 mod failure;
+mod health;
 mod link;
 mod login;
 mod message;
 mod quorum;
 mod step;
 mod task;
+mod uri;
 
 use alloc::collections::VecDeque;
 use core::net::SocketAddr;
@@ -37,7 +39,9 @@ use self::failure::Failure;
 use self::message::Token;
 use self::step::{ConsumerNumber, Start, Step};
 use self::task::{Command, Report, work};
-use crate::backend::interface::{Backend, Channel, Job, Notice, Outcome, Submitted, Wanted};
+use crate::backend::interface::{
+    Backend, Channel, Job, Notice, Outcome, Submitted, Totals, Wanted,
+};
 use crate::users::Login;
 
 pub use config::{Amqp, AmqpLimits, HostHeader};
@@ -74,6 +78,13 @@ impl Backend for Amqp {
 
     async fn open_for(&self, peer: SocketAddr) -> io::Result<AmqpChannel> {
         Ok(AmqpChannel { peer: Some(peer), ..self.open().await? })
+    }
+
+    /// Checks that RabbitMQ answers, on one connection as the user of the URI. That connection is
+    /// opened at the first call and kept. A result is reused for a second.
+    async fn health(&self) -> io::Result<Totals> {
+        self.monitor.check(&self.endpoint).await.map_err(io::Error::other)?;
+        Ok(Totals::default())
     }
 }
 

@@ -1,0 +1,157 @@
+//! Parses AMQP URIs. Errors never quote the input, because it contains a password.
+
+use core::net::IpAddr;
+
+use lapin::uri::{AMQPScheme, AMQPUri};
+use url::{Host, Url};
+
+/// The maximum length of a virtual host name in bytes. AMQP encodes it in one byte.
+pub(super) const MAX_VIRTUAL_HOST: usize = 255;
+
+/// The TLS parameters of RabbitMQ's Erlang client, which lapin would ignore.
+const TLS_PARAMETERS: [&str; 5] =
+    ["cacertfile", "certfile", "keyfile", "server_name_indication", "verify"];
+
+pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
+    if let Some(delimiter) = unescaped_delimiter(text) {
+        return Err(format!(
+            "the host of the AMQP URI is ambiguous; write {delimiter:?} in a user or password as \
+             %{:02X}, and '@' in a virtual host as %40",
+            u32::from(delimiter)
+        ));
+    }
+    let (Ok(mut uri), Ok(url)) = (text.parse::<AMQPUri>(), Url::parse(text)) else {
+        return Err("not an AMQP URI; expected amqp[s]://user:password@host:port/vhost".into());
+    };
+    // lapin's parser replaces an IPv6 literal with `localhost`.
+    if let Some(Host::Ipv6(address)) = url.host() {
+        uri.authority.host = address.to_string();
+    }
+    if uri.vhost.len() > MAX_VIRTUAL_HOST {
+        return Err("the name of the virtual host exceeds 255 bytes".into());
+    }
+    if uri.scheme == AMQPScheme::AMQPS {
+        for (name, value) in url.query_pairs() {
+            if TLS_PARAMETERS.contains(&&*name) && value != "verify_peer" {
+                return Err(format!(
+                    "the URI parameter `{name}` is not supported; RabbitMQ's certificate is always \
+                     verified, with the system's roots or those of --amqp-ca"
+                ));
+            }
+        }
+    }
+    Ok(uri)
+}
+
+/// Returns the `/`, `?` or `#` that evidently belongs to the user or password.
+///
+/// In `scheme://authority/path@tail`, the host is in `authority` if the virtual host contains `@`,
+/// and in `tail` if the password contains `/`. The rule is that of stomp-tokio's `Address`.
+fn unescaped_delimiter(text: &str) -> Option<char> {
+    let (_, rest) = text.split_once("://")?;
+    let (before, tail) = rest.rsplit_once('@')?;
+    let delimiter = before.chars().find(|character| "#/?".contains(*character))?;
+    let (authority, path) = before.split_once(delimiter)?;
+
+    let may_have_password = authority.contains(':') || path.contains(':');
+    let tail_host = tail.split(['/', '?']).next().unwrap_or_default().trim_end();
+    let has_port = tail_host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let tail_is_server =
+        has_port || (may_have_password && (tail.starts_with('[') || tail.contains('/')));
+    // In `user:12/x@host` the colon starts a password.
+    let starts_password = may_have_password && !authority.contains('@') && !is_server(authority);
+    (delimiter != '/' || tail_is_server || starts_password).then_some(delimiter)
+}
+
+/// Returns whether `authority` is evidently `host:port` rather than `user:password`.
+fn is_server(authority: &str) -> bool {
+    let Some((host, port)) = authority.rsplit_once(':') else { return false };
+    let is_address = host.starts_with('[') || host.parse::<IpAddr>().is_ok();
+    is_address || host == "localhost" || matches!(port, "5671" | "5672")
+}
+
+#[cfg(test)]
+mod tests {
+    use core::fmt::Write;
+
+    use fastrand::Rng;
+
+    use super::*;
+
+    fn text(rng: &mut Rng, pieces: &[&str]) -> String {
+        (0..rng.usize(1..6)).map(|_| *rng.choice(pieces).unwrap()).collect()
+    }
+
+    fn escape(text: &str) -> String {
+        text.bytes().fold(String::new(), |mut escaped, byte| {
+            write!(escaped, "%{byte:02X}").unwrap();
+            escaped
+        })
+    }
+
+    const PIECES: &[&str] =
+        &["zq", "12", "@", "/", ":", "?", "#", "%", "[", "]", "=", "&", "\\", " ", "\u{e9}"];
+    const HOSTS: [&str; 4] = ["rabbit", "mq.example", "192.0.2.1", "[2001:db8::1]"];
+
+    #[test]
+    fn escaped_parts_are_read_back() {
+        for seed in 0..2000 {
+            let mut rng = Rng::with_seed(seed);
+            let [user, password, vhost] = [(); 3].map(|()| text(&mut rng, PIECES));
+            let host = rng.choice(HOSTS).unwrap();
+            let (scheme, default) = rng.choice([("amqp", 5672), ("amqps", 5671)]).unwrap();
+            let port = rng.bool().then(|| rng.u16(1..));
+            let suffix = port.map(|port| format!(":{port}")).unwrap_or_default();
+            let [u, p, v] = [&user, &password, &vhost].map(|part| escape(part));
+            let uri = parse(&format!("{scheme}://{u}:{p}@{host}{suffix}/{v}")).unwrap();
+            assert_eq!(uri.authority.userinfo.username, user, "seed {seed}");
+            assert_eq!(uri.authority.userinfo.password, password, "seed {seed}");
+            assert_eq!(uri.authority.host, host.trim_matches(['[', ']']), "seed {seed}");
+            assert_eq!(uri.authority.port, port.unwrap_or(default), "seed {seed}");
+            assert_eq!(uri.vhost, vhost, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn unescaped_credentials_never_select_the_host_or_reach_an_error() {
+        let mut refused = 0;
+        for seed in 0..5000 {
+            let mut rng = Rng::with_seed(seed);
+            let (user, password) = (text(&mut rng, PIECES), text(&mut rng, PIECES));
+            let host = rng.choice(HOSTS).unwrap();
+            // Without a port and a path, the rest of a password cannot be told from a virtual host.
+            let end = rng.choice([":5672", ":1/", "/%2f", ":5672/v?heartbeat=5", ":1\n"]).unwrap();
+            let text = format!("amqp://{user}:{password}@{host}{end}");
+            match parse(&text) {
+                Ok(uri) => assert_eq!(uri.authority.host, host.trim_matches(['[', ']']), "{text}"),
+                Err(error) => {
+                    assert!(!error.contains("zq") && !error.contains("12"), "{text}: {error}");
+                    refused += 1;
+                }
+            }
+        }
+        assert!((500..4500).contains(&refused), "{refused}");
+    }
+
+    #[test]
+    fn virtual_host_may_contain_an_at_sign() {
+        for server in
+            ["u:p@mq", "u:p@mq:1", "mq", "mq:5672", "localhost:1", "127.0.0.1:1", "[::1]:1"]
+        {
+            for query in ["", "?heartbeat=5"] {
+                let uri = parse(&format!("amqp://{server}/team@prod{query}")).unwrap();
+                assert_eq!(uri.vhost, "team@prod", "{server}");
+            }
+        }
+        assert!(parse("amqp://user:12/x@mq").unwrap_err().contains("%2F"));
+    }
+
+    #[test]
+    fn tls_parameters_are_refused_rather_than_ignored() {
+        for query in ["verify=verify_none", "cacertfile=ca.pem", "heartbeat=5&certfile=a.pem"] {
+            let error = parse(&format!("amqps://mq/%2f?{query}")).unwrap_err();
+            assert!(error.contains("--amqp-ca"), "{error}");
+        }
+        assert!(parse("amqps://mq/%2f?verify=verify_peer").is_ok());
+    }
+}
