@@ -176,6 +176,7 @@ impl<I: Instant> Client<I> {
     fn take_pending(&mut self, receipt_id: &[u8]) -> Option<(ReceiptId, Command)> {
         let (receipt, request) =
             self.receipts.confirm(receipt_id, self.connection.outbox.written())?;
+        self.connection.confirm_output(request.frame.end);
         if let Some(deadlines) = &mut self.receipt_deadlines {
             deadlines.remove(request.frame);
         }

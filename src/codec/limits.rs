@@ -70,6 +70,10 @@ pub struct Limits {
     pub connect_timeout: Duration,
     /// How long a client waits for the receipt of DISCONNECT while nothing happens. Writing bytes,
     /// or receiving bytes other than heart-beats, restarts the timeout. Default: 5 s.
+    ///
+    /// Written bytes can still be in a socket or WebSocket buffer, where their progress is hidden.
+    /// If more than 64 KiB are unconfirmed, the client therefore waits this long for each 64 KiB.
+    /// Bytes count as confirmed after a receipt, and otherwise at that same rate.
     pub disconnect_timeout: Duration,
     /// The longest total time that a client waits for the receipt of DISCONNECT. A value below
     /// [`disconnect_timeout`](Self::disconnect_timeout) is raised to it. Default: 60 s.

@@ -5,6 +5,7 @@ use alloc::string::String;
 use core::time::Duration;
 
 use crate::codec::Limits;
+use crate::session::connection::WriteTimeout;
 use crate::session::keep_alive::LONGEST_TIMEOUT;
 use crate::session::{HeartBeatTiming, Tolerance};
 use crate::version::{EmptyAcceptVersion, Version, VersionSet};
@@ -25,7 +26,7 @@ pub struct ServerConfig {
     pub(super) frame_end: FrameEnd,
     pub(super) message_id_prefix: String,
     pub(super) limits: Limits,
-    pub(super) write_timeout: Duration,
+    pub(super) write_timeout: WriteTimeout,
     pub(super) heart_beat_timing: HeartBeatTiming,
 }
 
@@ -40,7 +41,7 @@ impl ServerConfig {
             frame_end: FrameEnd::default(),
             message_id_prefix: String::new(),
             limits: Limits::SERVER,
-            write_timeout: Duration::from_secs(60),
+            write_timeout: WriteTimeout::WhenFull(Duration::from_secs(60)),
             heart_beat_timing: HeartBeatTiming::default(),
         }
     }
@@ -124,8 +125,25 @@ impl ServerConfig {
     ///
     /// When it expires, the server discards its output, reports the frames it has already received,
     /// and closes with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
+    ///
+    /// A subscriber that only stops reading never fills the inbox, and stays connected. To close it
+    /// too, use [`strict_write_timeout`](Self::strict_write_timeout) instead.
     pub fn write_timeout(mut self, timeout: Duration) -> Self {
-        self.write_timeout = timeout.min(LONGEST_TIMEOUT);
+        self.write_timeout = WriteTimeout::WhenFull(timeout.min(LONGEST_TIMEOUT));
+        self
+    }
+
+    /// Sets a [`write_timeout`](Self::write_timeout) that applies whenever output is waiting, even
+    /// if the client sends heart-beats. Whichever of the two you call last takes effect.
+    ///
+    /// Use it on a server that does not trust its clients. It is not the default, because it also
+    /// closes a client that pauses reading on purpose. That client gets no ERROR.
+    ///
+    /// A WebSocket takes a whole frame at once and hides its progress. After a write of more than
+    /// 64 KiB, the client therefore gets `timeout` for each 64 KiB of that write.
+    #[doc(alias("stall_timeout", "slow_consumer"))]
+    pub fn strict_write_timeout(mut self, timeout: Duration) -> Self {
+        self.write_timeout = WriteTimeout::Strict(timeout.min(LONGEST_TIMEOUT));
         self
     }
 

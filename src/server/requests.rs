@@ -130,7 +130,7 @@ impl<I: Instant, T> Server<I, T> {
                     }
                 }
                 self.state = State::Disconnecting(version);
-                self.connection.clock.ignore_silence();
+                self.connection.ignore_input();
                 Ok(Some(Accepted::Disconnect))
             }
             command @ (Command::Connect | Command::Stomp) => {

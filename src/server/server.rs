@@ -2,7 +2,6 @@
 
 use alloc::collections::VecDeque;
 use core::fmt;
-use core::time::Duration;
 
 use bytes::BytesMut;
 
@@ -16,7 +15,7 @@ use super::transactions::Transactions;
 use crate::codec::DecodeErrorKind::Truncated;
 use crate::codec::{DecodeError, DecoderConfig, MalformedHeader};
 use crate::frame::{Command, Role, SharedStr};
-use crate::session::connection::Connection;
+use crate::session::connection::{Connection, WriteTimeout};
 use crate::session::sealed::Sealed;
 use crate::session::{
     CloseReason, HeartBeatIntervals, Identity, Instant, Io, Outbox, ProtocolError, Session, Stats,
@@ -64,7 +63,7 @@ pub struct Server<
     pub(super) subprotocol: Option<Version>,
     pub(super) dialect: Dialect,
     pub(super) ignores_blank_body: bool,
-    write_timeout: Duration,
+    write_timeout: WriteTimeout,
     /// The number of unanswered requests that asked for a receipt.
     pub(super) pending_receipts: u64,
     /// The identity that ties responders and subscription ids to this session.

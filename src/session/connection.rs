@@ -15,6 +15,7 @@ use super::heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBea
 use super::inbox::Inbox;
 use super::keep_alive::{Instant, KeepAlive, LONGEST_TIMEOUT, Timer};
 use super::outbox::Outbox;
+use super::transit::{Transit, transfer_timeout};
 use super::{Io, Stats};
 use crate::codec::DecodeErrorKind::UnknownCommand;
 use crate::codec::{DecoderConfig, DecodingFailed, Layout, Limits};
@@ -34,6 +35,12 @@ pub(crate) struct Connection<I> {
     heart_beat: HeartBeat,
     /// The outbox's count of written bytes at the last poll, to detect new writes.
     known_written: u64,
+    /// How many bytes the driver took at its last write.
+    last_write_len: u64,
+    transit: Transit<I>,
+    /// What remains of `close_timeout` after a failed write. `None` if input is ignored, so that it
+    /// is no reason to wait longer.
+    close_time_left: Option<Duration>,
     frames_received: u64,
     frames_queued: u64,
     errors: u64,
@@ -52,6 +59,16 @@ enum Phase {
     Connected,
     /// The client has queued DISCONNECT.
     Disconnecting,
+}
+
+/// How long a server's client may accept no output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteTimeout {
+    /// Applies while both the outbox and the inbox are full. The heart-beat timeout cannot detect a
+    /// dead client then, because nothing is read.
+    WhenFull(Duration),
+    /// Applies whenever output is waiting.
+    Strict(Duration),
 }
 
 /// The progress of closing the sending direction.
@@ -117,6 +134,7 @@ impl<I: Instant> Connection<I> {
         let mut clock = KeepAlive::new(timing, now);
         clock.start(Timer::Answer, limits.connect_timeout);
         Self {
+            close_time_left: Some(limits.close_timeout),
             inbox: Inbox::new(config),
             outbox: Outbox::new(),
             clock,
@@ -125,6 +143,8 @@ impl<I: Instant> Connection<I> {
             transport: Transport::Open,
             heart_beat: HeartBeat::NONE,
             known_written: 0,
+            last_write_len: 0,
+            transit: Transit::new(now),
             frames_received: 0,
             frames_queued: 0,
             errors: 0,
@@ -332,6 +352,8 @@ impl<I: Instant> Connection<I> {
         let new_len = self.inbox.take_new_len();
         let has_written = self.outbox.written() != self.known_written;
         if has_written {
+            self.transit.advance(now, self.known_written, self.limits().disconnect_timeout);
+            self.last_write_len = self.outbox.written().wrapping_sub(self.known_written);
             self.known_written = self.outbox.written();
             self.clock.stop(Timer::Write);
             self.clock.restart(Timer::Close, self.limits().close_timeout);
@@ -343,7 +365,7 @@ impl<I: Instant> Connection<I> {
             if self.clock.is_set(Timer::Progress)
                 && (has_written || new_len == 0 || !self.inbox.ends_with_beats(new_len))
             {
-                self.clock.restart(Timer::Progress, self.limits().disconnect_timeout);
+                self.restart_disconnect_timeout();
             }
         } else if self.activity == Activity::Drained && self.clock.has_moved {
             self.activity = Activity::Idle;
@@ -365,15 +387,18 @@ impl<I: Instant> Connection<I> {
         self.must_poll = true;
     }
 
-    /// Applies the server's `write_timeout` while both the outbox and the inbox are full. The
-    /// heart-beat timeout cannot detect a dead client then, because nothing is read.
-    pub(crate) fn watch_writes(&mut self, limit: Duration) {
+    /// Applies the server's write timeout.
+    pub(crate) fn watch_writes(&mut self, timeout: WriteTimeout) {
         if self.clock.is_overdue(Timer::Write) {
             return;
         }
-        if !self.is_full() || !self.inbox.is_full() {
-            return self.clock.stop(Timer::Write);
-        }
+        let limit = match timeout {
+            WriteTimeout::WhenFull(limit) if self.is_full() && self.inbox.is_full() => limit,
+            WriteTimeout::Strict(limit) if !self.outbox.is_empty() => {
+                transfer_timeout(limit, self.last_write_len)
+            }
+            _ => return self.clock.stop(Timer::Write),
+        };
         self.clock.start(Timer::Write, limit);
         if self.clock.check(Timer::Write) {
             self.handle_lost();
@@ -427,12 +452,6 @@ impl<I: Instant> Connection<I> {
         let limit = self.limits().disconnect_timeout;
         self.must_poll |= self.clock.check_input(Timer::Progress, limit, is_reading);
         self.must_poll |= self.clock.check(Timer::Answer);
-        // After a failed write, the peer's last frames may wait in the socket while the application
-        // works through earlier ones. That delay is not the peer's.
-        let has_backlog = self.has_taken_frame && self.inbox.decoder.buffered() > 0;
-        if has_backlog && self.transport == Transport::ReadOnly {
-            self.clock.restart(Timer::Close, self.limits().close_timeout);
-        }
         if self.clock.check(Timer::Close) {
             self.handle_lost();
         }

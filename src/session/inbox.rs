@@ -67,6 +67,11 @@ impl Inbox {
         is_between_frames && last.all(|byte| matches!(byte, b'\n' | b'\r' | 0))
     }
 
+    /// Whether there is input that the application has not polled yet.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.decoder.buffered() > self.examined
+    }
+
     /// Whether more bytes wait for the application than `max_inbox_len` allows.
     pub(super) fn is_full(&self) -> bool {
         self.decoder.buffered().saturating_sub(self.examined) > self.decoder.limits().max_inbox_len

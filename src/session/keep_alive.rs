@@ -63,6 +63,26 @@ pub(crate) fn later<I: Instant>(since: I, by: Duration) -> Option<I> {
     Some(since + by)
 }
 
+/// Returns the time from `now` until `due`, but at most `max`.
+fn time_until<I: Instant>(now: I, due: I, max: Duration) -> Duration {
+    if due <= now {
+        return Duration::ZERO;
+    }
+    // An `Instant` cannot be subtracted, so this is a binary search.
+    let (mut too_short, mut enough) = (Duration::ZERO, max);
+    loop {
+        let middle = too_short.saturating_add(enough) / 2;
+        if middle == too_short {
+            return enough;
+        }
+        if later(now, middle).is_none_or(|time| due <= time) {
+            enough = middle;
+        } else {
+            too_short = middle;
+        }
+    }
+}
+
 /// What a session waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
@@ -73,7 +93,7 @@ pub(crate) enum Timer {
     Progress,
     /// A client waits for its oldest pending receipt.
     Receipt,
-    /// A server waits for progress in writing a full outbox.
+    /// A server waits for progress in writing.
     Write,
     /// A closing session waits for its last write and the peer's EOF.
     Close,
@@ -205,6 +225,18 @@ impl<I: Instant> KeepAlive<I> {
 
     pub(crate) fn stop(&mut self, timer: Timer) {
         self.put(timer, TimerState::Stopped);
+    }
+
+    /// Stops a timer that was started with `limit`, and returns the time that it had left.
+    ///
+    /// A driver that has missed the deadline was busy rather than waiting, so it loses no time.
+    pub(super) fn suspend(&mut self, timer: Timer, limit: Duration) -> Duration {
+        let TimerState::Running { due, .. } = self.get(timer) else { return limit };
+        self.stop(timer);
+        if later(due, GRACE).is_some_and(|latest| latest < self.now) {
+            return limit;
+        }
+        time_until(self.now, due, limit)
     }
 
     /// Stops all timers and the heart-beats.
@@ -354,6 +386,17 @@ mod tests {
         assert_eq!(later(Duration::MAX, Duration::from_nanos(1)), None);
         assert_eq!(later(Duration::MAX, Duration::ZERO), Some(Duration::MAX));
         assert_eq!(later(Duration::MAX.saturating_sub(ms(1)), ms(1)), Some(Duration::MAX));
+    }
+
+    #[test]
+    fn time_until_is_the_exact_difference_up_to_the_maximum() {
+        for nanos in [0, 1, 2, 999_999, 1_000_000_001, 4_999_999_999, 5_000_000_000, u64::MAX] {
+            let difference = Duration::from_nanos(nanos);
+            let due = ms(7).saturating_add(difference);
+            assert_eq!(time_until(ms(7), due, ms(5000)), difference.min(ms(5000)));
+        }
+        assert_eq!(time_until(ms(7), ms(6), ms(5000)), Duration::ZERO);
+        assert_eq!(time_until(ms(7), ms(8), Duration::ZERO), Duration::ZERO);
     }
 
     #[cfg(feature = "std")]

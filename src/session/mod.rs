@@ -8,7 +8,6 @@ mod identity;
 mod inbox;
 pub(crate) mod keep_alive;
 mod outbox;
-#[cfg(feature = "std")]
 pub(crate) mod transit;
 
 use core::fmt;
@@ -95,9 +94,9 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// The outbox is discarded, and further requests fail with [`RequestError::Ended`].
     ///
     /// Reading continues until EOF, because a broker that refuses a frame sends its last receipts
-    /// and an ERROR before it closes. The limit is [`close_timeout`](crate::Limits::close_timeout),
-    /// which restarts whenever you call `poll_io` between the events of a backlog. Without an
-    /// ERROR, the session ends with [`CloseReason::Lost`].
+    /// and an ERROR before it closes. The session waits for input for a total of
+    /// [`close_timeout`](crate::Limits::close_timeout). Time in which it has input for you, or you
+    /// handle an event, does not count. Without an ERROR, it ends with [`CloseReason::Lost`].
     fn handle_write_failed(&mut self);
 
     /// Reports that a read failed, or that the connection is unusable for another reason.

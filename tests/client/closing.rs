@@ -113,6 +113,51 @@ fn a_slow_reader_gets_time_for_each_byte_within_a_maximum() {
     }
 }
 
+/// Writes a message of `len` bytes at once, as a WebSocket or a large socket buffer does.
+fn upload(app: &mut ClientEnd, len: usize) -> String {
+    let receipt = app.client.next_receipt();
+    app.client.send(&SendRequest::new("/q").body(vec![b'x'; len]).receipt(receipt)).unwrap();
+    app.written();
+    assert_eq!(app.events(), NOTHING);
+    receipt.to_string()
+}
+
+#[test]
+fn disconnect_waits_in_proportion_to_the_output_in_transit() {
+    for (len, idle, seconds) in [
+        (60 << 10, 0, 5),
+        (128 << 10, 0, 10),
+        (640 << 10, 0, 50),
+        (2 << 20, 0, 60),
+        (640 << 10, 30, 20),
+        (2 << 20, 3600, 5),
+    ] {
+        let mut app = ClientEnd::connected(V1_2);
+        upload(&mut app, len);
+        app.at(idle * 1000);
+        app.disconnect();
+        let deadline = u64::try_from(app.deadline().unwrap()).unwrap();
+        assert_eq!(deadline / 1000 - idle, seconds, "{len} bytes, {idle} s earlier");
+        assert_eq!(app.events_at(deadline + 1), ["CLOSED TimedOut"]);
+    }
+}
+
+#[test]
+fn confirmed_output_does_not_extend_the_disconnect_timeout() {
+    for is_confirmed_first in [true, false] {
+        let mut app = ClientEnd::connected(V1_2);
+        let id = upload(&mut app, 2 << 20);
+        if !is_confirmed_first {
+            app.disconnect();
+        }
+        assert_eq!(app.hears(receipt(&id)), ["RECEIPT 1"]);
+        if is_confirmed_first {
+            app.disconnect();
+        }
+        app.assert_due(5000, "CLOSED TimedOut");
+    }
+}
+
 /// The answer can be in the inbox behind messages that the application has not polled.
 #[test]
 fn slow_polling_does_not_cause_a_disconnect_timeout() {
@@ -286,6 +331,47 @@ fn failed_write_limits_reading_to_the_close_timeout() {
     }
     assert_eq!(app.events_at(5000), ["CLOSED Lost"]);
     assert!(app.is_finished());
+}
+
+/// One event per turn, as a driver polls them. Handling takes `handler` milliseconds.
+#[test]
+fn trickle_after_a_failed_write_uses_up_the_close_timeout() {
+    for (ending, burst, handler) in [("", 1, 0), ("\n", 1, 0), ("\n", 3, 0), ("", 3, 7000)] {
+        let mut app = ClientEnd::connected(V1_2);
+        app.client.handle_write_failed();
+        assert_eq!(app.events(), NOTHING);
+        for time_left in [3000, 1000] {
+            app.now += ms(2000);
+            app.feed((message("0", "m") + ending).repeat(burst));
+            while app.client.poll_event(app.now).is_some() {
+                app.now += ms(handler);
+                let _ = app.client.poll_io(app.now);
+            }
+            assert_eq!(app.deadline(), Some(app.now.as_millis() + time_left));
+        }
+        let end = u64::try_from(app.now.as_millis()).unwrap() + 1000;
+        assert_eq!(app.events_at(end), ["CLOSED Lost"], "{ending:?}, {burst}, {handler}");
+    }
+}
+
+#[test]
+fn paused_or_busy_application_keeps_its_close_timeout_after_a_failed_write() {
+    for is_paused in [true, false] {
+        let mut app = ClientEnd::connected(V1_2);
+        app.client.handle_write_failed();
+        app.at(0);
+        if is_paused {
+            app.feed(message("0", "m"));
+            for second in 0..60 {
+                app.at(second * 1000);
+            }
+        } else {
+            app.now = ms(59_000);
+            app.feed(message("0", "m"));
+        }
+        assert_eq!(app.events(), ["MESSAGE m"]);
+        assert_eq!((app.deadline(), app.wants_read()), (Some(64_000), true));
+    }
 }
 
 #[test]

@@ -158,6 +158,54 @@ fn client_that_does_not_read_survives_while_its_heart_beats_arrive() {
     }
 }
 
+/// A subscriber with one small message waiting, after a write of about `written` bytes.
+fn strictly_watched(config: ServerConfig, heart_beat: &str, written: usize) -> ServerEnd {
+    let mut broker =
+        ServerEnd::beating(config.strict_write_timeout(ms(7000)), heart_beat, "0,1000");
+    broker.subscribe("0", "client");
+    broker.at(0);
+    broker.send(0, &Delivery::builder("/q").body(vec![b'x'; written]).build(), 1);
+    broker.at(0);
+    broker.try_deliver(0, &plain(), 2).unwrap();
+    broker
+}
+
+#[test]
+fn strict_write_timeout_closes_a_subscriber_that_does_not_read() {
+    for (heart_beat, written, seconds) in
+        [("0,0", 10, 7), ("1000,0", 10, 7), ("1000,0", 60 * KIB, 7), ("1000,0", 639 * KIB, 70)]
+    {
+        let mut broker = strictly_watched(ServerConfig::new(), heart_beat, written);
+        for second in 0..seconds {
+            broker.at(second * 1000);
+            assert_eq!(broker.hears("\n"), NOTHING);
+        }
+        broker.at(seconds * 1000);
+        assert_eq!(broker.events_at(seconds * 1000 + 100), ["CLOSED TimedOut [1, 2]"]);
+        assert!(broker.is_finished());
+    }
+}
+
+#[test]
+fn strict_write_timeout_spares_a_slow_reader_and_an_idle_client() {
+    let mut broker = strictly_watched(ServerConfig::new(), "0,0", 10);
+    for at in (0..=60_000).step_by(6000) {
+        broker.at(at);
+        assert_eq!((broker.take(1).len(), broker.events()), (1, vec![]));
+    }
+    broker.written();
+    assert_eq!((broker.events(), broker.deadline()), (vec![], None));
+}
+
+#[test]
+fn ignored_input_after_disconnect_does_not_delay_the_end_after_a_failed_write() {
+    let mut broker = ServerEnd::connected(V1_2);
+    broker.feed("DISCONNECT\nreceipt:1\n\n\0\n");
+    let Some(Event::Disconnect { .. }) = broker.server.poll_event(broker.now) else { panic!() };
+    broker.server.handle_write_failed();
+    assert_eq!((broker.events(), broker.deadline()), (vec![], Some(5000)));
+}
+
 #[test]
 fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
     let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);

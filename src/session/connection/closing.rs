@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use super::{Connection, End, HalfClose, Phase, Transport};
 use crate::codec::DecodeErrorKind::UnknownCommand;
 use crate::codec::{DecodeError, Limits};
+use crate::session::transit::transfer_timeout;
 use crate::session::{CloseReason, Instant, ProtocolError, Timer};
 
 /// How many bytes of non-STOMP input are kept for diagnostics.
@@ -19,6 +20,31 @@ impl<I: Instant> Connection<I> {
         self.clock.stop_heart_beats();
         self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
         self.clock.start(Timer::Progress, disconnect_timeout);
+        self.restart_disconnect_timeout();
+    }
+
+    /// Restarts the wait for the answer to DISCONNECT, with time for the output in transit.
+    #[cold]
+    pub(super) fn restart_disconnect_timeout(&mut self) {
+        let timeout = self.limits().disconnect_timeout;
+        self.transit.advance(self.clock.now(), self.known_written, timeout);
+        let in_transit = self.transit.len(self.known_written);
+        self.clock.restart(Timer::Progress, transfer_timeout(timeout, in_transit));
+    }
+
+    /// Records a receipt, which proves that the first `len` bytes of output have arrived.
+    #[inline]
+    pub(crate) fn confirm_output(&mut self, len: u64) {
+        self.transit.confirm(len);
+        if self.phase == Phase::Disconnecting && !self.clock.is_overdue(Timer::Progress) {
+            self.restart_disconnect_timeout();
+        }
+    }
+
+    /// Stops waiting for input, because the client has sent DISCONNECT.
+    pub(crate) fn ignore_input(&mut self) {
+        self.clock.ignore_silence();
+        self.close_time_left = None;
     }
 
     pub(crate) fn handle_eof(&mut self) {
@@ -54,6 +80,17 @@ impl<I: Instant> Connection<I> {
     pub(super) fn linger(&mut self) {
         if self.end.is_some() {
             self.inbox.discard();
+        } else if let (Transport::ReadOnly, Some(time_left)) =
+            (self.transport, self.close_time_left)
+        {
+            // After a failed write, the peer's last frames may wait in the socket while the
+            // application works through earlier ones. That delay is not the peer's.
+            if self.inbox.has_backlog() {
+                self.close_time_left = Some(self.clock.suspend(Timer::Close, time_left));
+            } else {
+                self.clock.start(Timer::Close, time_left);
+            }
+            return;
         }
         if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
             self.clock.start(Timer::Close, self.limits().close_timeout);

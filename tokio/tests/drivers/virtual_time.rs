@@ -241,5 +241,6 @@ fn backlog_after_a_failed_write_does_not_use_up_the_close_timeout() {
     driver.session().handle_write_failed();
     (1..=30).for_each(|job| assert!(poll(&mut driver, job * 1000).is_ready()));
     assert!(poll(&mut driver, 31_000).is_pending(), "the driver still reads");
-    assert_eq!(poll(&mut driver, 35_000), closed(CloseReason::Lost));
+    assert_eq!(driver.deadline(), Some(Duration::from_secs(36)));
+    assert_eq!(poll(&mut driver, 36_000), closed(CloseReason::Lost));
 }
