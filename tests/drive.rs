@@ -14,7 +14,9 @@ use stomp_proto::Session;
 use stomp_proto::blocking::Driver;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::ConnectResponse;
-use stomp_proto::{Client, ClientConfig, HeartBeat, Server, ServerConfig, client, server};
+use stomp_proto::{
+    Client, ClientConfig, CloseReason, HeartBeat, Server, ServerConfig, client, server,
+};
 use stomp_test::peer::{
     LEAVES, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
     sockets,
@@ -29,7 +31,10 @@ const LARGE: usize = 12 << 20;
 #[test]
 fn driver_finishes_however_the_peer_leaves() {
     let before = held();
+    #[cfg(unix)]
+    writing_to_a_closed_socket_raises_no_signal();
     both_ends_end_cleanly();
+    parts_keep_the_connection_open();
     // Other systems may discard unread input when the connection is reset.
     if cfg!(target_os = "linux") {
         error_frame_is_reported_after_a_failed_write();
@@ -77,6 +82,51 @@ fn both_ends_end_cleanly() {
         assert_eq!(run_client(near, b"hi"), "disconnected");
         assert_eq!(broker.join().unwrap(), "disconnected");
     });
+}
+
+/// Runs with the default action of SIGPIPE, as in a C program. The signal would kill this test.
+#[cfg(unix)]
+fn writing_to_a_closed_socket_raises_no_signal() {
+    const SIGPIPE: i32 = 13;
+    const SIG_DFL: usize = 0;
+    unsafe extern "C" {
+        fn signal(number: i32, handler: usize) -> usize;
+    }
+    // SAFETY: `SIG_DFL` is a valid action, and runs no code in this process.
+    let previous = unsafe { signal(SIGPIPE, SIG_DFL) };
+    // A small frame is one chunk, and a large one several.
+    for len in [10, 10_000] {
+        let (mut driver, far) = connected_client();
+        drop(far);
+        // The driver reads the EOF and goes on writing, until the peer's reset arrives.
+        let request = client::SendRequest::new("/queue/a").body(vec![b'x'; len]);
+        while driver.session().send(&request).is_ok() && driver.flush().is_ok() {}
+        assert!(driver.error().is_some());
+    }
+    // SAFETY: this restores the action that Rust's runtime had set.
+    unsafe { signal(SIGPIPE, previous) };
+}
+
+fn parts_keep_the_connection_open() {
+    let (mut driver, mut far) = connected_client();
+    driver.session().send(&client::SendRequest::new("/queue/a")).unwrap();
+    let (client, socket) = driver.into_parts();
+    let mut driver = Driver::new(client, socket.unwrap()).unwrap();
+    driver.flush().unwrap();
+    assert!(read_frame(&mut far).unwrap().starts_with("SEND\n"));
+    far.write_all(b"ERROR\n\n\0").unwrap();
+    let event = driver.next_event();
+    assert!(matches!(event, Some(client::Event::Closed(CloseReason::Error { .. }))), "{event:?}");
+}
+
+fn connected_client() -> (Driver<Client>, TcpStream) {
+    let (near, mut far) = sockets();
+    let client = Client::new(ClientConfig::new("h"), Instant::now()).unwrap();
+    let mut driver = Driver::new(client, near).unwrap();
+    driver.flush().unwrap();
+    play(&mut far, Point::Connected).unwrap();
+    assert!(matches!(driver.next_event(), Some(client::Event::Connected(_))));
+    (driver, far)
 }
 
 /// The broker refuses a frame that is too long, and closes while the client still writes it.

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -11,6 +12,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// produces.
 const MAX_UNSENT_LEN: usize = 256 << 10;
 
+/// Small chunks are copied into one write of up to this many bytes.
+const GATHER_LEN: usize = 64 << 10;
+
 /// A non-blocking stream. Any method can fail with `WouldBlock`.
 pub(super) trait Layer: Send {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize>;
@@ -19,13 +23,37 @@ pub(super) trait Layer: Send {
     fn close(&mut self) -> io::Result<()>;
 }
 
-impl Layer for Arc<TcpStream> {
+/// The TCP socket without a stream on top.
+pub(super) struct Plain {
+    tcp: Arc<TcpStream>,
+    gathered: Vec<u8>,
+}
+
+impl Plain {
+    pub(super) fn new(tcp: &Arc<TcpStream>) -> Self {
+        Self { tcp: Arc::clone(tcp), gathered: Vec::new() }
+    }
+}
+
+impl Layer for Plain {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        (&**self).read(buffer)
+        (&*self.tcp).read(buffer)
     }
 
+    /// `write_vectored` would raise SIGPIPE after the peer has left, which kills a host that does
+    /// not ignore it, such as a C program. `write` suppresses the signal.
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        (&**self).write_vectored(slices)
+        if let [first, rest @ ..] = slices {
+            if rest.is_empty() || first.len() >= GATHER_LEN {
+                return (&*self.tcp).write(first);
+            }
+        }
+        self.gathered.clear();
+        for slice in slices {
+            let capacity = GATHER_LEN - self.gathered.len();
+            self.gathered.extend_from_slice(slice.get(..capacity).unwrap_or(slice));
+        }
+        (&*self.tcp).write(&self.gathered)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -33,7 +61,7 @@ impl Layer for Arc<TcpStream> {
     }
 
     fn close(&mut self) -> io::Result<()> {
-        self.shutdown(Shutdown::Write)
+        self.tcp.shutdown(Shutdown::Write)
     }
 }
 
@@ -80,7 +108,7 @@ impl<T: Read + Write + Send> Layer for Wrapped<T> {
             close(&mut self.stream);
         }
         self.flush()?;
-        self.socket.tcp.close()
+        self.socket.tcp.shutdown(Shutdown::Write)
     }
 }
 

@@ -21,9 +21,9 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 pub use self::layer::Socket;
-use self::layer::{Layer, Wrapped};
+use self::layer::{Layer, Plain, Wrapped};
 use self::transport::StdTransport;
-use self::waiter::{Signal, Waiter};
+use self::waiter::{Signal, USES_THREAD, Waiter};
 use crate::driver::{Activity, Link, Next, Schedule, Step};
 use crate::session::Session;
 
@@ -36,8 +36,11 @@ use crate::session::Session;
 ///
 /// # Platform-specific behaviour
 ///
-/// On Unix the driver starts one thread, which waits for input and ends with the driver. On other
-/// systems it checks the socket at intervals that grow to 5 ms while the connection is idle.
+/// On Linux, Android and Apple's systems the driver starts one thread, which waits for input and ends
+/// with the driver. On other systems it checks the socket at intervals that grow to 5 ms while the
+/// connection is idle.
+///
+/// The driver does not raise SIGPIPE, so it can be used in a library for a C program.
 pub struct Driver<S> {
     session: S,
     link: Link<StdTransport>,
@@ -60,7 +63,7 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     pub fn new(session: S, socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let socket = Arc::new(socket);
-        Ok(Self::from_parts(session, Arc::clone(&socket), Waiter::new(socket, cfg!(unix))?))
+        Ok(Self::from_parts(session, Plain::new(&socket), Waiter::new(socket, USES_THREAD)?))
     }
 
     /// Creates a driver over a stream that wraps a connected socket, usually for TLS.
@@ -84,7 +87,7 @@ impl<S: Session<Instant = Instant>> Driver<S> {
         socket.set_nodelay(true)?;
         let socket = Arc::new(socket);
         let stream = Wrapped::new(&socket, open, close)?;
-        Ok(Self::from_parts(session, stream, Waiter::new(socket, cfg!(unix))?))
+        Ok(Self::from_parts(session, stream, Waiter::new(socket, USES_THREAD)?))
     }
 
     fn from_parts(session: S, stream: impl Layer + 'static, waiter: Waiter) -> Self {
@@ -102,6 +105,21 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// [reconnect](crate::Client::reconnect).
     pub fn into_session(self) -> S {
         self.session
+    }
+
+    /// Returns the session and the TCP socket in blocking mode, without flushing or closing.
+    ///
+    /// Bytes that were read stay in the session's inbox, and unwritten ones in its outbox. A stream
+    /// from [`with_stream`](Self::with_stream) is dropped, together with what it has buffered.
+    ///
+    /// The driver's thread can keep the socket open until the peer sends something. To close the
+    /// connection, call [`shutdown`](TcpStream::shutdown) rather than only dropping the socket.
+    ///
+    /// # Errors
+    ///
+    /// If the socket cannot be duplicated or made blocking, the connection is closed.
+    pub fn into_parts(self) -> (S, io::Result<TcpStream>) {
+        (self.session, self.link.into_transport().into_socket())
     }
 
     /// Returns a handle with which other threads can signal that they have queued work.
@@ -234,7 +252,7 @@ mod tests {
     use crate::client::{Event, SendRequest};
     use crate::{Client, ClientConfig, CloseReason};
 
-    /// Exercises the polling fallback that Windows uses.
+    /// Exercises the polling fallback that Windows and the BSDs use.
     #[test]
     fn works_without_a_thread_or_socket_timeouts() {
         const LEN: u64 = 12 << 20;
@@ -252,7 +270,7 @@ mod tests {
         });
         let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
         let waiter = Waiter::new(Arc::clone(&socket), false).unwrap();
-        let mut driver = Driver::from_parts(client, Arc::clone(&socket), waiter);
+        let mut driver = Driver::from_parts(client, Plain::new(&socket), waiter);
         assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
         let body = alloc::vec![b'x'; LEN.try_into().unwrap()];
         driver.session().send(&SendRequest::new("/q").body(body)).unwrap();

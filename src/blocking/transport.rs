@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use core::mem;
 use core::task::{Context, Poll, ready};
 use std::io::{self, ErrorKind};
+use std::net::TcpStream;
 use std::time::Instant;
 
 use bytes::BytesMut;
@@ -36,6 +37,10 @@ impl StdTransport {
         let read = mem::take(&mut self.is_read_blocked);
         let write = mem::take(&mut self.is_write_blocked);
         self.waiter.wait(read, write, deadline)
+    }
+
+    pub(super) fn into_socket(mut self) -> io::Result<TcpStream> {
+        self.waiter.release()
     }
 }
 

@@ -1,9 +1,8 @@
 //! Waits for a non-blocking socket, a deadline or another thread, using only `std`.
 //!
-//! `std` has no `poll`, so the portable way to wait is to retry after a short pause. On Unix a
-//! helper thread blocks in `peek` instead, which reports input at once and costs nothing when idle.
-//! Windows cannot use that thread, because `shutdown` does not interrupt a blocked read there.
-//! Socket timeouts are not an alternative: Winsock leaves the socket in an undefined state.
+//! `std` has no `poll`, so the portable way to wait is to retry after a short pause. Where
+//! possible, a helper thread blocks in `peek` instead, which reports input at once and costs nothing
+//! when idle. //! Socket timeouts are not an alternative: Winsock leaves the socket in an undefined state.
 
 use alloc::sync::Arc;
 use alloc::task::Wake;
@@ -16,6 +15,11 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Instant;
 
+/// Whether the helper thread is known to work. On Windows `shutdown` does not interrupt its `peek`.
+/// On FreeBSD `peek` holds the socket's receive lock, so the driver could not read.
+pub(super) const USES_THREAD: bool =
+    cfg!(any(target_os = "linux", target_os = "android", target_vendor = "apple"));
+
 const MIN_PAUSE: Duration = Duration::from_micros(50);
 const MAX_PAUSE: Duration = Duration::from_millis(5);
 
@@ -27,6 +31,8 @@ pub(super) struct Waiter {
     watcher: Option<SyncSender<()>>,
     /// The pause before the next retry. It doubles while no bytes move.
     pause: Duration,
+    /// Whether the application has taken the socket, so that it must stay open.
+    is_released: bool,
 }
 
 /// The state that other threads share with the waiter.
@@ -52,7 +58,7 @@ impl Waiter {
             peek_error: Mutex::new(None),
         });
         let watcher = uses_thread.then(|| spawn_watcher(&socket, &signal)).transpose()?;
-        Ok(Self { socket, signal, wake_ups, watcher, pause: MIN_PAUSE })
+        Ok(Self { socket, signal, wake_ups, watcher, pause: MIN_PAUSE, is_released: false })
     }
 
     /// Waits until a blocked `read` or `write` is worth retrying. It can return early.
@@ -87,6 +93,14 @@ impl Waiter {
         Ok(())
     }
 
+    /// Returns a blocking handle to the socket, and leaves the connection open.
+    pub(super) fn release(&mut self) -> io::Result<TcpStream> {
+        let socket = self.socket.try_clone()?;
+        socket.set_nonblocking(false)?;
+        self.is_released = true;
+        Ok(socket)
+    }
+
     pub(super) fn note_progress(&mut self) {
         self.pause = MIN_PAUSE;
     }
@@ -104,8 +118,10 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        // Ends the helper thread's `peek`.
-        let _ = self.socket.shutdown(Shutdown::Both);
+        if !self.is_released {
+            // Ends the helper thread's `peek`.
+            let _ = self.socket.shutdown(Shutdown::Both);
+        }
     }
 }
 

@@ -41,6 +41,9 @@ pub fn configure_tcp(socket: &TcpStream) -> io::Result<()> {
 ///
 /// It reads directly into the session's inbox and uses vectored writes. Wrap a stream that is not
 /// [`Unpin`] in [`Box::pin`].
+///
+/// On Linux, tokio's vectored writes raise SIGPIPE after the peer has left. Rust programs ignore
+/// that signal, and a host in another language must do so too.
 pub struct ByteStream<T>(T);
 
 impl<T> ByteStream<T> {
