@@ -18,6 +18,10 @@ type BoxError = Box<dyn core::error::Error + Send + Sync>;
 /// Roughly how many bytes are passed to the sink between two flushes.
 const WRITE_LEN: usize = 64 << 10;
 
+/// The library may queue a pong for each control message. After this many, reading waits for a
+/// flush. A pong has up to 131 bytes.
+const MAX_UNFLUSHED_PONGS: u32 = 1024;
+
 /// A [`Transport`] over an open WebSocket `W` whose messages have the type `M`.
 ///
 /// Each frame is sent as one message: text if it is valid UTF-8, and binary otherwise. Incoming
@@ -27,19 +31,47 @@ const WRITE_LEN: usize = 64 << 10;
 /// For the same reason, each message must arrive completely within the heart-beat timeout. On slow
 /// links, have the peer split large frames, negotiate a longer interval, or wrap this transport in
 /// one that watches the socket and returns [`Received::Partial`].
+///
+/// Reading pauses while the peer leaves 1,024 pongs unread, so pings cannot exhaust memory.
 pub struct WebSocket<W, M> {
     socket: W,
-    to_message: fn(Bytes) -> M,
+    to_message: ToMessage<M>,
     to_payload: fn(M) -> Option<Bytes>,
     /// Returns `Eof` or an error for a Close message, and `Data` for any other.
     check_close: fn(&M) -> io::Result<Received>,
     max_message_len: usize,
     /// The unsent part of a frame that is being split.
     rest: Bytes,
+    /// The number of control messages received since the last completed flush.
+    unflushed_pongs: u32,
+}
+
+/// How outgoing bytes become a message of the library.
+enum ToMessage<M> {
+    Owned {
+        text: fn(String) -> M,
+        binary: fn(Vec<u8>) -> M,
+    },
+    #[cfg(feature = "websocket")]
+    Shared(fn(Bytes) -> M),
+}
+
+impl<M> ToMessage<M> {
+    fn convert(&self, bytes: Bytes) -> M {
+        match self {
+            Self::Owned { text, binary } => match String::from_utf8(bytes.into()) {
+                Ok(string) => text(string),
+                Err(error) => binary(error.into_bytes()),
+            },
+            #[cfg(feature = "websocket")]
+            Self::Shared(convert) => convert(bytes),
+        }
+    }
 }
 
 impl<W, M> WebSocket<W, M> {
-    /// Wraps the WebSocket of any library, such as axum.
+    /// Wraps the WebSocket of a library whose messages convert from strings and vectors, such as
+    /// axum. For other libraries, use [`with_conversions`](Self::with_conversions).
     ///
     /// `payload` returns the bytes of a text or binary message, and `None` for ping, pong and
     /// close messages. The connection ends when the stream does. The
@@ -50,15 +82,30 @@ impl<W, M> WebSocket<W, M> {
         W: Sink<M>,
         M: From<String> + From<Vec<u8>>,
     {
+        Self::with_conversions(socket, M::from, M::from, payload)
+    }
+
+    /// Wraps the WebSocket of any library. `text` and `binary` create its messages, and `payload`
+    /// is as for [`new`](Self::new).
+    ///
+    /// For warp and tokio-websockets, pass `Message::text` and `Message::binary`.
+    pub fn with_conversions(
+        socket: W,
+        text: fn(String) -> M,
+        binary: fn(Vec<u8>) -> M,
+        payload: fn(M) -> Option<Bytes>,
+    ) -> Self
+    where
+        W: Sink<M>,
+    {
         Self {
             socket,
-            to_message: |bytes| {
-                String::from_utf8(bytes.into()).map_or_else(|it| it.into_bytes().into(), M::from)
-            },
+            to_message: ToMessage::Owned { text, binary },
             to_payload: payload,
             check_close: |_| Ok(Received::Data),
             max_message_len: usize::MAX,
             rest: Bytes::new(),
+            unflushed_pongs: 0,
         }
     }
 
@@ -99,9 +146,9 @@ impl<W> WebSocket<W, Message> {
     {
         use tungstenite::protocol::frame::coding::CloseCode;
         Self {
-            to_message: |bytes| {
+            to_message: ToMessage::Shared(|bytes| {
                 Utf8Bytes::try_from(bytes.clone()).map_or(Message::Binary(bytes), Message::Text)
-            },
+            }),
             check_close: |message| match message {
                 Message::Close(Some(close)) if close.code != CloseCode::Normal => {
                     let text =
@@ -117,6 +164,12 @@ impl<W> WebSocket<W, Message> {
 }
 
 impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
+    fn poll_flush_sink(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.socket).poll_flush(cx)).map_err(to_io)?;
+        self.unflushed_pongs = 0;
+        Poll::Ready(Ok(()))
+    }
+
     /// Passes the rest of the current frame to the sink.
     fn poll_send_rest(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.rest.is_empty() {
@@ -125,7 +178,7 @@ impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
             // UTF-8 continuation bytes have the form 10xxxxxx, and a character has at most three.
             let is_boundary = |at: &usize| self.rest.get(*at).is_none_or(|it| it & 0xc0 != 0x80);
             let len = (1..=max).rev().take(4).find(is_boundary).unwrap_or(max);
-            let message = (self.to_message)(self.rest.split_to(len));
+            let message = self.to_message.convert(self.rest.split_to(len));
             Pin::new(&mut self.socket).start_send(message).map_err(to_io)?;
         }
         Poll::Ready(Ok(()))
@@ -142,6 +195,9 @@ where
         cx: &mut Context<'_>,
         inbox: &mut BytesMut,
     ) -> Poll<io::Result<Received>> {
+        if self.unflushed_pongs >= MAX_UNFLUSHED_PONGS {
+            ready!(self.poll_flush_sink(cx))?;
+        }
         let Some(message) = ready!(Pin::new(&mut self.socket).poll_next(cx)) else {
             return Poll::Ready(Ok(Received::Eof));
         };
@@ -151,7 +207,10 @@ where
             // The library has queued its reply to the Close, and the driver may never flush again.
             let _ = Pin::new(&mut self.socket).poll_flush(cx);
         }
-        inbox.extend_from_slice(&(self.to_payload)(message).unwrap_or_default());
+        match (self.to_payload)(message) {
+            Some(payload) => inbox.extend_from_slice(&payload),
+            None => self.unflushed_pongs += 1,
+        }
         Poll::Ready(received)
     }
 
@@ -170,7 +229,7 @@ where
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_send_rest(cx))?;
-        Pin::new(&mut self.socket).poll_flush(cx).map_err(to_io)
+        self.poll_flush_sink(cx)
     }
 
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

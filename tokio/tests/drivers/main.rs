@@ -7,6 +7,7 @@ mod cases;
 mod faults;
 mod kinds;
 mod virtual_time;
+mod websocket;
 mod workload;
 
 macro_rules! test_drivers {

@@ -114,6 +114,25 @@ async fn a_slow_upload_may_delay_a_ping_but_a_stalled_one_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn disconnect_waits_for_a_slow_upload() {
+    let (client, mut socket) = start(plain(), "").await;
+    client.send("/a").body(vec![b'x'; 2_000_000]).await.unwrap();
+    let disconnect = tokio::spawn(async move { client.disconnect().await });
+    for _ in 0..200 {
+        socket.get_mut().read_exact(&mut [0; 10_000]).await.unwrap();
+        sleep(secs(1) / 10).await;
+    }
+    assert!(!disconnect.is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_that_reads_no_pongs_cannot_send_endless_pings() {
+    let (_client, mut socket) = start(plain(), "").await;
+    let pings = [&[0x89, 125][..], &[b'p'; 125]].concat().repeat(20_000);
+    assert!(timeout(secs(60), socket.get_mut().write_all(&pings)).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn frames_are_split_between_characters_where_the_server_needs_it() {
     let body = "€".repeat(30_000);
     for (config, headers, max_len, count) in [

@@ -1,0 +1,130 @@
+//! What is particular to WebSocket transports: hidden progress, pongs and message types.
+
+use std::future::ready;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt, StreamExt, TryStreamExt};
+use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::server::{self, ConnectResponse, Delivery};
+use stomp_proto::{Client, ClientConfig, CloseReason, Server, ServerConfig};
+use stomp_tokio::transport::{Transport, WebSocket};
+use stomp_tokio::{Driver, Next};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::Role;
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+type Socket = WebSocketStream<DuplexStream>;
+
+const CONNECTED: &str = "CONNECTED\nversion:1.2\n\n\0";
+const LARGE: usize = 2_000_000;
+
+/// Returns the client's and the server's end.
+async fn sockets() -> (Socket, Socket) {
+    let (near, far) = duplex(16 << 10);
+    let client = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
+    (client, WebSocketStream::from_raw_socket(far, Role::Server, None).await)
+}
+
+async fn connect<T: Transport>(transport: T, broker: &mut Socket) -> Driver<Client<Instant>, T> {
+    let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
+    let mut driver = Driver::with_transport(client, transport);
+    broker.send(CONNECTED.into()).await.unwrap();
+    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert!(broker.next().await.unwrap().unwrap().is_text());
+    driver
+}
+
+/// Reads `len` bytes at 100 kB/s, and then nothing more.
+async fn read_steadily(mut socket: Socket, len: usize) -> Socket {
+    for _ in 0..len / 10_000 {
+        socket.get_mut().read_exact(&mut [0; 10_000]).await.unwrap();
+        sleep(Duration::from_millis(100)).await;
+    }
+    socket
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_frames_in_transit_hold_back_work_and_delay_disconnect() {
+    let (near, mut far) = sockets().await;
+    let mut driver = connect(WebSocket::tungstenite(near), &mut far).await;
+    tokio::spawn(async move {
+        let mut far = read_steadily(far, 4 * LARGE).await;
+        far.send("RECEIPT\nreceipt-id:1\n\n\0".into()).await.unwrap();
+        far.get_mut().read_to_end(&mut Vec::new()).await
+    });
+    for _ in 0..4 {
+        assert_eq!(driver.next_event_or(ready(())).await, Some(Next::Work(())));
+        driver.session().send(&SendRequest::new("/q").body(vec![b'x'; LARGE])).unwrap();
+    }
+    driver.session().disconnect(Instant::now()).unwrap();
+    assert_eq!(driver.next_event().await, Some(Event::Closed(CloseReason::Disconnected)));
+    assert!(driver.session().stats().max_outbox_len < LARGE + 1000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn strict_write_timeout_ends_a_stall_but_not_a_large_frame_that_moves() {
+    let (mut near, far) = sockets().await;
+    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(1));
+    let server = Server::<_, ()>::new(config, Instant::now());
+    let mut driver = Driver::with_transport(server, WebSocket::tungstenite(far));
+    near.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0".into()).await.unwrap();
+    let Some(server::Event::Connect { responder, .. }) = driver.next_event().await else {
+        panic!()
+    };
+    driver.session().accept(responder, &ConnectResponse::new("s")).unwrap();
+    let subscription = driver.session().open_subscription("a").unwrap();
+    let post = Delivery::builder("/t").body(vec![b'x'; LARGE]).build();
+
+    let (start, _subscriber) = (Instant::now(), tokio::spawn(read_steadily(near, 3 * LARGE)));
+    let event = loop {
+        match driver.next_event_or(ready(())).await.unwrap() {
+            Next::Work(()) => drop(driver.session().deliver(subscription, &post, ()).unwrap()),
+            Next::Event(event) => break event,
+        }
+    };
+    assert!(matches!(event, server::Event::Closed { reason: CloseReason::TimedOut, .. }));
+    // Three frames take 60 s, and the fourth gets 1 s for each 64 KiB.
+    assert!((89..=91).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_pongs_pause_reading_until_the_peer_reads_them() {
+    const PINGS: usize = 20_000;
+    let (near, mut far) = sockets().await;
+    let mut driver = connect(WebSocket::tungstenite(near), &mut far).await;
+    let (mut input, mut output) = tokio::io::split(far.into_inner());
+    let pings = tokio::spawn(async move {
+        output.write_all(&[&[0x89, 125][..], &[b'p'; 125]].concat().repeat(PINGS)).await.unwrap();
+        output.write_all(b"\x81\x08ERROR\n\n\0").await.unwrap();
+    });
+    assert!(timeout(Duration::from_secs(60), driver.next_event()).await.is_err());
+    assert!(!pings.is_finished());
+
+    tokio::spawn(async move { input.read_to_end(&mut Vec::new()).await });
+    assert!(matches!(driver.next_event().await, Some(Event::Closed(CloseReason::Error { .. }))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn conversions_fit_a_message_type_without_from() {
+    struct Opaque(Message);
+
+    let (near, mut far) = sockets().await;
+    let near = near.map_ok(Opaque).with(|Opaque(message)| ready(Ok::<_, Error>(message)));
+    let transport = WebSocket::with_conversions(
+        near,
+        |text| Opaque(Message::text(text)),
+        |bytes| Opaque(Message::binary(bytes)),
+        |Opaque(message)| Some(message.into_data()),
+    );
+    let mut driver = connect(transport, &mut far).await;
+    for (body, is_text) in [(&b"text"[..], true), (b"\xff", false)] {
+        driver.session().send(&SendRequest::new("/q").body(Bytes::from(body))).unwrap();
+        driver.flush().await.unwrap();
+        let message = far.next().await.unwrap().unwrap();
+        assert_eq!(message.is_text(), is_text);
+        assert!(message.into_data().ends_with(&[body, b"\0"].concat()));
+    }
+}
