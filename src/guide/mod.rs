@@ -6,8 +6,10 @@
 //! | a WebSocket server on axum, and a WebSocket client | [`websocket`] |
 //! | sending from other threads or tasks | [`threads`] |
 //! | a client that sends, subscribes, acknowledges and reconnects | [`client`] |
-//! | a broker, or a gateway to one | [`broker`] |
+//! | a broker | [`broker`] |
+//! | a gateway between clients and a broker | [`gateway`] |
 //! | small devices without `std` | [`embedded`] |
+//! | an async client without `std`, for embassy | [`embassy`] |
 //! | handling errors | [`errors`] |
 //! | testing your own code | [`testing`](crate::testing) |
 //!
@@ -38,7 +40,7 @@ pub mod broker {}
 #[doc = include_str!("embedded/after.md")]
 pub mod embedded {}
 
-// The programs of these three pages need a peer and other crates, so they are not doc tests.
+// The programs of these pages need a peer and other crates, so they are not doc tests.
 // The tests of examples/programs run them, and check that the pages show the same code.
 #[cfg(not(doctest))]
 #[doc = include_str!("loops.md")]
@@ -51,6 +53,14 @@ pub mod websocket {}
 #[cfg(not(doctest))]
 #[doc = include_str!("threads.md")]
 pub mod threads {}
+
+#[cfg(not(doctest))]
+#[doc = include_str!("gateway.md")]
+pub mod gateway {}
+
+#[cfg(not(doctest))]
+#[doc = include_str!("embassy.md")]
+pub mod embassy {}
 
 #[doc = include_str!("errors.md")]
 pub mod errors {}

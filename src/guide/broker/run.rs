@@ -2,8 +2,9 @@
 fn main() {
     let now = Duration::ZERO;
     let mut broker = Broker::default();
+    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
     for _ in 0..3 {
-        broker.sessions.push(Server::new(ServerConfig::new(), now));
+        broker.sessions.push(Server::new(config.clone(), now));
     }
 
     // Two clients log in, with different versions; the third is refused.

@@ -49,6 +49,7 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
     let limits =
         stomp_proto::Limits { max_body_len: MAX_MESSAGE_LEN, ..stomp_proto::Limits::SERVER };
     let config = ServerConfig::new().subprotocol(version).limits(limits);
+    let config = config.strict_write_timeout(Duration::from_secs(30));
     let transport = WebSocket::new(socket, |message: Message| {
         matches!(message, Message::Text(_) | Message::Binary(_)).then(|| message.into_data())
     });

@@ -26,7 +26,9 @@ async fn main() -> std::io::Result<()> {
 }
 
 async fn serve(socket: TcpStream) -> std::io::Result<()> {
-    let mut driver = Driver::tcp(Server::new(ServerConfig::new(), Instant::now()), socket)?;
+    // The timeout closes a client that does not read.
+    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    let mut driver = Driver::tcp(Server::new(config, Instant::now()), socket)?;
     while let Some(event) = driver.next_event().await {
         handle(driver.session(), event);
     }

@@ -1,7 +1,9 @@
 //! The axum chat server. `tests/interop/browser/chat.py` tests its page.
 
+use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
+use std::time::Duration;
 
 use stomp_test::peer::LIMIT;
 use tungstenite::{ClientRequestBuilder, Message, WebSocket};
@@ -75,6 +77,17 @@ fn ping_payload_is_not_stomp_input() {
     user.0.send(Message::Ping("ping".into())).unwrap();
     assert!(user.0.read().unwrap().is_pong());
     assert!(user.log_in("ann", "hush").starts_with("CONNECTED\n"));
+}
+
+#[test]
+fn user_who_reads_no_pongs_cannot_send_endless_pings() {
+    let (_program, address) = start();
+    let mut user = User::join(&address, "ann", "/tea");
+    let socket = user.0.get_mut();
+    socket.set_write_timeout(Some(Duration::from_secs(1))).unwrap();
+    // 131 MB of masked pings are far more than the sockets hold.
+    let pings = [&[0x89, 0x80 | 125][..], &[0; 4 + 125]].concat().repeat(1000);
+    assert!((0..1000).any(|_| socket.write_all(&pings).is_err()));
 }
 
 #[test]

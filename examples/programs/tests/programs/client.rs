@@ -1,4 +1,4 @@
-//! The same client on three drivers, against a scripted broker.
+//! The same client on three drivers, and the client without `std`, against a scripted broker.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,6 +13,7 @@ use crate::process::{Program, ways_to_leave};
 
 const CLIENTS: [&str; 3] =
     [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];
+const SENSOR: &str = env!("CARGO_BIN_EXE_embassy");
 
 #[test]
 fn client_disconnects_when_its_message_is_confirmed() {
@@ -30,6 +31,23 @@ fn client_disconnects_when_its_message_is_confirmed() {
         drop(socket);
         assert_eq!(close_reason(program), "disconnected", "{path}");
     }
+}
+
+#[test]
+fn sensor_sends_each_reading_after_a_receipt_and_heart_beats_in_between() {
+    let (program, mut socket) = start(SENSOR);
+    assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
+    socket.write_all(b"CONNECTED\nversion:1.2\nheart-beat:0,1000\n\n\0").unwrap();
+    for (receipt, end) in (1..).zip(["20.5", "20.7", "21.0", "DISCONNECT\nreceipt:4\n\n"]) {
+        assert!(read_frame(&mut socket).unwrap().ends_with(end));
+        if receipt == 1 {
+            let mut next = [0];
+            socket.read_exact(&mut next).unwrap();
+            assert_eq!(&next, b"\n");
+        }
+        write!(socket, "RECEIPT\nreceipt-id:{receipt}\n\n\0").unwrap();
+    }
+    assert_eq!(close_reason(program), "disconnected");
 }
 
 /// The broker keeps its socket open, so only the program's timer can end it.
@@ -50,7 +68,7 @@ fn client_ends_when_the_broker_reports_an_error() {
 #[test]
 fn client_ends_whatever_its_broker_does() {
     thread::scope(|scope| {
-        for path in CLIENTS {
+        for path in CLIENTS.into_iter().chain([SENSOR]) {
             for point in POINTS {
                 for how in ways_to_leave() {
                     scope.spawn(move || run(path, point, how));

@@ -5,11 +5,13 @@ use std::fs;
 use std::path::Path;
 
 /// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 4] = [
+const PAGES: [(&str, &[&str]); 6] = [
     ("README.md", &["hello"]),
     ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"]),
     ("src/guide/websocket.md", &["chat", "websocket"]),
     ("src/guide/threads.md", &["threads", "tasks"]),
+    ("src/guide/gateway.md", &["gateway"]),
+    ("src/guide/embassy.md", &["embassy"]),
 ];
 
 /// The programs of the docs that deal with a connection, and the test that runs each of them.
@@ -30,7 +32,7 @@ fn printed_programs_are_the_binaries() {
             let (title, program) = file.split_once("\n\n").unwrap();
             assert!(title.starts_with("//! "), "{name}");
             assert!(program == printed, "{name} differs from what {page} prints");
-            let suite = if ["smol", "by_hand"].contains(name) { "client" } else { name };
+            let suite = if ["smol", "by_hand", "embassy"].contains(name) { "client" } else { name };
             let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
             assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "nothing runs {name}");
             names.insert(format!("{name}.rs"));

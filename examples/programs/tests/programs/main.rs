@@ -5,6 +5,7 @@ mod process;
 mod chat;
 mod client;
 mod codec;
+mod gateway;
 mod hello;
 mod listed;
 // It counts file descriptors and threads in /proc.

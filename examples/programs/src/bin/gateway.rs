@@ -1,0 +1,210 @@
+//! A gateway that relays each client to a broker, with back-pressure in both directions.
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::time::Duration;
+
+use stomp_proto::client::{self, AckRequest, AckToken, SendRequest};
+use stomp_proto::client::{ReceiptId, SubscribeRequest, SubscriptionHandle};
+use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse};
+use stomp_proto::server::{Responder, SubscriptionId};
+use stomp_proto::{AckMode, ClientConfig, CloseReason, HeartBeat, Limits};
+use stomp_proto::{RequestError, ServerConfig};
+use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
+use stomp_tokio::{Activity, Driver};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, sleep};
+
+type Server = stomp_proto::Server<Instant, Option<AckToken>>;
+type Client = stomp_proto::Client<Instant>;
+type Request = server::Event<Option<AckToken>>;
+type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
+const LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::SERVER };
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let [_, address, broker] = &std::env::args().collect::<Vec<_>>()[..] else {
+        return Err("usage: gateway ADDRESS BROKER_ADDRESS".into());
+    };
+    let listener = TcpListener::bind(address).await?;
+    println!("listening on {}", listener.local_addr()?);
+    loop {
+        match listener.accept().await {
+            Ok((socket, _)) => drop(tokio::spawn(open(socket, broker.clone()))),
+            Err(error) => {
+                eprintln!("cannot accept: {error}");
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+async fn open(client: TcpStream, broker: String) {
+    let session = async {
+        let broker = TcpStream::connect(broker).await?;
+        configure_tcp(&client)?;
+        configure_tcp(&broker)?;
+        serve(ByteStream::new(client), ByteStream::new(broker)).await
+    };
+    if let Err(error) = session.await {
+        eprintln!("{error}");
+    }
+}
+
+pub(crate) async fn serve(client: impl Transport, broker: impl Transport) -> Result<()> {
+    let config = ServerConfig::new().limits(LIMITS).strict_write_timeout(Duration::from_secs(30));
+    let mut client = Driver::with_transport(Server::new(config, Instant::now()), client);
+    let Some(Request::Connect { frame, responder }) = client.next_event().await else {
+        while client.next_event().await.is_some() {}
+        return Err("the client did not connect".into());
+    };
+
+    // The broker checks the client's credentials.
+    let mut config = ClientConfig::new("/").heart_beat(HEART_BEAT).limits(LIMITS);
+    if let (Some(login), Some(passcode)) = (frame.login(), frame.passcode()) {
+        config = config.login(login).passcode(passcode);
+    }
+    let mut broker = Driver::with_transport(Client::new(config, Instant::now())?, broker);
+    let result = if let Some(client::Event::Connected(_)) = broker.next_event().await {
+        let response = ConnectResponse::new("gateway").heart_beat(HEART_BEAT);
+        client.session().accept(responder, &response)?;
+        relay(&mut client, &mut broker).await
+    } else {
+        Err("the broker did not accept the connection".into())
+    };
+
+    // End whichever session is still open, and write what both have queued.
+    if let Err(error) = &result {
+        client.session().fail(None, &ErrorResponse::new(error.to_string()));
+    }
+    let _ = broker.session().disconnect(Instant::now());
+    let close_client = async { while client.next_event().await.is_some() {} };
+    let close_broker = async { while broker.next_event().await.is_some() {} };
+    tokio::join!(close_client, close_broker);
+    result
+}
+
+/// Holds at most one event of each side, and pauses that side until the other has capacity.
+async fn relay(
+    client: &mut Driver<Server, impl Transport>,
+    broker: &mut Driver<Client, impl Transport>,
+) -> Result<()> {
+    let (mut routes, mut request, mut reply) = (Routes::default(), None, None);
+    loop {
+        let (has_request, has_reply) = (request.is_some(), reply.is_some());
+        tokio::select! {
+            Some(activity) = client.next_activity(has_request, take(&mut reply)) => match activity {
+                Activity::Event(Request::Closed { .. }) => return Ok(()),
+                Activity::Event(event) => request = Some(event),
+                Activity::Work(event) => routes.reply(client.session(), event)?,
+                // After an orderly close, the remaining requests are still relayed.
+                Activity::Ending(CloseReason::Eof) => {}
+                Activity::Ending(reason) => return Err(format!("client: {reason}").into()),
+            },
+            Some(activity) = broker.next_activity(has_reply, take(&mut request)) => match activity {
+                Activity::Event(client::Event::Closed(reason)) => {
+                    return routes.close(client.session(), broker.session(), &reason);
+                }
+                Activity::Event(event) => reply = Some(event),
+                Activity::Work(event) => routes.request(client.session(), broker.session(), event)?,
+                Activity::Ending(CloseReason::Eof) => {}
+                Activity::Ending(reason) => return Err(format!("broker: {reason}").into()),
+            },
+        }
+    }
+}
+
+/// Work that is ready if there is an event. A driver polls it only when it has capacity.
+async fn take<T>(slot: &mut Option<T>) -> T {
+    match slot.take() {
+        Some(event) => event,
+        None => std::future::pending().await,
+    }
+}
+
+/// Matches the broker's receipts and messages to the client's requests and subscriptions.
+#[derive(Default)]
+struct Routes {
+    receipts: HashMap<ReceiptId, Responder>,
+    subscriptions: HashMap<SubscriptionHandle, SubscriptionId>,
+    disconnect: Option<Responder>,
+}
+
+impl Routes {
+    fn request(&mut self, client: &mut Server, broker: &mut Client, event: Request) -> Result<()> {
+        match event {
+            Request::Send { frame, responder } => {
+                let mut request = SendRequest::relay(frame.as_frame());
+                if let Some(receipt) = self.receipt(broker, responder) {
+                    request = request.receipt(receipt);
+                }
+                broker.send(&request)?;
+            }
+            Request::Subscribe { frame, responder } if frame.ack_mode() != AckMode::Client => {
+                let handle = broker.subscribe(&SubscribeRequest::relay(frame.as_frame()))?;
+                self.subscriptions.insert(handle, frame.subscription());
+                // Messages can come before the broker's receipt, and need a confirmed subscription.
+                client.confirm(responder);
+            }
+            Request::Ack { mut deliveries, responder, .. } => {
+                let Some(token) = deliveries.pop().and_then(|delivery| delivery.value) else {
+                    client.confirm(responder);
+                    return Ok(());
+                };
+                let mut request = AckRequest::new(&token);
+                if let Some(receipt) = self.receipt(broker, responder) {
+                    request = request.receipt(receipt);
+                }
+                broker.ack(request)?;
+            }
+            Request::Disconnect { responder, .. } => {
+                self.disconnect = Some(responder);
+                broker.disconnect(Instant::now())?;
+            }
+            _ => return Err("not supported".into()),
+        }
+        Ok(())
+    }
+
+    /// If the client asked for a receipt, keeps its responder until the broker has sent one.
+    fn receipt(&mut self, broker: &mut Client, responder: Responder) -> Option<ReceiptId> {
+        if !responder.wants_receipt() {
+            return None;
+        }
+        let receipt = broker.next_receipt();
+        self.receipts.insert(receipt, responder);
+        Some(receipt)
+    }
+
+    fn reply(&mut self, client: &mut Server, event: client::Event) -> Result<()> {
+        match event {
+            client::Event::Receipt(receipt) => {
+                client.confirm(self.receipts.remove(&receipt).ok_or("unknown receipt")?);
+            }
+            client::Event::Message(message) => {
+                let id = message.subscription().and_then(|handle| self.subscriptions.get(&handle));
+                let delivery = Delivery::relay_frame(message.as_frame()).build();
+                let token = message.token().map(|token| token.to_compact());
+                let result = client.deliver(*id.ok_or("unknown subscription")?, &delivery, token);
+                match result.map_err(|refused| refused.error) {
+                    // A client that is leaving takes no messages, but still waits for receipts.
+                    Ok(_) | Err(RequestError::Ended) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Confirms the client's DISCONNECT only if the broker has confirmed ours.
+    fn close(self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<()> {
+        match self.disconnect {
+            Some(responder) if broker.is_disconnect_confirmed() => client.confirm(responder),
+            _ => return Err(format!("broker: {reason}").into()),
+        }
+        Ok(())
+    }
+}

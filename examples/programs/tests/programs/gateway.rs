@@ -1,0 +1,237 @@
+//! The gateway between a scripted client and a scripted broker, on pipes and a paused clock.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+use stomp_test::peer::{LIMIT, read_frame};
+use stomp_tokio::transport::ByteStream;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex, split};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::process::Program;
+
+#[expect(dead_code, reason = "the tests replace `main`")]
+#[path = "../../src/bin/gateway.rs"]
+mod program;
+
+/// With 10 kB each, the messages exceed all buffers of the gateway.
+const COUNT: usize = 300;
+const BODY_LEN: usize = 10_000;
+/// A peer misbehaves after it has read this many frames.
+const TROUBLE_AT: usize = 20;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Behaviour {
+    Fast,
+    /// Reads 100 kB/s.
+    Slow,
+    /// Reads nothing for this many seconds, but keeps writing and sending heart-beats.
+    Stalls(u64),
+    /// Drops its connection.
+    Closes,
+    /// Keeps its connection, but neither reads nor writes.
+    Vanishes,
+}
+
+use Behaviour::{Closes, Fast, Slow, Stalls, Vanishes};
+
+const FOREVER: u64 = 3600;
+const BEHAVIOURS: [Behaviour; 6] = [Fast, Slow, Stalls(20), Stalls(FOREVER), Closes, Vanishes];
+
+fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
+    frame.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// Runs a peer that answers frames with `respond`. Returns the frames that it read.
+async fn peer(
+    stream: DuplexStream,
+    behaviour: Behaviour,
+    greeting: &str,
+    mut respond: impl FnMut(&str, &UnboundedSender<String>),
+) -> Vec<String> {
+    let (input, mut output) = split(stream);
+    let (sender, mut outgoing) = unbounded_channel::<String>();
+    output.write_all(greeting.as_bytes()).await.unwrap();
+    let write = async {
+        loop {
+            let next = timeout(Duration::from_secs(4), outgoing.recv()).await;
+            let bytes = next.map_or("\n".into(), Option::unwrap);
+            if output.write_all(bytes.as_bytes()).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    };
+    let (mut input, mut frames) = (BufReader::new(input), Vec::new());
+    let read = async {
+        loop {
+            let mut frame = Vec::new();
+            input.read_until(0, &mut frame).await.unwrap();
+            if frame.pop() != Some(0) {
+                return;
+            }
+            let frame = String::from_utf8(frame).unwrap().trim_start().to_owned();
+            respond(&frame, &sender);
+            let delay = Duration::from_micros(10) * frame.len().try_into().unwrap();
+            frames.push(frame);
+            match behaviour {
+                Slow => sleep(delay).await,
+                _ if frames.len() != TROUBLE_AT => {}
+                Stalls(seconds) => sleep(Duration::from_secs(seconds)).await,
+                Closes | Vanishes => return,
+                Fast => {}
+            }
+        }
+    };
+    tokio::select! {
+        () = read => {}
+        () = write => {}
+    }
+    if behaviour == Vanishes {
+        sleep(Duration::from_secs(FOREVER)).await;
+    }
+    frames
+}
+
+/// Sends `COUNT` messages with receipts, acknowledges as many, and disconnects.
+async fn client(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
+    let (body, mut replies) = ("x".repeat(BODY_LEN), 0);
+    let connect = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:5000,5000\n\n\0";
+    peer(stream, behaviour, connect, |frame, sender| {
+        let send = |frame| sender.send(frame).unwrap();
+        if frame.starts_with("CONNECTED") {
+            send("SUBSCRIBE\nid:0\ndestination:/q\nack:client-individual\n\n\0".into());
+            for number in 0..COUNT {
+                send(format!(
+                    "SEND\ndestination:/q\nnumber:{number}\nreceipt:{number}\n\n{body}\0"
+                ));
+            }
+            return;
+        }
+        if let Some(id) = header(frame, "ack") {
+            send(format!("ACK\nid:{id}\n\n\0"));
+        }
+        replies += 1;
+        if replies == 2 * COUNT {
+            send("DISCONNECT\nreceipt:last\n\n\0".into());
+        }
+    })
+    .await
+}
+
+/// Delivers `COUNT` messages at once, and sends every receipt.
+async fn broker(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
+    let body = "x".repeat(BODY_LEN);
+    peer(
+        stream,
+        behaviour,
+        "CONNECTED\nversion:1.2\nheart-beat:5000,5000\n\n\0",
+        |frame, sender| {
+            if frame.starts_with("SUBSCRIBE") {
+                let id = header(frame, "id").unwrap();
+                for number in 0..COUNT {
+                    let ids = format!("subscription:{id}\nmessage-id:{number}\nack:{number}");
+                    let head = format!("MESSAGE\n{ids}\ndestination:/q\nnumber:{number}");
+                    sender.send(format!("{head}\n\n{body}\0")).unwrap();
+                }
+            }
+            if let Some(id) = header(frame, "receipt") {
+                sender.send(format!("RECEIPT\nreceipt-id:{id}\n\n\0")).unwrap();
+            }
+        },
+    )
+    .await
+}
+
+/// Returns the numbers in the header `name` of the frames with `command`.
+fn numbers(frames: &[String], command: &str, name: &str) -> Vec<usize> {
+    let frames = frames.iter().filter(|frame| frame.starts_with(command));
+    frames.filter_map(|frame| header(frame, name)?.parse().ok()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn confirmed_messages_reach_the_broker_whatever_both_sides_do() {
+    for at_client in BEHAVIOURS {
+        for at_broker in BEHAVIOURS {
+            check(at_client, at_broker).await;
+        }
+    }
+}
+
+async fn check(at_client: Behaviour, at_broker: Behaviour) {
+    let case = format!("client {at_client:?}, broker {at_broker:?}");
+    let ((client_end, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
+    let start = Instant::now();
+    let gateway = async {
+        let result = program::serve(ByteStream::new(near), ByteStream::new(far)).await;
+        (result.is_ok(), start.elapsed().as_secs())
+    };
+    let all = async {
+        tokio::join!(gateway, client(client_end, at_client), broker(broker_end, at_broker))
+    };
+    let ((is_ok, seconds), from_gateway, to_broker) =
+        timeout(Duration::from_secs(3 * FOREVER), all).await.expect(&case);
+
+    let arrived = numbers(&to_broker, "SEND", "number");
+    let confirmed = numbers(&from_gateway, "RECEIPT", "receipt-id");
+    let delivered = numbers(&from_gateway, "MESSAGE", "number");
+    let acknowledged = numbers(&to_broker, "ACK", "id");
+    for sequence in [&arrived, &confirmed, &delivered, &acknowledged] {
+        assert!(sequence.iter().copied().eq(0..sequence.len()), "{case}: {sequence:?}");
+    }
+    assert!(confirmed.len() <= arrived.len() && acknowledged.len() <= delivered.len(), "{case}");
+
+    let is_complete = from_gateway.iter().any(|frame| header(frame, "receipt-id") == Some("last"));
+    let is_healthy = |behaviour| matches!(behaviour, Fast | Slow | Stalls(20));
+    // The gateway waits for a broker that is alive, but not for a client that does not read.
+    let waits = is_healthy(at_client) && at_broker == Stalls(FOREVER);
+    assert_eq!(is_complete, waits || (is_healthy(at_client) && is_healthy(at_broker)), "{case}");
+    assert!(waits || seconds < 120, "{case}: the gateway ended after {seconds} s");
+    if is_complete {
+        let counts =
+            BTreeSet::from([arrived, confirmed, delivered, acknowledged].map(|it| it.len()));
+        assert_eq!((is_ok, counts), (true, [COUNT].into()), "{case}");
+    } else if at_client == Fast {
+        assert!(from_gateway.last().unwrap().starts_with("ERROR\nmessage:broker"), "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
+    let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
+    tokio::spawn(program::serve(ByteStream::new(near), ByteStream::new(far)));
+    let broker = tokio::spawn(broker(broker_end, Slow));
+    let start = Instant::now();
+    client.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0").await.unwrap();
+    for number in 0..COUNT {
+        let frame = format!("SEND\ndestination:/q\nnumber:{number}\n\n{}\0", "x".repeat(BODY_LEN));
+        client.write_all(frame.as_bytes()).await.unwrap();
+    }
+    client.shutdown().await.unwrap();
+    // The broker needs 30 s, and less than 300 kB wait in between.
+    assert!(start.elapsed() > Duration::from_secs(27), "{:?}", start.elapsed());
+    sleep_until(start + Duration::from_secs(31)).await;
+    assert!(numbers(&broker.await.unwrap(), "SEND", "number").into_iter().eq(0..COUNT));
+}
+
+#[test]
+fn program_passes_on_credentials_and_a_refusal() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
+    let program =
+        Program::run(command.arg("127.0.0.1:0").arg(listener.local_addr().unwrap().to_string()));
+    let address = program.line().replace("listening on ", "");
+    for (answer, expected) in [("CONNECTED\nversion:1.2", "CONNECTED\n"), ("ERROR", "ERROR\n")] {
+        let mut client = TcpStream::connect(&address).unwrap();
+        client.write_all(b"CONNECT\nlogin:ann\npasscode:hush\n\n\0").unwrap();
+        let (mut broker, _) = listener.accept().unwrap();
+        for socket in [&client, &broker] {
+            socket.set_read_timeout(Some(LIMIT)).unwrap();
+        }
+        assert_eq!(header(&read_frame(&mut broker).unwrap(), "passcode"), Some("hush"));
+        write!(broker, "{answer}\n\n\0").unwrap();
+        assert!(read_frame(&mut client).unwrap().starts_with(expected));
+    }
+}
