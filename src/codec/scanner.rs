@@ -238,9 +238,12 @@ impl Scanner {
         self.offset
     }
 
-    /// Frees the memory for the headers of the last frame.
+    /// Frees the memory for the headers of the last frame, if there were many.
     pub(super) fn shrink(&mut self) {
-        self.head.spans = Vec::new();
+        // Space for the headers of an ordinary frame costs less than allocating it for each one.
+        if self.head.spans.capacity() > 8 {
+            self.head.spans = Vec::new();
+        }
     }
 
     pub(super) fn spans(&self) -> &[Span] {

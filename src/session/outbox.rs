@@ -61,6 +61,9 @@ pub(super) const BURST: usize = 128 << 10;
 /// Like [`BURST`], for the outbox's queues, which take up to 80 bytes per frame.
 const BURST_FRAMES: usize = 1024;
 
+/// An idle outbox keeps its queue for this many frames, which saves an allocation for the next one.
+const IDLE_FRAMES: usize = 4;
+
 /// Enough bytes for the command and headers of most frames.
 const HEAD_CAPACITY: usize = 256;
 
@@ -248,9 +251,10 @@ impl Outbox {
         shared: &[&Bytes],
     ) -> Result<(), E> {
         let is_shared = |bytes: &&Bytes| bytes.len() >= SHARE_FROM;
-        if self.tail.capacity() < HEAD_CAPACITY && shared.iter().any(is_shared) {
-            // Queueing a shared body splits off the write buffer, which would then reallocate for
-            // each header. So reserve capacity, for more frames at once if the queue is long.
+        if self.tail.capacity() < HEAD_CAPACITY && (self.len == 0 || shared.iter().any(is_shared)) {
+            // An idle session frees the write buffer, and a shared body splits it off. It would then
+            // reallocate for each header. So reserve capacity, for more frames at once if the queue
+            // is long.
             self.tail.reserve(HEAD_CAPACITY * self.frames.len().clamp(1, 64));
         }
         let start = self.tail.len();
@@ -292,7 +296,10 @@ impl Outbox {
     #[cold]
     pub(crate) fn discard(&mut self) {
         self.discarded = self.discarded.saturating_add(self.len);
-        (self.chunks, self.tail, self.frames) = Default::default();
+        self.chunks = VecDeque::new();
+        self.tail = BytesMut::new();
+        self.frames.clear();
+        self.frames.shrink_to(IDLE_FRAMES);
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
 

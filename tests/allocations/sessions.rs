@@ -172,6 +172,61 @@ fn an_idle_session_with_a_subscription_is_small() {
     assert_within(SUBSCRIBED, client);
 }
 
+/// An idle session has freed its buffers, so each operation has to allocate them again.
+#[test]
+fn an_idle_client_allocates_each_buffer_once() {
+    let (mut client, mut now) = (connected_client(), 10);
+    let jobs = SubscribeRequest::new("/queue/a").id("jobs").ack_mode(AckMode::ClientIndividual);
+    client.subscribe(&jobs).unwrap();
+    rest(&mut client, 5);
+
+    let receipt = client.next_receipt();
+    let request = SendRequest::new("/queue/a").header("priority", "4").body("x").receipt(receipt);
+    let confirmed_send = counted(|| {
+        client.send(&request).unwrap();
+        rest(&mut client, now);
+        now += 5;
+        client.receive(b"RECEIPT\nreceipt-id:1\n\n\0");
+        let event = client.poll_event(Duration::from_secs(now));
+        assert_eq!(event, Some(client::Event::Receipt(receipt)));
+        rest(&mut client, now);
+    });
+    let acknowledged_message = counted(|| {
+        client.receive(b"MESSAGE\nsubscription:jobs\nmessage-id:1\nack:1\ndestination:/a\n\nx\0");
+        let event = client.poll_event(Duration::from_secs(now + 5));
+        let Some(client::Event::Message(message)) = event else { panic!("{event:?}") };
+        client.ack(&message.token().unwrap()).unwrap();
+        rest(&mut client, now + 5);
+    });
+    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [4, 3]);
+}
+
+#[test]
+fn an_idle_server_allocates_each_buffer_once() {
+    let mut server = server();
+    let subscription = subscribe(&mut server, "id:3\ndestination:/queue/c\nack:client");
+    rest(&mut server, 5);
+
+    let confirmed_send = counted(|| {
+        server.receive(SEND);
+        let event = server.poll_event(Duration::from_secs(10));
+        let Some(Event::Send { responder, .. }) = event else { panic!("{event:?}") };
+        server.confirm(responder);
+        rest(&mut server, 10);
+    });
+    let delivery = Delivery::builder("/queue/c").body("x").build();
+    let acknowledged_message = counted(|| {
+        server.deliver(subscription, &delivery, 0).unwrap();
+        rest(&mut server, 15);
+        server.receive(b"ACK\nid:a1-0\n\n\0");
+        let event = server.poll_event(Duration::from_secs(20));
+        let Some(Event::Ack { responder, .. }) = event else { panic!("{event:?}") };
+        server.confirm(responder);
+        rest(&mut server, 20);
+    });
+    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [3, 6]);
+}
+
 fn assert_within<S>(most: usize, make: impl FnOnce() -> S) {
     let (on_the_heap, session) = held(make);
     let held = usize::try_from(on_the_heap).unwrap() + size_of_val(&session);

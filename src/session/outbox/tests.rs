@@ -114,15 +114,15 @@ fn taking_all_chunks_empties_the_outbox() {
     assert_eq!(all(&mut outbox), b"\n");
 }
 
-/// A shared body splits off the write buffer, so its capacity cannot be reused.
+/// An idle outbox has no write buffer, and a shared body splits it off.
 #[test]
-fn head_capacity_is_reserved_before_a_shared_body() {
+fn head_capacity_is_reserved_at_once() {
     let (large, small) = (Bytes::from(alloc::vec![b'x'; 3000]), Bytes::from_static(b"hi"));
     for (before, body, after) in [
         (0, &large, HEAD_CAPACITY),
         (63, &large, HEAD_CAPACITY),
         (300, &large, 300),
-        (0, &small, 0),
+        (0, &small, HEAD_CAPACITY),
     ] {
         let mut outbox = Outbox::new();
         outbox.tail = BytesMut::with_capacity(before);
