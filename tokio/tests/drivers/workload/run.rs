@@ -165,8 +165,7 @@ impl Run {
             let allowed = if plan.end == End::Cut { BACKOFF * 2 } else { Duration::ZERO };
             assert!(record.unexplained <= allowed, "waited {:?} for a timer", record.unexplained);
             // Only a peer that has stopped reading lets work fill the outbox.
-            // Expected failure: drivers take work until the outbox is full.
-            assert!(record.refused_acks == 0 || plan.peer != Peer::Fast, "an ACK was refused");
+            assert!(record.refused_acks == 0 || plan.peer == Peer::Stalls, "an ACK was refused");
         }
 
         // This finds the buffers that a session's counters do not see. It needs a network whose
