@@ -11,6 +11,7 @@ use stomp_proto::Session;
 use stomp_proto::driver::{self, Activity, Next, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::transport::ByteStream;
@@ -216,7 +217,14 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
             if now - busy_since >= TIME_SLICE {
                 ready!(pin!(tokio::task::yield_now()).poll(cx));
             }
-            if let Poll::Ready(result) = poll(&mut self.inner, cx, now) {
+            // Once tokio's cooperative budget is spent, a read finds nothing. A deadline must not take
+            // effect after such a read.
+            let polled = if self.inner.deadline().is_some_and(|deadline| deadline <= now) {
+                pin!(unconstrained(poll_fn(|cx| poll(&mut self.inner, cx, now)))).poll(cx)
+            } else {
+                poll(&mut self.inner, cx, now)
+            };
+            if let Poll::Ready(result) = polled {
                 self.busy_since = Some(busy_since);
                 return Poll::Ready(result);
             }

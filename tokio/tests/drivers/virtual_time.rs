@@ -244,3 +244,22 @@ fn backlog_after_a_failed_write_does_not_use_up_the_close_timeout() {
     assert_eq!(driver.deadline(), Some(Duration::from_secs(36)));
     assert_eq!(poll(&mut driver, 36_000), closed(CloseReason::Lost));
 }
+
+#[tokio::test(start_paused = true)]
+async fn spent_cooperative_budget_does_not_hide_a_heart_beat() {
+    use futures_util::FutureExt;
+    use tokio::io::AsyncWriteExt;
+
+    let (near, mut far) = tokio::io::duplex(1024);
+    let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(1)));
+    let client = Client::new(config, tokio::time::Instant::now()).unwrap();
+    let mut driver = stomp_tokio::Driver::new(client, near);
+    far.write_all(b"CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await.unwrap();
+    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_eq!(driver.next_event().now_or_never(), None);
+
+    far.write_all(b"\n").await.unwrap();
+    tokio::time::sleep(Duration::from_millis(2500)).await;
+    while tokio::task::consume_budget().now_or_never().is_some() {}
+    assert_eq!(driver.next_event().now_or_never(), None);
+}
