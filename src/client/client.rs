@@ -20,8 +20,8 @@ use crate::frame::{Frame, Headers, Role};
 use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
-    HeartBeatIntervals, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox, ReceiptId,
-    RequestError, Session, Stats, UsageError, inherent_session_methods,
+    HeartBeatIntervals, HeartBeatTiming, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox,
+    ReceiptId, RequestError, Session, Stats, UsageError, inherent_session_methods,
 };
 use crate::version::Version;
 
@@ -58,6 +58,8 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) notices: Notices,
     /// The most recent transaction number. Not reset on reconnect.
     pub(super) last_transaction: u64,
+    /// The numbers of this session's finished transactions, if they are reused.
+    pub(super) finished_transactions: Option<Vec<u64>>,
 }
 
 impl<I: Instant> Client<I> {
@@ -96,6 +98,7 @@ impl<I: Instant> Client<I> {
             harmless_errors: HarmlessErrors::NONE,
             notices: Notices::default(),
             last_transaction: 0,
+            finished_transactions: None,
         })
     }
 
@@ -133,6 +136,7 @@ impl<I: Instant> Client<I> {
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::new);
         self.last_receipt = None;
+        self.finished_transactions = None;
         self.subscriptions.reconnect();
         self.resubscriptions.reconnect();
         self.harmless_errors = HarmlessErrors::NONE;
@@ -237,6 +241,37 @@ impl<I: Instant> Client<I> {
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeatIntervals {
         self.connection.heart_beat_intervals()
+    }
+
+    /// Changes the [heart-beat timing](ClientConfig::heart_beat_timing) of this session, for
+    /// example once CONNECTED has identified the server. [`Client::reconnect`] takes the timing
+    /// from its configuration again.
+    ///
+    /// The broker's timeout restarts from the last time that you passed in. A heart-beat that is
+    /// already scheduled keeps its time.
+    ///
+    /// ActiveMQ Classic can be silent for two whole intervals, so with the default timing one
+    /// slightly late heart-beat ends a healthy session. Allow it three:
+    ///
+    /// ```
+    /// # use core::time::Duration;
+    /// use stomp_proto::HeartBeatTiming;
+    /// use stomp_proto::client::Event;
+    /// # use stomp_proto::{Client, ClientConfig};
+    /// # let now = Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.receive(b"CONNECTED\nversion:1.2\nserver:ActiveMQ/5.17.2\n\n\0");
+    /// if let Some(Event::Connected(connected)) = client.poll_event(now) {
+    ///     if connected.server().is_some_and(|server| server.starts_with("ActiveMQ/")) {
+    ///         let timing = HeartBeatTiming { timeout_intervals: 3, ..HeartBeatTiming::default() };
+    ///         client.set_heart_beat_timing(timing);
+    ///     }
+    /// }
+    /// # Ok::<(), stomp_proto::UsageError>(())
+    /// ```
+    pub fn set_heart_beat_timing(&mut self, timing: HeartBeatTiming) {
+        let intervals = self.connection.heart_beat_intervals();
+        self.connection.clock.set_timing(timing, intervals);
     }
 
     /// Returns up to 128 bytes of the input that was not recognised as STOMP, for diagnostics.

@@ -207,14 +207,27 @@ impl<I: Instant> Client<I> {
     pub fn begin(&mut self) -> Result<Transaction, RequestError> {
         let version = self.ready()?;
         self.connection.check_capacity()?;
-        let number = self.last_transaction.saturating_add(1);
+        let finished = self.finished_transactions.as_ref().and_then(|numbers| numbers.last());
+        let number = finished.copied().unwrap_or(self.last_transaction.saturating_add(1));
         let transaction = Transaction::new(self.session, number);
         self.queue(version, Command::Begin, None, &[], |head| {
             transaction.write(head);
             Ok(())
         })?;
-        self.last_transaction = number;
+        self.last_transaction = self.last_transaction.max(number);
+        if let Some(finished) = &mut self.finished_transactions {
+            finished.pop();
+        }
         Ok(transaction)
+    }
+
+    /// Lets [`Client::begin`] reuse the ids of the transactions that are committed or aborted from
+    /// now on, until the next [`reconnect`](Client::reconnect). By default each id is used once.
+    ///
+    /// Call it when CONNECTED identifies ActiveMQ Artemis, which keeps a server session for each id
+    /// until the connection ends. The server must process frames in order.
+    pub fn reuse_transaction_ids(&mut self) {
+        self.finished_transactions.get_or_insert_default();
     }
 
     /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
@@ -332,7 +345,13 @@ impl<I: Instant> Client<I> {
             check_headers(command, request.headers.names())?;
             self.queue(version, command, request.receipt, &[], |head| request.write(head))
         });
-        queued.map_err(|error| Refused::new(error, request.transaction))
+        if let Err(error) = queued {
+            return Err(Refused::new(error, request.transaction));
+        }
+        if let Some(finished) = &mut self.finished_transactions {
+            finished.push(request.transaction.number);
+        }
+        Ok(())
     }
 
     /// Returns the negotiated version if the session accepts requests.

@@ -127,7 +127,7 @@ impl<'a> From<&'a AckToken> for AckRequest<'a> {
 #[must_use = "a transaction that is never committed has no effect"]
 pub struct Transaction {
     pub(super) session: SessionId,
-    number: u64,
+    pub(super) number: u64,
 }
 
 impl Transaction {

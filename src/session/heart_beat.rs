@@ -159,6 +159,7 @@ impl Default for HeartBeatTiming {
     /// 500 ms.
     ///
     /// Two intervals alone are too little: ActiveMQ was measured 1,994 ms late on an agreed 1,000.
+    /// On a network with delays it [needs three](crate::Client::set_heart_beat_timing).
     fn default() -> Self {
         Self {
             send_margin_divisor: 4,

@@ -324,6 +324,24 @@ impl<I: Instant> KeepAlive<I> {
         };
     }
 
+    /// Replaces the timing. A direction that has been stopped stays so.
+    pub(crate) fn set_timing(&mut self, timing: HeartBeatTiming, intervals: HeartBeatIntervals) {
+        let Beats::Agreed { beat_after, silent_after, policy, .. } = &mut self.beats else {
+            self.beats = Beats::Offered(timing);
+            return;
+        };
+        *policy = timing.policy;
+        if beat_after.is_some() {
+            *beat_after = intervals.outgoing.map(|interval| timing.beat_after(interval));
+        }
+        if silent_after.is_some() {
+            *silent_after = intervals.incoming.map(|interval| timing.silent_after(interval));
+        }
+        if let Some(limit) = *silent_after {
+            self.restart(Timer::Silence, limit);
+        }
+    }
+
     /// If our heart-beat is due, schedules the next one and returns the policy.
     pub(super) fn take_due_beat(&mut self) -> Option<HeartBeatPolicy> {
         let Beats::Agreed { beat_after, next, policy, .. } = &mut self.beats else { return None };

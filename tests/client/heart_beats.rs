@@ -194,3 +194,27 @@ fn manual_heart_beat_needs_a_connected_session_and_an_empty_outbox() {
     app.hears_eof();
     assert_eq!(app.client.send_heart_beat(), Err(RequestError::Ended));
 }
+
+#[test]
+fn timing_can_change_before_and_after_connected() {
+    let timing =
+        HeartBeatTiming { timeout_intervals: 3, send_margin_divisor: 2, ..Default::default() };
+    let mut app = ClientEnd::new(offer(0, 1000));
+    app.client.set_heart_beat_timing(timing);
+    app.connects("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
+    assert_eq!(app.deadline(), Some(3500));
+
+    let mut app = ClientEnd::beating(offer(0, 1000), "1000,0");
+    app.client.set_heart_beat_timing(timing);
+    assert_eq!(app.events_at(3499), NOTHING);
+    assert_eq!(app.hears("\n"), NOTHING);
+    assert_eq!(app.deadline(), Some(6999));
+    assert_eq!(app.events_at(6999), ["CLOSED PeerSilent"]);
+    app.client.set_heart_beat_timing(timing);
+    assert_eq!(app.events_at(20_000), NOTHING);
+
+    let mut app = ClientEnd::beating(offer(1000, 0), "0,1000");
+    app.client.set_heart_beat_timing(timing);
+    assert_eq!(app.written_at(750), ["\n"], "the scheduled heart-beat keeps its time");
+    assert_eq!(app.deadline(), Some(1250));
+}

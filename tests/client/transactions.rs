@@ -55,3 +55,27 @@ fn a_transaction_that_is_refused_takes_no_number() {
     let transaction = app.client.begin().unwrap();
     assert_eq!(format!("{transaction:?}"), "Transaction(1)");
 }
+
+#[test]
+fn only_finished_ids_are_reused_and_only_in_that_session() {
+    let mut app = ClientEnd::connected(V1_2);
+    app.client.reuse_transaction_ids();
+    let [first, second, open] = [(); 3].map(|()| app.client.begin().unwrap());
+    let invalid = EndTransaction::new(open).header("receipt", "mine");
+    let _still_open = app.client.commit(invalid).unwrap_err().value;
+    app.client.commit(first).unwrap();
+    app.client.abort(second).unwrap();
+    app.written();
+    let begin = |number| format!("BEGIN\ntransaction:{number}\n\n\0");
+    let [reused, ..] = [(); 3].map(|()| app.client.begin().unwrap());
+    assert_eq!(app.written(), [2, 1, 4].map(begin));
+
+    app.client.commit(reused).unwrap();
+    app.client.reconnect(config(), app.now).unwrap();
+    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    let fresh = app.client.begin().unwrap();
+    app.client.abort(fresh).unwrap();
+    app.written();
+    let _next = app.client.begin().unwrap();
+    assert_eq!(app.written(), [begin(6)]);
+}
