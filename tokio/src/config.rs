@@ -231,7 +231,7 @@ impl Config {
     /// Sets a function that supplies additional CONNECT headers, such as `Authorization`.
     ///
     /// It is called for each connection attempt, so it can refresh a token. An error fails the attempt with
-    /// [`ConnectError::Credentials`].
+    /// [`ConnectError::Credentials`]. It runs before the function of `websocket_headers_from`.
     pub fn headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -253,6 +253,9 @@ impl Config {
     ///
     /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
     /// the same name. An error fails the attempt with [`ConnectError::Credentials`].
+    ///
+    /// In each attempt it runs after the functions of [`credentials`](Self::credentials) and
+    /// [`headers_from`](Self::headers_from). If both need one fresh token, fetch it in `headers_from`.
     #[cfg(feature = "websocket")]
     pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
     where

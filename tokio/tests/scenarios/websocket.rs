@@ -167,3 +167,70 @@ async fn http_headers_are_computed_for_each_attempt() {
     }
     assert!(client.state().last_error.unwrap().to_string().ends_with("vault is sealed"));
 }
+
+/// Answers the upgrade request with these pieces, and keeps the connection open.
+async fn answer_upgrade(peer: &mut Peer, pieces: &[&str]) -> DuplexStream {
+    let mut stream = peer.stream().await;
+    assert_ne!(stream.read(&mut [0; 4096]).await.unwrap(), 0);
+    for piece in pieces {
+        // The client closes the connection as soon as it has read enough.
+        let _ = stream.write_all(piece.as_bytes()).await;
+        sleep(secs(1) / 100).await;
+    }
+    stream
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_decides_whether_to_wait_in_both_http_versions() {
+    for version in ["1.0", "1.1"] {
+        for (status, waits) in [(503, true), (429, true), (401, false), (404, false), (101, false)]
+        {
+            let (config, mut peer) = Peer::behind(with_heart_beats());
+            let rest = format!("{version} {status} Text\r\n\r\n");
+            let pieces = ["HTTP/", &rest];
+            let (result, _) = tokio::join!(
+                timeout(secs(5), config.connect()),
+                answer_upgrade(&mut peer, &pieces)
+            );
+            assert_eq!(result.is_err(), waits, "HTTP/{rest}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_token() {
+    let (text, long) = ("Content-Type: Text/Plain; charset=utf-8", "€".repeat(1000));
+    for (headers, body, shown) in [
+        (text, ["no such ", "tenant\r\nmore"], Some("no such tenant")),
+        (text, ["stays ", "open"], Some("stays open")),
+        (text, ["\x1b[0m\n", ""], Some("\x1b[0m")),
+        (text, [&long, ""], long.get(..600)),
+        (&format!("{text}\r\nContent-Length: 2"), ["n", "o!"], Some("no")),
+        (&format!("{text}\r\nTransfer-Encoding: chunked"), ["2\r\n", "no\r\n0\r\n"], Some("no")),
+        (text, ["", ""], None),
+        ("Content-Type: text/html", ["<html>\n", ""], None),
+        (text, ["cannot GET /ws?t=1\n", ""], None),
+        (text, ["eyJhbGciOiJI has expired\n", ""], None),
+    ] {
+        let config = Config::new("ws://broker.test/ws?t=1".parse().unwrap());
+        let config = config.websocket_header("Authorization", "Bearer eyJhbGciOiJIUzI1");
+        let (config, mut peer) = Peer::behind(config);
+        let head = format!("HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n");
+        let pieces = [&head, body[0], body[1]];
+        let (result, _) = tokio::join!(soon(config.connect()), answer_upgrade(&mut peer, &pieces));
+        let error = result.unwrap_err().to_string();
+        let suffix = shown.map(|line| format!(": {line:?}")).unwrap_or_default();
+        assert!(error.ends_with(&format!("HTTP 403 Forbidden{suffix}")), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connect_headers_are_computed_before_those_of_the_upgrade() {
+    let (calls, mut order) = tokio::sync::mpsc::unbounded_channel();
+    let source = |name| {
+        let calls = calls.clone();
+        move || ready(calls.send(name).map(|()| Vec::new()).map_err(|error| error.to_string()))
+    };
+    start(plain().websocket_headers_from(source("HTTP")).headers_from(source("STOMP")), "").await;
+    assert_eq!([order.recv().await, order.recv().await], [Some("STOMP"), Some("HTTP")]);
+}

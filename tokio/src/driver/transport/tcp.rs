@@ -16,6 +16,24 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
+/// Returns the keepalive settings. With the usual 75 s between probes, a dead peer would go unnoticed
+/// for twelve minutes.
+fn keepalive() -> TcpKeepalive {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
+    // Not every platform lets a socket choose the interval.
+    #[cfg(any(
+        target_os = "android",
+        target_os = "freebsd",
+        target_os = "ios",
+        target_os = "linux",
+        target_os = "macos",
+        target_os = "netbsd",
+        target_os = "windows",
+    ))]
+    let keepalive = keepalive.with_interval(Duration::from_secs(10));
+    keepalive
+}
+
 /// The IP addresses of a host that are left to try in this connection attempt, or `None` until one
 /// address has accepted a connection.
 #[derive(Default)]
@@ -38,8 +56,7 @@ impl Candidates {
         self.0 = Some(addresses);
         // A request is often one small frame, which Nagle's algorithm would delay.
         socket.set_nodelay(true)?;
-        let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
-        if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&keepalive) {
+        if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&keepalive()) {
             tracing::debug!(%error, "cannot enable TCP keepalive");
         }
         Ok(socket)
@@ -111,5 +128,7 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let socket = Candidates::default().connect("127.0.0.1", port).await.unwrap();
         assert!(SockRef::from(&socket).keepalive().unwrap() && socket.nodelay().unwrap());
+        #[cfg(target_os = "linux")]
+        assert_eq!(SockRef::from(&socket).tcp_keepalive_interval().unwrap().as_secs(), 10);
     }
 }

@@ -3,11 +3,13 @@
 //! It is assembled from tungstenite's parts, because tungstenite's own handshake refuses two responses that
 //! brokers give: no subprotocol, which the RFC allows, and a `stomp` subprotocol that was not offered.
 
+use core::time::Duration;
 use std::io::{self, ErrorKind};
 
 use stomp_proto::Version;
 use stomp_proto::websocket::{Answer, offer, verify};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::handshake::client::{Response, generate_request};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -17,6 +19,14 @@ use tokio_tungstenite::tungstenite::http::{HeaderName, header};
 use crate::config::{Config, Socket};
 use crate::error::explain;
 use crate::transport::websocket::to_io;
+
+/// How long to wait for the body of a refusal, and how many bytes of it.
+const BODY_TIMEOUT: Duration = Duration::from_millis(500);
+const MAX_BODY_LEN: usize = 1024;
+/// How many characters of that body an error shows.
+const MAX_EXPLANATION_LEN: usize = 200;
+/// A part of the request that has at least this many bytes can be a token.
+const MIN_TOKEN_LEN: usize = 8;
 
 /// Returns the selected version, and the bytes that arrived after the HTTP response.
 pub(super) async fn upgrade(
@@ -29,10 +39,16 @@ pub(super) async fn upgrade(
     socket.write_all(&request).await?;
     socket.flush().await?;
     let mut input = Vec::with_capacity(1024);
+    let mut is_http_1_0 = false;
     let (len, response) = loop {
         if socket.read_buf(&mut input).await? == 0 {
             let text = "connection closed during the handshake; perhaps there is no WebSocket at this port";
             return Err(io::Error::new(ErrorKind::UnexpectedEof, text));
+        }
+        // tungstenite does not parse HTTP/1.0, in which HAProxy reports that its server is down.
+        if let Some(version) = input.first_chunk_mut().filter(|start| *start == b"HTTP/1.0") {
+            *version = *b"HTTP/1.1";
+            is_http_1_0 = true;
         }
         match Response::try_parse(&input) {
             Ok(Some(parsed)) => break parsed,
@@ -41,7 +57,15 @@ pub(super) async fn upgrade(
             Err(error) => return Err(explain("no WebSocket at this port", to_io(error))),
         }
     };
-    Ok((check(&response, &key, config)?, input.split_off(len)))
+    let unread = input.split_off(len);
+    if response.status() != 101 {
+        let line = first_line_of_body(socket, &response, unread).await;
+        return Err(refusal(&response, line.filter(|line| !repeats_token(line, url, headers))));
+    }
+    if is_http_1_0 {
+        return Err(invalid("a WebSocket needs HTTP/1.1, but the response is HTTP/1.0"));
+    }
+    Ok((check(&response, &key, config)?, unread))
 }
 
 /// Returns the encoded HTTP request and its `Sec-WebSocket-Key`.
@@ -67,9 +91,6 @@ fn request(
 
 /// Returns the version that the broker has chosen; `None` if CONNECT has to negotiate it.
 fn check(response: &Response, key: &str, config: &Config) -> io::Result<Option<Version>> {
-    if response.status() != 101 {
-        return Err(refusal(response));
-    }
     let value = |name| response.headers().get(name).map_or("", |it| it.to_str().unwrap_or("?"));
     let has = |name, token| value(name).split(',').any(|it| it.trim().eq_ignore_ascii_case(token));
     if !has(header::UPGRADE, "websocket")
@@ -89,7 +110,46 @@ fn check(response: &Response, key: &str, config: &Config) -> io::Result<Option<V
     }
 }
 
-fn refusal(response: &Response) -> io::Error {
+/// Returns the first line of a plain-text body, whose start is in `body`.
+async fn first_line_of_body(
+    socket: &mut Box<dyn Socket>,
+    response: &Response,
+    mut body: Vec<u8>,
+) -> Option<String> {
+    let value = |name| Some(response.headers().get(name)?.to_str().ok()?.to_ascii_lowercase());
+    if !value(header::CONTENT_TYPE)?.starts_with("text/plain") {
+        return None;
+    }
+    let len = value(header::CONTENT_LENGTH).and_then(|len| len.parse().ok());
+    let len = len.unwrap_or(usize::MAX).min(MAX_BODY_LEN);
+    // A chunked body starts with a line that has the size of the first chunk.
+    let skipped = usize::from(value(header::TRANSFER_ENCODING).is_some());
+    let read = async {
+        while body.len() < len && body.split(|byte| *byte == b'\n').count() < skipped + 2 {
+            if !matches!(socket.read_buf(&mut body).await, Ok(1..)) {
+                break;
+            }
+        }
+    };
+    // The status decides the result, so the body may as well be incomplete.
+    let _ = timeout(BODY_TIMEOUT, read).await;
+    body.truncate(len);
+    let text = String::from_utf8_lossy(&body);
+    let line = text.lines().nth(skipped)?.trim();
+    (!line.is_empty()).then(|| line.to_owned())
+}
+
+/// Returns whether a server's text repeats our URL's query, or what may be a token of the request.
+fn repeats_token(text: &str, url: &str, headers: &[(String, String)]) -> bool {
+    let query = url.split_once('?').map(|(_, query)| query).filter(|query| !query.is_empty());
+    let values = headers.iter().map(|(_, value)| value.as_str()).chain(query);
+    let words = values.flat_map(|value| value.split([' ', ',', ';', '&', '=']));
+    // The start of a word is enough, because the text may have been cut.
+    let starts = words.filter_map(|word| word.get(..MIN_TOKEN_LEN));
+    starts.chain(query).any(|secret| text.contains(secret))
+}
+
+fn refusal(response: &Response, explanation: Option<String>) -> io::Error {
     let status = response.status();
     let kind = match status.as_u16() {
         401 | 403 => ErrorKind::PermissionDenied,
@@ -109,7 +169,10 @@ fn refusal(response: &Response) -> io::Error {
         }
         None => String::new(),
     };
-    io::Error::new(kind, format!("WebSocket was refused with HTTP {status}{hint}"))
+    let explanation = explanation.map_or_else(String::new, |line| {
+        format!(": {:?}", line.chars().take(MAX_EXPLANATION_LEN).collect::<String>())
+    });
+    io::Error::new(kind, format!("WebSocket was refused with HTTP {status}{explanation}{hint}"))
 }
 
 fn invalid(text: &str) -> io::Error {
