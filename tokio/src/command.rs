@@ -76,6 +76,9 @@ pub(crate) enum Action {
     Commit {
         transaction: Key,
     },
+    Abort {
+        transaction: Key,
+    },
     Flush {
         /// How many of the sessions that lost unwritten frames were already reported to the caller.
         known_losses: u64,
@@ -91,6 +94,8 @@ pub(crate) struct Settlement {
     pub(crate) verdict: Verdict,
     pub(crate) headers: Headers,
     pub(crate) ticket: Arc<Ticket>,
+    /// Whether the call waits for the broker's receipt. Never set in a transaction.
+    pub(crate) has_receipt: bool,
 }
 
 /// The contents of a SEND.
@@ -147,7 +152,8 @@ impl Action {
             | Self::Settle(_)
             | Self::SendInTransaction { .. }
             | Self::SettleInTransaction { .. }
-            | Self::Commit { .. } => true,
+            | Self::Commit { .. }
+            | Self::Abort { .. } => true,
         }
     }
 
@@ -155,13 +161,14 @@ impl Action {
     pub(crate) fn returns_when_queued(&self) -> bool {
         match self {
             Self::Send { message, .. } => !message.has_receipt,
-            Self::Settle(_)
-            | Self::Begin { .. }
+            Self::Settle(settlement) => !settlement.has_receipt,
+            Self::Begin { .. }
             | Self::SendInTransaction { .. }
             | Self::SettleInTransaction { .. } => true,
             Self::Subscribe(_)
             | Self::Unsubscribe { .. }
             | Self::Commit { .. }
+            | Self::Abort { .. }
             | Self::Flush { .. } => false,
         }
     }

@@ -5,11 +5,13 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stomp_proto::Headers;
+use stomp_proto::codec::EncodeError;
+use stomp_proto::{Command, Headers, Version};
 
 use crate::command::{Action, Settlement, owned};
 use crate::driver::Shared;
 use crate::error::Error;
+use crate::events::Status;
 use crate::inbox::Delivery;
 use crate::send::Send;
 use crate::unacked::Verdict;
@@ -57,6 +59,15 @@ impl Message {
         self.delivery.frame.headers()
     }
 
+    /// Returns the header lines that were set aside, as raw bytes without their line endings.
+    ///
+    /// These lines are not in [`headers`](Self::headers), because they are not valid STOMP: they
+    /// are not UTF-8, contain a NUL or an undefined escape, or have no name. RabbitMQ relays such
+    /// values from AMQP producers, for example a binary correlation id. Escapes are not decoded.
+    pub fn malformed_headers(&self) -> impl Iterator<Item = &[u8]> {
+        self.delivery.frame.malformed_headers()
+    }
+
     /// Returns whether the message can no longer be acknowledged.
     ///
     /// This happens when its session ends or `disconnect` is called, when its subscription ends
@@ -76,13 +87,38 @@ impl Message {
     /// Returns a builder for the reply to a [request](crate::Client::request): a message to its
     /// `reply-to` destination with its `correlation-id`. Returns `None` if there is no `reply-to`
     /// header.
+    ///
+    /// If one of these two headers was [set aside](Self::malformed_headers), the reply could not
+    /// reach its request, so sending it fails with [`SendError::Refused`](crate::SendError::Refused).
     #[must_use]
     pub fn reply(&self) -> Option<Send<'_>> {
-        let reply = Send::new(&self.shared, None, self.header("reply-to")?.into_owned());
-        Some(match self.header("correlation-id") {
-            Some(id) => reply.header("correlation-id", id),
+        let reply = match self.header("reply-to") {
+            Some(destination) => Send::new(&self.shared, None, destination.into_owned()),
+            None => {
+                let error = self.error_if_set_aside("reply-to")?;
+                return Some(Send::new(&self.shared, None, String::new()).refuse(error));
+            }
+        };
+        if let Some(id) = self.header("correlation-id") {
+            return Some(reply.header("correlation-id", id));
+        }
+        Some(match self.error_if_set_aside("correlation-id") {
+            Some(error) => reply.refuse(error),
             None => reply,
         })
+    }
+
+    /// Returns the error of a reply that needs this header, if the header was set aside.
+    fn error_if_set_aside(&self, name: &'static str) -> Option<EncodeError> {
+        self.malformed_headers().find(|line| {
+            line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b":"))
+        })?;
+        let version = match self.shared.state.borrow().status {
+            Status::Connected { version, .. } => version,
+            // No version can represent the header.
+            Status::Connecting | Status::Closed => Version::V1_2,
+        };
+        Some(EncodeError::Unrepresentable { name: name.into(), command: Command::Send, version })
     }
 
     /// Acknowledges the message, and in `client` mode all earlier ones of its subscription.
@@ -104,6 +140,30 @@ impl Message {
     /// * [`Error::Closed`] if the client has disconnected.
     pub async fn ack(&self) -> Result<(), Error> {
         self.settle(&self.shared, Verdict::Ack, &[], Action::Settle).await
+    }
+
+    /// Acknowledges the message like [`Message::ack`], and waits for the broker's receipt.
+    ///
+    /// `Ok` means that the broker has processed the ACK, so losing the connection no longer
+    /// redelivers the message. This costs a round trip. It asks for a receipt even if
+    /// [receipts are off](crate::Config::receipts). If the future is dropped, the ACK is still sent.
+    ///
+    /// If the message takes no acknowledgement, nothing is confirmed and the result is `Ok`. That is
+    /// so in `auto` mode, with [`ack_on_take`](crate::Subscribe::ack_on_take), and on Spring's
+    /// simple broker.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Message::ack`], and:
+    ///
+    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the receipt did not arrive. The ACK
+    ///   may have taken effect.
+    /// * [`Error::Rejected`] if the broker refused the ACK.
+    /// * [`Error::Stale`] if the message is already acknowledged, because an ACK cannot be repeated.
+    #[doc(alias = "double_ack")]
+    pub async fn ack_confirmed(&self) -> Result<(), Error> {
+        let action = |ack| Action::Settle(Settlement { has_receipt: true, ..ack });
+        self.settle(&self.shared, Verdict::Ack, &[], action).await
     }
 
     /// Reports to the broker that the message was not consumed. Otherwise it works like
@@ -150,7 +210,8 @@ impl Message {
         if !Arc::ptr_eq(client, &self.shared) {
             return Err(Error::ConnectionLost);
         }
-        let settlement = Settlement { verdict, headers: owned(headers), ticket };
+        let settlement =
+            Settlement { verdict, headers: owned(headers), ticket, has_receipt: false };
         client.call(action(settlement)).await
     }
 
@@ -158,7 +219,12 @@ impl Message {
     pub(crate) fn ack_in_background(&mut self) {
         let is_stale = self.is_stale();
         if let Some(ticket) = self.delivery.ticket.take_if(|_| !is_stale) {
-            let ack = Settlement { verdict: Verdict::Ack, headers: Vec::new(), ticket };
+            let ack = Settlement {
+                verdict: Verdict::Ack,
+                headers: Vec::new(),
+                ticket,
+                has_receipt: false,
+            };
             self.shared.post(Action::Settle(ack));
         }
     }

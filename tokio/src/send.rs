@@ -7,7 +7,7 @@ use core::task::{Context, Poll, ready};
 use core::time::Duration;
 
 use bytes::Bytes;
-use stomp_proto::codec::ContentLength;
+use stomp_proto::codec::{ContentLength, EncodeError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -37,6 +37,8 @@ pub struct Send<'a> {
     losses: Option<&'a LossCursor>,
     message: Outgoing,
     lifetime: Option<Duration>,
+    /// The reason the message must not be sent, if that is known already.
+    refusal: Option<EncodeError>,
 }
 
 /// A future for the outcome of a message in flight, returned by [`Send::start`].
@@ -57,7 +59,14 @@ impl<'a> Send<'a> {
             losses,
             message: Outgoing::new(destination, shared.uses_receipts),
             lifetime: None,
+            refusal: None,
         }
+    }
+
+    /// Makes the call fail with this error instead of sending.
+    pub(crate) fn refuse(mut self, error: EncodeError) -> Self {
+        self.refusal = Some(error);
+        self
     }
 
     /// Adds a header.
@@ -135,6 +144,11 @@ impl<'a> Send<'a> {
     /// # }
     /// ```
     pub async fn start(self) -> Receipt {
+        if let Some(error) = self.refusal {
+            let (reply, answer) = oneshot::channel();
+            let _ = reply.send(Err(CallError::Refused(error.into())));
+            return Receipt(answer);
+        }
         Receipt(self.shared.start(self.into_action()).await)
     }
 
@@ -161,6 +175,9 @@ impl<'a> IntoFuture for Send<'a> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + core::marker::Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
+        if let Some(error) = self.refusal {
+            return Box::pin(async { Err(SendError::Refused(error.into())) });
+        }
         Box::pin(self.shared.call(self.into_action()))
     }
 }

@@ -128,6 +128,21 @@ impl Transaction {
         self.claim.shared.call(commit).await
     }
 
+    /// Aborts the transaction, and waits until the broker has confirmed that.
+    ///
+    /// Its messages are discarded, and those that it [acknowledged](Self::ack) can be settled again.
+    /// If [receipts are off](crate::Config::receipts), `Ok` only means that ABORT is queued.
+    /// Dropping the transaction, or this future, also aborts it, but without waiting.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ConnectionLost`], [`Error::TimedOut`], [`Error::Rejected`] or [`Error::Closed`] if
+    /// the broker did not confirm ABORT. The transaction is still never committed.
+    pub async fn abort(self) -> Result<(), Error> {
+        let abort = Action::Abort { transaction: self.claim.key };
+        self.claim.shared.call(abort).await
+    }
+
     async fn settle(
         &self,
         message: &Message,

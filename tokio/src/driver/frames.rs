@@ -5,6 +5,7 @@ use stomp_proto::client::{ReceiptId, SendRequest};
 use tokio::time::Instant;
 
 use crate::command::{Headers, Outgoing};
+use crate::profile::Server;
 
 /// The sans-IO client.
 pub(super) type Protocol = stomp_proto::Client<Instant>;
@@ -29,8 +30,11 @@ pub(super) fn queued_len(protocol: &mut Protocol) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().remaining() as u64
 }
 
-pub(super) fn send_request(message: &Outgoing) -> SendRequest<'_> {
-    let request = SendRequest::new(&message.destination).body(message.body.clone());
+pub(super) fn send_request<'a>(message: &'a Outgoing, server: &Server) -> SendRequest<'a> {
+    let mut request = SendRequest::new(&message.destination).body(message.body.clone());
+    if let Some(content_type) = server.content_type(&message.headers, &message.body) {
+        request = request.header("content-type", content_type);
+    }
     with_headers(request, &message.headers, SendRequest::header)
         .content_length(message.content_length)
 }

@@ -7,7 +7,7 @@ use stomp_proto::Frame;
 use stomp_proto::client::Sent;
 
 use crate::config::Resend;
-use crate::profile::{ErrorClass, Server, quoted_name};
+use crate::profile::{ErrorClass, Server, quoted_name, refuses_subscribe};
 
 /// A message that was the oldest pending request in this many lost sessions is assumed to be what
 /// ends them.
@@ -100,6 +100,14 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     };
     if let Some(receipt) = error.header("receipt-id") {
         return only(&|it| it.receipt == receipt).map_or(Cause::NoRequest, Cause::Certainly);
+    }
+    // Artemis answers subscriptions in order, so it has refused the oldest unconfirmed one.
+    if refuses_subscribe(error) {
+        return match written().find(|(_, request)| request.kind == Kind::Subscribe) {
+            None => Cause::NoRequest,
+            Some(_) if ending.has_other_frames => Cause::Unclear,
+            Some((index, _)) => Cause::Certainly(index),
+        };
     }
     let quoted = quoted_name(error);
     let is_quoted = |it: &Pending<'_>| {

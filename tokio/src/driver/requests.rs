@@ -30,11 +30,11 @@ impl Requests<'_> {
         match &call.action {
             Action::Send { message, .. } if message.has_receipt => {
                 let receipt = protocol.next_receipt();
-                protocol.send(&send_request(message).receipt(receipt))?;
+                protocol.send(&send_request(message, self.server).receipt(receipt))?;
                 Ok(Queued::Pending(receipt))
             }
             Action::Send { message, .. } => {
-                protocol.send(&send_request(message))?;
+                protocol.send(&send_request(message, self.server))?;
                 Ok(Queued::Frame)
             }
             Action::Subscribe(options) => self.subscribe(call.key, options),
@@ -49,13 +49,16 @@ impl Requests<'_> {
             Action::Settle(settlement) => transactions.settle(protocol, settlement),
             Action::Begin { transaction } => transactions.begin(protocol, *transaction),
             Action::SendInTransaction { message, transaction } => {
-                transactions.send(protocol, *transaction, message)
+                transactions.send(protocol, *transaction, message, self.server)
             }
             Action::SettleInTransaction { settlement, transaction, is_held } => {
                 transactions.settle_in(protocol, *transaction, settlement, *is_held)
             }
             Action::Commit { transaction } => {
                 transactions.commit(protocol, *transaction, self.uses_receipts, self.server)
+            }
+            Action::Abort { transaction } => {
+                transactions.abort(protocol, *transaction, self.uses_receipts)
             }
             Action::Flush { .. } => Ok(Queued::Nothing),
         }

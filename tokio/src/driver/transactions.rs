@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stomp_proto::RequestError;
 use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
+use stomp_proto::{Refused, RequestError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
 use crate::command::{Key, Outgoing, Settlement};
@@ -53,12 +53,13 @@ impl Transactions {
         protocol: &mut Protocol,
         key: Key,
         message: &Outgoing,
+        server: &Server,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
         }
-        let request = send_request(message).transaction(transaction.handle()?);
+        let request = send_request(message, server).transaction(transaction.handle()?);
         if !message.has_receipt {
             protocol.send(&request)?;
             return Ok(Queued::Frame);
@@ -83,11 +84,13 @@ impl Transactions {
             Status::Unsettled => {
                 // If the outbox fills up, the next call continues.
                 let Settlement { ticket, verdict, .. } = settlement;
-                ticket
-                    .settle_earlier(*verdict, |token| write(protocol, token, settlement, None))?;
-                write(protocol, &ticket.token, settlement, None)?;
+                ticket.settle_earlier(*verdict, |token| {
+                    write(protocol, token, settlement, None, None)
+                })?;
+                let receipt = settlement.has_receipt.then(|| protocol.next_receipt());
+                write(protocol, &ticket.token, settlement, None, receipt)?;
                 ticket.settle(*verdict);
-                Ok(Queued::Frame)
+                Ok(receipt.into())
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
                 // The NACK cannot wait for the transaction to be dropped, because a cumulative ACK
@@ -96,6 +99,8 @@ impl Transactions {
                 self.0.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
                 self.settle(protocol, settlement)
             }
+            // Without a frame there is nothing that the broker could confirm.
+            Status::Settled(_) if settlement.has_receipt => Err(CallError::Stale),
             Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
             Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => {
                 Err(CallError::Stale)
@@ -125,7 +130,7 @@ impl Transactions {
         if !is_held {
             // Only the first frame can fail the call, which has then changed nothing.
             let first = tokens.next().ok_or(CallError::Stale)?;
-            write(protocol, &first, settlement, Some(transaction.handle()?))?;
+            write(protocol, &first, settlement, Some(transaction.handle()?), None)?;
         }
         transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
         settlement.ticket.enlist(key, verdict, !is_held);
@@ -161,17 +166,27 @@ impl Transactions {
         }
         transaction.write_held(protocol)?;
         let receipt = (uses_receipts || transaction.sends > 0).then(|| protocol.next_receipt());
-        let mut request = EndTransaction::new(transaction.handle.take().ok_or(CallError::LOST)?);
-        if let Some(receipt) = receipt {
-            request = request.receipt(receipt);
-        }
-        if let Err(refused) = protocol.commit(request) {
-            transaction.handle = Some(refused.value);
-            return Err(refused.error.into());
-        }
+        transaction.end(receipt, |request| protocol.commit(request))?;
         for (ticket, verdict) in transaction.acks.drain(..) {
             ticket.settle(verdict);
         }
+        Ok(receipt.into())
+    }
+
+    /// Queues ABORT, after which the transaction's messages are unacknowledged again.
+    pub(super) fn abort(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+        uses_receipts: bool,
+    ) -> Result<Queued, CallError> {
+        let transaction = self.get(key)?;
+        if transaction.is_aborted {
+            return Ok(Queued::Nothing);
+        }
+        let receipt = uses_receipts.then(|| protocol.next_receipt());
+        transaction.end(receipt, |request| protocol.abort(request))?;
+        self.release(protocol, key);
         Ok(receipt.into())
     }
 
@@ -214,9 +229,25 @@ impl Transaction {
         self.handle.as_ref().ok_or(CallError::LOST)
     }
 
+    /// Queues COMMIT or ABORT with `queue`. If that fails, the transaction stays open.
+    fn end(
+        &mut self,
+        receipt: Option<ReceiptId>,
+        queue: impl FnOnce(EndTransaction<'_>) -> Result<(), Refused<client::Transaction>>,
+    ) -> Result<(), CallError> {
+        let mut request = EndTransaction::new(self.handle.take().ok_or(CallError::LOST)?);
+        if let Some(receipt) = receipt {
+            request = request.receipt(receipt);
+        }
+        queue(request).map_err(|refused| {
+            self.handle = Some(refused.value);
+            refused.error.into()
+        })
+    }
+
     fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), CallError> {
         while let Some((token, settlement)) = self.held.front() {
-            write(protocol, token, settlement, Some(self.handle()?))?;
+            write(protocol, token, settlement, Some(self.handle()?), None)?;
             self.held.pop_front();
         }
         Ok(())
@@ -234,10 +265,14 @@ fn write(
     token: &AckToken,
     settlement: &Settlement,
     transaction: Option<&client::Transaction>,
+    receipt: Option<ReceiptId>,
 ) -> Result<(), RequestError> {
     let mut request = with_headers(AckRequest::new(token), &settlement.headers, AckRequest::header);
     if let Some(transaction) = transaction {
         request = request.transaction(transaction);
+    }
+    if let Some(receipt) = receipt {
+        request = request.receipt(receipt);
     }
     match settlement.verdict {
         Verdict::Ack => protocol.ack(request),

@@ -37,15 +37,26 @@ enum Pattern {
     Body(&'static str),
 }
 
+/// Artemis's code for a refused SEND. The text after it repeats the headers of the message.
+const ARTEMIS_REFUSED_SEND: &str = "amq339011";
+/// Artemis's codes for a refused SUBSCRIBE. The cause can be temporary, such as too many consumers.
+const ARTEMIS_REFUSED_SUBSCRIBE: [&str; 2] = ["amq339016", "amq339001"];
+
 /// The first match wins. The rules hold under every profile, because relays and gateways forward the errors
 /// of other products.
 const RULES: &[(Pattern, ErrorClass)] = &[
+    // These come first, because the rest of their text is the application's and can contain any phrase.
+    (Message(ARTEMIS_REFUSED_SEND), Refusal),
+    (Message(ARTEMIS_REFUSED_SUBSCRIBE[0]), TemporaryRefusal),
+    (Message(ARTEMIS_REFUSED_SUBSCRIBE[1]), TemporaryRefusal),
     // RabbitMQ, and stomp-broker where it uses the same text. "Processing error" is not listed, because
     // RabbitMQ sends it both for an invalid header and for a connection that an operator closes.
     (Message("resource_locked"), TemporaryRefusal),
     (Contains("stopped by supervisor"), TemporaryRefusal),
     (Contains("is down or inaccessible"), TemporaryRefusal),
     (Contains("does not have a running replica"), TemporaryRefusal),
+    // The queue has timed out, or its leader is moving.
+    (Contains("failed to perform operation on"), TemporaryRefusal),
     (Contains("connection_forced"), Outage),
     (Body("{server_initiated_close,320,"), Outage),
     (Contains("amqp connection died"), Outage),
@@ -112,7 +123,19 @@ pub(super) fn recognize_at_connect(error: &Frame) -> Option<ErrorClass> {
 
 /// Returns the destination, queue or exchange in a text such as "no exchange 'x' in vhost '/'".
 pub(crate) fn quoted_name(error: &Frame) -> Option<String> {
+    if has_code(error, ARTEMIS_REFUSED_SEND) {
+        return None;
+    }
     summary(error).split('\'').nth(1).filter(|name| !name.is_empty()).map(str::to_owned)
+}
+
+/// Returns whether the text shows that the refused frame was a SUBSCRIBE.
+pub(crate) fn refuses_subscribe(error: &Frame) -> bool {
+    ARTEMIS_REFUSED_SUBSCRIBE.iter().any(|code| has_code(error, code))
+}
+
+fn has_code(error: &Frame, code: &str) -> bool {
+    error.header("message").is_some_and(|message| message.to_lowercase().starts_with(code))
 }
 
 /// Joins `message` and the first line of the body. Later lines can hold a stack trace or a copy of our frame.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stomp_proto::{AckMode, ClientConfig, Frame, HeartBeatPolicy, HeartBeatTiming};
 
 pub use self::errors::ErrorClass;
-pub(crate) use self::errors::quoted_name;
+pub(crate) use self::errors::{quoted_name, refuses_subscribe};
 #[cfg(feature = "testing")]
 pub(crate) use self::traits::STRICT_TEST_BROKER;
 use self::traits::{GENERIC, Prefetch, RABBITMQ, TABLE, Traits};
@@ -40,8 +40,9 @@ pub enum Profile {
     /// does not identify itself.
     ///
     /// The client requests no [receipts](crate::Config::receipts), accepts a MESSAGE without an `ack` header,
-    /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It still adapts
-    /// to the broker that a relay forwards to.
+    /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It adds
+    /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8. It still
+    /// adapts to the broker that a relay forwards to.
     Spring,
     /// The `stomp-broker` crate, which has RabbitMQ's destinations.
     StompBroker,
@@ -123,6 +124,18 @@ impl Server {
         if self.endpoint().omits_ack_header { config.accept_missing_ack() } else { config }
     }
 
+    /// Returns the `content-type` that the client has to add to a SEND, if any.
+    pub(crate) fn content_type(
+        &self,
+        headers: &[(String, String)],
+        body: &[u8],
+    ) -> Option<&'static str> {
+        let is_needed = self.endpoint().needs_binary_type
+            && !headers.iter().any(|(name, _)| name == "content-type")
+            && core::str::from_utf8(body).is_err();
+        is_needed.then_some("application/octet-stream")
+    }
+
     /// Returns the SUBSCRIBE headers that limit the unacknowledged messages to `count`.
     pub(crate) fn prefetch_headers(
         &self,
@@ -137,7 +150,9 @@ impl Server {
             // Artemis returns no credit in `auto` mode, so any window would stall the subscription.
             Prefetch::Window { .. } if mode == AckMode::Auto => Vec::new(),
             Prefetch::Window { message_len } => {
-                vec![("consumer-window-size", (u32::from(count) * message_len).to_string())]
+                // Artemis delivers another message while any byte of the window is left.
+                let window = u32::from(count.saturating_sub(1)) * message_len + 1;
+                vec![("consumer-window-size", window.to_string())]
             }
         }
     }

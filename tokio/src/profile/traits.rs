@@ -21,6 +21,8 @@ pub(crate) struct Traits {
     pub(super) omits_ack_header: bool,
     /// Whether its ERROR frames are known well enough that an unknown one need not be a refusal.
     pub(super) has_known_errors: bool,
+    /// Whether it corrupts a body that is not UTF-8, unless `content-type` marks it as binary.
+    pub(super) needs_binary_type: bool,
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
     pub(crate) websocket_max_message_len: Option<usize>,
@@ -72,6 +74,7 @@ pub(super) const GENERIC: Traits = Traits {
     is_relay: false,
     sends_receipts: true,
     omits_ack_header: false,
+    needs_binary_type: false,
     has_known_errors: false,
     websocket_max_message_len: None,
     idle_timeout: None,
@@ -123,6 +126,7 @@ const SPRING: Traits = Traits {
     is_relay: true,
     sends_receipts: false,
     omits_ack_header: true,
+    needs_binary_type: true,
     has_known_errors: true,
     websocket_max_message_len: Some(8000),
     ..GENERIC

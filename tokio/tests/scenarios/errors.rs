@@ -1,10 +1,11 @@
 //! Replays the ERROR frames of real servers, and checks what each does to a call.
 
+use futures_util::future::join_all;
 use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
 use tokio::time::{sleep, timeout};
 
 use crate::peer::{
-    Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
 };
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
@@ -145,4 +146,63 @@ async fn an_error_without_message_is_reported_by_its_first_line() {
     let error = send_answered_by(config(), "ERROR\n\nACL deny\r\ndetails\0").await.unwrap_err();
     assert_eq!(error.to_string(), "broker refused the message: \"ACL deny\"");
     assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into() });
+}
+
+#[tokio::test(start_paused = true)]
+async fn artemis_rejects_only_the_refused_subscribe() {
+    for (code, refused) in [("AMQ339016", 0), ("AMQ339016", 1), ("AMQ339001", 2)] {
+        let config = config().resend(Resend::AtLeastOnce);
+        let (client, mut peer, mut connection) = start_as(config, ARTEMIS).await;
+        let send = client.send("a").start().await;
+        let subscribes = ["a", "b", "c"].map(|name| soon(client.subscribe(name)));
+        let (results, _connection) = tokio::join!(join_all(subscribes), async {
+            assert!(connection.frame().await.starts_with("SEND"));
+            for _ in 0..refused {
+                connection.confirm().await;
+            }
+            connection.write(&format!("ERROR\nmessage:{code} 'a' shut down\n\n\0")).await;
+            let mut connection = peer.accept_as(ARTEMIS).await;
+            for _ in 0..3 {
+                connection.confirm().await;
+            }
+            connection
+        });
+        for (index, result) in results.iter().enumerate() {
+            match result {
+                Err(Error::Rejected { .. }) => assert_eq!(index, refused),
+                result => assert!(result.is_ok() && index != refused, "{result:?}"),
+            }
+        }
+        assert_eq!(soon(send).await, Ok(()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_headers_that_artemis_repeats_do_not_affect_the_outcome() {
+    let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+    let receipt = client.send("a").start().await;
+    client.send("secret").header("note", "'a'").no_receipt().await.unwrap();
+    connection.frame().await;
+    connection.write("ERROR\nmessage:AMQ339011 note='a'\n\n\0").await;
+    assert_eq!(soon(receipt).await, UNKNOWN);
+
+    for phrase in ["shutting down", "already connected", "failed to connect", "it's shut down"] {
+        let error = format!("ERROR\nmessage:AMQ339011 note={phrase}\nreceipt-id:1\n\n\0");
+        let result = send_answered_by(config().profile(Profile::Artemis), &error).await;
+        assert!(matches!(result, Err(SendError::Rejected { .. })), "{phrase}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resubscription_that_artemis_refuses_is_retried() {
+    let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
+    let jobs = connection.grant(client.subscribe("a")).await;
+    drop(connection);
+    let mut connection = peer.accept_as(ARTEMIS).await;
+    connection.frame().await;
+    connection.write("ERROR\nmessage:AMQ339016 Error creating subscription 1\n\n\0").await;
+    let mut connection = peer.accept_as(ARTEMIS).await;
+    sleep(secs(30)).await;
+    assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
+    assert_eq!(jobs.end_reason(), None);
 }

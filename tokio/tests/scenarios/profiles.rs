@@ -1,5 +1,6 @@
 //! How the client identifies a server and adapts to it.
 
+use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, HeartBeat, Profile};
 use tokio::time::sleep;
 
@@ -103,7 +104,7 @@ async fn only_artemis_gets_heart_beats_that_were_not_negotiated() {
 #[tokio::test(start_paused = true)]
 async fn prefetch_is_translated_for_the_server_of_each_session() {
     let names = ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
-    for (mode, window) in [(AckMode::Client, Some("10240")), (AckMode::Auto, None)] {
+    for (mode, window) in [(AckMode::Client, Some("9217")), (AckMode::Auto, None)] {
         let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
         let subscribe = soon(client.subscribe("/a").prefetch(10).ack_mode(mode));
         let (_jobs, frame) = tokio::join!(subscribe, connection.confirm());
@@ -129,5 +130,40 @@ async fn activemq_deletes_a_durable_subscription_after_a_plain_unsubscribe() {
             }
         });
         assert_eq!((result, &*connection.frame().await), (Ok(()), ""));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
+    let binary = &[0x89, b'P', 0xff][..];
+    for (profile, body, own_type, expected) in [
+        (Profile::Spring, binary, None, Some("application/octet-stream")),
+        (Profile::Spring, binary, Some("image/png"), Some("image/png")),
+        (Profile::Spring, "€".as_bytes(), None, None),
+        (Profile::Generic, binary, None, None),
+    ] {
+        let broker = Broker::new();
+        let client = broker.config().profile(profile).receipts(true).connect().await.unwrap();
+        let transaction = client.begin().await.unwrap();
+        let mut plain = client.send("/queue/a").body(body);
+        let mut transacted = transaction.send("/queue/a").body(body);
+        let mut request = client.request("/queue/a", body);
+        if let Some(own_type) = own_type {
+            plain = plain.header("content-type", own_type);
+            transacted = transacted.header("content-type", own_type);
+            request = request.header("content-type", own_type);
+        }
+        plain.await.unwrap();
+        transacted.await.unwrap();
+        transaction.commit().await.unwrap();
+        give_up(request).await;
+        let mut sends = broker.received();
+        sends.retain(|frame| frame.body() == body);
+        assert_eq!(sends.len(), 3);
+        for send in sends {
+            let types = send.headers().iter().filter(|header| header.name() == "content-type");
+            let types: Vec<_> = types.map(stomp_tokio::proto::frame::Header::value).collect();
+            assert_eq!(types, expected.as_slice());
+        }
     }
 }

@@ -1,10 +1,10 @@
 //! Requests with a reply, and temporary queues.
 
-use stomp_tokio::Error;
 use stomp_tokio::testing::Broker;
+use stomp_tokio::{Error, SendError};
 use tokio::time::Instant;
 
-use crate::peer::{Peer, config, header, secs, settle, soon};
+use crate::peer::{Peer, config, header, secs, settle, soon, start};
 
 const RABBITMQ: &str = "CONNECTED\nversion:1.2\nserver:RabbitMQ/4.2.5\n\n\0";
 
@@ -82,4 +82,33 @@ async fn replies_to_a_temporary_queue_arrive_also_if_they_come_before_subscribe(
     }
     drop(replies);
     assert_eq!(connection.frame().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reply_is_refused_if_a_header_that_it_needs_was_set_aside() {
+    let (client, _peer, mut connection) = start(config().receipts(false)).await;
+    let mut requests = connection.grant(client.subscribe("/a")).await;
+    for (valid, line, lost) in [
+        ("reply-to:/r", &b"correlation-id:\x9a\xf1"[..], Some("correlation-id")),
+        ("reply-to:/r", b"correlation-id:a\0b", Some("correlation-id")),
+        ("reply-to:/r", b"correlation-id:a\\x", Some("correlation-id")),
+        ("correlation-id:1", b"reply-to:\xff", Some("reply-to")),
+        ("reply-to:/r", b"correlation-id-2:\xff", None),
+        ("reply-to:/r\ncorrelation-id:1", b"correlation-id:\xff", None),
+    ] {
+        let head = format!("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n{valid}\n");
+        connection.write_bytes(&[head.as_bytes(), line, b"\n\n\0"].concat()).await;
+        let request = soon(requests.next()).await.unwrap();
+        assert_eq!(request.malformed_headers().collect::<Vec<_>>(), [line]);
+        let reply = || request.reply().unwrap();
+        for result in [reply().await, reply().start().await.await] {
+            match (result, lost) {
+                (Err(SendError::Refused(error)), Some(name)) => {
+                    assert!(error.to_string().contains(name), "{error}");
+                }
+                outcome => assert_eq!(outcome, (Ok(()), None)),
+            }
+            assert_eq!(connection.frame().await.starts_with("SEND"), lost.is_none());
+        }
+    }
 }

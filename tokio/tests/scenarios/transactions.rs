@@ -6,7 +6,7 @@ use stomp_tokio::proto::Limits;
 use stomp_tokio::{AckMode, Client, Error, Transaction};
 
 use crate::acknowledgements::{start_with, three_jobs, written};
-use crate::peer::{Connection, config, give_up, header, secs, soon, start};
+use crate::peer::{Connection, RABBITMQ, config, give_up, header, secs, soon, start, start_as};
 
 const MODE: AckMode = AckMode::ClientIndividual;
 
@@ -196,5 +196,64 @@ async fn nack_of_a_message_in_a_transaction_precedes_a_later_cumulative_ack() {
         transaction.ack(&c).await.unwrap();
         assert_eq!(transaction.commit().await, Err(Error::Stale));
         assert_eq!(written(&mut connection).await, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn abort_waits_for_its_receipt_and_frees_the_messages() {
+    let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
+    let (client, _peer, mut connection) = start(config().limits(limits)).await;
+    let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+    let (transaction, _) = unconfirmed(&client, &mut connection, 1).await;
+    transaction.ack(&a).await.unwrap();
+    // This takes the only slot for a receipt, so ABORT has to wait.
+    let _send = client.send("/b").start().await;
+    let mut abort = pin!(transaction.abort());
+    for command in ["ACK", "SEND", "ABORT"] {
+        give_up(&mut abort).await;
+        assert!(connection.confirm().await.starts_with(command));
+    }
+    assert_eq!((soon(abort).await, a.ack().await), (Ok(()), Ok(())));
+    assert_eq!(written(&mut connection).await, "ACK:a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn abort_is_written_once_however_its_call_ends() {
+    let (client, _peer, mut connection) = start(config().receipts(false)).await;
+    let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+    soon(client.begin().await.unwrap().abort()).await.unwrap();
+    let transaction = client.begin().await.unwrap();
+    transaction.ack(&a).await.unwrap();
+    a.nack().await.unwrap();
+    soon(transaction.abort()).await.unwrap();
+    assert_eq!(written(&mut connection).await, "BEGIN ABORT BEGIN ACK:a ABORT NACK:a");
+
+    let (client, _peer, mut connection) = start(config()).await;
+    give_up(client.begin().await.unwrap().abort()).await;
+    assert_eq!(written(&mut connection).await, "BEGIN ABORT");
+    let transaction = client.begin().await.unwrap();
+    drop(connection);
+    assert_eq!(transaction.abort().await, Err(Error::ConnectionLost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn confirmed_ack_waits_for_a_receipt_even_in_a_burst_or_with_receipts_off() {
+    for server in ["", RABBITMQ] {
+        let (client, _peer, mut connection) = start_as(config().receipts(false), server).await;
+        let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        for _ in 0..20 {
+            client.send("/b").await.unwrap();
+        }
+        let mut ack = pin!(b.ack_confirmed());
+        give_up(&mut ack).await;
+        assert!(written(&mut connection).await.ends_with("ACK:b"));
+        assert_eq!(soon(ack).await, Ok(()));
+        for acknowledged in [&a, &b] {
+            assert_eq!(acknowledged.ack_confirmed().await, Err(Error::Stale));
+        }
+        let (result, ()) = tokio::join!(c.ack_confirmed(), async move {
+            assert!(connection.frame().await.starts_with("ACK\nid:c"));
+        });
+        assert_eq!(result, Err(Error::ConnectionLost));
     }
 }
