@@ -134,6 +134,16 @@ pub trait Channel: Send + 'static {
     /// Removes or requeues delivered messages according to `outcome`, without reporting a result.
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Self::Token>);
 
+    /// Gives the session no more messages, because its connection has ended while the channel was
+    /// not [ready](Self::is_ready). Returns whether the channel supports this. Default: `false`.
+    ///
+    /// The requests that the client sent before are still submitted, in order. After
+    /// [`Departure::Failed`], the channel requeues all unacknowledged messages at once and ignores
+    /// later attempts to settle them.
+    fn stop_deliveries(&mut self, _departure: Departure) -> bool {
+        false
+    }
+
     /// Completes work that the channel has deferred for batching.
     ///
     /// The broker calls this before it writes to the client or waits. The default implementation
@@ -155,6 +165,15 @@ pub trait Channel: Send + 'static {
     /// Closes the channel: cancels its consumers, deletes its exclusive queues, and requeues the
     /// unacknowledged deliveries in `open`.
     fn close(self, open: Vec<Self::Token>) -> impl Future<Output = ()> + Send;
+}
+
+/// How a client's connection has ended. See [`Channel::stop_deliveries`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Departure {
+    /// The client closed the connection. Its ACKs and NACKs still count.
+    Orderly,
+    /// The connection was reset or timed out.
+    Failed,
 }
 
 /// Selects the notices that [`Channel::next_notice`] may return.

@@ -9,8 +9,8 @@ mod spelling;
 #[cfg(feature = "amqp")]
 pub use amqp::{Amqp, AmqpChannel, AmqpLimits, HostHeader};
 pub use interface::{
-    Backend, Channel, Job, Notice, Outcome, Outgoing, QueueRecord, Queues, Submitted, Totals,
-    Wanted,
+    Backend, Channel, Departure, Job, Notice, Outcome, Outgoing, QueueRecord, Queues, Submitted,
+    Totals, Wanted,
 };
 pub use memory::{Memory, MemoryLimits};
 

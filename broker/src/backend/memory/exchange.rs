@@ -24,7 +24,7 @@ struct Exchange {
     patterns: Patterns,
 }
 
-type Bindings = BTreeMap<SharedStr, Vec<QueueId>>;
+type Bindings = BTreeMap<SharedStr, BTreeSet<QueueId>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -79,7 +79,7 @@ impl Exchanges {
         if exchange.kind == Kind::Topic && is_pattern(key) {
             exchange.patterns.insert(&words(key), queue);
         } else {
-            exchange.bindings.entry(key.clone()).or_default().push(queue);
+            exchange.bindings.entry(key.clone()).or_default().insert(queue);
         }
         self.bindings += 1;
     }
@@ -89,7 +89,7 @@ impl Exchanges {
         for (index, key) in self.bound.remove(&queue).unwrap_or_default() {
             let Some((_, exchange)) = self.all.get_mut(index) else { continue };
             if let Some(queues) = exchange.bindings.get_mut(&key) {
-                queues.retain(|bound| *bound != queue);
+                queues.remove(&queue);
                 if queues.is_empty() {
                     exchange.bindings.remove(&key);
                 }
@@ -103,8 +103,12 @@ impl Exchanges {
 
 impl Exchange {
     fn route(&self, key: &str) -> Vec<QueueId> {
-        let mut queues = match self.kind {
-            Kind::Direct | Kind::Topic => self.bindings.get(key).cloned().unwrap_or_default(),
+        let mut queues: Vec<_> = match self.kind {
+            Kind::Direct | Kind::Topic => self
+                .bindings
+                .get(key)
+                .map(|queues| queues.iter().copied().collect())
+                .unwrap_or_default(),
             Kind::Fanout => self.bindings.values().flatten().copied().collect(),
         };
         if !self.patterns.is_empty() {

@@ -18,6 +18,9 @@ pub struct MemoryLimits {
     /// Senders wait for a full queue. An exclusive queue, such as that of a topic subscription,
     /// drops its oldest messages instead if its client has a full outbox, has exhausted its
     /// prefetch, or has stalled.
+    ///
+    /// A session may exceed the limit by what it holds unacknowledged from the queue, and so may a
+    /// transaction that has already waited for the queue. Both stop at twice the limit.
     pub max_queue_len: usize,
     /// The maximum size of all messages together, in bytes. Default: 1 GiB.
     ///
@@ -60,6 +63,11 @@ impl MemoryLimits {
     /// The memory use, in bytes, up to which any queue accepts messages.
     pub(super) fn pool(&self) -> usize {
         self.max_len / 2
+    }
+
+    /// The bytes by which workers, and requests whose turn has come, may exceed the pool.
+    pub(super) fn max_excess(&self) -> usize {
+        self.max_len / 8
     }
 
     /// The memory use, in bytes, up to which messages for active consumers are accepted.

@@ -5,7 +5,8 @@ use core::ops::Bound::{Excluded, Unbounded};
 
 use stomp_proto::destination::ConsumerTag;
 
-use super::queue::{Assignment, QueueId};
+use super::consumers::ConsumerId;
+use super::queue::{Assignment, QueueId, Token};
 
 /// The number of messages at which a mailbox is full. It is small because other consumers cannot
 /// take these messages.
@@ -38,9 +39,10 @@ impl Mail {
 pub(super) struct Mailbox {
     mail: VecDeque<Mail>,
     bytes: usize,
-    /// Queues that found the mailbox full. They get the free space in turn.
-    waiting: BTreeSet<QueueId>,
-    last_served: Option<QueueId>,
+    /// Consumers that found the mailbox full. They get the free space in turn.
+    waiting: BTreeSet<ConsumerId>,
+    last_served: Option<ConsumerId>,
+    is_closed: bool,
 }
 
 impl Mailbox {
@@ -53,19 +55,19 @@ impl Mailbox {
     }
 
     fn is_full(&self) -> bool {
-        self.mail.len() >= MAX_MESSAGES || self.bytes >= MAX_LEN
+        self.is_closed || self.mail.len() >= MAX_MESSAGES || self.bytes >= MAX_LEN
     }
 
-    /// Returns whether there is space for a message of `queue`. If not, the queue waits for its turn.
-    pub(super) fn request_space(&mut self, queue: QueueId) -> bool {
+    /// Returns whether there is space for a message. If not, the consumer waits for its turn.
+    pub(super) fn request_space(&mut self, consumer: ConsumerId) -> bool {
         if self.is_full() {
-            self.waiting.insert(queue);
+            self.waiting.insert(consumer);
         }
         !self.is_full()
     }
 
-    /// Returns the waiting queue that may add the next message, unless the mailbox is full.
-    pub(super) fn next_turn(&mut self) -> Option<QueueId> {
+    /// Returns the waiting consumer that may get the next message, unless the mailbox is full.
+    pub(super) fn next_turn(&mut self) -> Option<ConsumerId> {
         if self.is_full() {
             return None;
         }
@@ -75,8 +77,8 @@ impl Mailbox {
         self.last_served
     }
 
-    pub(super) fn stop_waiting(&mut self, queue: QueueId) {
-        self.waiting.remove(&queue);
+    pub(super) fn stop_waiting(&mut self, consumer: ConsumerId) {
+        self.waiting.remove(&consumer);
     }
 
     pub(super) fn push(&mut self, mail: Mail) {
@@ -108,7 +110,14 @@ impl Mailbox {
         self.bytes = self.mail.iter().map(Mail::bytes).sum();
     }
 
-    pub(super) fn into_mail(self) -> VecDeque<Mail> {
-        self.mail
+    /// Refuses all further messages, and returns the tokens of those that were not fetched.
+    pub(super) fn close(&mut self) -> Vec<Token> {
+        self.is_closed = true;
+        self.bytes = 0;
+        let tokens = self.mail.drain(..).filter_map(|mail| match mail {
+            Mail::Message(assignment) => Some(assignment.token),
+            Mail::Cancelled(_) => None,
+        });
+        tokens.collect()
     }
 }

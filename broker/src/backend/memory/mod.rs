@@ -1,7 +1,9 @@
 //! The in-memory backend.
 
+mod consumers;
 mod core;
 mod exchange;
+mod holdings;
 mod limits;
 mod mailbox;
 mod message;
@@ -24,14 +26,14 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
 
-use self::core::{Core, Pacing, Performed};
+use self::core::Core;
 use self::mailbox::Mail;
 use crate::backend::interface::{
-    Backend, Channel, Job, Notice, Outcome, Queues, Submitted, Wanted,
+    Backend, Channel, Departure, Job, Notice, Outcome, Queues, Submitted, Totals, Wanted,
 };
 use crate::users::{Login, Users};
 use queue::{SessionId, Token};
-use step::{Step, steps};
+use step::steps;
 
 pub use limits::MemoryLimits;
 
@@ -97,7 +99,7 @@ impl Backend for Memory {
             wake,
             fetched: VecDeque::new(),
             consumed: Vec::new(),
-            waiting: None,
+            wait_deadline: None,
             max_wait,
             stall_check,
             users,
@@ -119,6 +121,10 @@ impl Backend for Memory {
     fn dropped(&self, queue: &str) -> u64 {
         lock(&self.core).dropped(queue)
     }
+
+    async fn health(&self) -> io::Result<Totals> {
+        Ok(lock(&self.core).totals())
+    }
 }
 
 /// One session's handle to the [`Memory`] backend.
@@ -134,7 +140,8 @@ pub struct MemoryChannel {
     fetched: VecDeque<Mail>,
     /// Consumed deliveries, to be settled at the next flush.
     consumed: Vec<Token>,
-    waiting: Option<Waiting>,
+    /// The time at which the request that waits for capacity fails, if there is one.
+    wait_deadline: Option<Instant>,
     /// The last value reported to the core.
     wanted: Wanted,
     /// The time of the next check for stalled subscribers. It spans requests, so short waits add up.
@@ -145,19 +152,11 @@ pub struct MemoryChannel {
     persistence_warning: Arc<Once>,
 }
 
-/// A request that waits for capacity.
-#[derive(Debug)]
-struct Waiting {
-    steps: Vec<Step>,
-    deadline: Instant,
-    pacing: Pacing,
-}
-
 impl Channel for MemoryChannel {
     type Token = Token;
 
     fn is_ready(&self) -> bool {
-        self.waiting.is_none()
+        self.wait_deadline.is_none()
     }
 
     fn set_session_name(&mut self, name: &str) {
@@ -178,7 +177,7 @@ impl Channel for MemoryChannel {
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
         if let ([Job::Settle(Outcome::Consumed, deliveries)], None) =
-            (jobs.as_slice(), &self.waiting)
+            (jobs.as_slice(), self.wait_deadline)
         {
             self.consumed.extend(deliveries);
             return Submitted::Done;
@@ -191,22 +190,20 @@ impl Channel for MemoryChannel {
         }
         let steps = steps(jobs);
         let mut core = lock(&self.core);
-        if self.waiting.is_some() {
+        if self.wait_deadline.is_some() {
             // The caller ignored `is_ready`, and only one request can wait.
-            let failure = core.timeout_error(self.session);
-            core.abandon(self.session, steps);
-            return Submitted::Failed(failure);
+            core.discard(steps);
+            return Submitted::Failed(refusal::full());
         }
-        match core.perform(self.session, steps, Pacing::On) {
-            Performed::Done => Submitted::Done,
-            Performed::Failed(failure) => Submitted::Failed(failure),
-            Performed::Full(steps) => {
+        match core.perform(self.session, steps) {
+            Some(Ok(())) => Submitted::Done,
+            Some(Err(failure)) => Submitted::Failed(failure),
+            None => {
                 let now = Instant::now();
                 if self.next_check <= now {
                     self.next_check = now + self.stall_check;
                 }
-                self.waiting =
-                    Some(Waiting { steps, deadline: now + self.max_wait, pacing: Pacing::On });
+                self.wait_deadline = Some(now + self.max_wait);
                 Submitted::UnderWay
             }
         }
@@ -219,6 +216,12 @@ impl Channel for MemoryChannel {
             self.flush();
             let _gone = lock(&self.core).settle(outcome, &deliveries);
         }
+    }
+
+    fn stop_deliveries(&mut self, departure: Departure) -> bool {
+        self.flush();
+        lock(&self.core).stop_deliveries(self.session, departure);
+        true
     }
 
     fn flush(&mut self) {
@@ -238,7 +241,7 @@ impl Channel for MemoryChannel {
         loop {
             if self.fetched.is_empty() || wanted == Wanted::NoMessage {
                 self.flush();
-                if let Some(notice) = self.retry() {
+                if let Some(notice) = self.check_wait() {
                     return notice;
                 }
                 if wanted == Wanted::All {
@@ -248,17 +251,13 @@ impl Channel for MemoryChannel {
             match self.fetched.pop_front() {
                 Some(Mail::Message(it)) => {
                     let delivery = it.message.delivery(it.attempt);
-                    return Notice::Message {
-                        consumer: it.consumer.tag,
-                        delivery,
-                        token: it.token,
-                    };
+                    return Notice::Message { consumer: it.tag, delivery, token: it.token };
                 }
                 Some(Mail::Cancelled(tag)) => return Notice::Cancelled(tag),
                 None => {}
             }
             // `Notify` stores a permit, so a wake-up since the check above is not lost.
-            if self.waiting.is_some() {
+            if self.wait_deadline.is_some() {
                 let _ = timeout_at(self.next_check, self.wake.notified()).await;
             } else {
                 self.wake.notified().await;
@@ -268,37 +267,26 @@ impl Channel for MemoryChannel {
 
     async fn close(mut self, open: Vec<Token>) {
         self.flush();
-        if let Some(Waiting { steps, .. }) = self.waiting.take() {
-            lock(&self.core).abandon(self.session, steps);
-        }
         lock(&self.core).close(self.session, &open);
     }
 }
 
 impl MemoryChannel {
-    /// Retries the waiting request, and returns its result if it has one now.
-    fn retry(&mut self) -> Option<Notice<Token>> {
-        let mut waiting = self.waiting.take()?;
+    /// Returns the result of the waiting request, if it has one now.
+    fn check_wait(&mut self) -> Option<Notice<Token>> {
+        let deadline = self.wait_deadline?;
         let now = Instant::now();
         let mut core = lock(&self.core);
         if now >= self.next_check {
-            core.check_for_stalls(self.session, now);
-            self.next_check = waiting.deadline.min(now + self.stall_check);
-            waiting.pacing = Pacing::Off;
+            self.next_check = deadline.min(now + self.stall_check);
+            core.check_wait(self.session, now);
         }
-        match core.perform(self.session, waiting.steps, waiting.pacing) {
-            Performed::Done => Some(Notice::Done),
-            Performed::Failed(failure) => Some(Notice::Failed(failure)),
-            Performed::Full(steps) if now >= waiting.deadline => {
-                let failure = core.timeout_error(self.session);
-                core.abandon(self.session, steps);
-                Some(Notice::Failed(failure))
-            }
-            Performed::Full(steps) => {
-                self.waiting = Some(Waiting { steps, ..waiting });
-                None
-            }
+        if now >= deadline {
+            core.time_out(self.session);
         }
+        let result = core.take_result(self.session)?;
+        self.wait_deadline = None;
+        Some(result.map_or_else(Notice::Failed, |()| Notice::Done))
     }
 }
 

@@ -1,6 +1,6 @@
 //! A trie of topic patterns, in which `*` matches one word and `#` any number of words.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
 
 use smallvec::{SmallVec, smallvec};
@@ -22,7 +22,7 @@ pub(super) struct Patterns {
     /// The child nodes, keyed by the first word of their label.
     children: BTreeMap<SharedStr, Self>,
     /// The queues whose pattern ends here.
-    queues: Vec<QueueId>,
+    queues: BTreeSet<QueueId>,
 }
 
 impl Patterns {
@@ -38,7 +38,8 @@ impl Patterns {
             self.children.insert(first, Self { label, children, queues });
         }
         let Some(rest @ [first, ..]) = pattern.get(common..) else {
-            return self.queues.push(queue);
+            self.queues.insert(queue);
+            return;
         };
         let child = self.children.entry(SharedStr::new(first)).or_insert_with(|| Self {
             label: rest.iter().map(|word| SharedStr::new(word)).collect(),
@@ -50,7 +51,8 @@ impl Patterns {
     /// Removes a pattern that was inserted for `queue`.
     pub(super) fn remove(&mut self, pattern: &[&str], queue: QueueId) {
         let Some(rest @ [first, ..]) = pattern.get(self.label.len()..) else {
-            return self.queues.retain(|bound| *bound != queue);
+            self.queues.remove(&queue);
+            return;
         };
         let Some(child) = self.children.get_mut(*first) else { return };
         child.remove(rest, queue);

@@ -2,11 +2,14 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
+use core::ops::RangeInclusive;
 
 use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
+use super::consumers::{Consumer, Consumers};
+use super::holdings::Holdings;
 use super::message::{Attempt, MemoryUsage, Message};
 use crate::backend::interface::{Outcome, QueueRecord};
 
@@ -18,6 +21,13 @@ pub(super) struct QueueId(pub(super) u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SessionId(pub(super) u64);
 
+impl SessionId {
+    /// Returns the range of this session's entries in an index of sessions and queues.
+    pub(super) fn all_queues(self) -> RangeInclusive<(Self, QueueId)> {
+        (self, QueueId(0))..=(self, QueueId(u64::MAX))
+    }
+}
+
 /// The sequence number of a message in its queue.
 type Position = u64;
 
@@ -28,6 +38,8 @@ const SPARE: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub struct Token {
     pub(super) queue: QueueId,
+    /// A token has no effect once its message has gone to another session.
+    pub(super) session: SessionId,
     position: Position,
 }
 
@@ -42,18 +54,18 @@ pub(super) struct Queue {
     fresh: VecDeque<Entry>,
     /// Requeued messages. All are older than those that were never assigned.
     returned: BTreeMap<Position, Entry>,
-    /// Assigned messages, each with the number of its consumer's [`Slot`].
-    unsettled: BTreeMap<Position, (Entry, u64)>,
-    /// The next message position or slot number.
-    next: u64,
+    /// Assigned messages.
+    unsettled: BTreeMap<(SessionId, Position), Unsettled>,
+    next: Position,
     bytes: usize,
     /// The size in bytes of the messages that are not assigned to a consumer.
     ready_bytes: usize,
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
     activity: Activity,
-    /// The queue's consumers, in round-robin order.
-    consumers: VecDeque<Slot>,
+    /// Whether the core lists this queue among the exclusive ones that may hold messages.
+    pub(super) is_in_backlogs: bool,
+    pub(super) consumers: Consumers,
 }
 
 /// Whether the subscriber of an exclusive queue keeps up while senders wait.
@@ -79,13 +91,6 @@ impl Activity {
     }
 }
 
-/// Identifies a consumer across sessions.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Consumer {
-    pub(super) session: SessionId,
-    pub(super) tag: ConsumerTag,
-}
-
 #[derive(Debug)]
 struct Entry {
     position: Position,
@@ -94,19 +99,18 @@ struct Entry {
 }
 
 #[derive(Debug)]
-struct Slot {
-    number: u64,
-    consumer: Consumer,
-    /// The maximum number of unsettled deliveries.
-    credit: usize,
-    mode: AckMode,
-    unsettled: usize,
+struct Unsettled {
+    entry: Entry,
+    /// The number of the consumer, which may have been cancelled.
+    consumer: u64,
+    /// Whether the message counts in the session's [`Holdings`].
+    is_held: bool,
 }
 
 /// A message that has been assigned to a consumer.
 #[derive(Debug)]
 pub(super) struct Assignment {
-    pub(super) consumer: Consumer,
+    pub(super) tag: ConsumerTag,
     pub(super) token: Token,
     pub(super) message: Arc<Message>,
     pub(super) attempt: Attempt,
@@ -132,7 +136,8 @@ impl Queue {
             ready_bytes: 0,
             dropped: 0,
             activity: Activity::Active,
-            consumers: VecDeque::new(),
+            is_in_backlogs: false,
+            consumers: Consumers::default(),
         }
     }
 
@@ -153,11 +158,6 @@ impl Queue {
 
     pub(super) fn ready_bytes(&self) -> usize {
         self.ready_bytes
-    }
-
-    /// Whether some consumer can receive more without an ACK from its client.
-    pub(super) fn has_credit(&self) -> bool {
-        self.consumers.iter().any(|slot| slot.mode == AckMode::Auto || slot.unsettled < slot.credit)
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -191,48 +191,55 @@ impl Queue {
         Some(entry)
     }
 
-    /// Iterates over all messages, unsettled ones included.
-    pub(super) fn messages(&self) -> impl Iterator<Item = &Message> {
-        let unsettled = self.unsettled.values().map(|(entry, _)| entry);
-        self.fresh
-            .iter()
-            .chain(self.returned.values())
-            .chain(unsettled)
-            .map(|entry| &*entry.message)
+    /// Removes all messages from the accounts, unsettled ones included.
+    pub(super) fn destroy(self, usage: &mut MemoryUsage, holdings: &mut Holdings) {
+        for entry in self.fresh.iter().chain(self.returned.values()) {
+            usage.remove(&entry.message);
+        }
+        for ((session, _), Unsettled { entry, is_held, .. }) in &self.unsettled {
+            usage.remove(&entry.message);
+            if *is_held {
+                holdings.remove(*session, self.id, entry.message.bytes());
+            }
+        }
     }
 
-    /// Drops the oldest unassigned messages down to `bytes`. Returns whether this was the queue's
-    /// first drop.
-    pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) -> bool {
-        let had_dropped = self.dropped > 0;
+    /// Drops the oldest unassigned messages down to `bytes`.
+    pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) {
         while self.bytes > bytes {
             let Some(entry) = self.pop() else { break };
             usage.remove(&entry.message);
             self.bytes -= entry.message.bytes();
             self.dropped += 1;
         }
-        !had_dropped && self.dropped > 0
     }
 
-    /// Assigns the next message to the next consumer that has credit and whose session passes
-    /// `may_have`.
+    /// Assigns the next message to the next consumer that has credit and passes `has_space`.
     pub(super) fn assign(
         &mut self,
-        mut may_have: impl FnMut(SessionId) -> bool,
+        has_space: impl FnMut(&Consumer) -> bool,
+        holdings: &mut Holdings,
     ) -> Option<Assignment> {
         if self.fresh.is_empty() && self.returned.is_empty() {
             return None;
         }
-        let is_free = |slot: &Slot| slot.unsettled < slot.credit && may_have(slot.consumer.session);
-        let turn = self.consumers.iter().position(is_free)?;
-        self.consumers.rotate_left(turn + 1);
+        let Consumer { id, session, tag, mode, .. } = self.consumers.take_turn(has_space)?;
+        let (consumer, session, tag) = (id.number, *session, tag.clone());
+        let is_held = *mode != AckMode::Auto;
         let entry = self.pop()?;
-        let slot = self.consumers.back_mut()?;
-        slot.unsettled += 1;
         let (position, message, attempt) = (entry.position, entry.message.clone(), entry.attempt);
-        self.unsettled.insert(position, (entry, slot.number));
-        let token = Token { queue: self.id, position };
-        Some(Assignment { consumer: slot.consumer.clone(), token, message, attempt })
+        if is_held {
+            holdings.add(session, self.id, message.bytes());
+        }
+        self.unsettled.insert((session, position), Unsettled { entry, consumer, is_held });
+        let token = Token { queue: self.id, session, position };
+        Some(Assignment { tag, token, message, attempt })
+    }
+
+    /// Returns the unsettled deliveries of a session.
+    pub(super) fn deliveries_to(&self, session: SessionId) -> impl Iterator<Item = Token> {
+        let unsettled = self.unsettled.range((session, 0)..=(session, Position::MAX));
+        unsettled.map(|(&(session, position), _)| Token { queue: self.id, session, position })
     }
 
     /// Settles a delivery. A requeued message keeps its position, and a removed one is returned.
@@ -241,10 +248,13 @@ impl Queue {
         token: Token,
         outcome: Outcome,
         usage: &mut MemoryUsage,
+        holdings: &mut Holdings,
     ) -> Option<Arc<Message>> {
-        let (mut entry, number) = self.unsettled.remove(&token.position)?;
-        if let Some(slot) = self.consumers.iter_mut().find(|slot| slot.number == number) {
-            slot.unsettled -= 1;
+        let Unsettled { mut entry, consumer, is_held } =
+            self.unsettled.remove(&(token.session, token.position))?;
+        self.consumers.refund(consumer);
+        if is_held {
+            holdings.remove(token.session, self.id, entry.message.bytes());
         }
         match outcome {
             Outcome::Consumed | Outcome::Rejected => {
@@ -259,24 +269,5 @@ impl Queue {
         self.ready_bytes += entry.message.bytes();
         self.returned.insert(entry.position, entry);
         None
-    }
-
-    pub(super) fn consume(&mut self, consumer: Consumer, credit: usize, mode: AckMode) {
-        self.consumers.push_back(Slot { number: self.next, consumer, credit, mode, unsettled: 0 });
-        self.next += 1;
-    }
-
-    /// Removes a consumer. Its deliveries remain unsettled.
-    pub(super) fn cancel(&mut self, consumer: &Consumer) {
-        self.consumers.retain(|slot| slot.consumer != *consumer);
-    }
-
-    /// Removes all consumers of a session.
-    pub(super) fn cancel_all(&mut self, session: SessionId) {
-        self.consumers.retain(|slot| slot.consumer.session != session);
-    }
-
-    pub(super) fn consumers(&self) -> impl Iterator<Item = &Consumer> {
-        self.consumers.iter().map(|slot| &slot.consumer)
     }
 }

@@ -56,6 +56,18 @@ pub(super) fn too_many(what: &str, queue: &str, max: usize) -> ErrorResponse {
     ))
 }
 
+/// A request cannot wait for capacity.
+pub(super) fn full() -> ErrorResponse {
+    ErrorResponse::new("queue is full")
+}
+
+/// A transaction acknowledges messages that have been requeued.
+pub(super) fn void_commit() -> ErrorResponse {
+    ErrorResponse::new("transaction was aborted").explanation(
+        "its messages were requeued, because the connection failed or timed out while a request waited\n",
+    )
+}
+
 /// The request would not fit even if all queues were empty.
 pub(super) fn too_large(queue: &str, limits: &MemoryLimits) -> ErrorResponse {
     ErrorResponse::new("resource_error").explanation(format!(

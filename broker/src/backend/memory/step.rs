@@ -23,6 +23,11 @@ pub(super) enum Step {
 }
 
 impl Step {
+    /// Whether the step comes from an ACK or NACK.
+    pub(super) fn is_settlement(&self) -> bool {
+        matches!(self, Self::Settle { .. })
+    }
+
     /// Returns the names and routing keys that the step contains.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         let names: [&str; 3] = match self {

@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use stomp_proto::destination::QueueFlags;
 use stomp_proto::server::ErrorResponse;
 
-use super::capacity::{Admission, Demand, Pacing};
+use super::capacity::{Admission, Demand, Sender};
 use super::{Core, Route};
 use crate::backend::memory::message::{ENTRY_LEN, Message};
 use crate::backend::memory::queue::SessionId;
@@ -45,9 +45,9 @@ impl Core {
     /// `None` if the message has no queue or may be invalid.
     pub(super) fn check_publish(
         &self,
+        sender: &Sender,
         (exchange, key): Binding<'_>,
         message: &Message,
-        pacing: Pacing,
     ) -> Option<(Route, Admission)> {
         if key.len() > MAX_NAME_LEN {
             return None;
@@ -56,7 +56,7 @@ impl Core {
         let total = bytes + route.len().checked_sub(1)? * ENTRY_LEN;
         let queues = route.iter().filter_map(|id| self.queues.get(id));
         let demands = queues.map(|it| Demand { name: &it.name, queue: Some(it), bytes });
-        let admission = self.admit(total, demands, pacing).ok()?;
+        let admission = self.admit(sender, total, demands).ok()?;
         Some((route, admission))
     }
 
@@ -66,10 +66,17 @@ impl Core {
     /// not.
     pub(super) fn check(
         &self,
-        session: SessionId,
+        sender: &Sender,
         steps: &[Step],
-        pacing: Pacing,
     ) -> Result<Admission, ErrorResponse> {
+        let session = sender.session;
+        // A transaction must not publish the results of jobs that other workers will do again.
+        if steps.iter().any(Step::is_settlement)
+            && !steps.iter().all(Step::is_settlement)
+            && self.sessions.get(&session).is_some_and(|session| session.has_void_acks)
+        {
+            return Err(refusal::void_commit());
+        }
         let mut dry_run = DryRun {
             core: self,
             session,
@@ -83,7 +90,7 @@ impl Core {
             dry_run.check(step)?;
         }
         let demand = |(name, bytes)| Demand { name, queue: self.queue_named(name), bytes };
-        self.admit(dry_run.total, dry_run.added.into_iter().map(demand), pacing)
+        self.admit(sender, dry_run.total, dry_run.added.into_iter().map(demand))
     }
 }
 
@@ -122,7 +129,7 @@ impl<'a> DryRun<'a> {
         // Shared and exclusive queues are counted separately, so that shared queues cannot use up
         // the limit of topic subscriptions.
         let count = match owner {
-            Some(_) => self.core.owned + self.owned,
+            Some(_) => self.core.owned.len() + self.owned,
             None => self.core.shared() + self.declared.len() - self.owned,
         };
         if count >= self.core.limits.max_queues {

@@ -2,32 +2,33 @@
 
 mod capacity;
 mod dry_run;
+mod lines;
+mod queues;
+mod stalls;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
 use smallvec::SmallVec;
-use stomp_proto::SharedStr;
-use stomp_proto::destination::{ConsumerTag, QueueFlags};
-use stomp_proto::frame::AckMode;
-use stomp_proto::server::ErrorResponse;
+use stomp_proto::destination::ConsumerTag;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-pub(super) use self::capacity::Pacing;
-use self::capacity::{Admission, Shortage, Trims};
+use self::capacity::Trims;
+use self::lines::Lines;
+use self::waiting::Performed;
+use super::consumers::{Consumer, ConsumerId};
 use super::exchange::Exchanges;
+use super::holdings::Holdings;
 use super::limits::MemoryLimits;
 use super::mailbox::{Mail, Mailbox};
 use super::message::{MemoryUsage, Message};
-use super::queue::{Consumer, Queue, QueueId, SessionId, Token};
+use super::queue::{Queue, QueueId, SessionId, Token};
 use super::step::Step;
-use crate::backend::interface::{Outcome, Queues};
-
-/// The number of messages assigned in advance to a consumer in `auto` mode.
-const AUTO_CREDIT: usize = 16;
+use crate::backend::interface::{Departure, Outcome, Queues, Totals};
 
 /// The queues that a message is routed to.
 type Route = SmallVec<[QueueId; 2]>;
@@ -40,11 +41,17 @@ pub(super) struct Core {
     names: BTreeMap<Box<str>, QueueId>,
     sessions: BTreeMap<SessionId, Session>,
     next_id: u64,
-    /// The number of exclusive queues.
-    owned: usize,
+    /// The exclusive queues, each with its owner.
+    owned: BTreeSet<(SessionId, QueueId)>,
+    /// Those of them that may hold messages. Empty ones are removed by the check for stalls.
+    backlogs: BTreeSet<(SessionId, QueueId)>,
+    /// The queues of stalled subscribers that may hold more than their share.
+    reclaimable: BTreeSet<QueueId>,
     usage: MemoryUsage,
-    /// The senders that wait for capacity, longest first. A woken one stays until it has retried.
-    waiting: Vec<(SessionId, Shortage)>,
+    holdings: Holdings,
+    lines: Lines,
+    /// The number of messages that slow subscribers have lost.
+    dropped: u64,
     last_stall_check: Option<Instant>,
 }
 
@@ -55,35 +62,32 @@ struct Session {
     mailbox: Mailbox,
     /// Whether the connection takes no messages, usually because its outbox is full.
     is_congested: bool,
-    /// Wakes the session when its mailbox gets an entry, or when a waiting request should be
-    /// retried.
+    /// Whether its messages were requeued because its connection failed.
+    has_void_acks: bool,
+    /// Wakes the session when its mailbox gets an entry, or when its waiting request has a result.
     wake: Arc<Notify>,
-    consumers: BTreeMap<ConsumerTag, QueueId>,
+    result: Option<Performed>,
+    consumers: BTreeMap<ConsumerTag, ConsumerId>,
     /// The prefetch count for new consumers.
     prefetch_count: Option<u16>,
-}
-
-/// The result of executing the steps of one request.
-#[derive(Debug)]
-pub(super) enum Performed {
-    Done,
-    Failed(ErrorResponse),
-    /// The sender must wait. Nothing has changed, and the session is woken when it should retry.
-    Full(Vec<Step>),
 }
 
 impl Core {
     pub(super) fn new(limits: MemoryLimits) -> Self {
         Self {
+            lines: Lines::new(limits.max_excess()),
             limits,
             exchanges: Exchanges::new(),
             queues: BTreeMap::new(),
             names: BTreeMap::new(),
             sessions: BTreeMap::new(),
             next_id: 0,
-            owned: 0,
+            owned: BTreeSet::new(),
+            backlogs: BTreeSet::new(),
+            reclaimable: BTreeSet::new(),
             usage: MemoryUsage::default(),
-            waiting: Vec::new(),
+            holdings: Holdings::default(),
+            dropped: 0,
             last_stall_check: None,
         }
     }
@@ -97,6 +101,14 @@ impl Core {
 
     pub(super) fn dropped(&self, queue: &str) -> u64 {
         self.queue_named(queue).map_or(0, |queue| queue.dropped)
+    }
+
+    pub(super) fn totals(&self) -> Totals {
+        Totals {
+            memory_bytes: Some(self.usage.bytes()),
+            waiting_senders: Some(self.lines.len()),
+            dropped: Some(self.dropped),
+        }
     }
 
     // Methods that open, serve and close sessions.
@@ -113,27 +125,23 @@ impl Core {
         }
     }
 
-    pub(super) fn set_congested(&mut self, id: SessionId, is_congested: bool) {
-        if let Some(session) = self.sessions.get_mut(&id) {
-            session.is_congested = is_congested;
-        }
-        self.wake_senders();
-    }
-
-    /// Takes a batch from a session's mailbox, and refills the mailbox from its queues in turn.
+    /// Takes a batch from a session's mailbox, and refills the mailbox for its consumers in turn.
     pub(super) fn fetch(&mut self, id: SessionId) -> VecDeque<Mail> {
         let fetched = self.mailbox(id).map(Mailbox::take_batch).unwrap_or_default();
-        let mut is_refilled = false;
-        while let Some(queue) = self.mailbox(id).and_then(Mailbox::next_turn) {
-            if self.queues.get_mut(&queue).is_some_and(|it| assign_next(it, &mut self.sessions)) {
-                is_refilled = true;
-            } else if let Some(mailbox) = self.mailbox(id) {
-                mailbox.stop_waiting(queue);
+        while let Some(consumer) = self.mailbox(id).and_then(Mailbox::next_turn) {
+            if let Some(queue) = self.queues.get_mut(&consumer.queue) {
+                queue.consumers.resume(consumer.number);
+                if assign_next(queue, &mut self.sessions, &mut self.holdings) {
+                    self.lines.note_change(&queue.name);
+                    continue;
+                }
+            }
+            if let Some(mailbox) = self.mailbox(id) {
+                mailbox.stop_waiting(consumer);
             }
         }
-        if is_refilled {
-            self.wake_senders();
-        }
+        self.retry_as_consumer(id);
+        self.serve_waiting();
         fetched
     }
 
@@ -147,85 +155,57 @@ impl Core {
         session.mailbox.put_back(fetched);
     }
 
+    /// Gives a session no more messages, and requeues those that it can no longer settle.
+    ///
+    /// Its consumers and queues stay, because its remaining requests may refer to them.
+    pub(super) fn stop_deliveries(&mut self, id: SessionId, departure: Departure) {
+        if departure == Departure::Failed {
+            self.refuse_waiting_acks(id);
+        }
+        for queue in self.take_back(id, departure) {
+            self.dispatch(queue);
+        }
+        self.serve_waiting();
+    }
+
+    /// Closes a session's mailbox and requeues its messages. Returns the queues to dispatch.
+    fn take_back(&mut self, id: SessionId, departure: Departure) -> BTreeSet<QueueId> {
+        let mut touched = BTreeSet::new();
+        let Some(session) = self.sessions.get_mut(&id) else { return touched };
+        let unsent = session.mailbox.close();
+        session.has_void_acks |= departure == Departure::Failed;
+        self.settle_in_queues(Outcome::Unsent, &unsent, &mut touched);
+        if departure == Departure::Failed {
+            let queues = self.holdings.queues(id).filter_map(|queue| self.queues.get(&queue));
+            let held: Vec<_> = queues.flat_map(|queue| queue.deliveries_to(id)).collect();
+            self.settle_in_queues(Outcome::GivenBack, &held, &mut touched);
+        }
+        touched
+    }
+
     /// Cancels a session's consumers, deletes its exclusive queues and requeues its messages.
     pub(super) fn close(&mut self, id: SessionId, open: &[Token]) {
+        self.lines.remove(id);
+        let mut touched = self.take_back(id, Departure::Failed);
+        self.settle_in_queues(Outcome::GivenBack, open, &mut touched);
         let Some(session) = self.sessions.remove(&id) else { return };
-        self.end_wait(id);
-        // Cancel all consumers first, so that a requeued message does not go to another of them.
-        let mut queues: Vec<_> = session.consumers.into_values().collect();
-        queues.sort_unstable();
-        queues.dedup();
-        for queue in &queues {
-            if let Some(queue) = self.queues.get_mut(queue) {
-                queue.cancel_all(id);
+        for consumer in session.consumers.into_values() {
+            if let Some(queue) = self.queues.get_mut(&consumer.queue) {
+                queue.consumers.remove(consumer.number);
             }
+            self.consumer_left(consumer.queue);
         }
-        for mail in session.mailbox.into_mail() {
-            let Mail::Message(it) = mail else { continue };
-            if let Some(queue) = self.queues.get_mut(&it.token.queue) {
-                queue.settle(it.token, Outcome::Unsent, &mut self.usage);
-            }
-        }
-        self.apply_outcome(Outcome::GivenBack, open);
-        for queue in queues {
-            self.consumer_left(queue);
-        }
-        let owned = self.queues.iter().filter(|(_, queue)| queue.owner == Some(id));
-        for queue in owned.map(|(queue, _)| *queue).collect::<Vec<_>>() {
+        while let Some(&(_, queue)) = self.owned.range(id.all_queues()).next() {
+            self.owned.remove(&(id, queue));
             self.delete(queue);
         }
-        self.wake_senders();
+        for queue in touched {
+            self.dispatch(queue);
+        }
+        self.serve_waiting();
     }
 
     // Methods that execute the steps of a request.
-
-    /// Executes the steps of a request atomically: all of them or none.
-    pub(super) fn perform(
-        &mut self,
-        session: SessionId,
-        steps: Vec<Step>,
-        pacing: Pacing,
-    ) -> Performed {
-        let routed = match steps.as_slice() {
-            [Step::Publish { exchange, key, message }] => {
-                self.check_publish((exchange, key), message, pacing)
-            }
-            _ => None,
-        };
-        let (route, admission) = routed.unzip();
-        let trims = match admission.map_or_else(|| self.check(session, &steps, pacing), Ok) {
-            Ok(Admission::Accept(trims)) => trims,
-            Ok(Admission::Wait(shortage)) => {
-                self.wait(session, shortage);
-                return Performed::Full(steps);
-            }
-            Err(failure) => {
-                self.abandon(session, steps);
-                return Performed::Failed(failure);
-            }
-        };
-        self.end_wait(session);
-        if let (Some(route), [Step::Publish { message, .. }]) = (route, steps.as_slice()) {
-            self.publish(&route, message, &trims);
-        } else {
-            for step in steps {
-                self.apply(session, step, &trims);
-            }
-        }
-        self.wake_senders();
-        Performed::Done
-    }
-
-    /// Discards a request, and requeues the deliveries that it would have settled.
-    pub(super) fn abandon(&mut self, session: SessionId, steps: Vec<Step>) {
-        self.end_wait(session);
-        for step in steps {
-            if let Step::Settle { deliveries, .. } = step {
-                self.apply_outcome(Outcome::GivenBack, &deliveries);
-            }
-        }
-        self.wake_senders();
-    }
 
     /// Executes a step that has passed the dry run and therefore cannot fail.
     fn apply(&mut self, session: SessionId, step: Step, trims: &Trims) {
@@ -243,7 +223,7 @@ impl Core {
             }
             Step::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
             Step::Publish { exchange, key, message } => {
-                self.publish(&self.route(&exchange, &key), &message, trims);
+                self.publish(session, &self.route(&exchange, &key), &message, trims);
             }
             Step::Cancel { tag } => self.cancel(session, &tag),
             Step::Delete { queue } => self.delete_as(session, &queue),
@@ -251,10 +231,27 @@ impl Core {
         }
     }
 
-    fn publish(&mut self, queues: &[QueueId], message: &Arc<Message>, trims: &Trims) {
+    fn publish(
+        &mut self,
+        sender: SessionId,
+        queues: &[QueueId],
+        message: &Arc<Message>,
+        trims: &Trims,
+    ) {
         for id in queues {
             let Some(queue) = self.queues.get_mut(id) else { continue };
+            let was_full = queue.bytes() >= self.limits.max_queue_len;
             queue.push(message.clone(), &mut self.usage);
+            if was_full || self.usage.bytes() > self.limits.pool() {
+                self.holdings.note_excess(sender, *id, message.bytes());
+            }
+            if let (Some(owner), false) = (queue.owner, queue.is_in_backlogs) {
+                queue.is_in_backlogs = true;
+                self.backlogs.insert((owner, *id));
+            }
+            if queue.is_stalled() {
+                self.reclaimable.insert(*id);
+            }
             if let Some(bytes) = trims.get(id) {
                 self.trim(*id, *bytes);
             }
@@ -275,29 +272,43 @@ impl Core {
     /// lock.
     pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
         let gone = self.apply_outcome(outcome, deliveries);
-        self.wake_senders();
+        self.serve_waiting();
         gone
     }
 
-    /// Settles deliveries without waking senders.
+    /// Settles deliveries without serving waiting requests.
     fn apply_outcome(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
-        let (mut touched, mut gone) = (BTreeSet::new(), Vec::with_capacity(deliveries.len()));
-        for token in deliveries {
-            let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
-            gone.extend(queue.settle(*token, outcome, &mut self.usage));
-            touched.insert(token.queue);
-        }
-        // Dispatch only after all messages are requeued, to keep their order.
+        let mut touched = BTreeSet::new();
+        let gone = self.settle_in_queues(outcome, deliveries, &mut touched);
         for queue in touched {
             self.dispatch(queue);
         }
         gone
     }
 
-    /// Assigns messages in turn to the consumers that have capacity.
+    /// Settles deliveries and adds their queues to `touched`. Dispatch those only after all
+    /// messages are requeued, to keep their order.
+    fn settle_in_queues(
+        &mut self,
+        outcome: Outcome,
+        deliveries: &[Token],
+        touched: &mut BTreeSet<QueueId>,
+    ) -> Vec<Arc<Message>> {
+        let mut gone = Vec::with_capacity(deliveries.len());
+        for token in deliveries {
+            let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
+            gone.extend(queue.settle(*token, outcome, &mut self.usage, &mut self.holdings));
+            touched.insert(token.queue);
+        }
+        gone
+    }
+
+    /// Assigns messages in turn to the consumers that have capacity. Call it after every change to
+    /// a queue.
     fn dispatch(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        while assign_next(queue, &mut self.sessions) {}
+        while assign_next(queue, &mut self.sessions, &mut self.holdings) {}
+        self.lines.note_change(&queue.name);
     }
 
     fn generate_id(&mut self) -> u64 {
@@ -307,12 +318,17 @@ impl Core {
 }
 
 /// Moves the next message of a queue into a consumer's mailbox. Returns whether that was possible.
-fn assign_next(queue: &mut Queue, sessions: &mut BTreeMap<SessionId, Session>) -> bool {
-    let id = queue.id;
-    let has_space =
-        |session| sessions.get_mut(&session).is_some_and(|it| it.mailbox.request_space(id));
-    let Some(assignment) = queue.assign(has_space) else { return false };
-    let Some(session) = sessions.get_mut(&assignment.consumer.session) else { return false };
+fn assign_next(
+    queue: &mut Queue,
+    sessions: &mut BTreeMap<SessionId, Session>,
+    holdings: &mut Holdings,
+) -> bool {
+    let has_space = |consumer: &Consumer| {
+        let session = sessions.get_mut(&consumer.session);
+        session.is_some_and(|session| session.mailbox.request_space(consumer.id))
+    };
+    let Some(assignment) = queue.assign(has_space, holdings) else { return false };
+    let Some(session) = sessions.get_mut(&assignment.token.session) else { return false };
     // Only the first message needs to wake the session, because it sleeps only after it has found
     // its mailbox empty.
     if session.mailbox.is_empty() {
@@ -320,98 +336,4 @@ fn assign_next(queue: &mut Queue, sessions: &mut BTreeMap<SessionId, Session>) -
     }
     session.mailbox.push(Mail::Message(assignment));
     true
-}
-
-/// Creates and removes queues and consumers.
-impl Core {
-    fn queue_named(&self, name: &str) -> Option<&Queue> {
-        self.names.get(name).and_then(|id| self.queues.get(id))
-    }
-
-    /// Returns the number of queues that are not exclusive.
-    fn shared(&self) -> usize {
-        self.queues.len() - self.owned
-    }
-
-    /// Creates a queue unless it exists.
-    fn declare(&mut self, session: SessionId, name: SharedStr, flags: QueueFlags) {
-        if self.names.contains_key(&*name) {
-            return;
-        }
-        let id = QueueId(self.generate_id());
-        let owner = flags.exclusive.unwrap_or(false).then_some(session);
-        self.owned += usize::from(owner.is_some());
-        self.names.insert(name.as_str().into(), id);
-        self.queues.insert(id, Queue::new(id, name, flags, owner));
-    }
-
-    fn consume(&mut self, id: SessionId, queue: &str, tag: ConsumerTag, mode: AckMode) {
-        let Some(&queue_id) = self.names.get(queue) else { return };
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        let credit = match (mode, session.prefetch_count) {
-            // In `auto` mode a delivery is settled as soon as it enters the outbox.
-            (AckMode::Auto, _) => AUTO_CREDIT,
-            (_, None) => self.limits.prefetch_count.into(),
-            (_, Some(0)) => u16::MAX.into(),
-            (_, Some(prefetch_count)) => prefetch_count.into(),
-        };
-        session.consumers.insert(tag.clone(), queue_id);
-        if let Some(queue) = self.queues.get_mut(&queue_id) {
-            queue.consume(Consumer { session: id, tag }, credit, mode);
-        }
-        self.dispatch(queue_id);
-    }
-
-    /// Cancels a consumer and requeues the messages that it has not fetched.
-    fn cancel(&mut self, id: SessionId, tag: &ConsumerTag) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        let Some(queue_id) = session.consumers.remove(tag) else { return };
-        let Some(queue) = self.queues.get_mut(&queue_id) else { return };
-        queue.cancel(&Consumer { session: id, tag: tag.clone() });
-        if queue.consumers().all(|consumer| consumer.session != id) {
-            session.mailbox.stop_waiting(queue_id);
-        }
-        session.mailbox.retain(|mail| match mail {
-            Mail::Message(it) if it.consumer.tag == *tag => {
-                queue.settle(it.token, Outcome::Unsent, &mut self.usage);
-                false
-            }
-            _ => true,
-        });
-        self.consumer_left(queue_id);
-    }
-
-    /// Deletes an auto-delete queue without consumers, or dispatches to the remaining ones.
-    fn consumer_left(&mut self, id: QueueId) {
-        let Some(queue) = self.queues.get(&id) else { return };
-        if queue.flags.auto_delete == Some(true) && queue.consumers().next().is_none() {
-            self.delete(id);
-        } else {
-            self.dispatch(id);
-        }
-    }
-
-    /// Deletes a queue unless it is exclusive to another session.
-    fn delete_as(&mut self, session: SessionId, name: &str) {
-        let Some(&id) = self.names.get(name) else { return };
-        let queue = self.queues.get(&id);
-        if queue.is_some_and(|queue| queue.owner.is_none_or(|owner| owner == session)) {
-            self.delete(id);
-        }
-    }
-
-    fn delete(&mut self, id: QueueId) {
-        let Some(queue) = self.queues.remove(&id) else { return };
-        self.owned -= usize::from(queue.owner.is_some());
-        self.names.remove(&*queue.name);
-        queue.messages().for_each(|message| self.usage.remove(message));
-        self.exchanges.unbind(id);
-        for consumer in queue.consumers() {
-            let Some(session) = self.sessions.get_mut(&consumer.session) else { continue };
-            session.consumers.remove(&consumer.tag);
-            session.mailbox.retain(|mail| !mail.is_from(id));
-            session.mailbox.push(Mail::Cancelled(consumer.tag.clone()));
-            session.wake.notify_one();
-        }
-    }
 }

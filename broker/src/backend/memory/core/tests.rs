@@ -1,5 +1,8 @@
+//! Tests of limits, lag and slow subscribers, with the helpers for all tests of the core.
+
+mod waiting;
+
 use bytes::Bytes;
-use futures_util::FutureExt;
 use stomp_proto::destination::{Planner, PlannerConfig};
 use stomp_proto::{Command, Frame};
 
@@ -44,7 +47,7 @@ fn add_subscription(
     let frame = headers.iter().fold(frame, |it, (name, value)| it.header(name, value)).build();
     let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
     let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
-    assert!(matches!(core.perform(session, steps, Pacing::On), Performed::Done));
+    assert_eq!(core.perform(session, steps), Some(Ok(())));
 }
 
 fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
@@ -98,14 +101,14 @@ fn memory_limit_is_never_exceeded() {
                         send(destination, random(largest))
                     })
                     .collect();
-                match core.perform(sender, commit, Pacing::On) {
-                    Performed::Done => done += 1,
-                    Performed::Full(steps) => {
+                match core.perform(sender, commit) {
+                    Some(Ok(())) => done += 1,
+                    None => {
                         waiting += 1;
-                        core.check_for_stalls(sender, start + STALL_CHECK * waiting);
-                        core.abandon(sender, steps);
+                        core.check_wait(sender, start + STALL_CHECK * waiting);
+                        withdraw(&mut core, sender);
                     }
-                    Performed::Failed(_) => {}
+                    Some(Err(_)) => {}
                 }
             }
         }
@@ -131,10 +134,10 @@ fn shared_message_counts_once_plus_its_entries() {
     let sender = core.open(Arc::new(Notify::new()));
     let first = subscribe(&mut core, "/topic/a");
     let send = || send("/topic/a", 1000);
-    core.perform(sender, send(), Pacing::On);
+    core.perform(sender, send());
     let one = core.usage.bytes();
     let second = subscribe(&mut core, "/topic/a");
-    core.perform(sender, send(), Pacing::On);
+    core.perform(sender, send());
     assert_eq!(core.usage.bytes(), 2 * one + ENTRY_LEN);
     core.close(first, &[]);
     assert_eq!(core.usage.bytes(), one);
@@ -142,12 +145,16 @@ fn shared_message_counts_once_plus_its_entries() {
     assert_eq!(core.usage.bytes(), 0);
 }
 
-/// Sends until the sender has to wait, at most `max` times. Returns the number of accepted messages.
+/// Sends until a message has to wait, at most `max` times. Returns the number of accepted messages.
 fn fill(core: &mut Core, sender: SessionId, destination: &str, len: usize, max: usize) -> usize {
-    let accepted = |_: &usize| {
-        matches!(core.perform(sender, send(destination, len), Pacing::On), Performed::Done)
-    };
+    let accepted = |_: &usize| core.perform(sender, send(destination, len)) == Some(Ok(()));
     (0..max).take_while(accepted).count()
+}
+
+/// Ends a session's wait, whatever its result.
+fn withdraw(core: &mut Core, sender: SessionId) {
+    core.time_out(sender);
+    core.take_result(sender);
 }
 
 /// Consumes all messages of a session and returns their number.
@@ -156,13 +163,14 @@ fn drain(core: &mut Core, session: SessionId) -> usize {
         .count()
 }
 
-/// Takes the session's pending wake-up, if it has one.
-fn is_woken(core: &Core, session: SessionId) -> bool {
-    core.sessions[&session].wake.notified().now_or_never().is_some()
+/// Takes the result of a request that has waited, and returns whether there was one.
+fn is_done(core: &mut Core, session: SessionId) -> bool {
+    core.take_result(session).map(Result::unwrap).is_some()
 }
 
 fn dropped(core: &Core) -> u64 {
-    core.queues.values().map(|queue| queue.dropped).sum()
+    assert_eq!(core.dropped, core.queues.values().map(|queue| queue.dropped).sum::<u64>());
+    core.dropped
 }
 
 #[test]
@@ -192,65 +200,27 @@ fn sender_waits_while_delivery_lags() {
         let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
         add_subscription(&mut core, session, "/topic/a", &[("ack", mode)]);
         let accepted = fill(&mut core, sender, "/topic/a", 10_000, 100);
-        assert!(accepted < 100 && !is_woken(&core, sender), "{accepted}");
+        assert!(accepted < 100 && !is_done(&mut core, sender), "{accepted}");
         // However long the broker takes, that is not the subscriber's fault.
         for check in 0..3 {
-            core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
+            core.check_for_stalls(Instant::now() + STALL_CHECK * check);
         }
         assert!(core.queues.values().all(|queue| !queue.is_stalled()));
-        assert!(matches!(core.perform(session, send("/topic/a", 1), Pacing::Off), Performed::Done));
-        assert_eq!(drain(&mut core, session), accepted + 1);
-        assert!(is_woken(&core, sender));
-    }
-}
-
-/// The scheduler runs woken tasks in the same order each time, so that order must not decide.
-#[test]
-fn waiting_senders_take_turns() {
-    let small_queue = MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() };
-    let small_memory = MemoryLimits { max_len: 20_000, ..MemoryLimits::default() };
-    for limits in [small_queue, small_memory] {
-        for destination in ["/queue/a", "/topic/a"] {
-            let mut core = Core::new(limits.clone());
-            let consumer = subscribe(&mut core, destination);
-            let senders = [(); 4].map(|()| core.open(Arc::default()));
-            for sender in senders {
-                fill(&mut core, sender, destination, 1000, 100);
-            }
-            let mut accepted = [0; 4];
-            for _ in 0..40 {
-                let token = fetch(&mut core, consumer).unwrap();
-                core.settle(Outcome::Consumed, &[token]);
-                for (sender, accepted) in senders.iter().zip(&mut accepted) {
-                    if is_woken(&core, *sender) {
-                        *accepted += fill(&mut core, *sender, destination, 1000, 100);
-                    }
-                }
-            }
-            assert_eq!(accepted, [10; 4], "{destination} {limits:?}");
-        }
+        assert_eq!(fill(&mut core, session, "/topic/a", 1, 1), 0);
+        core.check_wait(session, Instant::now());
+        assert!(is_done(&mut core, session) && !is_done(&mut core, sender));
+        assert_eq!(drain(&mut core, session), accepted + 2);
+        assert!(is_done(&mut core, sender));
     }
 }
 
 #[test]
-fn turn_passes_on_when_a_woken_sender_cannot_use_it() {
-    for leaves in [true, false] {
-        let mut core = Core::new(MemoryLimits { max_queue_len: 1, ..MemoryLimits::default() });
-        let consumer = subscribe(&mut core, "/queue/b");
-        let [first, second] = [(); 2].map(|()| core.open(Arc::default()));
-        let commit = || ["/queue/a", "/queue/b"].into_iter().flat_map(|it| send(it, 1)).collect();
-        assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Done));
-        assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Full(_)));
-        assert_eq!(fill(&mut core, second, "/queue/b", 1, 1), 0);
-        assert_eq!(drain(&mut core, consumer), 1);
-        assert!(is_woken(&core, first) && !is_woken(&core, second));
-        if leaves {
-            core.close(first, &[]);
-        } else {
-            assert!(matches!(core.perform(first, commit(), Pacing::On), Performed::Full(_)));
-        }
-        assert!(is_woken(&core, second));
-    }
+fn sender_stops_waiting_for_a_subscriber_that_becomes_congested() {
+    let mut core = Core::new(MemoryLimits::default());
+    let (sender, session) = (core.open(Arc::default()), subscribe(&mut core, "/topic/a"));
+    assert!(fill(&mut core, sender, "/topic/a", 10_000, 100) < 100);
+    core.set_congested(session, true);
+    assert!(is_done(&mut core, sender));
 }
 
 #[test]
@@ -280,6 +250,7 @@ fn idle_consumers_are_served_while_another_queue_fills_the_pool() {
     let mut core = core();
     let sender = core.open(Arc::default());
     assert!(fill(&mut core, sender, "/queue/unread", 100, 1000) < 1000);
+    withdraw(&mut core, sender);
     let len = 2 * core.limits.share();
     for destination in ["/topic/a", "/queue/a"] {
         let session = subscribe(&mut core, destination);
@@ -295,28 +266,40 @@ fn subscriber_that_never_acknowledges_delays_a_sender_only_briefly() {
     assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), 2);
     assert_eq!(core.fetch(session).len(), 2);
     let now = Instant::now();
-    for (time, accepted) in [(now, 0), (now, 0), (now + STALL_CHECK, 10)] {
-        core.check_for_stalls(sender, time);
-        assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), accepted);
+    for (time, is_accepted) in [(now, false), (now, false), (now + STALL_CHECK, true)] {
+        core.check_wait(sender, time);
+        assert_eq!(is_done(&mut core, sender), is_accepted);
     }
+    assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 9), 9);
     assert_eq!(dropped(&core), 10);
 }
 
 #[test]
-fn stalled_subscribers_give_up_memory_that_an_active_one_needs() {
-    let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
-    let [sender, stalled] = [(); 2].map(|()| core.open(Arc::default()));
-    for topic in (0..30).map(|number| format!("/topic/{number}")) {
-        add_subscription(&mut core, stalled, &topic, &[("ack", "client"), ("prefetch-count", "1")]);
-        fill(&mut core, sender, &topic, 5000, 5);
+fn every_memory_shortage_reclaims_from_stalled_subscribers() {
+    for (destination, has_consumer) in [("/topic/a", true), ("/queue/a", true), ("/queue/a", false)]
+    {
+        let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
+        let [sender, stalled] = [(); 2].map(|()| core.open(Arc::default()));
+        for topic in (0..30).map(|number| format!("/topic/{number}")) {
+            let headers = [("ack", "client"), ("prefetch-count", "1")];
+            add_subscription(&mut core, stalled, &topic, &headers);
+            fill(&mut core, sender, &topic, 5000, 5);
+            withdraw(&mut core, sender);
+        }
+        if has_consumer {
+            subscribe(&mut core, destination);
+        }
+        assert_eq!(fill(&mut core, sender, destination, 9000, 1), 0);
+        for check in 0..2 {
+            assert!(!is_done(&mut core, sender) && dropped(&core) == 0);
+            core.check_wait(sender, Instant::now() + STALL_CHECK * check);
+        }
+        assert!(is_done(&mut core, sender), "{destination}");
+        // Only what was needed is dropped, and the next shortage does not wait for another check.
+        let before = dropped(&core);
+        assert_eq!(fill(&mut core, sender, "/queue/b", 9000, 20), 20);
+        assert!(dropped(&core) > before);
     }
-    let active = subscribe(&mut core, "/topic/a");
-    for check in 0..2 {
-        assert_eq!((fill(&mut core, sender, "/topic/a", 9000, 1), dropped(&core)), (0, 0));
-        core.check_for_stalls(sender, Instant::now() + STALL_CHECK * check);
-    }
-    assert_eq!(fill(&mut core, sender, "/topic/a", 9000, 1), 1);
-    assert_eq!(drain(&mut core, active), 1);
 }
 
 #[test]
@@ -326,12 +309,15 @@ fn subscribers_that_never_acknowledge_leave_memory_for_others() {
     for topic in (0..12).map(|number| format!("/topic/{number}")) {
         let session = subscribe(&mut core, &topic);
         for _ in 0..200 {
-            fill(&mut core, sender, &topic, 5000, 1);
+            if core.lines.is_empty() {
+                core.take_result(sender);
+                fill(&mut core, sender, &topic, 5000, 1);
+            }
             core.fetch(session);
             now += STALL_CHECK;
-            core.check_for_stalls(sender, now);
+            core.check_wait(sender, now);
         }
-        assert!(core.waiting.is_empty());
+        assert!(core.lines.is_empty());
     }
     for destination in ["/topic/a", "/queue/a"] {
         let session = subscribe(&mut core, destination);

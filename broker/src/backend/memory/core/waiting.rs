@@ -1,0 +1,211 @@
+//! Admits requests, and executes the waiting ones as soon as they fit.
+//!
+//! The operation that frees capacity passes it on under the same lock, so a newcomer cannot take it
+//! first. It examines only the lines of the queues that it changed.
+//!
+//! A waiting request reserves nothing, so it cannot block a queue that has capacity. Instead, one
+//! whose turn has come may exceed the limit: that of a queue by the same amount again, and the pool
+//! by an eighth of the memory.
+
+use core::cmp::Reverse;
+
+use stomp_proto::server::ErrorResponse;
+use tokio::time::Instant;
+
+use super::Core;
+use super::capacity::{Admission, Cause, Decision, Demand, Pacing, Sender};
+use super::lines::{Ticket, Waiter};
+use crate::backend::interface::Outcome;
+use crate::backend::memory::queue::SessionId;
+use crate::backend::memory::refusal;
+use crate::backend::memory::step::Step;
+
+/// The result of a request, which is executed completely or not at all.
+pub(in crate::backend::memory) type Performed = Result<(), ErrorResponse>;
+
+impl Core {
+    /// Executes the steps of a request atomically. Returns `None` if it has to wait. The session is
+    /// then woken when it can [take the result](Self::take_result).
+    pub(in crate::backend::memory) fn perform(
+        &mut self,
+        session: SessionId,
+        steps: Vec<Step>,
+    ) -> Option<Performed> {
+        let ticket = self.generate_id();
+        let result = self.attempt(ticket, Sender::new(session), steps);
+        self.serve_waiting();
+        result
+    }
+
+    /// Returns the result of a request that has stopped waiting.
+    pub(in crate::backend::memory) fn take_result(&mut self, id: SessionId) -> Option<Performed> {
+        self.sessions.get_mut(&id)?.result.take()
+    }
+
+    /// Looks for stalled subscribers on behalf of a waiting request, and stops pacing it.
+    pub(in crate::backend::memory) fn check_wait(&mut self, id: SessionId, now: Instant) {
+        let Some(Waiter { shortage, .. }) = self.lines.get(id) else { return };
+        let may_wait_for_subscriber = match shortage.cause {
+            Cause::Lag => false,
+            Cause::Memory(_) => true,
+            Cause::QueueSize => {
+                self.queue_named(&shortage.queue).is_some_and(|queue| queue.owner.is_some())
+            }
+        };
+        if may_wait_for_subscriber {
+            self.check_for_stalls(now);
+            // Older requests come first.
+            self.serve_waiting();
+        }
+        self.retry(id, |sender| sender.pacing = Pacing::Off);
+        self.serve_waiting();
+    }
+
+    /// Fails a request that cannot wait any longer.
+    pub(in crate::backend::memory) fn time_out(&mut self, id: SessionId) {
+        let Some(Waiter { steps, shortage, .. }) = self.lines.remove(id) else { return };
+        let error = shortage.timeout_error(self.usage.bytes(), &self.limits);
+        self.report(id, Err(error));
+        self.discard(steps);
+    }
+
+    /// Discards a request, and requeues the deliveries that it would have settled.
+    pub(in crate::backend::memory) fn discard(&mut self, steps: Vec<Step>) {
+        self.requeue_settled(steps);
+        self.serve_waiting();
+    }
+
+    fn requeue_settled(&mut self, steps: Vec<Step>) {
+        for step in steps {
+            if let Step::Settle { deliveries, .. } = step {
+                self.apply_outcome(Outcome::GivenBack, &deliveries);
+            }
+        }
+    }
+
+    /// Executes or refuses a request, or puts it in a line.
+    fn attempt(
+        &mut self,
+        ticket: Ticket,
+        mut sender: Sender,
+        steps: Vec<Step>,
+    ) -> Option<Performed> {
+        loop {
+            let routed = match steps.as_slice() {
+                [Step::Publish { exchange, key, message }] => {
+                    self.check_publish(&sender, (exchange, key), message)
+                }
+                _ => None,
+            };
+            let (route, admission) = routed.unzip();
+            let trims = match admission.map_or_else(|| self.check(&sender, &steps), Ok) {
+                Ok(Admission::Accept(trims)) => trims,
+                Ok(Admission::Wait(shortage)) => {
+                    if let Cause::Memory(Reverse(level)) = shortage.cause {
+                        if self.reclaim(level) {
+                            continue;
+                        }
+                    }
+                    sender.has_memory_turn = false;
+                    self.lines.insert(Waiter { ticket, sender, steps, shortage });
+                    return None;
+                }
+                Err(failure) => {
+                    self.requeue_settled(steps);
+                    return Some(Err(failure));
+                }
+            };
+            if let (Some(route), [Step::Publish { message, .. }]) = (route, steps.as_slice()) {
+                self.publish(sender.session, &route, message, &trims);
+            } else {
+                for step in steps {
+                    self.apply(sender.session, step, &trims);
+                }
+            }
+            return Some(Ok(()));
+        }
+    }
+
+    /// Attempts a waiting request again, after `update` has changed what its sender may do.
+    pub(super) fn retry(&mut self, id: SessionId, update: impl FnOnce(&mut Sender)) {
+        let Some(Waiter { ticket, mut sender, steps, .. }) = self.lines.remove(id) else { return };
+        update(&mut sender);
+        if let Some(result) = self.attempt(ticket, sender, steps) {
+            self.report(id, result);
+        }
+    }
+
+    /// Retries a waiting request if its session has since been given messages from the queue that
+    /// it waits for.
+    pub(super) fn retry_as_consumer(&mut self, id: SessionId) {
+        let Some(Waiter { shortage, .. }) = self.lines.get(id) else { return };
+        let Some(queue) = self.names.get(&*shortage.queue) else { return };
+        if !shortage.may_exceed && self.holdings.may_exceed(id, *queue) {
+            self.retry(id, |_| {});
+        }
+    }
+
+    /// Fails a waiting COMMIT whose acknowledgements have become void.
+    pub(super) fn refuse_waiting_acks(&mut self, id: SessionId) {
+        if self.lines.get(id).is_some_and(|waiter| waiter.steps.iter().any(Step::is_settlement)) {
+            self.lines.remove(id);
+            self.report(id, Err(refusal::void_commit()));
+        }
+    }
+
+    fn report(&mut self, id: SessionId, result: Performed) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        session.result = Some(result);
+        session.wake.notify_one();
+    }
+
+    /// Executes the waiting requests that fit now. Every operation that frees capacity ends with this.
+    pub(super) fn serve_waiting(&mut self) {
+        // Memory comes first. Otherwise a queue's own senders would take all that its consumers free.
+        while !self.lines.is_empty() {
+            if self.serve_memory() {
+                continue;
+            }
+            let Some(queue) = self.lines.take_changed() else { return };
+            // A request that leaves a line marks it as changed, which brings the next one here.
+            self.serve_first(&queue);
+        }
+    }
+
+    /// Passes free memory to a waiting request. Returns `false` if there is too little for any.
+    fn serve_memory(&mut self) -> bool {
+        let usage = self.usage.bytes();
+        let Some(fitting) = self.lines.fitting(usage) else { return false };
+        match self.lines.oldest_for_memory() {
+            // Smaller requests always fit first, and would overtake a larger one forever.
+            Some(oldest) if oldest.ticket < fitting.ticket && usage <= self.limits.pool() => {
+                self.retry(oldest.sender.session, |sender| sender.has_memory_turn = true);
+            }
+            _ => {
+                let (id, queue) = (fitting.sender.session, fitting.shortage.queue.clone());
+                if !self.serve_first(&queue) {
+                    self.retry(id, |_| {});
+                }
+            }
+        }
+        true
+    }
+
+    /// Gives the first request in a line its turn. Returns `false` if the queue cannot accept it.
+    fn serve_first(&mut self, name: &str) -> bool {
+        let Some(Waiter { sender, shortage, .. }) = self.lines.first(name) else { return false };
+        let (id, queue) = (sender.session, self.queue_named(name));
+        // The request can involve thousands of queues, so check only this one first.
+        let demand = Demand { name, queue, bytes: shortage.bytes };
+        let turn = match (self.decide(sender, shortage.total, demand), queue) {
+            (Decision::Wait(cause), _) => {
+                self.lines.set_cause(id, cause);
+                return false;
+            }
+            (Decision::Accept, Some(queue)) if shortage.cause == Cause::QueueSize => Some(queue.id),
+            (Decision::Accept | Decision::TrimTo(_), _) => None,
+        };
+        self.retry(id, |sender| sender.turns.extend(turn));
+        true
+    }
+}
