@@ -45,6 +45,7 @@ pub struct Broker<B> {
     listeners: Vec<Listener>,
     admin: Option<Admin>,
     origins: Arc<[Origin]>,
+    limits: Limits,
 }
 
 #[derive(Debug)]
@@ -71,7 +72,14 @@ impl<B: Backend> Broker<B> {
             let (socket, address) = listen(address).await?;
             listeners.push(Listener { protocol: *protocol, socket, address, tls: None });
         }
-        Ok(Self { config, backend, listeners, admin: None, origins: Arc::default() })
+        Ok(Self {
+            config,
+            backend,
+            listeners,
+            admin: None,
+            origins: Arc::default(),
+            limits: Limits::SERVER,
+        })
     }
 
     /// Adds a listener that serves the protocol of `address` over TLS.
@@ -113,6 +121,24 @@ impl<B: Backend> Broker<B> {
         self
     }
 
+    /// Sets the maximum size of a message's body, in bytes. Default: 16 MiB.
+    ///
+    /// A larger one ends its session with the ERROR `body too large`. Each connection can hold one
+    /// message outside the limits of the backend, so this also bounds the memory per connection.
+    #[must_use]
+    pub fn max_message_size(mut self, bytes: usize) -> Self {
+        self.limits.max_body_len = bytes;
+        // Otherwise a transaction could not contain a message of that size.
+        let for_one_message = bytes.saturating_add(self.limits.max_head_len);
+        let default = Limits::SERVER;
+        self.limits.max_transaction_len = if bytes > default.max_body_len {
+            for_one_message
+        } else {
+            default.max_transaction_len
+        };
+        self
+    }
+
     /// Returns the local address of the admin API, if it is enabled.
     #[must_use]
     pub fn admin_address(&self) -> Option<SocketAddr> {
@@ -138,9 +164,16 @@ impl<B: Backend> Broker<B> {
     /// Each client then gets its queued output and an ERROR. The call returns when all connections
     /// have closed, or after 10 s.
     pub async fn run(self, shutdown: impl Future<Output = ()>) {
-        let Self { config, backend, listeners, admin, origins } = self;
+        let Self { config, backend, listeners, admin, origins, limits } = self;
         let (end, down) = watch::channel(false);
-        let service = Service { config, backend, origins, down, records: Records::default() };
+        let service = Service {
+            config,
+            backend,
+            origins,
+            limits: Arc::new(limits),
+            down,
+            records: Records::default(),
+        };
         let mut listening = JoinSet::new();
         if let Some(admin) = admin {
             let (records, backend) = (service.records.clone(), service.backend.clone());
@@ -203,6 +236,7 @@ struct Service<B> {
     config: Config,
     backend: B,
     origins: Arc<[Origin]>,
+    limits: Arc<Limits>,
     down: watch::Receiver<bool>,
     records: Records,
 }
@@ -231,7 +265,7 @@ impl<B: Backend> Service<B> {
         peer: SocketAddr,
     ) -> io::Result<()> {
         configure(&socket)?;
-        let mut limits = Limits::SERVER;
+        let mut limits = Limits::clone(&self.limits);
         let deadline = Instant::now() + limits.connect_timeout;
         // Boxed, so that an open connection does not reserve space for the handshakes.
         let handshakes = Box::pin(self.handshakes(protocol, tls.as_ref(), socket));
@@ -258,12 +292,12 @@ impl<B: Backend> Service<B> {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);
                 let transport = Tcp::new(stream, entry.record().clone());
-                serve(transport, server, gateway, self.shutdown()).await;
+                serve(transport.into(), server, gateway, self.shutdown()).await;
             }
             Protocol::WebSocket => {
                 let server = server.subprotocol(subprotocol);
                 let transport = WebSocket::new(stream, &limits, entry.record().clone()).await;
-                serve(transport, server, gateway, self.shutdown()).await;
+                serve(transport.into(), server, gateway, self.shutdown()).await;
             }
         }
         Ok(())

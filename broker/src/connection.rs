@@ -1,21 +1,24 @@
 //! The loop that drives the session of one connection.
 
-use core::future;
+use core::future::{self, poll_fn};
 use core::ops::Range;
+use core::pin::pin;
+use core::task::Poll;
 use core::time::Duration;
 
 use futures_util::FutureExt;
+use stomp_proto::Server;
 use stomp_proto::codec::Limits;
+use stomp_proto::driver::{Link, Step};
 use stomp_proto::server::{ErrorResponse, ServerConfig};
-use stomp_proto::{Io, Server};
 use tokio::io::AsyncWriteExt;
 use tokio::task::{consume_budget, yield_now};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio::{join, select};
 
-use crate::backend::{Channel, Notice, Wanted};
+use crate::backend::{Channel, Departure, Notice, Wanted};
 use crate::gateway::Gateway;
-use crate::transport::{Broken, Closing, Reading, SHUTTING_DOWN, Stream, Transport};
+use crate::transport::{ClientTransport, SHUTTING_DOWN, Stream};
 
 /// How long pending backend requests may take at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -27,18 +30,22 @@ const BATCH: usize = 128;
 /// Drives a session until its connection closes.
 ///
 /// Each iteration takes a bounded batch from the backend, handles the events of a bounded inbox,
-/// and then writes and reads the socket before it checks a deadline. So none of them can starve
-/// another.
+/// and then lets the link take one step. So none of them can starve another.
+///
+/// This uses a [`Link`] instead of a whole driver, because the backend's results are needed in
+/// every state of the session, and because its lock makes batches worthwhile.
 ///
 /// Every branch of the `select!` is cancel-safe: it waits first and then acts without waiting.
 pub(crate) async fn serve<C: Channel>(
-    mut transport: impl Transport,
+    transport: ClientTransport,
     config: ServerConfig,
     mut gateway: Gateway<C>,
     shutdown: impl Future<Output = ()>,
 ) {
     let mut server = Server::new(config, Instant::now());
-    let mut shutdown = core::pin::pin!(shutdown);
+    let mut link = Link::new(transport);
+    let mut shutdown = pin!(shutdown);
+    let mut departure = None;
     // The deadline for pending requests, once shutdown has begun.
     let mut grace_deadline = None;
     let mut turns = 0..TURNS;
@@ -56,18 +63,24 @@ pub(crate) async fn serve<C: Channel>(
             // Yield to the other connections after a full batch.
             turns = 0..0;
         }
-        transport.set_access(gateway.access());
         if gateway.has_ended() {
             break;
         }
-        let (reading, deadline) = match server.poll_io(Instant::now()) {
-            Io::Wait { read, deadline, .. } => (Reading::when(read), deadline),
-            Io::CloseWrite => {
-                transport.close_write(gateway.closing());
+        if let Some(websocket) = link.transport_mut().as_websocket() {
+            websocket.set_access(gateway.access());
+            if let Some(fault) = websocket.take_fault() {
+                gateway.fail(&mut server, None, fault.failure());
                 continue;
             }
-            Io::Finished => break,
+        }
+        // The first sign counts: writes also fail after an orderly close, and reads end after a reset.
+        departure = match departure {
+            _ if !link.is_ending() => None,
+            None if link.transport().has_read_eof() => Some(Departure::Orderly),
+            None => Some(Departure::Failed),
+            known @ Some(_) => known,
         };
+        gateway.watch_connection(&mut server, departure);
         let wanted = gateway.wanted(&mut server);
         gateway.flush(&server);
         select! {
@@ -77,23 +90,19 @@ pub(crate) async fn serve<C: Channel>(
                 gateway.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
             }
             () = sleep(grace_deadline), if gateway.is_open() => gateway.send_deferred_error(&mut server),
-            progress = transport.progress(&mut server, reading) => match progress {
-                Ok(()) => {}
-                Err(Broken::Write) => server.handle_write_failed(),
-                Err(Broken::Lost) => server.handle_lost(),
-                Err(Broken::Fault(fault)) => gateway.fail(&mut server, None, fault.failure()),
-            },
+            is_finished = step(&mut link, &mut server) => if is_finished { break },
             notice = gateway.next_notice(wanted), if gateway.is_open() => {
                 gateway.act_on(&mut server, notice);
             }
-            () = sleep(deadline) => {}
         }
     }
     gateway.flush(&server);
-    let closing = gateway.closing().clone();
+    if let Some(websocket) = link.transport_mut().as_websocket() {
+        websocket.set_closing(gateway.closing());
+    }
     // Requeue unacknowledged messages without waiting for the client to close. The futures are
     // boxed so that an open connection does not reserve space for a second gateway and session.
-    join!(Box::pin(gateway.close()), Box::pin(finish(transport, server, closing)));
+    join!(Box::pin(gateway.close()), Box::pin(finish(link, server)));
 }
 
 /// Handles the notices that are ready, so that their frames share one write. Returns the number of
@@ -115,39 +124,45 @@ fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::
 }
 
 /// Writes the remaining output and waits, up to the close timeout, for the client to close.
-async fn finish<T: Send>(
-    mut transport: impl Transport,
-    mut server: Server<Instant, T>,
-    closing: Closing,
-) {
+async fn finish<T>(mut link: Link<ClientTransport>, mut server: Server<Instant, T>) {
     let mut turns = 0..TURNS;
     loop {
         yield_periodically(&mut turns).await;
         // No events are left, but polling makes the session process its input.
         while server.poll_event(Instant::now()).is_some() {}
-        let (reading, deadline) = match server.poll_io(Instant::now()) {
-            Io::Wait { read, deadline, .. } => (Reading::when(read), deadline),
-            Io::CloseWrite => {
-                transport.close_write(&closing);
-                continue;
-            }
-            Io::Finished => break,
-        };
-        select! {
-            biased;
-            progress = transport.progress(&mut server, reading) => match progress {
-                // The session has ended, so a fault can no longer be reported.
-                Ok(()) | Err(Broken::Fault(_)) => {}
-                Err(Broken::Write) => server.handle_write_failed(),
-                Err(Broken::Lost) => server.handle_lost(),
-            },
-            () = sleep(deadline) => {}
+        if step(&mut link, &mut server).await {
+            break;
         }
     }
-    if let Some(mut stream @ Stream::Tls(_)) = transport.into_stream() {
+    if let Some(mut stream @ Stream::Tls(_)) = link.into_transport().into_stream() {
         // TLS may still hold the last frames, and `close_notify` follows them.
         let _ = timeout(Limits::SERVER.close_timeout, stream.shutdown()).await;
     }
+}
+
+/// Waits until the link has made progress or the session's deadline has passed. Returns whether the
+/// connection is finished. Cancel-safe.
+async fn step<T>(link: &mut Link<ClientTransport>, server: &mut Server<Instant, T>) -> bool {
+    let mut timer = pin!(None::<Sleep>);
+    poll_fn(|context| {
+        // At a deadline the events come first, because that is when an idle session frees its buffers.
+        if timer.as_ref().as_pin_ref().is_some_and(|timer| timer.is_elapsed()) {
+            return Poll::Ready(false);
+        }
+        let deadline = match link.step(context, server, Instant::now()) {
+            Step::Progress => return Poll::Ready(false),
+            Step::Finished => return Poll::Ready(true),
+            Step::Wait { deadline } => deadline,
+        };
+        if timer.as_ref().as_pin_ref().map(|timer| timer.deadline()) != deadline {
+            timer.set(deadline.map(sleep_until));
+        }
+        timer
+            .as_mut()
+            .as_pin_mut()
+            .map_or(Poll::Pending, |timer| timer.poll(context).map(|()| false))
+    })
+    .await
 }
 
 /// Yields to other tasks every few iterations.

@@ -75,6 +75,7 @@ async fn serve(
 ) -> Result<(), Box<dyn Error>> {
     let shutdown = signals::shutdown()?;
     let mut broker = Broker::bind(options.config(), backend.clone(), &options.addresses()).await?;
+    broker = broker.max_message_size(options.max_message_size.get());
     if let Some(tls) = &tls {
         for address in options.tls_addresses() {
             broker = broker.listen_tls(&address, tls).await?;

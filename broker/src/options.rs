@@ -46,6 +46,9 @@ pub(crate) struct Options {
     /// Maximum number of connections for each address. Further connections wait
     #[arg(long, value_name = "NUMBER", default_value = "10000")]
     max_connections: NonZeroUsize,
+    /// Maximum size of a message's body. Each connection can hold one message beyond --memory
+    #[arg(long, value_name = "BYTES", default_value = "16777216")]
+    pub(crate) max_message_size: NonZeroUsize,
     /// End a session whose request waits this long for a full queue or for RabbitMQ
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,

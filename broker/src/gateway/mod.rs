@@ -20,8 +20,8 @@ use stomp_proto::{HeartBeat, Refused, RequestError, UsageError, Version};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
-use self::refusals::failure;
-use crate::backend::{Channel, Notice, Outcome, Wanted};
+use self::refusals::{failure, timed_out_while_waiting};
+use crate::backend::{Channel, Departure, Notice, Outcome, Wanted};
 use crate::config::{Config, Selectors};
 use crate::names;
 use crate::records::{Record, SessionStats};
@@ -58,6 +58,10 @@ pub(crate) struct Gateway<C: Channel> {
     unacknowledged: Vec<C::Token>,
     /// Whether the client has sent DISCONNECT.
     is_leaving: bool,
+    /// How the connection had ended when the backend stopped the session's deliveries.
+    departure: Option<Departure>,
+    /// Whether the backend has ignored an ACK or NACK. A later RECEIPT would deny that.
+    has_void_ack: bool,
     stage: Stage,
     closing: Closing,
 }
@@ -122,6 +126,8 @@ impl<C: Channel> Gateway<C> {
             max_unacknowledged: limits.max_unacknowledged,
             unacknowledged: Vec::new(),
             is_leaving: false,
+            departure: None,
+            has_void_ack: false,
             stage: Stage::Open,
             closing: Closing::normal(),
         }
@@ -143,6 +149,22 @@ impl<C: Channel> Gateway<C> {
         let is_ending =
             self.deferred_error.is_some() || (self.is_leaving && !self.pending.is_empty());
         !self.is_open() || (!is_ending && self.channel.is_ready())
+    }
+
+    /// Tells the backend if the connection has ended while a request waits. The session reports
+    /// that only after its remaining frames, and until then a dead worker would keep taking jobs.
+    pub(crate) fn watch_connection(&mut self, server: &mut Server<C>, end: Option<Departure>) {
+        match (end, self.departure) {
+            (Some(departure), None) if self.is_open() && !self.channel.is_ready() => {
+                if self.channel.stop_deliveries(departure) {
+                    self.departure = Some(departure);
+                    self.stage = self.stage.max(Stage::Answering);
+                }
+            }
+            // A silent client has sent something again, but its subscriptions no longer work.
+            (None, Some(_)) => self.fail(server, None, timed_out_while_waiting()),
+            _ => {}
+        }
     }
 
     /// Waits for the backend's next notice. Cancel-safe.
@@ -267,9 +289,15 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
+    fn confirm(&self, server: &mut Server<C>, responder: Responder) {
+        if !self.has_void_ack {
+            server.confirm(responder);
+        }
+    }
+
     fn confirm_oldest(&mut self, server: &mut Server<C>) {
         if let Some(responder) = self.pending.pop_front() {
-            server.confirm(responder);
+            self.confirm(server, responder);
         }
         if self.pending.is_empty() {
             self.send_deferred_error(server);

@@ -41,6 +41,14 @@ pub(super) fn no_browsing() -> ErrorResponse {
         .explanation("a subscription with 'browser:true' would consume the messages of the queue\n")
 }
 
+/// Ends a session whose messages were requeued while one of its requests waited.
+pub(super) fn timed_out_while_waiting() -> ErrorResponse {
+    ErrorResponse::new("connection timed out").explanation(
+        "the connection failed or missed its heart-beats while a request waited for capacity\n\
+         its unacknowledged messages were requeued, and later acknowledgements were ignored\n",
+    )
+}
+
 /// Describes why a header value is invalid. The value is not quoted because it may be a secret.
 fn defect(name: &str) -> &'static str {
     match name {

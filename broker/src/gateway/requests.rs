@@ -2,6 +2,7 @@
 
 use alloc::borrow::Cow;
 
+use bytes::BytesMut;
 use stomp_proto::destination::{Action, ConsumerTag, PlanError, QueueFlags};
 use stomp_proto::frame::{Headers, name};
 use stomp_proto::server::{
@@ -12,15 +13,18 @@ use stomp_proto::server::{
 use stomp_proto::{HeartBeat, Refused};
 use tracing::{info, warn};
 
-use super::refusals::{failure, no_browsing, no_selectors};
+use super::refusals::{failure, no_browsing, no_selectors, timed_out_while_waiting};
 use super::{Gateway, Server, Stage};
-use crate::backend::{Channel, Job, Login, Outcome, Outgoing, Submitted};
+use crate::backend::{Channel, Departure, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
 use crate::names;
 use crate::records::user;
 use crate::transport::Closing;
 
 const SOFTWARE: &str = concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERSION"));
+
+/// The size in bytes from which a waiting SEND must not keep its read buffer alive.
+const LARGE_BODY_LEN: usize = 16 << 10;
 
 impl<C: Channel> Gateway<C> {
     pub(crate) fn handle(&mut self, server: &mut Server<C>, event: Event<C::Token>) {
@@ -39,6 +43,9 @@ impl<C: Channel> Gateway<C> {
             }
             Event::Commit { operations, responder, .. } => {
                 self.commit(server, operations, responder);
+            }
+            Event::Disconnect { .. } if self.has_void_ack => {
+                self.fail(server, None, timed_out_while_waiting());
             }
             // The backend answers DISCONNECT after all pending requests.
             Event::Disconnect { responder, .. } => {
@@ -87,6 +94,16 @@ impl<C: Channel> Gateway<C> {
         match self.plan_send(server, frame) {
             Ok(job) => self.submit(server, vec![job], responder),
             Err(failure) => self.fail(server, responder, failure),
+        }
+        self.release_read_buffer(server, frame.body().len());
+    }
+
+    /// Frees the buffer in which a waiting request of `len` bytes arrived. The backend has its own
+    /// copy, but the start of the next frame would keep the whole buffer alive.
+    fn release_read_buffer(&self, server: &mut Server<C>, len: usize) {
+        if len >= LARGE_BODY_LEN && !self.channel.is_ready() {
+            let (inbox, _) = server.buffers();
+            *inbox = BytesMut::from(&**inbox);
         }
     }
 
@@ -210,6 +227,7 @@ impl<C: Channel> Gateway<C> {
                 self.fail(server, responder, failure);
             }
         }
+        self.release_read_buffer(server, sends.iter().map(|frame| frame.body().len()).sum());
     }
 
     /// Warns about a durable subscription whose queue will not outlive it. As in RabbitMQ, the
@@ -244,6 +262,9 @@ impl<C: Channel> Gateway<C> {
         jobs: Vec<Job<'_, C::Token>>,
         responder: Responder,
     ) {
+        if self.departure == Some(Departure::Failed) {
+            self.has_void_ack |= jobs.iter().any(|job| matches!(job, Job::Settle(..)));
+        }
         let submitted = self.channel.submit(jobs);
         self.answer(server, submitted, responder);
     }
@@ -251,7 +272,7 @@ impl<C: Channel> Gateway<C> {
     /// Answers a request now if it has completed, or else records it as pending.
     fn answer(&mut self, server: &mut Server<C>, submitted: Submitted, responder: Responder) {
         match submitted {
-            Submitted::Done => server.confirm(responder),
+            Submitted::Done => self.confirm(server, responder),
             Submitted::Failed(failure) => self.fail(server, responder, failure),
             Submitted::UnderWay => self.pending.push_back(responder),
         }

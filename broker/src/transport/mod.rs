@@ -1,28 +1,31 @@
 //! The transports of a session: TCP and WebSocket, each with or without TLS.
 
+mod client;
 mod closing;
 mod handshake;
-mod interface;
 mod stream;
 mod tcp;
 mod tls;
 mod tracked;
 mod websocket;
 
+pub(crate) use client::ClientTransport;
 pub(crate) use closing::{Closing, SHUTTING_DOWN};
 pub(crate) use handshake::accept;
-pub(crate) use interface::{Access, Broken, Reading, Transport};
 pub(crate) use stream::Stream;
 pub(crate) use tcp::{Tcp, configure};
 pub(crate) use tls::accept_tls;
-pub(crate) use websocket::WebSocket;
+pub(crate) use websocket::{Access, WebSocket};
 
 #[cfg(test)]
 mod tests {
     use alloc::sync::Arc;
+    use core::task::{Context, Waker};
     use core::time::Duration;
 
     use stomp_proto::codec::Limits;
+    use stomp_proto::driver::{Link, Step};
+    use stomp_proto::server::ErrorResponse;
     use stomp_proto::{Server, ServerConfig};
     use tokio::join;
     use tokio::net::{TcpListener, TcpStream};
@@ -45,17 +48,16 @@ mod tests {
         (near.unwrap(), far.unwrap().0)
     }
 
-    /// Checks that `progress` blocks after our close while the peer keeps its side open.
-    async fn check_end(mut transport: impl Transport) {
+    /// Checks that the link waits after our close while the peer keeps its side open.
+    fn check_end(transport: ClientTransport) {
         let mut session = Server::<_, ()>::new(ServerConfig::default(), Instant::now());
-        transport.close_write(&Closing::normal());
-        let turns = async {
-            // Allow for spurious readiness.
-            for _ in 0..10 {
-                transport.progress(&mut session, Reading::Wanted).await.unwrap();
-            }
-        };
-        assert!(timeout(Duration::from_millis(50), turns).await.is_err(), "progress must block");
+        session.fail(None, &ErrorResponse::new("bye"));
+        assert!(session.poll_event(Instant::now()).is_some());
+        let mut link = Link::new(transport);
+        let mut context = Context::from_waker(Waker::noop());
+        let mut steps = (0..10).map(|_| link.step(&mut context, &mut session, Instant::now()));
+        assert!(matches!(steps.find(|step| *step != Step::Progress), Some(Step::Wait { .. })));
+        assert!(session.outbox().is_empty() && link.error().is_none());
     }
 
     /// The write timeout restarts only when the socket accepts bytes.
@@ -81,9 +83,11 @@ mod tests {
     #[tokio::test]
     async fn write_side_is_closed_once() {
         let (_near, far) = sockets().await;
-        check_end(Tcp::new(Stream::Plain(far), record())).await;
+        far.writable().await.unwrap();
+        check_end(Tcp::new(Stream::Plain(far), record()).into());
 
         let (_near, far) = sockets().await;
-        check_end(WebSocket::new(Stream::Plain(far), &Limits::SERVER, record()).await).await;
+        far.writable().await.unwrap();
+        check_end(WebSocket::new(Stream::Plain(far), &Limits::SERVER, record()).await.into());
     }
 }

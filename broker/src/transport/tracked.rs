@@ -16,6 +16,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::OpCode;
 
 use super::stream::Stream;
 
+/// The size in bytes from which a message is read without any part of the next one.
+pub(super) const LARGE_LEN: usize = 64 << 10;
 /// The longest frame header (RFC 6455, 5.2).
 const MAX_HEADER_LEN: usize = 14;
 
@@ -84,6 +86,12 @@ impl Tracked {
         self.position.is_between_messages()
     }
 
+    /// Whether a message of `len` bytes is the last thing that was read.
+    pub(super) fn has_stopped_after(&self, len: usize) -> bool {
+        // No single read can contain a second message of that size.
+        len >= LARGE_LEN && self.is_between_messages() && self.position.declared_len == len as u64
+    }
+
     /// Returns whether payload of a text or binary message was read since the last call.
     pub(super) fn take_new_data(&mut self) -> bool {
         mem::take(&mut self.position.has_new_data)
@@ -113,7 +121,16 @@ impl AsyncRead for Tracked {
             return Poll::Pending;
         }
         let start = buffer.filled().len();
-        ready!(self.stream()?.poll_read(context, buffer))?;
+        let remaining = usize::try_from(self.position.remaining).unwrap_or(usize::MAX);
+        let is_large = self.position.declared_len >= LARGE_LEN as u64;
+        if is_large && (1..buffer.remaining()).contains(&remaining) {
+            let mut end = ReadBuf::new(buffer.initialize_unfilled_to(remaining));
+            ready!(self.stream()?.poll_read(context, &mut end))?;
+            let count = end.filled().len();
+            buffer.advance(count);
+        } else {
+            ready!(self.stream()?.poll_read(context, buffer))?;
+        }
         self.position.advance(buffer.filled().split_at(start).1);
         Poll::Ready(Ok(()))
     }

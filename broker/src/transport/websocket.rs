@@ -1,14 +1,15 @@
 //! The WebSocket transport. Each STOMP frame is sent as one message, as text if it is valid UTF-8.
 
 use alloc::sync::Arc;
-use core::future::poll_fn;
 use core::mem;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
+use std::io::{self, ErrorKind};
 
-use bytes::Buf;
+use bytes::BytesMut;
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use stomp_proto::codec::Limits;
-use stomp_proto::{FramePiece, Session};
+use stomp_proto::driver::{Received, Transport};
+use stomp_proto::{FramePiece, Outbox};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -17,7 +18,6 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::closing::{Closing, Fault};
-use super::interface::{Access, Broken, End, Reading, Transport};
 use super::stream::Stream;
 use super::tracked::Tracked;
 use crate::records::Record;
@@ -37,15 +37,27 @@ pub(crate) struct WebSocket {
     /// Bytes sent and received since the tungstenite instance was created.
     traffic: usize,
     access: Access,
+    /// Whether the inbox has received a message since the last update of `access`.
+    is_access_outdated: bool,
     /// Outgoing bytes that did not fit into the previous WebSocket fragment.
     rest: Option<FramePiece>,
-    /// Whether tungstenite may hold unwritten output.
-    is_unflushed: bool,
     input: Input,
-    end: End,
+    /// A fault that has yet to be reported to the client.
+    fault: Option<Fault>,
+    has_sent_close: bool,
     /// The contents of our Close frame. The first reason wins.
     closing: Option<Closing>,
     record: Arc<Record>,
+}
+
+/// The state of a client's login.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// CONNECT has not arrived, or was refused.
+    None,
+    /// The backend is checking CONNECT.
+    Pending,
+    Granted,
 }
 
 /// The state of the read side.
@@ -61,7 +73,7 @@ enum Input {
 impl WebSocket {
     /// Wraps a socket whose handshake is complete.
     pub(crate) async fn new(stream: Stream, limits: &Limits, record: Arc<Record>) -> Self {
-        let max = limits.max_head_len + limits.max_body_len + 1;
+        let max = limits.max_body_len.saturating_add(limits.max_head_len + 1);
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_LEN)
             .max_write_buffer_size(WRITE_BUFFER_LEN)
@@ -70,195 +82,211 @@ impl WebSocket {
         // Before login the session applies this limit to the head and again to the body.
         let stream = Tracked::new(stream, 2 * limits.max_connect_head_len);
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
-        let (input, end) = (Input::Open, End::Open);
         Self {
             socket,
             traffic: 0,
             access: Access::None,
+            is_access_outdated: false,
             rest: None,
-            is_unflushed: false,
-            input,
-            end,
+            input: Input::Open,
+            fault: None,
+            has_sent_close: false,
             closing: None,
             record,
         }
     }
 
-    /// Writes and flushes as much as possible. Returns whether tungstenite accepted a frame.
-    fn poll_write(
-        &mut self,
-        session: &mut impl Session,
-        context: &mut Context<'_>,
-    ) -> Result<bool, Broken> {
-        let mut has_written = false;
-        while self.may_write() && (self.rest.is_some() || session.outbox().has_remaining()) {
-            match self.socket.poll_ready_unpin(context) {
-                Poll::Ready(ready) => ready.map_err(|_| Broken::Write)?,
-                Poll::Pending => return Ok(has_written),
-            }
-            let Some(mut piece) = self.rest.take().or_else(|| session.outbox().next_piece()) else {
-                break;
-            };
-            if piece.bytes.len() > FRAGMENT_LEN {
-                let bytes = piece.bytes.split_off(FRAGMENT_LEN);
-                self.rest = Some(FramePiece { bytes, is_first: false, ..piece });
-                piece.is_last = false;
-            }
-            self.record.sent(piece.bytes.len());
-            self.traffic = self.traffic.saturating_add(piece.bytes.len());
-            self.socket.start_send_unpin(fragment(piece)).map_err(|_| Broken::Write)?;
-            (self.is_unflushed, has_written) = (true, true);
+    /// Sets the state of the login. Call it before each step, after the events have been handled.
+    pub(crate) fn set_access(&mut self, access: Access) {
+        self.access = access;
+        self.is_access_outdated = false;
+        if access == Access::Granted {
+            self.socket.get_mut().limit = None;
         }
-        if self.end == End::Wanted {
-            self.end = End::Done;
-            if self.may_write() {
-                let close = self.closing.as_ref().map(Closing::frame);
-                self.socket.start_send_unpin(Message::Close(close)).map_err(|_| Broken::Write)?;
-                (self.is_unflushed, has_written) = (true, true);
-            }
-        }
-        let flush = self.is_unflushed.then(|| self.socket.poll_flush_unpin(context));
-        if let Some(Poll::Ready(flushed)) = flush {
-            // A failed flush is not retried, because the connection cannot recover.
-            self.is_unflushed = false;
-            flushed.map_err(|_| Broken::Write)?;
-            if self.input == Input::Faulty && self.end == End::Done {
-                // RFC 6455, 7.1.7: the peer need not answer the Close.
-                let stream = self.socket.get_mut().stream()?;
-                let _ = stream.poll_shutdown(context);
-            }
-        }
-        if !self.is_unflushed && !self.may_write() && session.outbox().has_remaining() {
-            // The closing handshake is complete, so the remaining output cannot be delivered.
-            return Err(Broken::Lost);
-        }
-        Ok(has_written)
     }
 
-    /// RFC 6455, 5.5.1: no data may follow our reply to the peer's Close.
-    fn may_write(&self) -> bool {
-        self.input != Input::Closed
+    /// Returns the client's violation of the WebSocket protocol, once. Reading pauses until then.
+    pub(crate) fn take_fault(&mut self) -> Option<Fault> {
+        self.fault.take()
     }
 
-    /// Reads one message and answers pings. Returns whether it made progress.
-    fn poll_read(
-        &mut self,
-        session: &mut impl Session,
-        context: &mut Context<'_>,
-    ) -> Result<bool, Broken> {
-        if self.input == Input::Faulty {
-            return self.poll_skip(session, context);
+    /// Sets the reason for the Close frame, after the session has ended.
+    pub(crate) fn set_closing(&mut self, closing: &Closing) {
+        self.closing.get_or_insert_with(|| closing.clone());
+        self.fault = None;
+    }
+
+    pub(super) fn take_stream(&mut self) -> Option<Stream> {
+        self.socket.get_mut().take_stream()
+    }
+
+    /// Waits until tungstenite accepts another fragment.
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.input == Input::Closed {
+            // RFC 6455, 5.5.1: no data may follow our reply to the peer's Close.
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
-        let message = self.socket.poll_next_unpin(context);
-        let has_new_data = self.socket.get_mut().take_new_data();
-        if has_new_data {
-            session.handle_partial_input();
+        self.socket.poll_ready_unpin(context).map_err(io::Error::other)
+    }
+
+    /// Passes one fragment to tungstenite, and keeps the rest of `piece`.
+    fn send(&mut self, mut piece: FramePiece) -> io::Result<()> {
+        if piece.bytes.len() > FRAGMENT_LEN {
+            let bytes = piece.bytes.split_off(FRAGMENT_LEN);
+            self.rest = Some(FramePiece { bytes, is_first: false, ..piece });
+            piece.is_last = false;
         }
-        let Poll::Ready(message) = message else {
-            return match self.socket.get_ref().exceeded_limit() {
-                Some(limit) if self.access == Access::None => {
-                    self.fail(Fault::too_large_before_login(limit))
-                }
-                _ if has_new_data => Ok(true),
-                _ => self.release_buffers(context),
-            };
-        };
-        match message {
-            Some(Ok(Message::Text(text))) => self.receive(session, text.as_bytes()),
-            Some(Ok(Message::Binary(bytes))) => self.receive(session, &bytes),
-            Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {}
-            // tungstenite has queued the reply, and the next read ends the stream.
-            Some(Ok(Message::Close(_))) => (self.input, self.is_unflushed) = (Input::Closed, true),
-            Some(Err(error)) => return self.fail(Fault::of(&error).ok_or(Broken::Lost)?),
-            None => session.handle_eof(),
+        self.record.sent(piece.bytes.len());
+        self.traffic = self.traffic.saturating_add(piece.bytes.len());
+        self.socket.start_send_unpin(fragment(piece)).map_err(io::Error::other)
+    }
+
+    fn poll_send_rest(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.rest.is_some() {
+            ready!(self.poll_ready(context))?;
+            if let Some(rest) = self.rest.take() {
+                self.send(rest)?;
+            }
         }
-        Ok(true)
+        Poll::Ready(Ok(()))
     }
 
     /// Stops decoding input, and reports the fault unless the connection is closing anyway.
-    fn fail(&mut self, fault: Fault) -> Result<bool, Broken> {
+    fn fail(&mut self, fault: Fault) -> Received {
         self.input = Input::Faulty;
-        if self.end != End::Open {
-            return Ok(true);
+        if self.closing.is_none() {
+            self.closing = Some(fault.closing());
+            self.fault = Some(fault);
         }
-        self.closing = Some(fault.closing());
-        Err(Broken::Fault(fault))
+        Received::Data
     }
 
-    /// Replaces an idle tungstenite instance, whose buffers never shrink. Returns whether it did.
+    /// Replaces the tungstenite instance, whose buffers never shrink. Returns whether it did.
     ///
-    /// Call this only after a read returned `Pending`, so that no complete message is buffered.
-    fn release_buffers(&mut self, context: &mut Context<'_>) -> Result<bool, Broken> {
+    /// Call this only if it has no complete message buffered.
+    fn release_buffers(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
         let is_due = self.traffic >= RELEASE_AFTER
-            && self.input == Input::Open
-            && self.end == End::Open
-            && !self.is_unflushed
+            && !self.has_sent_close
             && self.socket.get_ref().is_between_messages();
-        // A pong may still be buffered.
+        // A fragment or a pong may still be buffered.
         if !is_due || !matches!(self.socket.poll_flush_unpin(context), Poll::Ready(Ok(()))) {
             return Ok(false);
         }
         let (stream, config) = (mem::take(self.socket.get_mut()), *self.socket.get_config());
         // Without a handshake the constructor does no I/O and completes at once.
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config));
-        self.socket = socket.now_or_never().ok_or(Broken::Lost)?;
+        self.socket = socket.now_or_never().ok_or(ErrorKind::WouldBlock)?;
         self.traffic = 0;
         Ok(true)
     }
 
-    fn receive(&mut self, session: &mut impl Session, bytes: &[u8]) {
+    fn receive(
+        &mut self,
+        context: &mut Context<'_>,
+        inbox: &mut BytesMut,
+        bytes: &[u8],
+    ) -> io::Result<Received> {
         self.traffic = self.traffic.saturating_add(bytes.len());
         self.record.received(bytes.len());
-        session.receive(bytes);
+        self.is_access_outdated = true;
+        inbox.extend_from_slice(bytes);
+        // If this request has to wait, there may be no further read that frees its buffer.
+        if self.socket.get_ref().has_stopped_after(bytes.len()) {
+            self.release_buffers(context)?;
+        }
+        Ok(if bytes.is_empty() { Received::Partial } else { Received::Data })
     }
 
     /// Discards input after a fault. Closing with unread bytes would reset the connection and could
     /// lose the ERROR.
-    fn poll_skip(
-        &mut self,
-        session: &mut impl Session,
-        context: &mut Context<'_>,
-    ) -> Result<bool, Broken> {
+    fn poll_skip(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Received>> {
         let mut bytes = [0; READ_LEN];
         let mut skipped = ReadBuf::new(&mut bytes);
-        let stream = self.socket.get_mut().stream()?;
-        let Poll::Ready(read) = stream.poll_read(context, &mut skipped) else { return Ok(false) };
-        read?;
-        if skipped.filled().is_empty() {
-            session.handle_eof();
-        }
-        Ok(true)
+        ready!(self.socket.get_mut().stream()?.poll_read(context, &mut skipped))?;
+        Poll::Ready(Ok(if skipped.filled().is_empty() { Received::Eof } else { Received::Data }))
     }
 }
 
 impl Transport for WebSocket {
-    async fn progress<S: Session + Send>(
+    /// Reads one message and answers pings.
+    fn poll_read(
         &mut self,
-        session: &mut S,
-        reading: Reading,
-    ) -> Result<(), Broken> {
-        poll_fn(|context| {
-            let has_written = self.poll_write(session, context)?;
-            let has_read = reading == Reading::Wanted && self.poll_read(session, context)?;
-            if has_written || has_read { Poll::Ready(Ok(())) } else { Poll::Pending }
-        })
-        .await
-    }
-
-    fn into_stream(mut self) -> Option<Stream> {
-        self.socket.get_mut().take_stream()
-    }
-
-    fn set_access(&mut self, access: Access) {
-        self.access = access;
-        if access == Access::Granted {
-            self.socket.get_mut().limit = None;
+        context: &mut Context<'_>,
+        inbox: &mut BytesMut,
+    ) -> Poll<io::Result<Received>> {
+        // The connection loop has to act first. It needs no waker, because this step has made progress.
+        let may_have_logged_in = self.is_access_outdated && self.access != Access::Granted;
+        if self.fault.is_some() || (may_have_logged_in && self.closing.is_none()) {
+            return Poll::Pending;
         }
+        if self.input == Input::Faulty {
+            return self.poll_skip(context);
+        }
+        let message = self.socket.poll_next_unpin(context);
+        let has_new_data = self.socket.get_mut().take_new_data();
+        let Poll::Ready(message) = message else {
+            return match self.socket.get_ref().exceeded_limit() {
+                Some(limit) if self.access == Access::None => {
+                    Poll::Ready(Ok(self.fail(Fault::too_large_before_login(limit))))
+                }
+                _ if has_new_data => Poll::Ready(Ok(Received::Partial)),
+                // The new instance has to be polled, so that it registers the waker.
+                _ if self.release_buffers(context)? => Poll::Ready(Ok(Received::Data)),
+                _ => Poll::Pending,
+            };
+        };
+        Poll::Ready(match message {
+            Some(Ok(Message::Text(text))) => self.receive(context, inbox, text.as_bytes()),
+            Some(Ok(Message::Binary(bytes))) => self.receive(context, inbox, &bytes),
+            // These count as heart-beats, but cannot keep an unfinished message alive.
+            Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {
+                let is_activity = has_new_data || self.socket.get_ref().is_between_messages();
+                Ok(if is_activity { Received::Partial } else { Received::Data })
+            }
+            Some(Ok(Message::Close(_))) => {
+                self.input = Input::Closed;
+                // tungstenite has queued the reply. If this blocks, `poll_close` tries again.
+                let _ = self.socket.poll_flush_unpin(context);
+                Ok(Received::Eof)
+            }
+            Some(Err(error)) => match Fault::of(&error) {
+                Some(fault) => Ok(self.fail(fault)),
+                None => Err(io::Error::other(error)),
+            },
+            None => Ok(Received::Eof),
+        })
     }
 
-    fn close_write(&mut self, closing: &Closing) {
-        self.end = End::Wanted;
-        self.closing.get_or_insert_with(|| closing.clone());
+    fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        outbox: &mut Outbox,
+    ) -> Poll<io::Result<()>> {
+        let mut result = Poll::Pending;
+        while self.poll_send_rest(context)?.is_ready() && self.poll_ready(context)?.is_ready() {
+            let Some(piece) = outbox.next_piece() else { break };
+            self.send(piece)?;
+            result = Poll::Ready(Ok(()));
+        }
+        result
+    }
+
+    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send_rest(context))?;
+        self.socket.poll_flush_unpin(context).map_err(io::Error::other)
+    }
+
+    fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !mem::replace(&mut self.has_sent_close, true) && self.input != Input::Closed {
+            let close = Message::Close(self.closing.as_ref().map(Closing::frame));
+            self.socket.start_send_unpin(close).map_err(io::Error::other)?;
+        }
+        ready!(self.socket.poll_flush_unpin(context)).map_err(io::Error::other)?;
+        if self.input == Input::Faulty {
+            // RFC 6455, 7.1.7: the peer need not answer the Close.
+            return self.socket.get_mut().stream()?.poll_shutdown(context);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

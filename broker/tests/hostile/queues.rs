@@ -4,6 +4,7 @@ use core::fmt::Write;
 
 use crate::amqp::assert_given_back;
 use crate::attack::{Attack, Target};
+use crate::before_login::common;
 use crate::peer::{Flood, Peer, message};
 
 pub(crate) const ATTACKS: &[Attack] = &[
@@ -87,6 +88,24 @@ pub(crate) const ATTACKS: &[Attack] = &[
         waits: 11,
         rounds: 0,
         run: filled_queues,
+    },
+    Attack {
+        name: "waiting-senders",
+        does: "fills a queue with 68 MB, and then 40 sessions each send it 2 MB and begin another frame",
+        answer: "ERROR queue is full",
+        logged: r#"session closed by the application: "queue is full""#,
+        // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
+        ceiling: 192,
+        waits: 9,
+        rounds: 0,
+        run: |target| {
+            let frames = fill_queue(target);
+            let mut peers: Vec<_> = (0..40).map(|_| Peer::login(target.tcp)).collect();
+            for peer in &mut peers {
+                peer.say(&frames);
+            }
+            common(peers.iter_mut().map(Peer::ending))
+        },
     },
     Attack {
         name: "committed-queues",
@@ -193,6 +212,18 @@ fn patterns(target: &Target) -> String {
     peer.half_close();
     assert_eq!(peer.ending(), "end of stream");
     "a RECEIPT for each".into()
+}
+
+/// Fills a queue. Returns a SEND of 2 MB for it, followed by the start of the next frame.
+pub(crate) fn fill_queue(target: &Target) -> String {
+    let body = "x".repeat(2_000_000);
+    let send = format!("SEND\ndestination:/queue/a\ncontent-length:2000000\n\n{body}\0");
+    let mut peer = Peer::login(target.tcp);
+    for _ in 0..34 {
+        peer.say(&send);
+    }
+    peer.sync();
+    send + "SEND\n"
 }
 
 fn filled_queues(target: &Target) -> String {

@@ -181,6 +181,25 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: pings_unread,
     },
     Attack {
+        name: "ws-waiting-senders",
+        does: "fills a queue with 68 MB, and then 40 WebSockets each send it 2 MB and 80 kB after that",
+        answer: "ERROR queue is full, closed with 1013",
+        logged: r#"session closed by the application: "queue is full""#,
+        // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
+        ceiling: 192,
+        waits: 9,
+        rounds: 0,
+        run: |target| {
+            let frames = crate::queues::fill_queue(target) + &"a:b\n".repeat(20_000);
+            let bytes = message(TEXT, frames.as_bytes());
+            let mut peers: Vec<_> = (0..40).map(|_| login(target)).collect();
+            for peer in &mut peers {
+                peer.say(&bytes);
+            }
+            common(peers.iter_mut().map(refused))
+        },
+    },
+    Attack {
         name: "ws-broken-frames",
         does: "frames without a mask, and of no kind that there is",
         answer: "ERROR WebSocket protocol error, closed with 1002; cut off",

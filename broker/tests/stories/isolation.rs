@@ -2,6 +2,7 @@
 //!
 //! The broker and its clients share one thread, so a loaded machine makes no reader slow.
 
+use core::cell::RefCell;
 use core::fmt::Write;
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ use stomp_proto::Version;
 use tokio::{join, select};
 
 use crate::admin::get;
-use crate::support::{Running, Wire, header, start, start_with};
+use crate::support::{Running, Wire, header, start, start_with, within};
 
 const SENDERS: usize = 3;
 /// Each sender publishes this many bursts, and a request after each.
@@ -160,6 +161,107 @@ async fn come_and_go(broker: &Running, mut rng: Rng) {
             "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\nn:0",
         ]);
         connect(broker).await.ask(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
+    }
+}
+
+/// The queues of the pipeline test. Each job is retried once on its own queue.
+const STAGES: [&str; 3] = ["/queue/a", "/queue/b", "/queue/c"];
+/// The number of jobs that each producer sends to each of its queues.
+const JOBS: usize = 60;
+
+/// Producers keep the queues full, so every request of the others has to wait or to exceed a limit.
+#[tokio::test]
+async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscribers() {
+    let seeds = if env::var_os("STOMP_TEST_FULL").is_some() { 24 } else { 4 };
+    for seed in 0..seeds {
+        let mut rng = Rng::with_seed(seed);
+        // The queues reach their own limit first, or else the memory is short.
+        let max_queue_len = if seed % 2 == 0 { 40_000 } else { 1 << 20 };
+        let max_wait = Duration::from_secs(15);
+        let limits =
+            MemoryLimits { max_len: 512 << 10, max_queue_len, max_wait, ..MemoryLimits::default() };
+        let broker = start_with(Config::default(), limits).await;
+        let stalled = if seed % 4 >= 2 { stall_near_the_limit(&broker).await } else { Vec::new() };
+        let done = RefCell::new(BTreeSet::new());
+        let mut producers = vec![produce(&broker, &STAGES, rng.fork())];
+        producers.extend(STAGES.chunks(1).map(|queue| produce(&broker, queue, rng.fork())));
+        let workers =
+            STAGES.repeat(2).into_iter().map(|queue| work(&broker, queue, &done, rng.fork()));
+        let workers: Vec<_> = workers.collect();
+        let start_workers = async {
+            within(async { while get(&broker, "/health").await["waiting_senders"] != 4 {} }).await;
+            join_all(workers).await;
+        };
+        let all_done = async {
+            join_all(producers).await;
+            while done.borrow().len() < 2 * STAGES.len() * JOBS {
+                within(get(&broker, "/health")).await;
+            }
+        };
+        select! {
+            () = start_workers => {}
+            () = all_done => {}
+        }
+        let dropped = get(&broker, "/health").await["dropped"].as_u64().unwrap();
+        assert_eq!(dropped > 0, !stalled.is_empty(), "seed {seed}");
+    }
+}
+
+/// Returns subscribers whose backlogs fill nearly half of 512 KiB. Each is too small to be cut by
+/// its own topic.
+async fn stall_near_the_limit(broker: &Running) -> Vec<Wire> {
+    let (mut sender, mut stalled) = (connect(broker).await, Vec::new());
+    for topic in (0..16).map(|number| format!("/topic/{number}")) {
+        stalled.push(subscribe(broker, &topic, "client\nprefetch-count:1").await);
+        for len in [0, 7000, 7000] {
+            sender.ask(&format!("SEND\ndestination:{topic}\nreceipt:r\n\n{:len$}\0", "")).await;
+        }
+    }
+    stalled
+}
+
+/// Sends jobs to one queue, or in transactions to several.
+async fn produce(broker: &Running, queues: &[&str], mut rng: Rng) {
+    let mut wire = connect(broker).await;
+    for n in 0..JOBS {
+        let mut send = |queue: &&str, last_header: &str| {
+            let head = format!("SEND\ndestination:{queue}\njob:{queue}-{}-{n}", queues.len());
+            format!("{head}\n{last_header}\n\n{}\0", "x".repeat(rng.usize(1000..4000)))
+        };
+        let frames = if let [queue] = queues {
+            send(queue, "receipt:r")
+        } else {
+            let sends: String = queues.iter().map(|queue| send(queue, "transaction:t")).collect();
+            format!("BEGIN\ntransaction:t\n\n\0{sends}COMMIT\ntransaction:t\nreceipt:r\n\n\0")
+        };
+        wire.ask(&frames).await;
+    }
+}
+
+/// Sends each new job back to its queue, and records it when it returns.
+async fn work(broker: &Running, queue: &str, done: &RefCell<BTreeSet<String>>, mut rng: Rng) {
+    let mut wire = connect(broker).await;
+    let mode = format!("ack:client-individual\nprefetch-count:{}", rng.usize(1..4));
+    wire.say(&format!("SUBSCRIBE\nid:0\ndestination:{queue}\n{mode}\n\n\0")).await;
+    loop {
+        let message = wire.hear().await;
+        assert!(message.starts_with("MESSAGE\n"), "{message}");
+        let (job, id) = (header(&message, "job").unwrap(), header(&message, "ack").unwrap());
+        let ack = format!("ACK\nid:{id}\n");
+        if header(&message, "attempt").is_some() {
+            assert!(done.borrow_mut().insert(job.to_owned()), "{job} came twice");
+            wire.say(&format!("{ack}\n\0")).await;
+            continue;
+        }
+        let body = message.split_once("\n\n").unwrap().1;
+        let retry = format!("SEND\ndestination:{queue}\njob:{job}\nattempt:2\n");
+        let frames = if rng.bool() {
+            format!("{retry}\n{body}\0{ack}\n\0")
+        } else {
+            let end = "transaction:t\n\n";
+            format!("BEGIN\n{end}\0{ack}{end}\0{retry}{end}{body}\0COMMIT\n{end}\0")
+        };
+        wire.say(&frames).await;
     }
 }
 

@@ -42,4 +42,5 @@ mod tls;
 mod topics;
 mod transactions;
 mod versions;
+mod waiting;
 mod websocket;

@@ -204,12 +204,21 @@ async fn answer_to_slow_input(chunks: impl Iterator<Item = &[u8]>) -> String {
     assert!(socket.text().await.starts_with("CONNECTED\n"));
     for chunk in chunks {
         socket.raw(chunk).await;
-        match timeout(2 * QUIET, socket.text()).await {
+        match timeout(2 * QUIET, text_after_pongs(&mut socket)).await {
             Ok(frame) => return frame,
             Err(_) => skip(Duration::from_secs(60)).await,
         }
     }
-    socket.text().await
+    text_after_pongs(&mut socket).await
+}
+
+async fn text_after_pongs(socket: &mut Socket) -> String {
+    loop {
+        match socket.next().await.unwrap() {
+            Message::Pong(_) => {}
+            message => return message.into_text().unwrap().as_str().to_owned(),
+        }
+    }
 }
 
 #[tokio::test]
@@ -221,7 +230,19 @@ async fn slowly_arriving_message_does_not_cause_a_heart_beat_timeout() {
 }
 
 #[tokio::test]
-async fn control_frames_and_empty_fragments_are_not_heart_beats() {
+async fn pings_pongs_and_empty_messages_count_as_heart_beats() {
+    let frame = b"SEND\ndestination:/queue/a\nreceipt:1\n\nhello\0";
+    let header = [0x81, 0x80 | u8::try_from(frame.len()).unwrap(), 0, 0, 0, 0];
+    let send = [&header[..], frame].concat();
+    for opcode in [0x89, 0x8a, 0x81, 0x82] {
+        let filler = [opcode, 0x80, 0, 0, 0, 0];
+        let answer = answer_to_slow_input([&filler[..]; 4].into_iter().chain([&send[..]])).await;
+        assert!(answer.starts_with("RECEIPT\n"), "{opcode:x}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn control_frames_and_empty_fragments_do_not_keep_an_unfinished_message_alive() {
     let (start, pong) = (b"\x01\x81\0\0\0\0S", b"\x8a\x81\0\0\0\0x");
     let filler = [&pong[..], b"\x00\x80\0\0\0\0"].concat();
     let answer = answer_to_slow_input([&start[..]].into_iter().chain([&filler[..]; 6])).await;

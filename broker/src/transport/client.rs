@@ -1,0 +1,91 @@
+//! The transport of one client, as the driver and the connection loop use it.
+
+use core::task::{Context, Poll, ready};
+use std::io;
+
+use bytes::BytesMut;
+use stomp_proto::Outbox;
+use stomp_proto::driver::{Received, Transport};
+
+use super::stream::Stream;
+use super::tcp::Tcp;
+use super::websocket::WebSocket;
+
+pub(crate) struct ClientTransport {
+    kind: Kind,
+    has_read_eof: bool,
+}
+
+enum Kind {
+    Tcp(Tcp),
+    // Boxed, so that a TCP connection does not reserve space for it.
+    WebSocket(Box<WebSocket>),
+}
+
+impl From<Tcp> for ClientTransport {
+    fn from(tcp: Tcp) -> Self {
+        Self { kind: Kind::Tcp(tcp), has_read_eof: false }
+    }
+}
+
+impl From<WebSocket> for ClientTransport {
+    fn from(socket: WebSocket) -> Self {
+        Self { kind: Kind::WebSocket(Box::new(socket)), has_read_eof: false }
+    }
+}
+
+impl ClientTransport {
+    /// Whether the client has closed its side in an orderly way.
+    pub(crate) fn has_read_eof(&self) -> bool {
+        self.has_read_eof
+    }
+
+    pub(crate) fn as_websocket(&mut self) -> Option<&mut WebSocket> {
+        match &mut self.kind {
+            Kind::Tcp(_) => None,
+            Kind::WebSocket(socket) => Some(socket),
+        }
+    }
+
+    pub(crate) fn into_stream(self) -> Option<Stream> {
+        match self.kind {
+            Kind::Tcp(tcp) => Some(tcp.into_stream()),
+            Kind::WebSocket(mut socket) => socket.take_stream(),
+        }
+    }
+
+    fn inner(&mut self) -> &mut dyn Transport {
+        match &mut self.kind {
+            Kind::Tcp(tcp) => tcp,
+            Kind::WebSocket(socket) => &mut **socket,
+        }
+    }
+}
+
+impl Transport for ClientTransport {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        inbox: &mut BytesMut,
+    ) -> Poll<io::Result<Received>> {
+        let received = ready!(self.inner().poll_read(context, inbox))?;
+        self.has_read_eof |= received == Received::Eof;
+        Poll::Ready(Ok(received))
+    }
+
+    fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        outbox: &mut Outbox,
+    ) -> Poll<io::Result<()>> {
+        self.inner().poll_write(context, outbox)
+    }
+
+    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.inner().poll_flush(context)
+    }
+
+    fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.inner().poll_close(context)
+    }
+}
