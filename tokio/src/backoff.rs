@@ -5,8 +5,12 @@ use core::time::Duration;
 /// Configures the exponential back-off between connection attempts.
 ///
 /// Each delay is twice the previous one, less a random part of up to half, so that clients do not all
-/// reconnect at once. The delay also grows after a short session in which the broker delivered, confirmed
-/// and rejected nothing.
+/// reconnect at once. The delay starts again from `first` after a session that lasted for `longest`, or in
+/// which the broker confirmed or rejected a call. A delivered message has the same effect, except after three
+/// sessions in a row that lasted less than 5 s, because the message may be what ends them.
+///
+/// The delays between the [retries of a refused subscription](crate::Config::resubscribe_timeout) have the
+/// same bounds, but each is four times the previous one and has no random part.
 ///
 /// With several addresses, the client tries all of them between two delays, unless `max_attempts` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +53,12 @@ impl Backoff {
         let doubled = self.first.saturating_mul(1 << attempt.saturating_sub(1).min(30));
         let wait = doubled.min(self.longest);
         wait.saturating_sub(wait.mul_f64(fastrand::f64() / 2.0))
+    }
+
+    /// Returns the delay before retrying a refused subscription. Refusals count from 1.
+    pub(crate) fn wait_to_resubscribe(&self, refusals: u32) -> Duration {
+        let factor = 4_u32.saturating_pow(refusals.saturating_sub(1));
+        self.first.saturating_mul(factor).min(self.longest)
     }
 }
 

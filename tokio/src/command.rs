@@ -113,8 +113,9 @@ pub(crate) struct SubscribeOptions {
     pub(crate) destination: String,
     pub(crate) id: Option<String>,
     pub(crate) ack_mode: AckMode,
-    pub(crate) acks_on_take: bool,
     pub(crate) prefetch: Option<u16>,
+    /// Whether the client chose the prefetch, rather than the application.
+    pub(crate) has_default_prefetch: bool,
     pub(crate) headers: Headers,
     pub(crate) header_source: Option<HeaderSource>,
     pub(crate) has_receipt: bool,

@@ -150,9 +150,7 @@ impl CallError {
     pub(crate) const LOST: Self = Self::Lost { received: false };
 
     pub(crate) fn rejected(error: &Frame) -> Self {
-        let explanation = String::from_utf8_lossy(error.body()).into_owned();
-        let message = error.header("message").filter(|message| !message.is_empty());
-        let message = message.map_or_else(|| first_line(&explanation), Into::into);
+        let (message, explanation) = message_and_explanation(error);
         Self::Rejected { message, explanation }
     }
 }
@@ -258,7 +256,9 @@ impl fmt::Display for SendError {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Rejected { message } => write!(f, "broker refused the request: {message:?}"),
+            Self::Rejected { message } => {
+                write!(f, "broker refused the request: {message:?} (see `State::last_error`)")
+            }
             Self::ConnectionLost => f.write_str("connection lost"),
             Self::Stale => f.write_str("message is already settled, or its subscription has ended"),
             Self::TimedOut => f.write_str(
@@ -302,12 +302,19 @@ impl fmt::Display for EndReason {
     }
 }
 
+/// Returns the `message` header of an ERROR, or without one the first line of its body, and the body.
+pub(crate) fn message_and_explanation(error: &Frame) -> (String, String) {
+    let explanation = String::from_utf8_lossy(error.body()).into_owned();
+    let message = error.header("message").filter(|message| !message.is_empty());
+    (message.map_or_else(|| first_line(&explanation), Into::into), explanation)
+}
+
 /// Shortens the body of an ERROR. Later lines can hold a stack trace or a copy of our frame.
 fn first_line(body: &str) -> String {
     body.trim().lines().next().unwrap_or_default().chars().take(200).collect()
 }
 
-fn refusal(
+pub(crate) fn refusal(
     f: &mut fmt::Formatter<'_>,
     what: &str,
     message: &str,

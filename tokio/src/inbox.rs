@@ -1,7 +1,17 @@
 //! The buffer between the connection task and the reader of one subscription.
 //!
 //! A tokio channel would not do: the task has to know whether the reader is waiting, and has to
-//! *park* messages beyond the capacity while it keeps reading for other calls.
+//! *park* messages beyond the capacity while it keeps reading for others. Who is waiting decides
+//! how much a full inbox accepts:
+//!
+//! | waiting for the broker  | reading pauses                                                |
+//! |-------------------------|---------------------------------------------------------------|
+//! | nobody                  | at the capacity; see [`Inbox::is_full`]                       |
+//! | another reader          | at half of `max_parked_len`; see [`Inbox::reading_for_others`] |
+//! | a call                  | never                                                         |
+//!
+//! An inbox that exceeds `max_parked_len` although it could not pause gives up its stale messages.
+//! If that is not enough, its subscription ends.
 
 use core::future::Future;
 use core::pin::pin;
@@ -12,15 +22,45 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use stomp_proto::Frame;
 use tokio::time::Instant;
+use tracing::warn;
 
 use crate::error::EndReason;
-use crate::signals::Signals;
+use crate::status::SubscriptionStatus;
 use crate::unacked::{Ticket, Unacked};
 
+pub(crate) const DEFAULT_CAPACITY: u16 = 64;
+const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
+/// The approximate memory in bytes of an ACK that waits for the outbox.
+const WAITING_ACK_LEN: usize = 512;
 /// A reader that takes no message for this long counts as stopped rather than slow.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A reader yields after this many messages, and an empty inbox keeps capacity for as many.
 const BATCH: usize = 128;
+
+/// Selects what happens when the messages of a subscription arrive faster than they are taken.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Overflow {
+    /// The client stops reading the connection until there is capacity, and keeps sending
+    /// heart-beats.
+    ///
+    /// While a call waits for the broker or another subscription waits for a message, it keeps
+    /// reading and parks the excess, up to [`max_parked_len`](crate::Subscribe::max_parked_len).
+    ///
+    /// RabbitMQ closes a connection that is not read for about 30 s. A
+    /// [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
+    #[default]
+    StopReading,
+    /// The client buffers all messages in memory, without a limit.
+    Buffer,
+}
+
+/// The buffer settings of a subscription. `None` means that the application has not set one.
+#[derive(Clone, Copy)]
+pub(crate) struct Bounds {
+    pub(crate) capacity: Option<usize>,
+    pub(crate) overflow: Option<Overflow>,
+    pub(crate) max_parked_len: usize,
+}
 
 pub(crate) struct Delivery {
     pub(crate) frame: Frame,
@@ -28,47 +68,52 @@ pub(crate) struct Delivery {
     pub(crate) ticket: Option<Arc<Ticket>>,
 }
 
-/// The size limits of a subscription's inbox.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Bounds {
-    pub(crate) capacity: usize,
-    pub(crate) max_parked_len: usize,
-    /// How many taken messages may be unsettled. `ack_on_take` needs this limit, because its reader
-    /// does not wait for the outbox.
-    pub(crate) max_waiting_acks: Option<usize>,
-    /// Whether the client keeps reading into a full inbox as long as the broker respects the
-    /// prefetch limit. This matters after a reconnect, when stale messages occupy the capacity.
-    pub(crate) follows_prefetch: bool,
-    /// Whether other subscriptions wait for this subscription's reader even if it has stopped.
-    pub(crate) blocks_readers: bool,
-}
-
 pub(crate) struct Inbox {
     pub(crate) unacked: Arc<Unacked>,
+    pub(crate) acks_on_take: bool,
     bounds: Bounds,
+    /// How many messages are buffered before further ones are parked.
+    capacity: usize,
     state: Mutex<State>,
 }
 
 struct State {
     deliveries: VecDeque<Delivery>,
     parked_len: usize,
-    /// When the reader last took a message while others were parked, or when parking began.
-    progress: Instant,
+    /// When parking began, or when the reader last took a message if that is later. `None` once the
+    /// reader has caught up.
+    progress: Option<Instant>,
     taken_since_yield: usize,
+    /// The reader, while it waits. Change it with [`Inbox::replace_reader`].
     reader: Option<Waker>,
-    end: Option<EndReason>,
+    status: SubscriptionStatus,
+    /// Whether the loss of stale messages was logged in the current session.
+    has_warned: bool,
 }
 
-/// How full an inbox is.
+/// The result of [`Inbox::put`].
+pub(crate) enum Put {
+    WithinCapacity,
+    /// The message is stored, and reading may have to pause.
+    AtCapacity,
+    /// The message is stored, but the subscription has to end.
+    Overflow(EndReason),
+    /// The inbox no longer accepts messages.
+    Refused(Delivery),
+}
+
+/// Whether the connection task takes the next frame, provided that no call is waiting for the
+/// broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Level {
-    /// The subscription's reader is waiting for a message.
-    Awaited,
-    HasCapacity,
-    Full,
-    /// Half of `max_parked_len` is used. Reading for other subscriptions pauses until this time, or
-    /// indefinitely if it is `None`.
-    NearLimit(Option<Instant>),
+pub(crate) enum Reading {
+    On,
+    Paused { until: Option<Instant> },
+}
+
+impl Default for Bounds {
+    fn default() -> Self {
+        Self { capacity: None, overflow: None, max_parked_len: DEFAULT_MAX_PARKED_LEN }
+    }
 }
 
 impl Delivery {
@@ -78,110 +123,219 @@ impl Delivery {
         let head: usize = headers.map(|it| it.name().len() + it.raw_value().len() + 2).sum();
         size_of::<Self>() + head + self.frame.body().len()
     }
+
+    fn session(&self) -> Option<u64> {
+        self.ticket.as_ref().map(|ticket| ticket.session)
+    }
 }
 
+impl State {
+    fn has_ended(&self) -> bool {
+        matches!(self.status, SubscriptionStatus::Ended(_))
+    }
+}
+
+// Methods for the connection task.
 impl Inbox {
-    pub(crate) fn new(bounds: Bounds, unacked: Unacked) -> Self {
+    pub(crate) fn new(bounds: Bounds, acks_on_take: bool, unacked: Unacked) -> Self {
+        let capacity = match (bounds.overflow, bounds.capacity) {
+            (Some(Overflow::Buffer), _) => usize::MAX,
+            (_, Some(capacity)) => capacity,
+            // So the current messages within a respected prefetch can be parked only after stale ones.
+            (_, None) => unacked.prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
+        };
         let state = State {
             deliveries: VecDeque::new(),
             parked_len: 0,
-            progress: Instant::now(),
+            progress: None,
             taken_since_yield: 0,
             reader: None,
-            end: None,
+            status: SubscriptionStatus::Resubscribing,
+            has_warned: false,
         };
-        Self { unacked: Arc::new(unacked), bounds, state: Mutex::new(state) }
+        let (unacked, state) = (Arc::new(unacked), Mutex::new(state));
+        Self { unacked, acks_on_take, bounds, capacity, state }
     }
 
-    /// Stores a message. Returns whether the inbox is now full, or why the subscription has to end.
-    pub(crate) fn put(&self, mut delivery: Delivery, can_pause: bool) -> Result<bool, EndReason> {
-        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers, .. } = self.bounds;
+    /// Stores a message. `is_idle` means that no call is waiting for the broker.
+    pub(crate) fn put(&self, mut delivery: Delivery, is_idle: bool) -> Put {
         let mut state = self.lock();
-        if state.end.is_some() {
-            return Ok(false);
+        if state.has_ended() {
+            return Put::Refused(delivery);
         }
-        // Prefer pausing to overflowing if the client only kept reading because a prefetch limit is
-        // set. Reading ahead must not end the subscription.
-        let prefers_pause =
-            blocks_readers || (follows_prefetch && state.parked_len <= max_parked_len / 2);
-        if state.deliveries.len() >= capacity {
-            if state.parked_len == 0 {
-                state.progress = Instant::now();
-            }
+        // A message for an inbox that was already near its limit shows that its pause has timed out.
+        let can_pause = is_idle && (self.pauses_indefinitely() || !self.is_near_limit(&state));
+        if state.deliveries.len() >= self.capacity {
+            state.progress.get_or_insert_with(Instant::now);
             // A copy does not keep the read buffer in memory.
             delivery.frame = delivery.frame.to_compact();
             state.parked_len += delivery.len();
         }
         state.deliveries.push_back(delivery);
-        let is_exceeded = |max| self.unacked.len().saturating_sub(state.deliveries.len()) > max;
-        if (state.parked_len > max_parked_len && !(prefers_pause && can_pause))
-            || (!can_pause && self.bounds.max_waiting_acks.is_some_and(is_exceeded))
-        {
-            return Err(EndReason::Overflow { max_parked_len });
+        let mut warns = false;
+        if !can_pause {
+            let max_parked_len = self.bounds.max_parked_len;
+            let len = state.parked_len + self.waiting_acks_len(&state);
+            if len > max_parked_len {
+                if !self.give_up_stale(&mut state, len - max_parked_len) {
+                    return Put::Overflow(EndReason::Overflow { max_parked_len });
+                }
+                warns = !core::mem::replace(&mut state.has_warned, true);
+            }
         }
-        let is_full = state.deliveries.len() >= capacity;
-        wake_reader(state);
-        Ok(is_full)
+        let has_capacity = state.deliveries.len() < self.capacity;
+        self.wake_reader(state);
+        if warns {
+            warn!(
+                destination = self.unacked.destination,
+                "discarding messages of a lost session to stay within `max_parked_len`; \
+                 a queue delivers them again, but a topic does not"
+            );
+        }
+        if has_capacity { Put::WithinCapacity } else { Put::AtCapacity }
+    }
+
+    /// Returns the memory of the ACKs of `ack_on_take` beyond the prefetch. Its reader does not wait
+    /// for the outbox, so they pile up if a broker ignores the prefetch and does not read.
+    fn waiting_acks_len(&self, state: &State) -> usize {
+        if !self.acks_on_take || self.bounds.overflow == Some(Overflow::Buffer) {
+            return 0;
+        }
+        let allowed = state.deliveries.len() + usize::from(self.unacked.prefetch.unwrap_or(0));
+        self.unacked.len().saturating_sub(allowed) * WAITING_ACK_LEN
+    }
+
+    /// Discards the fewest stale messages that unpark `excess` bytes. If all of them would not be
+    /// enough, discards none and returns `false`.
+    fn give_up_stale(&self, state: &mut State, excess: usize) -> bool {
+        let session = state.deliveries.back().and_then(Delivery::session);
+        let is_stale = |old: &&Delivery| old.session().is_some() && old.session() < session;
+        let stale = state.deliveries.iter().take_while(is_stale);
+        let (mut count, mut freed) = (0, 0);
+        // Each message that leaves makes space for the first parked one.
+        for (_, parked) in stale.zip(state.deliveries.iter().skip(self.capacity)) {
+            count += 1;
+            freed += parked.len();
+            if freed >= excess {
+                break;
+            }
+        }
+        if freed < excess {
+            return false;
+        }
+        state.deliveries.drain(..count);
+        state.parked_len -= freed;
+        true
+    }
+
+    /// Returns whether reading pauses for this inbox while nobody else waits for the broker.
+    pub(crate) fn is_full(&self) -> bool {
+        let state = self.lock();
+        if state.has_ended() || state.deliveries.len() < self.capacity {
+            return false;
+        }
+        // RabbitMQ closes a connection that is not read, so stale messages alone cause no pause.
+        let reads_ahead = self.bounds.capacity.is_none() && self.unacked.is_within_prefetch();
+        !reads_ahead || self.is_near_limit(&state)
+    }
+
+    /// Returns whether this inbox lets the client read for the reader of another one.
+    pub(crate) fn reading_for_others(&self, now: Instant) -> Reading {
+        let state = self.lock();
+        let until = state.progress.unwrap_or(now) + READER_TIMEOUT;
+        if state.has_ended() || !self.is_near_limit(&state) {
+            Reading::On
+        } else if self.pauses_indefinitely() {
+            Reading::Paused { until: None }
+        } else if now < until {
+            Reading::Paused { until: Some(until) }
+        } else {
+            Reading::On
+        }
+    }
+
+    fn is_near_limit(&self, state: &State) -> bool {
+        state.parked_len > self.bounds.max_parked_len / 2
+    }
+
+    fn pauses_indefinitely(&self) -> bool {
+        self.bounds.overflow == Some(Overflow::StopReading)
+    }
+
+    /// Changes the status, unless the subscription has ended.
+    pub(crate) fn set_status(&self, status: SubscriptionStatus) {
+        let mut state = self.lock();
+        if !state.has_ended() {
+            state.status = status;
+        }
+        if state.has_ended() {
+            self.wake_reader(state);
+        }
     }
 
     /// Stops accepting messages. If the subscription has already ended, its end reason is kept.
     pub(crate) fn end(&self, reason: EndReason) {
-        let mut state = self.lock();
-        state.end.get_or_insert(reason);
-        wake_reader(state);
+        self.set_status(SubscriptionStatus::Ended(reason));
     }
 
-    /// Drops the buffered messages that `is_unwanted` selects.
-    pub(crate) fn discard(&self, is_unwanted: impl Fn(&Delivery) -> bool) {
+    pub(crate) fn end_session(&self) {
+        self.unacked.end_session();
+        if self.acks_on_take {
+            self.remove(|delivery| delivery.ticket.is_some());
+        }
         let mut state = self.lock();
-        state.deliveries.retain(|it| !is_unwanted(it));
-        state.parked_len =
-            state.deliveries.iter().skip(self.bounds.capacity).map(Delivery::len).sum();
+        state.has_warned = false;
+        if state.status == SubscriptionStatus::Active {
+            state.status = SubscriptionStatus::Resubscribing;
+        }
+    }
+
+    /// Removes the buffered messages that `is_unwanted` selects.
+    pub(crate) fn remove(&self, is_unwanted: impl Fn(&Delivery) -> bool) -> VecDeque<Delivery> {
+        let mut state = self.lock();
+        let (removed, kept) = state.deliveries.drain(..).partition(is_unwanted);
+        state.deliveries = kept;
+        state.parked_len = state.deliveries.iter().skip(self.capacity).map(Delivery::len).sum();
+        if state.parked_len == 0 {
+            state.progress = None;
+        }
+        removed
+    }
+}
+
+// Methods for the reader.
+impl Inbox {
+    pub(crate) fn status(&self) -> SubscriptionStatus {
+        self.lock().status.clone()
     }
 
     pub(crate) fn end_reason(&self) -> Option<EndReason> {
-        self.lock().end.clone()
-    }
-
-    pub(crate) fn level(&self) -> Level {
-        let Bounds { capacity, max_parked_len, follows_prefetch, blocks_readers, .. } = self.bounds;
-        let state = self.lock();
-        if state.reader.is_some() {
-            Level::Awaited
-        } else if state.end.is_some() || state.deliveries.len() < capacity {
-            Level::HasCapacity
-        } else if state.parked_len > max_parked_len / 2 {
-            Level::NearLimit((!blocks_readers).then(|| state.progress + READER_TIMEOUT))
-        } else if follows_prefetch && self.unacked.is_within_prefetch() {
-            Level::HasCapacity
-        } else {
-            Level::Full
+        match &self.lock().status {
+            SubscriptionStatus::Ended(reason) => Some(reason.clone()),
+            _ => None,
         }
     }
 
     /// Waits for the next message. If the future is dropped, the reader no longer counts as
     /// waiting.
-    pub(crate) async fn take(&self, signals: &Signals) -> Option<Delivery> {
+    pub(crate) async fn take(&self) -> Option<Delivery> {
         struct Reader<'a>(Option<&'a Inbox>);
         impl Drop for Reader<'_> {
             fn drop(&mut self) {
                 if let Some(inbox) = self.0 {
-                    inbox.lock().reader = None;
+                    inbox.replace_reader(&mut inbox.lock(), None);
                 }
             }
         }
         let mut reader = Reader(Some(self));
-        let delivery = core::future::poll_fn(|context| self.poll_take(context, signals)).await;
+        let delivery = core::future::poll_fn(|context| self.poll_take(context)).await;
         reader.0.take();
         delivery
     }
 
     /// Takes the next message, and wakes the connection task if it may have to resume reading.
-    pub(crate) fn poll_take(
-        &self,
-        context: &mut Context<'_>,
-        signals: &Signals,
-    ) -> Poll<Option<Delivery>> {
+    pub(crate) fn poll_take(&self, context: &mut Context<'_>) -> Poll<Option<Delivery>> {
+        let signals = &self.unacked.signals;
         let mut state = self.lock();
         // A reader with a backlog never has to wait. Make it yield, or it could starve the
         // connection task on the same thread and so stop the heart-beats.
@@ -198,35 +352,44 @@ impl Inbox {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if let Some(unparked) = state.deliveries.get(self.bounds.capacity) {
+        if let Some(unparked) = state.deliveries.get(self.capacity) {
             state.parked_len -= unparked.len();
-            state.progress = Instant::now();
         }
-        if state.deliveries.len() >= self.bounds.capacity {
+        state.progress = (state.parked_len > 0).then(Instant::now);
+        if state.deliveries.len() >= self.capacity {
             signals.readers.notify_one();
         }
         let delivery = state.deliveries.pop_front();
         if state.deliveries.is_empty() {
             state.deliveries.shrink_to(BATCH);
         }
-        if delivery.is_some() || state.end.is_some() {
+        if delivery.is_some() || state.has_ended() {
             state.taken_since_yield += 1;
             return Poll::Ready(delivery);
         }
-        (state.reader, state.taken_since_yield) = (Some(context.waker().clone()), 0);
+        self.replace_reader(&mut state, Some(context.waker().clone()));
+        state.taken_since_yield = 0;
         signals.readers.notify_one();
         Poll::Pending
     }
 
+    /// Sets or clears the waiting reader, and keeps the client's count of such readers.
+    fn replace_reader(&self, state: &mut State, reader: Option<Waker>) -> Option<Waker> {
+        if state.reader.is_some() != reader.is_some() {
+            self.unacked.signals.count_reader(reader.is_some());
+        }
+        core::mem::replace(&mut state.reader, reader)
+    }
+
+    fn wake_reader(&self, mut state: MutexGuard<'_, State>) {
+        let reader = self.replace_reader(&mut state, None);
+        drop(state);
+        if let Some(reader) = reader {
+            reader.wake();
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn wake_reader(mut state: MutexGuard<'_, State>) {
-    let reader = state.reader.take();
-    drop(state);
-    if let Some(reader) = reader {
-        reader.wake();
     }
 }

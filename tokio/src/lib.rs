@@ -11,6 +11,7 @@ mod credentials;
 mod error;
 mod events;
 mod profile;
+mod status;
 
 // Drives one protocol session over one connection.
 mod session_driver;
@@ -51,16 +52,18 @@ pub use config::{Config, Resend};
 pub use credentials::Credentials;
 pub use error::{ConnectError, EndReason, Error, Failure, SendError};
 pub use events::{ConnectionEvent, State, Status};
+pub use inbox::Overflow;
 pub use message::Message;
 pub use profile::{ErrorClass, Profile};
 pub use request::Request;
 pub use send::{Receipt, Send};
 pub use session_driver::Driver;
+pub use status::SubscriptionStatus;
 pub use stomp_proto as proto;
 pub use stomp_proto::codec::ContentLength;
 pub use stomp_proto::driver::{Activity, Next};
 pub use stomp_proto::{AckMode, CloseReason, HeartBeat, Version};
-pub use subscription::{Overflow, Subscribe, Subscription};
+pub use subscription::{Subscribe, Subscription};
 #[cfg(feature = "tls-no-provider")]
 pub use tokio_rustls::rustls;
 pub use transaction::{Transaction, TransactionSend};

@@ -1,8 +1,10 @@
-//! State that the handles and the connection task share without a lock.
+//! State that the handles share with the connection task without taking the session's lock.
 
-use core::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -16,6 +18,10 @@ pub(crate) struct Signals {
     pub(crate) work: Notify,
     /// Wakes the connection task only if it has paused reading.
     pub(crate) readers: Notify,
+    /// How many subscriptions have a reader that waits for a message.
+    waiting_readers: AtomicUsize,
+    /// The keys of dropped subscriptions whose last acknowledgement no longer delays UNSUBSCRIBE.
+    settled: Mutex<Vec<u64>>,
     /// How many sessions have ended with unwritten frames whose calls had returned `Ok`.
     pub(crate) losses: AtomicU64,
     /// How many sessions with lost frames `flush` has reported to any clone of the client.
@@ -24,6 +30,8 @@ pub(crate) struct Signals {
     is_leaving: AtomicBool,
     /// When the connection task next has to run, in microseconds since `epoch`.
     due: AtomicU64,
+    /// How often the connection task has begun to wait.
+    waits: AtomicU64,
     epoch: Instant,
 }
 
@@ -32,10 +40,13 @@ impl Signals {
         Self {
             work: Notify::new(),
             readers: Notify::new(),
+            waiting_readers: AtomicUsize::new(0),
+            settled: Mutex::default(),
             losses: AtomicU64::new(0),
             reported_losses: AtomicU64::new(0),
             is_leaving: AtomicBool::new(false),
             due: AtomicU64::new(NEVER),
+            waits: AtomicU64::new(0),
             epoch: Instant::now(),
         }
     }
@@ -48,9 +59,37 @@ impl Signals {
         self.is_leaving.load(Relaxed)
     }
 
-    /// Publishes when the connection task next has to run.
+    /// Counts a reader that starts or stops waiting for a message.
+    pub(crate) fn count_reader(&self, is_waiting: bool) {
+        if is_waiting {
+            self.waiting_readers.fetch_add(1, Relaxed);
+        } else {
+            self.waiting_readers.fetch_sub(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn has_waiting_reader(&self) -> bool {
+        self.waiting_readers.load(Relaxed) > 0
+    }
+
+    /// Wakes the connection task to end the dropped subscription with this key.
+    pub(crate) fn report_settled(&self, key: u64) {
+        self.settled().push(key);
+        self.work.notify_one();
+    }
+
+    pub(crate) fn take_settled(&self) -> Vec<u64> {
+        core::mem::take(&mut self.settled())
+    }
+
+    fn settled(&self) -> MutexGuard<'_, Vec<u64>> {
+        self.settled.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Publishes that the connection task is about to wait, and when it next has to run.
     pub(crate) fn set_due(&self, time: Option<Instant>) {
         self.due.store(time.map_or(NEVER, |time| self.micros(time)), Relaxed);
+        self.waits.fetch_add(1, Relaxed);
     }
 
     /// Wakes the connection task to write a frame for which no caller waits.
@@ -68,6 +107,33 @@ impl Signals {
 
     fn micros(&self, time: Instant) -> u64 {
         (time - self.epoch).as_micros().try_into().unwrap_or(NEVER)
+    }
+}
+
+/// Lets another thread run the connection task, for a caller that wakes it and may then block.
+///
+/// Tokio's multi-thread runtime keeps the task that a worker woke last in a slot from which other
+/// workers cannot steal. Spawning an empty task moves it from there to the worker's queue.
+#[derive(Default)]
+pub(crate) struct HandOver {
+    /// The wait of the connection task that the previous call ended.
+    wait: Option<u64>,
+}
+
+impl HandOver {
+    /// Runs `wake`, which wakes the connection task.
+    pub(crate) fn after(&mut self, signals: &Signals, wake: impl FnOnce()) {
+        let previous = self.wait.replace(signals.waits.load(Relaxed));
+        wake();
+        // The task is still on its way or running, so this wake has not scheduled it.
+        if previous == Some(signals.waits.load(Relaxed)) {
+            return;
+        }
+        if let Ok(runtime) = Handle::try_current() {
+            if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread {
+                runtime.spawn(async {});
+            }
+        }
     }
 }
 

@@ -13,14 +13,11 @@ use stomp_proto::AckMode;
 use crate::command::{Action, Call, Command, SubscribeOptions, owned};
 use crate::driver::{Claim, Shared};
 use crate::error::{EndReason, Error};
-use crate::inbox::{Bounds, Delivery, Inbox};
+use crate::inbox::{Bounds, DEFAULT_CAPACITY, Delivery, Inbox, Overflow};
 use crate::message::Message;
+use crate::signals::HandOver;
+use crate::status::SubscriptionStatus;
 use crate::unacked::{Phase, Unacked};
-
-const DEFAULT_CAPACITY: u16 = 64;
-const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
-/// The approximate memory in bytes of an ACK that waits for the outbox.
-const WAITING_ACK_LEN: usize = 512;
 
 /// A builder for a subscription, returned by [`Client::subscribe`](crate::Client::subscribe). Await
 /// it to subscribe.
@@ -31,40 +28,21 @@ const WAITING_ACK_LEN: usize = 512;
 pub struct Subscribe<'a> {
     shared: &'a Arc<Shared>,
     options: SubscribeOptions,
-    capacity: Option<usize>,
-    max_parked_len: usize,
-    overflow: Option<Overflow>,
-}
-
-/// Selects what happens when the messages of a subscription arrive faster than they are taken.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Overflow {
-    /// The client stops reading the connection until there is capacity, and keeps sending
-    /// heart-beats.
-    ///
-    /// While a call waits for the broker or another subscription waits for a message, it keeps
-    /// reading and parks the excess, up to [`max_parked_len`](Subscribe::max_parked_len).
-    ///
-    /// RabbitMQ closes a connection that is not read for about 30 s. A
-    /// [`prefetch`](Subscribe::prefetch) avoids the pause.
-    #[default]
-    StopReading,
-    /// The client buffers all messages in memory, without a limit.
-    Buffer,
+    bounds: Bounds,
+    acks_on_take: bool,
 }
 
 /// A [`Stream`] of the messages of a destination, which continues when the client reconnects.
 ///
 /// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
-/// discards the buffered messages. In `auto` mode they are lost. In the other modes all
-/// unacknowledged messages can become [stale](Message::is_stale), including those that you still hold.
-/// The broker keeps them, but RabbitMQ and `stomp-broker` redeliver them only after the session has
-/// ended. To finish them instead, call [`Subscription::drain`] first.
+/// discards the buffered messages. In `auto` mode they are lost. In the other modes they [go back to
+/// the broker](crate::guide#stopping), and the unacknowledged messages that you still hold can become
+/// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
 pub struct Subscription {
     inbox: Arc<Inbox>,
     claim: Claim,
     is_draining: bool,
-    acks_on_take: bool,
+    hand_over: HandOver,
 }
 
 impl<'a> Subscribe<'a> {
@@ -73,9 +51,8 @@ impl<'a> Subscribe<'a> {
         Self {
             shared,
             options: SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() },
-            capacity: None,
-            max_parked_len: DEFAULT_MAX_PARKED_LEN,
-            overflow: None,
+            bounds: Bounds::default(),
+            acks_on_take: false,
         }
     }
 
@@ -83,6 +60,10 @@ impl<'a> Subscribe<'a> {
     ///
     /// Give each durable subscription its own id. RabbitMQ names the queue after the topic and the
     /// id, so two applications with the same id each get half of the messages.
+    ///
+    /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
+    /// receipt of its UNSUBSCRIBE. Without [receipts](Self::receipt), or if the client had generated
+    /// that id, the new subscription can get messages that were in flight for the old one.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.options.id = Some(id.into());
         self
@@ -90,10 +71,12 @@ impl<'a> Subscribe<'a> {
 
     /// Limits how many unacknowledged messages the broker delivers. 0 counts as 1.
     ///
-    /// By default the broker decides. RabbitMQ reuses the last limit that a subscription of this
-    /// connection has set, and otherwise sends the whole queue. A worker that acknowledges only
-    /// every hundredth message needs at least 100. The client buffers this many messages without
-    /// pausing the connection, unless you set the [`capacity`](Self::capacity).
+    /// By default the broker decides. RabbitMQ reuses the last limit that you have set on this
+    /// connection, and otherwise sends the whole queue. A worker that acknowledges only every
+    /// hundredth message needs at least 100.
+    ///
+    /// Unless you set the [`capacity`](Self::capacity), the client buffers this many messages of any
+    /// size, and the subscription cannot overflow while the broker respects the limit.
     ///
     /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect in
     /// `auto` mode or with Spring's simple broker, and is approximate on Artemis, which counts
@@ -113,7 +96,8 @@ impl<'a> Subscribe<'a> {
     /// So the client subscribes there in `client-individual` mode, and writes one frame for each
     /// message that an acknowledgement covers. It keeps the ids of dropped messages until then.
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
-        (self.options.ack_mode, self.options.acks_on_take) = (ack_mode, false);
+        self.options.ack_mode = ack_mode;
+        self.acks_on_take = false;
         self
     }
 
@@ -122,8 +106,13 @@ impl<'a> Subscribe<'a> {
     ///
     /// It is as convenient as [`AckMode::Auto`], but the broker keeps every message that you have
     /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 64
-    /// here. So a slow reader, a lost connection or an early stop loses no message of a queue. A
-    /// crash still loses the message that you were processing.
+    /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
+    /// queue, up to its [delivery limit](crate::guide#what-a-reconnect-costs). A crash still loses
+    /// the message that you were processing.
+    ///
+    /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
+    /// block the thread, so a [blocking handler](crate::guide#blocking-handlers) should call
+    /// [`Message::ack`] instead.
     ///
     /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
     /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`] do
@@ -139,7 +128,8 @@ impl<'a> Subscribe<'a> {
     /// # }
     /// ```
     pub fn ack_on_take(mut self) -> Self {
-        (self.options.ack_mode, self.options.acks_on_take) = (AckMode::ClientIndividual, true);
+        self.options.ack_mode = AckMode::ClientIndividual;
+        self.acks_on_take = true;
         self
     }
 
@@ -183,7 +173,7 @@ impl<'a> Subscribe<'a> {
     /// The default is 64, or the [`prefetch`](Self::prefetch) if that is larger and the mode is not
     /// `auto`.
     pub fn capacity(mut self, capacity: usize) -> Self {
-        self.capacity = Some(capacity.max(1));
+        self.bounds.capacity = Some(capacity.max(1));
         self
     }
 
@@ -193,14 +183,16 @@ impl<'a> Subscribe<'a> {
     /// subscriptions wait for this one however long its reader pauses. Then only a call that waits
     /// for the broker can make it exceed [`max_parked_len`](Self::max_parked_len).
     pub fn overflow(mut self, overflow: Overflow) -> Self {
-        self.overflow = Some(overflow);
+        self.bounds.overflow = Some(overflow);
         self
     }
 
     /// Sets how many bytes of messages are buffered beyond the [`capacity`](Self::capacity) while
     /// the client has to keep reading for other calls. The default is 64 MiB.
     ///
-    /// If more arrive, the client unsubscribes. The subscription returns what it has and ends with
+    /// If more arrive, the client first discards buffered messages of earlier sessions, which are
+    /// [stale](Message::is_stale), and logs a warning. If that is not enough, it unsubscribes. The
+    /// subscription returns what it has and ends with
     /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
     /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs of
     /// [`ack_on_take`](Self::ack_on_take), if a broker ignores the prefetch and does not read them.
@@ -209,34 +201,24 @@ impl<'a> Subscribe<'a> {
     /// read. That protects a slow reader as long as it takes a message every 5 s.
     #[doc(alias = "max_buffered_bytes")]
     pub fn max_parked_len(mut self, bytes: usize) -> Self {
-        self.max_parked_len = bytes;
+        self.bounds.max_parked_len = bytes;
         self
     }
 
     async fn subscribe(self) -> Result<Subscription, Error> {
-        let Self { shared, mut options, capacity, max_parked_len, overflow } = self;
-        let acks_on_take = options.acks_on_take;
-        options.prefetch = options.prefetch.or(acks_on_take.then_some(DEFAULT_CAPACITY));
-        let prefetch = options.prefetch.filter(|_| options.ack_mode != AckMode::Auto);
-        let bounds = Bounds {
-            capacity: match (overflow, capacity) {
-                (Some(Overflow::Buffer), _) => usize::MAX,
-                (_, Some(capacity)) => capacity,
-                (_, None) => prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
-            },
-            max_parked_len,
-            max_waiting_acks: prefetch
-                .filter(|_| acks_on_take && overflow != Some(Overflow::Buffer))
-                .map(|count| usize::from(count) + max_parked_len / WAITING_ACK_LEN),
-            follows_prefetch: capacity.is_none() && prefetch.is_some(),
-            blocks_readers: overflow == Some(Overflow::StopReading),
-        };
-        let unacked =
-            Unacked::new(options.destination.clone(), prefetch, Arc::clone(&shared.signals));
-        let (inbox, claim) = (Arc::new(Inbox::new(bounds, unacked)), Claim::new(shared));
+        let Self { shared, mut options, bounds, acks_on_take } = self;
+        if acks_on_take && options.prefetch.is_none() {
+            options.prefetch = Some(DEFAULT_CAPACITY);
+            options.has_default_prefetch = true;
+        }
+        let prefetch = if options.ack_mode == AckMode::Auto { None } else { options.prefetch };
+        let (claim, signals) = (Claim::new(shared), Arc::clone(&shared.signals));
+        let unacked = Unacked::new(options.destination.clone(), prefetch, signals);
+        let inbox = Arc::new(Inbox::new(bounds, acks_on_take, unacked));
         let (call, answer) = shared.prepare(claim.key, Action::Subscribe(Arc::new(options)));
         shared.command(Command::Subscribe(call, Arc::clone(&inbox)));
-        let subscription = Subscription { inbox, claim, is_draining: false, acks_on_take };
+        let subscription =
+            Subscription { inbox, claim, is_draining: false, hand_over: HandOver::default() };
         answer.await.map_err(|_| Error::Closed)??;
         Ok(subscription)
     }
@@ -257,7 +239,7 @@ impl Subscription {
     ///
     /// This method is cancel-safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message> {
-        let delivery = self.inbox.take(&self.claim.shared.signals).await?;
+        let delivery = self.inbox.take().await?;
         self.message(delivery)
     }
 
@@ -266,6 +248,15 @@ impl Subscription {
     #[must_use]
     pub fn end_reason(&self) -> Option<EndReason> {
         self.inbox.end_reason()
+    }
+
+    /// Returns whether the subscription is active, is being restored after a reconnect, or has ended.
+    ///
+    /// A client can be [connected](crate::State::is_connected) while the broker keeps refusing one of
+    /// its subscriptions, so a health check should look at both.
+    #[must_use]
+    pub fn status(&self) -> SubscriptionStatus {
+        self.inbox.status()
     }
 
     /// Stops accepting messages. [`next`](Self::next) returns the buffered ones, and then `None`.
@@ -279,7 +270,7 @@ impl Subscription {
     ///
     /// In the other modes brokers refuse an ACK after UNSUBSCRIBE. So the client unsubscribes once
     /// the subscription is dropped and every message taken from it is settled or dropped. Messages
-    /// that arrive meanwhile stay unacknowledged, and the broker keeps them.
+    /// that arrive meanwhile [go back to the broker](crate::guide#stopping) then.
     pub fn drain(&mut self) {
         if core::mem::replace(&mut self.is_draining, true) {
             return;
@@ -291,8 +282,9 @@ impl Subscription {
         shared.command(Command::Drain(*key, Call { reply: None, ..call }));
     }
 
-    /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages are discarded,
-    /// and unacknowledged ones can become [stale](Message::is_stale).
+    /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
+    /// broker](crate::guide#stopping), except in `auto` mode, and those that you hold can become
+    /// [stale](Message::is_stale).
     ///
     /// # Errors
     ///
@@ -316,18 +308,21 @@ impl Subscription {
         self.claim.shared.call(action).await
     }
 
-    fn message(&self, delivery: Delivery) -> Option<Message> {
-        let needs_ack = self.acks_on_take && delivery.ticket.is_some();
-        let mut message = Message::new(delivery, Arc::clone(&self.claim.shared));
+    fn message(&mut self, delivery: Delivery) -> Option<Message> {
+        let Self { inbox, claim: Claim { shared, .. }, hand_over, .. } = self;
+        let needs_ack = inbox.acks_on_take && delivery.ticket.is_some();
+        let mut message = Message::new(delivery, Arc::clone(shared));
         if needs_ack {
             // The ACK would not be written, so the message would be processed twice.
-            if self.claim.shared.signals.is_leaving() {
-                self.inbox.unacked.enter(Phase::Abandoned);
-                self.inbox.end(EndReason::Closed);
-                self.inbox.discard(|_| true);
+            if shared.signals.is_leaving() {
+                inbox.unacked.enter(Phase::Abandoned);
+                inbox.end(EndReason::Closed);
+                inbox.remove(|_| true);
                 return None;
             }
-            message.ack_in_background();
+            // Nothing may be awaited from here on, or a cancelled `next` would acknowledge a
+            // message that nobody has seen.
+            hand_over.after(&shared.signals, || message.ack_in_background());
         }
         Some(message)
     }
@@ -345,9 +340,8 @@ impl Drop for Subscription {
 impl Stream for Subscription {
     type Item = Message;
 
-    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Message>> {
-        let shared = &self.claim.shared;
-        let delivery = ready!(self.inbox.poll_take(context, &shared.signals));
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Message>> {
+        let delivery = ready!(self.inbox.poll_take(context));
         Poll::Ready(delivery.and_then(|delivery| self.message(delivery)))
     }
 }
@@ -365,8 +359,8 @@ impl fmt::Debug for Subscribe<'_> {
         f.debug_struct("Subscribe")
             .field("destination", &self.options.destination)
             .field("ack_mode", &self.options.ack_mode)
-            .field("capacity", &self.capacity)
-            .field("overflow", &self.overflow)
+            .field("capacity", &self.bounds.capacity)
+            .field("overflow", &self.bounds.overflow)
             .finish_non_exhaustive()
     }
 }

@@ -15,9 +15,9 @@ use tracing::warn;
 use crate::signals::Signals;
 
 pub(crate) struct Unacked {
-    destination: String,
-    prefetch: Option<u16>,
-    signals: Arc<Signals>,
+    pub(crate) destination: String,
+    pub(crate) prefetch: Option<u16>,
+    pub(crate) signals: Arc<Signals>,
     table: Mutex<Table>,
 }
 
@@ -28,6 +28,8 @@ struct Table {
     /// Messages that the broker has set aside for a transaction.
     reserved: BTreeMap<u64, (u64, Verdict)>,
     nacked: BTreeSet<u64>,
+    /// Messages of an aborted transaction for which the broker accepts no further acknowledgement.
+    forgotten: BTreeSet<u64>,
     /// If `client` mode is emulated, the messages that are neither settled nor reserved, including
     /// dropped ones.
     tokens: BTreeMap<u64, AckToken>,
@@ -37,6 +39,8 @@ struct Table {
     enlisted: BTreeMap<u64, Enlisted>,
     scope: Scope,
     phase: Phase,
+    /// The key of the subscription, if it is dropped and its UNSUBSCRIBE is delayed.
+    lingering: Option<u64>,
     has_warned: bool,
 }
 
@@ -94,13 +98,16 @@ pub(crate) enum Status {
     Settled(Verdict),
     /// The message was unsettled when UNSUBSCRIBE was queued, and the server accepts no late ACK.
     Unsubscribed,
+    /// The message's transaction was aborted, and the server no longer knows its ack id.
+    Forgotten,
 }
 
 /// Keeps one message in the table of unacknowledged messages. The message and its pending
 /// acknowledgements share it.
 pub(crate) struct Ticket {
     unacked: Arc<Unacked>,
-    number: u64,
+    /// The position of the message among those of its subscription.
+    pub(crate) number: u64,
     /// The number of the session in which the message arrived.
     pub(crate) session: u64,
     /// The message's ack token. It does not keep the read buffer alive, because a transaction can
@@ -143,10 +150,21 @@ impl Unacked {
         table.phase = table.phase.max(phase);
     }
 
-    /// Returns whether UNSUBSCRIBE would invalidate an acknowledgement that it has to wait for.
-    pub(crate) fn delays_unsubscribe(&self) -> bool {
-        let table = self.lock();
-        !table.enlisted.is_empty() || (table.phase == Phase::Draining && !table.rows.is_empty())
+    /// Returns whether the UNSUBSCRIBE of a dropped subscription has to wait. If so, `key` is
+    /// [reported](Signals::report_settled) when that ends.
+    pub(crate) fn linger(&self, key: u64) -> bool {
+        let mut table = self.lock();
+        table.lingering = table.delays_unsubscribe().then_some(key);
+        table.lingering.is_some()
+    }
+
+    fn report_if_settled(&self, table: &mut Table) {
+        if let Some(key) = table.lingering {
+            if !table.delays_unsubscribe() {
+                table.lingering = None;
+                self.signals.report_settled(key);
+            }
+        }
     }
 
     /// Returns the number of unsettled messages that are not dropped.
@@ -165,6 +183,18 @@ impl Unacked {
 }
 
 impl Table {
+    /// Returns whether UNSUBSCRIBE would invalidate an acknowledgement that it has to wait for.
+    fn delays_unsubscribe(&self) -> bool {
+        !self.enlisted.is_empty() || (self.phase == Phase::Draining && !self.rows.is_empty())
+    }
+
+    /// Records that the broker no longer counts one message against the prefetch.
+    fn count_settled(&mut self) {
+        // A cumulative ACK may have counted a message that a transaction settles later.
+        debug_assert!(self.outstanding > 0 || self.scope.ack_is_cumulative, "nothing to settle");
+        self.outstanding = self.outstanding.saturating_sub(1);
+    }
+
     fn is_cumulative(&self, verdict: Verdict) -> bool {
         match verdict {
             Verdict::Ack => self.scope.ack_is_cumulative,
@@ -194,6 +224,9 @@ impl Ticket {
     /// Returns the state of the message as seen from within `transaction`, or from outside of any.
     pub(crate) fn status(&self, transaction: Option<u64>) -> Status {
         let table = self.unacked.lock();
+        if table.forgotten.contains(&self.number) {
+            return Status::Forgotten;
+        }
         if !table.is_unsettled(self.number) {
             let is_nacked = table.nacked.contains(&self.number);
             return Status::Settled(if is_nacked { Verdict::Nack } else { Verdict::Ack });
@@ -226,7 +259,9 @@ impl Ticket {
             Phase::Abandoned => table.enlisted.is_empty(),
             Phase::Unsubscribed => true,
         };
-        (has_ended && table.is_unsettled(self.number)) || table.nacked.contains(&self.number)
+        (has_ended && table.is_unsettled(self.number))
+            || table.nacked.contains(&self.number)
+            || table.forgotten.contains(&self.number)
     }
 
     /// Returns the tokens of the frames that acknowledge the message, oldest first.
@@ -247,7 +282,7 @@ impl Ticket {
             write(first.get())?;
             let row = table.rows.take(&first.remove_entry().0);
             table.nacked.extend(row.filter(|_| verdict == Verdict::Nack));
-            table.outstanding = table.outstanding.saturating_sub(1);
+            table.count_settled();
         }
         Ok(())
     }
@@ -255,8 +290,12 @@ impl Ticket {
     /// Records that an ACK or NACK is queued, or the COMMIT that applies it.
     pub(crate) fn settle(&self, verdict: Verdict) {
         let table = &mut *self.unacked.lock();
+        debug_assert!(
+            table.is_unsettled(self.number) || table.enlisted.contains_key(&self.number),
+            "a message is settled twice"
+        );
         table.tokens.remove(&self.number);
-        table.outstanding = table.outstanding.saturating_sub(1);
+        table.count_settled();
         if table.is_cumulative(verdict) {
             table.outstanding = table.outstanding.min(table.last_number - self.number);
             if table.scope.covers_reserved {
@@ -266,60 +305,72 @@ impl Ticket {
         let is_nack = verdict == Verdict::Nack;
         if let Some(rows) = table.enlisted.remove(&self.number).and_then(|it| it.reserved) {
             let rows = rows.into_iter().filter(|row| table.reserved.remove(row).is_some());
-            return table.nacked.extend(rows.filter(|_| is_nack));
+            table.nacked.extend(rows.filter(|_| is_nack));
+        } else {
+            while let Some(row) = table.pop_covered(self.number, verdict) {
+                table.nacked.extend(is_nack.then_some(row));
+            }
         }
-        while let Some(row) = table.pop_covered(self.number, verdict) {
-            table.nacked.extend(is_nack.then_some(row));
-        }
+        self.unacked.report_if_settled(table);
     }
 
     /// Records an acknowledgement in an open transaction. It reserves the messages that it covers if
     /// the broker determines them now rather than at COMMIT.
     pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, is_resolved_now: bool) {
         let mut table = self.unacked.lock();
+        debug_assert!(table.rows.contains(&self.number), "only an unsettled message is enlisted");
         let is_resolved_now = is_resolved_now || table.scope.is_emulated;
         let later = table.tokens.split_off(&(self.number + 1));
         let tokens = core::mem::replace(&mut table.tokens, later);
         let covered = core::iter::from_fn(|| table.pop_covered(self.number, verdict));
         let reserved: Option<Vec<_>> = is_resolved_now.then(|| covered.collect());
         table.reserved.extend(reserved.iter().flatten().map(|row| (*row, (transaction, verdict))));
-        table.enlisted.insert(self.number, Enlisted { transaction, verdict, reserved, tokens });
+        let enlisted = Enlisted { transaction, verdict, reserved, tokens };
+        let previous = table.enlisted.insert(self.number, enlisted);
+        debug_assert!(previous.is_none(), "a message is in two transactions");
     }
 
-    /// Withdraws the message's acknowledgement when its transaction is aborted.
-    pub(crate) fn delist(&self) {
+    /// Withdraws the message's acknowledgement when its transaction is aborted. If the broker has
+    /// forgotten the messages that it covers, they cannot be settled again.
+    pub(crate) fn delist(&self, is_forgotten: bool) {
         let table = &mut *self.unacked.lock();
-        let Some(enlisted) = table.enlisted.remove(&self.number) else { return };
-        let rows = enlisted.reserved.into_iter().flatten();
-        table.rows.extend(rows.filter(|row| table.reserved.remove(row).is_some()));
+        let Some(enlisted) = table.enlisted.remove(&self.number) else {
+            debug_assert!(false, "an open transaction has a message that is not enlisted");
+            return;
+        };
+        for row in enlisted.reserved.into_iter().flatten() {
+            // A message that was dropped or settled meanwhile is no longer reserved.
+            if table.reserved.remove(&row).is_some() {
+                if is_forgotten { &mut table.forgotten } else { &mut table.rows }.insert(row);
+            }
+        }
         table.tokens.extend(enlisted.tokens);
+        self.unacked.report_if_settled(table);
     }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let Unacked { destination, prefetch, signals, .. } = &*self.unacked;
+        let Unacked { destination, prefetch, .. } = &*self.unacked;
         let mut table = self.unacked.lock();
         table.nacked.remove(&self.number);
+        table.forgotten.remove(&self.number);
         table.reserved.remove(&self.number);
         if !table.rows.remove(&self.number) || !table.rows.is_empty() {
             return;
         }
+        self.unacked.report_if_settled(&mut table);
         let is_stalled = table.enlisted.is_empty()
             && prefetch.is_some_and(|count| table.outstanding >= count.into());
-        match table.phase {
-            Phase::Draining => signals.work.notify_one(),
-            Phase::Active if is_stalled && !table.has_warned => {
-                table.has_warned = true;
-                drop(table);
-                warn!(
-                    destination,
-                    prefetch,
-                    "messages that were dropped without `ack` or `nack` have used up the prefetch; \
-                     the broker delivers no more until the client reconnects"
-                );
-            }
-            _ => {}
+        if table.phase == Phase::Active && is_stalled && !table.has_warned {
+            table.has_warned = true;
+            drop(table);
+            warn!(
+                destination,
+                prefetch,
+                "messages that were dropped without `ack` or `nack` have used up the prefetch; \
+                 the broker delivers no more until the client reconnects"
+            );
         }
     }
 }

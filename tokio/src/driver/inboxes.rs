@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stomp_proto::client::{Message, ReceiptId, SubscriptionHandle};
+use stomp_proto::client::{Message, ReceiptId, SubscriptionHandle, UnsubscribeRequest};
 use stomp_proto::{Frame, UsageError};
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::frames::Protocol;
+use super::unsubscribes::{Unsubscribe, Unsubscribes, Untaken};
 use crate::command::{Key, SubscribeOptions};
 use crate::error::{CallError, EndReason};
-use crate::inbox::{Delivery, Inbox, Level};
-use crate::unacked::{Phase, Scope, Ticket, Unacked};
+use crate::inbox::{Delivery, Inbox, Put, Reading};
+use crate::unacked::{Phase, Scope, Ticket};
 
 pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 /// How many bytes of replies are kept until the application subscribes to their temporary queue.
@@ -21,12 +23,13 @@ const MAX_EARLY_LEN: usize = 1 << 20;
 pub(super) struct Inboxes {
     entries: BTreeMap<Key, Entry>,
     by_handle: BTreeMap<SubscriptionHandle, Key>,
-    /// The inboxes that were full when last checked.
-    full: BTreeSet<Key>,
-    /// Dropped subscriptions that stay active until their messages are settled.
-    lingering: BTreeSet<Key>,
-    /// Ended subscriptions whose UNSUBSCRIBE is not queued yet.
-    pub(super) unwanted: VecDeque<(SubscriptionHandle, Arc<Unacked>)>,
+    /// The subscriptions by the `subscription` header of their messages.
+    by_id: BTreeMap<String, Key>,
+    /// The inboxes that may be [full](Inbox::is_full), and those that may
+    /// [hold back other readers](Inbox::reading_for_others). Only a new message adds one.
+    maybe_full: BTreeSet<Key>,
+    maybe_near_limit: BTreeSet<Key>,
+    pub(super) unsubscribes: Unsubscribes,
     early_replies: VecDeque<Delivery>,
     early_len: usize,
     last_id: u64,
@@ -38,9 +41,12 @@ pub(super) struct Entry {
     pub(super) route: Route,
     /// The `id` of the subscription's first SUBSCRIBE. Later sessions reuse it, because it can name
     /// a durable queue.
-    id: Option<String>,
+    pub(super) id: Option<String>,
     /// The receipt id of the subscription's SUBSCRIBE, until the first message arrives.
     receipt: Option<ReceiptId>,
+    untaken: Untaken,
+    /// Whether the subscription was dropped, and stays active only until its messages are settled.
+    is_dropped: bool,
 }
 
 /// How the messages of a subscription arrive in the current session.
@@ -55,23 +61,24 @@ pub(super) enum Route {
     TempQueue,
 }
 
-/// Whether the connection task takes the next frame, provided that no call is waiting for the
-/// broker.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reading {
-    On,
-    Paused { until: Option<Instant> },
-}
-
 // Subscribing and unsubscribing.
 impl Inboxes {
     pub(super) fn add(&mut self, key: Key, options: Arc<SubscribeOptions>, inbox: Arc<Inbox>) {
         // A dropped subscription that is still active must give up its id to the new one.
-        let namesake = options.id.as_deref().and_then(|id| self.key_of_id(id));
-        if let Some(old) = namesake.filter(|old| self.lingering.contains(old)) {
-            self.end(old, EndReason::Closed);
+        if let Some(&old) = options.id.as_ref().and_then(|id| self.by_id.get(id)) {
+            if self.get(old).is_some_and(|entry| entry.is_dropped) {
+                self.end(old, EndReason::Closed);
+            }
         }
-        let entry = Entry { options, inbox, route: Route::None, id: None, receipt: None };
+        let entry = Entry {
+            options,
+            inbox,
+            route: Route::None,
+            id: None,
+            receipt: None,
+            untaken: Untaken::default(),
+            is_dropped: false,
+        };
         self.entries.insert(key, entry);
     }
 
@@ -83,32 +90,27 @@ impl Inboxes {
         self.entries.keys().copied().collect()
     }
 
-    fn key_of_id(&self, id: &str) -> Option<Key> {
-        let found = self.entries.iter().find(|(_, entry)| match entry.route {
-            Route::TempQueue => entry.options.destination == id,
-            _ => entry.id.as_deref() == Some(id),
-        });
-        found.map(|(key, _)| *key)
-    }
-
     /// Returns the `id` for the next SUBSCRIBE of a subscription.
     pub(super) fn id_for(&self, key: Key) -> Result<String, CallError> {
         let entry = self.get(key).ok_or(CallError::LOST)?;
-        let has_id =
-            |other: &Entry| other.id == entry.options.id && !matches!(other.route, Route::Ending);
         match (&entry.id, &entry.options.id) {
-            (None, Some(_)) if self.entries.values().any(has_id) => {
-                Err(UsageError::DuplicateSubscription.into())
-            }
-            (Some(id), _) | (None, Some(id)) => Ok(id.clone()),
+            (Some(id), _) => Ok(id.clone()),
+            (None, Some(id)) if self.is_active(id) => Err(UsageError::DuplicateSubscription.into()),
+            (None, Some(id)) => Ok(id.clone()),
             (None, None) => Ok(self.free_number().to_string()),
         }
     }
 
+    fn is_active(&self, id: &str) -> bool {
+        let entry = self.by_id.get(id).and_then(|key| self.get(*key));
+        entry.is_some_and(|entry| !matches!(entry.route, Route::Ending))
+    }
+
     /// Returns the next number that the application has not chosen as an id.
     fn free_number(&self) -> u64 {
+        let is_used = |id: &str| self.by_id.contains_key(id) || self.unsubscribes.uses_id(id);
         let mut number = self.last_id + 1;
-        while self.key_of_id(&number.to_string()).is_some() {
+        while is_used(&number.to_string()) {
             number += 1;
         }
         number
@@ -122,22 +124,28 @@ impl Inboxes {
         id: String,
         receipt: Option<ReceiptId>,
         scope: Scope,
+        untaken: Untaken,
     ) {
         if self.get(key).is_some_and(|entry| entry.id.is_none()) {
             self.last_id = self.free_number();
         }
         let Some(entry) = self.entries.get_mut(&key) else { return };
-        (entry.route, entry.id, entry.receipt) = (Route::Live(handle), Some(id), receipt);
+        entry.route = Route::Live(handle);
+        entry.id = Some(id.clone());
+        entry.receipt = receipt;
+        entry.untaken = untaken;
         entry.inbox.unacked.set_scope(scope);
         self.by_handle.insert(handle, key);
+        self.by_id.insert(id, key);
     }
 
     /// Opens the route of a temporary queue, and delivers the replies that arrived early.
     pub(super) fn listen(&mut self, key: Key, destination: &str) -> Result<(), CallError> {
-        if self.key_of_id(destination).is_some_and(|other| other != key) {
+        if self.by_id.get(destination).is_some_and(|other| *other != key) {
             return Err(UsageError::DuplicateSubscription.into());
         }
         self.entries.get_mut(&key).ok_or(CallError::LOST)?.route = Route::TempQueue;
+        self.by_id.insert(destination.to_owned(), key);
         for reply in core::mem::take(&mut self.early_replies) {
             if reply.frame.header("subscription").as_deref() == Some(destination) {
                 self.early_len -= reply.len();
@@ -149,44 +157,57 @@ impl Inboxes {
         Ok(())
     }
 
-    /// Records that a call has queued UNSUBSCRIBE.
-    pub(super) fn unsubscribed(&mut self, key: Key) {
-        let Some(entry) = self.entries.get_mut(&key) else { return };
+    /// Queues the UNSUBSCRIBE of a call. Messages of `auto` mode are accepted until the call ends.
+    pub(super) fn unsubscribe(
+        &mut self,
+        key: Key,
+        protocol: &mut Protocol,
+        request: UnsubscribeRequest<'_>,
+    ) -> Result<(), CallError> {
+        let entry = self.entries.get_mut(&key).ok_or(CallError::LOST)?;
+        entry.inbox.unacked.enter(Phase::Abandoned);
+        entry.untaken.extend(entry.inbox.remove(|delivery| delivery.ticket.is_some()));
+        entry.untaken.unsubscribe(protocol, request)?;
         entry.inbox.unacked.enter(Phase::Unsubscribed);
         if let Route::Live(handle) = core::mem::replace(&mut entry.route, Route::Ending) {
             self.by_handle.remove(&handle);
         }
+        Ok(())
     }
 
     /// Marks a subscription as dropped. It ends once it has no acknowledgement to wait for.
     pub(super) fn release(&mut self, key: Key) {
-        if let Some(entry) = self.entries.get(&key) {
-            entry.inbox.end(EndReason::Closed);
-            entry.inbox.discard(|_| true);
-            self.lingering.insert(key);
-        }
-    }
-
-    /// Ends the dropped subscriptions that have no acknowledgement to wait for.
-    pub(super) fn end_settled(&mut self) {
-        if self.lingering.is_empty() {
-            return;
-        }
-        for key in core::mem::take(&mut self.lingering) {
-            if self.get(key).is_some_and(|entry| entry.inbox.unacked.delays_unsubscribe()) {
-                self.lingering.insert(key);
-            } else {
-                self.end(key, EndReason::Closed);
-            }
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        entry.is_dropped = true;
+        entry.inbox.end(EndReason::Closed);
+        entry.untaken.extend(entry.inbox.remove(|_| true));
+        if !entry.inbox.unacked.linger(key) {
+            self.end(key, EndReason::Closed);
         }
     }
 
     pub(super) fn end(&mut self, key: Key, reason: EndReason) {
-        self.full.remove(&key);
-        let Some(Entry { options, inbox, route, .. }) = self.entries.remove(&key) else { return };
-        if let Route::Live(handle) = route {
+        self.maybe_full.remove(&key);
+        self.maybe_near_limit.remove(&key);
+        let Some(Entry { options, inbox, route, id, untaken, .. }) = self.entries.remove(&key)
+        else {
+            return;
+        };
+        for id in id.iter().chain([&options.destination]) {
+            if self.by_id.get(id) == Some(&key) {
+                self.by_id.remove(id);
+            }
+        }
+        if let (Route::Live(handle), Some(id)) = (route, id) {
             self.by_handle.remove(&handle);
-            self.unwanted.push_back((handle, Arc::clone(&inbox.unacked)));
+            self.unsubscribes.add(Unsubscribe {
+                handle,
+                id,
+                unacked: Arc::clone(&inbox.unacked),
+                untaken,
+                has_receipt: options.has_receipt,
+                may_be_reused: options.id.is_some(),
+            });
         }
         if !matches!(reason, EndReason::Closed | EndReason::Drained) {
             warn!(destination = options.destination, %reason, "subscription ended");
@@ -198,15 +219,18 @@ impl Inboxes {
     /// Detaches all subscriptions from a session that has ended. Returns their handles in it.
     pub(super) fn end_session(&mut self) -> Vec<SubscriptionHandle> {
         self.entries.retain(|_, entry| {
-            (entry.route, entry.receipt) = (Route::None, None);
-            entry.inbox.unacked.end_session();
-            if entry.options.acks_on_take {
-                entry.inbox.discard(|it| it.ticket.is_some());
-            }
+            entry.route = Route::None;
+            entry.receipt = None;
+            entry.untaken = Untaken::default();
+            entry.inbox.end_session();
             entry.inbox.end_reason().is_none()
         });
-        let unwanted = self.unwanted.drain(..).map(|(handle, _)| handle);
-        core::mem::take(&mut self.by_handle).into_keys().chain(unwanted).collect()
+        let ids = self.entries.iter().filter_map(|(key, entry)| Some((entry.id.clone()?, *key)));
+        self.by_id = ids.collect();
+        self.maybe_full.retain(|key| self.entries.contains_key(key));
+        self.maybe_near_limit.retain(|key| self.entries.contains_key(key));
+        let ended = core::mem::take(&mut self.unsubscribes).into_handles();
+        core::mem::take(&mut self.by_handle).into_keys().chain(ended).collect()
     }
 }
 
@@ -221,7 +245,7 @@ impl Inboxes {
     ) -> Option<(Key, Option<Arc<Ticket>>, Option<ReceiptId>)> {
         let key = match message.subscription() {
             Some(handle) => self.by_handle.get(&handle).copied(),
-            None => self.key_of_id(&message.headers().get("subscription")?),
+            None => self.by_id.get(&*message.headers().get("subscription")?).copied(),
         };
         let Some(key) = key else {
             self.keep_if_reply(message.as_frame());
@@ -232,11 +256,17 @@ impl Inboxes {
         Some((key, ticket, entry.receipt.take()))
     }
 
-    pub(super) fn deliver(&mut self, key: Key, delivery: Delivery, can_pause: bool) {
-        match self.entries.get(&key).map(|entry| entry.inbox.put(delivery, can_pause)) {
-            Some(Ok(true)) => drop(self.full.insert(key)),
-            Some(Err(overflow)) => self.end(key, overflow),
-            Some(Ok(false)) | None => {}
+    /// Stores a message. `is_idle` means that no call is waiting for the broker.
+    pub(super) fn deliver(&mut self, key: Key, delivery: Delivery, is_idle: bool) {
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        match entry.inbox.put(delivery, is_idle) {
+            Put::WithinCapacity => {}
+            Put::AtCapacity => {
+                self.maybe_full.insert(key);
+                self.maybe_near_limit.insert(key);
+            }
+            Put::Overflow(reason) => self.end(key, reason),
+            Put::Refused(delivery) => entry.untaken.extend([delivery]),
         }
     }
 
@@ -256,27 +286,23 @@ impl Inboxes {
         self.early_replies.push_back(reply);
     }
 
-    /// Returns whether to keep reading. Reading pauses while an inbox is full, unless another
-    /// reader is waiting and that inbox can buffer more messages.
-    pub(super) fn reading(&mut self, now: Instant) -> Reading {
-        if self.full.is_empty() {
-            return Reading::On;
-        }
-        let (mut until, mut is_blocked) = (None, false);
-        self.full.retain(|key| match self.entries.get(key).map(|entry| entry.inbox.level()) {
-            Some(Level::Full) => true,
-            Some(Level::NearLimit(time)) => {
-                is_blocked |= time.is_none_or(|time| now < time);
-                until = until.max(time.filter(|time| now < *time));
-                true
+    /// Returns whether to keep reading. This runs for every frame, so it stops at the first inbox
+    /// that objects, and forgets those that do not.
+    pub(super) fn reading(&mut self, has_waiting_reader: bool, now: Instant) -> Reading {
+        let candidates =
+            if has_waiting_reader { &mut self.maybe_near_limit } else { &mut self.maybe_full };
+        while let Some(key) = candidates.first() {
+            let reading = match self.entries.get(key) {
+                Some(entry) if has_waiting_reader => entry.inbox.reading_for_others(now),
+                Some(entry) if entry.inbox.is_full() => Reading::Paused { until: None },
+                _ => Reading::On,
+            };
+            if reading != Reading::On {
+                return reading;
             }
-            Some(Level::Awaited | Level::HasCapacity) | None => false,
-        });
-        let is_awaited = || self.entries.values().any(|it| it.inbox.level() == Level::Awaited);
-        if self.full.is_empty() || (!is_blocked && is_awaited()) {
-            return Reading::On;
+            candidates.pop_first();
         }
-        Reading::Paused { until }
+        Reading::On
     }
 }
 

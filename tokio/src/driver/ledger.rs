@@ -18,6 +18,10 @@ use crate::config::Resend;
 use crate::error::CallError;
 use crate::profile::Server;
 
+/// A message that was written in this many lost sessions is resent alone. It may be what ends them,
+/// and each of them would store the messages after it once more.
+const LOSSES_BEFORE_ISOLATION: u8 = 2;
+
 #[derive(Default)]
 pub(super) struct Ledger {
     entries: SortedQueue<Key, Entry>,
@@ -32,6 +36,12 @@ pub(super) struct Ledger {
     free_slots: usize,
     /// How many of the unfinished calls are resubscribes, for which no caller waits.
     resubscribes: usize,
+    /// How many of the unfinished calls are flushes.
+    flushes: usize,
+    /// The messages that are [resent alone](LOSSES_BEFORE_ISOLATION).
+    isolated: BTreeSet<Key>,
+    /// The message that became pending last.
+    last_send: Option<Key>,
     resend: Resend,
     confirms_subscribe: bool,
     marks: Marks,
@@ -54,6 +64,8 @@ struct Entry {
     frame: Option<PendingFrame>,
     /// Whether an earlier session wrote the call's frame, and whether the broker received it.
     sent: Sent,
+    /// How many sessions have ended after writing the call's frame.
+    losses: u8,
     suspicions: u8,
 }
 
@@ -99,12 +111,21 @@ impl Ledger {
         }
     }
 
+    /// Returns whether a call is a message that has to wait for the result of the previous one.
+    pub(super) fn must_wait(&self, call: &Call) -> bool {
+        if self.isolated.is_empty() || !matches!(call.action, Action::Send { .. }) {
+            return false;
+        }
+        let previous = self.last_send.and_then(|key| self.entries.get(key));
+        previous.is_some_and(|entry| entry.frame.is_some())
+    }
+
     pub(super) fn ready(&self) -> impl Iterator<Item = &Call> {
-        self.ready.iter().filter_map(|key| Some(&self.entries.get(*key)?.call))
+        self.ready.iter().filter_map(|key| Some(&expected(self.entries.get(*key))?.call))
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &Call> {
-        self.pending.iter().filter_map(|(_, key)| Some(&self.entries.get(*key)?.call))
+        self.pending.iter().filter_map(|(_, key)| Some(&expected(self.entries.get(*key))?.call))
     }
 
     pub(super) fn next_alarm(&self) -> Option<Instant> {
@@ -122,7 +143,7 @@ impl Ledger {
     /// Adds a call whose frame is not queued.
     pub(super) fn add(&mut self, call: Call) {
         match call.action {
-            Action::Flush { .. } => {}
+            Action::Flush { .. } => self.flushes += 1,
             Action::Send { .. } if self.free_slots == 0 => drop(self.held.insert(call.key)),
             _ => drop(self.ready.insert(call.key)),
         }
@@ -132,12 +153,16 @@ impl Ledger {
     /// Adds a call whose frame is queued up to the position `end`.
     pub(super) fn add_pending(&mut self, call: Call, receipt: ReceiptId, end: u64) {
         self.pending.insert(receipt, call.key);
+        if matches!(call.action, Action::Send { .. }) {
+            self.last_send = Some(call.key);
+        }
         let mut entry = Entry::new(call);
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
         self.insert(entry);
     }
 
     fn insert(&mut self, entry: Entry) {
+        debug_assert!(!self.contains(entry.call.key), "two unfinished calls have the same key");
         if matches!(entry.call.action, Action::Send { .. }) {
             self.free_slots = self.free_slots.saturating_sub(1);
         }
@@ -151,8 +176,11 @@ impl Ledger {
 
     /// Records that the frame of a ready call is queued up to the position `end`.
     pub(super) fn set_pending(&mut self, key: Key, receipt: ReceiptId, end: u64) {
-        let Some(entry) = self.entries.get_mut(key) else { return };
+        let Some(entry) = expected(self.entries.get_mut(key)) else { return };
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
+        if matches!(entry.call.action, Action::Send { .. }) {
+            self.last_send = Some(key);
+        }
         self.ready.remove(&key);
         self.pending.insert(receipt, key);
     }
@@ -179,8 +207,8 @@ impl Ledger {
         is_complete: impl FnOnce(&Action) -> bool,
     ) -> Option<Call> {
         let key = self.pending.remove(receipt)?;
-        let entry = self.entries.remove(key)?;
-        self.marks.confirmed = self.marks.confirmed.max(entry.frame?.end);
+        let entry = expected(self.entries.remove(key))?;
+        self.marks.confirmed = self.marks.confirmed.max(expected(entry.frame)?.end);
         if !is_complete(&entry.call.action) {
             self.pending.insert(receipt, key);
             self.entries.insert(key, entry);
@@ -212,6 +240,8 @@ impl Ledger {
             self.expiries.remove(&expiry);
         }
         self.resubscribes -= usize::from(call.is_resubscribe());
+        self.flushes -= usize::from(matches!(call.action, Action::Flush { .. }));
+        self.isolated.remove(&call.key);
         if matches!(call.action, Action::Send { .. }) && !was_held {
             match self.held.pop_first() {
                 Some(next) => drop(self.ready.insert(next)),
@@ -232,7 +262,7 @@ impl Ledger {
     /// Removes a call that has timed out or expired.
     pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, CallError)> {
         while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
-            let entry = self.entries.get(key)?;
+            let entry = expected(self.entries.get(key))?;
             let error = if entry.call.deadline == Some(time) {
                 CallError::TimedOut
             } else if entry.frame.is_none() {
@@ -241,21 +271,25 @@ impl Ledger {
                 self.expiries.remove(&(time, key));
                 continue;
             };
-            return Some((self.remove(key)?, error));
+            return Some((expected(self.remove(key))?, error));
         }
         None
     }
 
     /// Removes the oldest call if it is a flush that has its result.
     pub(super) fn next_flush(&mut self, losses: u64) -> Option<(Call, Result<(), CallError>)> {
+        // The search passes the resubscribes, of which there can be many.
+        if self.flushes == 0 {
+            return None;
+        }
         let (key, _) = self.entries.iter().find(|(_, it)| !it.call.is_resubscribe())?;
-        let entry = self.entries.get_mut(key)?;
+        let entry = expected(self.entries.get_mut(key))?;
         let Action::Flush { known_losses, until } = &mut entry.call.action else { return None };
         let result = if losses > *known_losses { Err(CallError::LOST) } else { Ok(()) };
         if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
             return None;
         }
-        Some((self.remove(key)?, result))
+        Some((expected(self.remove(key))?, result))
     }
 }
 
@@ -280,14 +314,17 @@ impl Ledger {
         let lost = self.ready().filter(|call| call.action.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
         for (key, outcome) in outcomes {
-            let Some(entry) = self.entries.get_mut(key) else { continue };
-            let Some(PendingFrame { receipt, .. }) = entry.frame.take() else { continue };
-            if entry.sent != Sent::Received && sent(receipt) != Sent::NotWritten {
-                entry.sent = sent(receipt);
+            let Some(entry) = expected(self.entries.get_mut(key)) else { continue };
+            let Some(PendingFrame { receipt, .. }) = expected(entry.frame.take()) else { continue };
+            if sent(receipt) != Sent::NotWritten {
+                entry.losses = entry.losses.saturating_add(1);
+                if entry.sent != Sent::Received {
+                    entry.sent = sent(receipt);
+                }
             }
             match outcome {
                 Outcome::Rejected => {
-                    failed.push((key, error.map_or(CallError::LOST, CallError::rejected)))
+                    failed.push((key, expected(error).map_or(CallError::LOST, CallError::rejected)))
                 }
                 Outcome::Unknown => failed.push((key, entry.unless_written(CallError::LOST))),
                 Outcome::RetryAsSuspect if entry.call.is_resubscribe() => {
@@ -298,6 +335,10 @@ impl Ledger {
                     // Restore the message's timer, which may have fired while it was pending.
                     self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
+                    let is_send = matches!(entry.call.action, Action::Send { .. });
+                    if is_send && entry.losses >= LOSSES_BEFORE_ISOLATION {
+                        self.isolated.insert(key);
+                    }
                 }
             }
         }
@@ -305,7 +346,10 @@ impl Ledger {
         for key in resubscribes.map(|call| call.key).collect::<Vec<_>>() {
             self.remove(key);
         }
-        failed.into_iter().filter_map(|(key, error)| Some((self.remove(key)?, error))).collect()
+        failed
+            .into_iter()
+            .filter_map(|(key, error)| Some((expected(self.remove(key))?, error)))
+            .collect()
     }
 
     /// Decides the outcome of each pending call.
@@ -319,7 +363,7 @@ impl Ledger {
         let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
         let (mut keys, mut requests) = (Vec::new(), Vec::new());
         for (receipt, &key) in self.pending.iter() {
-            let Some(entry) = self.entries.get(key) else { continue };
+            let Some(entry) = expected(self.entries.get(key)) else { continue };
             let (sent, suspicions) = (sent(receipt), entry.suspicions);
             let mut add = |kind, destination, receipt| {
                 keys.push(key);
@@ -383,7 +427,7 @@ impl Drop for Ledger {
 
 impl Entry {
     fn new(call: Call) -> Self {
-        Self { call, frame: None, sent: Sent::NotWritten, suspicions: 0 }
+        Self { call, frame: None, sent: Sent::NotWritten, losses: 0, suspicions: 0 }
     }
 
     fn set_pending(&mut self, frame: PendingFrame) {
@@ -401,6 +445,13 @@ impl Entry {
             sent => CallError::Lost { received: sent == Sent::Received },
         }
     }
+}
+
+/// Asserts that one part of the ledger has what another part refers to.
+#[track_caller]
+fn expected<T>(value: Option<T>) -> Option<T> {
+    debug_assert!(value.is_some(), "the ledger is inconsistent");
+    value
 }
 
 fn expiry(call: &Call) -> Option<(Instant, Key)> {

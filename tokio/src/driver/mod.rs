@@ -12,6 +12,7 @@
 // | Is an ACK written, and when is a commit complete?     | transactions |
 // | What became of a request when its session ended?      | outcome      |
 // | Who gets a message, and when does reading stop?       | inboxes      |
+// | How does a subscription end, and free its id?         | unsubscribes |
 // | When is a refused subscription tried again?           | resubscribe  |
 // | Which request does a reply belong to?                 | replies      |
 // | What does the application learn about the connection? | reporter     |
@@ -36,6 +37,7 @@ mod shared;
 mod sorted_queue;
 mod transactions;
 mod transport;
+mod unsubscribes;
 
 use core::future::poll_fn;
 use core::sync::atomic::AtomicU64;
@@ -51,7 +53,7 @@ use tracing::{debug, warn};
 use self::engine::Engine;
 use self::pump::Pump;
 use self::reporter::{First, Reporter};
-use self::session::Session;
+use self::session::{Progress, Session};
 pub(crate) use self::shared::{Claim, Shared};
 use self::transport::Candidates;
 use crate::address::Address;
@@ -63,6 +65,10 @@ use crate::transport::Transport;
 
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A message may be what ends a session that is shorter than this.
+const SHORT_SESSION: Duration = Duration::from_secs(5);
+/// How many short sessions in a row reset the back-off by delivering a message.
+const MAX_SHORT_SESSIONS: u32 = 3;
 
 /// Spawns the connection task, and returns the state that it shares with the handles.
 pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
@@ -94,6 +100,7 @@ async fn run(mut pump: Pump, config: Config) {
     let addresses = u32::try_from(config.addresses.len()).unwrap_or(u32::MAX);
     // The consecutive failed attempts, and the back-off delays since a session last made progress.
     let (mut failed, mut waits) = (0_u32, 0_u32);
+    let mut short_sessions = 0;
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
         pump.lock().session.reporter.address = address.to_string();
@@ -106,8 +113,15 @@ async fn run(mut pump: Pump, config: Config) {
         let has_tried_all = had_session || failed >= addresses;
         let gives_up = has_tried_all && config.backoff.is_exhausted(failed, addresses);
         match result {
-            Ok(Ended { was_useful: true }) => waits = 0,
-            Ok(Ended { was_useful: false }) => {}
+            Ok(Progress::Certain) => {
+                short_sessions = 0;
+                waits = 0;
+            }
+            Ok(Progress::Delivery) if short_sessions < MAX_SHORT_SESSIONS => {
+                short_sessions += 1;
+                waits = 0;
+            }
+            Ok(Progress::Delivery | Progress::None) => {}
             Err(error) => {
                 let keeps_waiting =
                     config.waits_for_broker && !gives_up && is_transient(&error, &config.server);
@@ -135,25 +149,18 @@ async fn run(mut pump: Pump, config: Config) {
     }
 }
 
-/// A session that was established and has ended.
-struct Ended {
-    /// Whether the broker delivered, confirmed or rejected something, or the session lasted long. This
-    /// resets the back-off.
-    was_useful: bool,
-}
-
 /// Tries the IP addresses of one broker until one of them starts a session.
 async fn attempt(
     pump: &mut Pump,
     config: &Config,
     address: &Address,
     candidates: &mut Candidates,
-) -> Result<Ended, ConnectError> {
+) -> Result<Progress, ConnectError> {
     let mut first_error = None;
     loop {
         let untried = candidates.untried();
         let error = match run_connection(pump, config, address, candidates).await {
-            Ok(ended) => return Ok(ended),
+            Ok(progress) => return Ok(progress),
             Err(error) => error,
         };
         if candidates.untried() == untried {
@@ -171,13 +178,13 @@ async fn attempt(
     }
 }
 
-/// Opens one connection and runs its session to the end.
+/// Opens one connection and runs its session to the end. Returns what the session achieved.
 async fn run_connection(
     pump: &mut Pump,
     config: &Config,
     address: &Address,
     candidates: &mut Candidates,
-) -> Result<Ended, ConnectError> {
+) -> Result<Progress, ConnectError> {
     let open = timeout(config.connect_timeout, async {
         let session = config.session(address).await?;
         let transport = transport::open(address, candidates, config).await?;
@@ -189,16 +196,17 @@ async fn run_connection(
     pump.lock().session.begin(session, start).map_err(ConnectError::Config)?;
 
     let (reason, io) = pump.run(&mut transport).await;
-    let was_useful = pump.lock().session.live.as_ref().map(|live| live.was_useful);
-    let result = match (was_useful, reason, io) {
-        (Some(was_useful), reason, io) => {
-            let was_useful = was_useful || start.elapsed() >= config.backoff.longest;
+    let progress = pump.lock().session.live.as_ref().map(|live| live.progress);
+    let result = match (progress, reason, io) {
+        (Some(progress), reason, io) => {
+            let has_lasted = start.elapsed() >= config.backoff.longest
+                || (progress == Progress::Delivery && start.elapsed() >= SHORT_SESSION);
             // Update the state first, so that a caller who gets an error finds its cause there.
             if reason != CloseReason::Disconnected {
                 pump.lock().session.reporter.session_failed(&reason, io);
             }
             let has_rejection = pump.lock().session.end(&reason, Instant::now());
-            Ok(Ended { was_useful: was_useful || has_rejection })
+            Ok(if has_lasted || has_rejection { Progress::Certain } else { progress })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
         (None, CloseReason::Lost, Some(io)) => Err(ConnectError::Io(explain(address, io))),

@@ -14,9 +14,9 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::engine::{Engine, Guard, lock};
 use super::frames::queued_len;
-use super::inboxes::Reading;
 use super::session::{Session, TransportState};
 use super::transport::Connection;
+use crate::inbox::Reading;
 use crate::signals::Signals;
 
 /// After this many turns other tasks run, even if the transport is always ready.

@@ -1,11 +1,12 @@
 //! Turns a call into frames of the session.
 
-use stomp_proto::client::{SubscribeRequest, UnsubscribeRequest};
+use stomp_proto::client::{ReceiptId, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::{AckMode, Command, Frame};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
 use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
 use super::transactions::Transactions;
+use super::unsubscribes::Untaken;
 use crate::command::{Action, Call, Headers, Key, SubscribeOptions};
 use crate::error::CallError;
 use crate::profile::Server;
@@ -16,10 +17,21 @@ pub(super) struct Requests<'a> {
     pub(super) protocol: &'a mut Protocol,
     pub(super) inboxes: &'a mut Inboxes,
     pub(super) transactions: &'a mut Transactions,
+    pub(super) prefetch: &'a mut InheritedPrefetch,
     pub(super) server: &'a Server,
     pub(super) uses_receipts: bool,
     /// The number of the session.
     pub(super) session: u64,
+}
+
+/// The prefetch that a subscription without one inherits in the current session, on a broker that
+/// has such a rule. The client's own default must not be inherited.
+#[derive(Default)]
+pub(super) struct InheritedPrefetch {
+    /// The last value that the application has chosen.
+    chosen: Option<String>,
+    /// Whether the client's default has replaced it on the broker.
+    is_replaced: bool,
 }
 
 impl Requests<'_> {
@@ -71,7 +83,20 @@ impl Requests<'_> {
             self.inboxes.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
-        let (id, headers) = (self.inboxes.id_for(key)?, self.subscribe_headers(options));
+        let (id, mut headers) = (self.inboxes.id_for(key)?, own_headers(options));
+        let inherited = broker.inherited_prefetch_header;
+        let is_default = options.has_default_prefetch
+            && inherited.is_some_and(|name| value_of(&headers, name).is_none());
+        if let Some(count) = options.prefetch {
+            for (name, value) in self.server.prefetch_headers(count, *ack_mode) {
+                add_if_missing(&mut headers, name, value);
+            }
+        }
+        if let (Some(name), true) = (inherited, self.prefetch.is_replaced) {
+            let chosen = self.prefetch.chosen.as_deref().unwrap_or("0");
+            add_if_missing(&mut headers, name, chosen.to_owned());
+        }
+
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
         let ack_is_cumulative = *ack_mode == AckMode::Client;
         let is_emulated = ack_is_cumulative && broker.cumulative_ack_spans_subscriptions;
@@ -82,6 +107,12 @@ impl Requests<'_> {
         }
         let handle =
             self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
+
+        if is_default {
+            self.prefetch.is_replaced = true;
+        } else if let Some(value) = inherited.and_then(|name| value_of(&headers, name)) {
+            self.prefetch.chosen = Some(value.clone());
+        }
         let nack_is_cumulative = ack_is_cumulative && broker.nack_is_cumulative;
         let scope = Scope {
             ack_is_cumulative,
@@ -90,57 +121,45 @@ impl Requests<'_> {
             covers_reserved: broker.ack_overrides_open_acks,
             outlives_subscription: broker.accepts_late_acks,
         };
-        self.inboxes.subscribed(key, handle, id, receipt, scope);
+        // A cumulative NACK would also cover the messages that the application has taken.
+        let can_return = if ack_mode == AckMode::ClientIndividual {
+            self.server.returns_untaken()
+        } else {
+            None
+        };
+        self.inboxes.subscribed(key, handle, id, receipt, scope, Untaken::new(can_return));
         Ok(receipt.into())
-    }
-
-    /// Computed headers take precedence over fixed ones, and both over those for the prefetch.
-    fn subscribe_headers(&self, options: &SubscribeOptions) -> Headers {
-        let has = |headers: &Headers, name: &str| headers.iter().any(|(it, _)| it == name);
-        let computed = options.header_source.as_ref().map(|source| source.0()).unwrap_or_default();
-        let mut headers = options.headers.clone();
-        headers.retain(|(name, _)| !has(&computed, name));
-        headers.extend(computed);
-        if let Some(count) = options.prefetch {
-            for (name, value) in self.server.prefetch_headers(count, options.ack_mode) {
-                if !has(&headers, name) {
-                    headers.push((name.to_owned(), value));
-                }
-            }
-        }
-        headers
     }
 
     fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, CallError> {
         let entry = self.inboxes.get(key).ok_or(CallError::LOST)?;
-        let (route, has_receipt) = (entry.route, entry.options.has_receipt);
+        let (route, id, has_receipt) = (entry.route, entry.id.clone(), entry.options.has_receipt);
         let durable = self.server.broker().inactive_durable_header;
         let needs_two_frames = headers.iter().any(|(name, _)| Some(name.as_str()) == durable);
-        match route {
+        let receipt = match route {
             Route::Live(handle) if needs_two_frames => {
-                self.protocol.unsubscribe(handle)?;
-                self.inboxes.unsubscribed(key);
-                self.delete_durable(key, headers, has_receipt)
+                self.inboxes.unsubscribe(key, self.protocol, handle.into())?;
+                self.delete_durable(key, headers, has_receipt)?
             }
-            Route::Ending if needs_two_frames => self.delete_durable(key, headers, has_receipt),
+            Route::Ending if needs_two_frames => self.delete_durable(key, headers, has_receipt)?,
             Route::Live(handle) => {
                 let receipt = has_receipt.then(|| self.protocol.next_receipt());
                 let mut request = UnsubscribeRequest::new(handle);
                 if let Some(receipt) = receipt {
                     request = request.receipt(receipt);
                 }
-                self.protocol.unsubscribe(with_headers(
-                    request,
-                    headers,
-                    UnsubscribeRequest::header,
-                ))?;
-                self.inboxes.unsubscribed(key);
-                Ok(receipt.into())
+                let request = with_headers(request, headers, UnsubscribeRequest::header);
+                self.inboxes.unsubscribe(key, self.protocol, request)?;
+                receipt
             }
             // Without an UNSUBSCRIBE frame, the broker would never see the caller's headers.
-            Route::None | Route::Ending if !headers.is_empty() => Err(CallError::LOST),
-            Route::None | Route::Ending | Route::TempQueue => Ok(Queued::Nothing),
+            Route::None | Route::Ending if !headers.is_empty() => return Err(CallError::LOST),
+            Route::None | Route::Ending | Route::TempQueue => return Ok(Queued::Nothing),
+        };
+        if let (Some(id), Some(receipt)) = (id, receipt) {
+            self.inboxes.unsubscribes.reserve(id, receipt);
         }
+        Ok(receipt.into())
     }
 
     /// Queues a second UNSUBSCRIBE, whose headers name a durable subscription that is now inactive.
@@ -149,7 +168,7 @@ impl Requests<'_> {
         key: Key,
         headers: &Headers,
         has_receipt: bool,
-    ) -> Result<Queued, CallError> {
+    ) -> Result<Option<ReceiptId>, CallError> {
         // The sans-IO client reserves numeric ids for the subscriptions that it tracks.
         let id = format!("ended-{}", self.inboxes.id_for(key)?);
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
@@ -161,6 +180,25 @@ impl Requests<'_> {
             frame = frame.header(name, value);
         }
         self.protocol.send_frame(&frame.build())?;
-        Ok(receipt.into())
+        Ok(receipt)
+    }
+}
+
+/// Returns the headers that the application has set. Computed ones take precedence over fixed ones.
+fn own_headers(options: &SubscribeOptions) -> Headers {
+    let computed = options.header_source.as_ref().map(|source| source.0()).unwrap_or_default();
+    let mut headers = options.headers.clone();
+    headers.retain(|(name, _)| value_of(&computed, name).is_none());
+    headers.extend(computed);
+    headers
+}
+
+fn value_of<'a>(headers: &'a Headers, name: &str) -> Option<&'a String> {
+    headers.iter().find(|(other, _)| other == name).map(|(_, value)| value)
+}
+
+fn add_if_missing(headers: &mut Headers, name: &str, value: String) {
+    if value_of(headers, name).is_none() {
+        headers.push((name.to_owned(), value));
     }
 }

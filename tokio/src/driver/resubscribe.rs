@@ -1,10 +1,11 @@
 //! When to subscribe again after a reconnect.
 //!
-//! A refused SUBSCRIBE ends the whole session. So a subscription that was refused waits for a while
-//! in the next session, during which the others work.
+//! A refused SUBSCRIBE ends the whole session, and each reconnect redelivers the unacknowledged
+//! messages of all subscriptions. RabbitMQ deletes a quorum queue's message after 20 deliveries. So
+//! the refused subscriptions take turns, and share one delay that grows fast.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 
 use tokio::time::Instant;
 
@@ -14,59 +15,111 @@ use crate::command::Key;
 pub(super) struct Resubscribes {
     backoff: Backoff,
     timeout: Duration,
-    refusals: BTreeMap<Key, Refusals>,
-    /// The attempts that are planned in the current session.
-    schedule: BTreeSet<(Instant, Key)>,
+    /// The subscriptions that the current session restores at once.
+    due: VecDeque<Key>,
+    /// The refused subscriptions, in the order in which they are retried.
+    turns: VecDeque<Key>,
+    /// When each of them was first refused.
+    refused_since: BTreeMap<Key, Instant>,
+    /// How many sessions have ended with a refusal since `turns` was last empty.
+    refusals: u32,
+    /// The time of the next retry. It is kept across sessions, so that short sessions cannot
+    /// postpone the retry forever.
+    next_retry: Option<Instant>,
+    retry: Retry,
 }
 
-/// The consecutive refusals of one subscription.
-struct Refusals {
-    count: u32,
-    since: Instant,
-    /// The time of the next attempt. It is kept across sessions, so that short sessions cannot
-    /// postpone the attempt forever.
-    next_attempt: Option<Instant>,
+/// The state of the retry of the first subscription in `turns`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Retry {
+    NoSession,
+    Waiting,
+    Pending,
 }
 
 impl Resubscribes {
     pub(super) fn new(backoff: Backoff, timeout: Duration) -> Self {
-        Self { backoff, timeout, refusals: BTreeMap::new(), schedule: BTreeSet::new() }
+        Self {
+            backoff,
+            timeout,
+            due: VecDeque::new(),
+            turns: VecDeque::new(),
+            refused_since: BTreeMap::new(),
+            refusals: 0,
+            next_retry: None,
+            retry: Retry::NoSession,
+        }
     }
 
-    /// Plans the attempt of a subscription in the current session.
-    pub(super) fn plan(&mut self, key: Key, now: Instant) {
-        let time = self.refusals.get_mut(&key).map_or(Some(now), |refusals| {
-            let remaining = self.timeout.saturating_sub(now - refusals.since);
-            let wait = self.backoff.wait(refusals.count).min(remaining);
-            refusals.next_attempt = refusals.next_attempt.or(now.checked_add(wait));
-            refusals.next_attempt
-        });
-        self.schedule.extend(time.map(|time| (time, key)));
+    /// Starts the delay of the next retry, if the last session ended with a refusal.
+    pub(super) fn start_session(&mut self, now: Instant) {
+        self.retry = Retry::Waiting;
+        let Some(since) = self.turns.front().and_then(|key| self.refused_since.get(key)) else {
+            return;
+        };
+        if self.next_retry.is_none() {
+            self.refusals = self.refusals.saturating_add(1);
+            let remaining = self.timeout.saturating_sub(now - *since);
+            let wait = self.backoff.wait_to_resubscribe(self.refusals).min(remaining);
+            self.next_retry = now.checked_add(wait);
+        }
+    }
+
+    pub(super) fn end_session(&mut self) {
+        self.due.clear();
+        self.retry = Retry::NoSession;
+    }
+
+    /// Makes a subscription due in the current session, unless it has to wait for its turn.
+    pub(super) fn plan(&mut self, key: Key) {
+        if !self.refused_since.contains_key(&key) {
+            self.due.push_back(key);
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.schedule.first().map(|(time, _)| *time)
+        if self.retry == Retry::Waiting { self.next_retry } else { None }
     }
 
+    /// Returns a subscription to restore now. Report the result with `refused` or `forget`.
     pub(super) fn next_due(&mut self, now: Instant) -> Option<Key> {
-        self.deadline().filter(|time| *time <= now)?;
-        self.schedule.pop_first().map(|(_, key)| key)
+        if let Some(key) = self.due.pop_front() {
+            return Some(key);
+        }
+        if self.deadline()? > now {
+            return None;
+        }
+        self.retry = Retry::Pending;
+        self.turns.front().copied()
     }
 
     /// Records a refusal that may be temporary. Returns whether to try again.
     pub(super) fn refused(&mut self, key: Key, now: Instant) -> bool {
-        let first = Refusals { count: 0, since: now, next_attempt: None };
-        let refusals = self.refusals.entry(key).or_insert(first);
-        (refusals.count, refusals.next_attempt) = (refusals.count.saturating_add(1), None);
-        now - refusals.since < self.timeout
+        if self.refused_since.contains_key(&key) {
+            self.turns.retain(|other| *other != key);
+        }
+        self.turns.push_back(key);
+        self.next_retry = None;
+        now - *self.refused_since.entry(key).or_insert(now) < self.timeout
     }
 
-    /// Forgets the refusals of a subscription that was confirmed or has ended.
+    /// Forgets the refusals of a subscription that was confirmed or has ended. If it was being
+    /// retried, the next one is due at once.
     pub(super) fn forget(&mut self, key: Key) {
-        self.refusals.remove(&key);
-    }
-
-    pub(super) fn end_session(&mut self) {
-        self.schedule.clear();
+        if self.refused_since.remove(&key).is_none() {
+            return;
+        }
+        if self.turns.front() == Some(&key) {
+            self.turns.pop_front();
+            if self.retry == Retry::Pending {
+                self.retry = Retry::Waiting;
+            }
+        } else {
+            self.turns.retain(|other| *other != key);
+        }
+        if self.turns.is_empty() {
+            self.refusals = 0;
+            self.next_retry = None;
+        }
     }
 }

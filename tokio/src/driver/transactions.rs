@@ -34,6 +34,9 @@ struct Transaction {
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,
     acks: Vec<(Arc<Ticket>, Verdict)>,
+    /// How many of the first `acks` were not held, and how many of those the broker has forgotten.
+    written_acks: usize,
+    forgotten_acks: usize,
     /// The ACK and NACK frames that are not written yet. They precede COMMIT.
     held: VecDeque<(AckToken, Settlement)>,
     /// Whether the transaction was aborted because one of its messages was nacked outside it. Only
@@ -102,9 +105,10 @@ impl Transactions {
             // Without a frame there is nothing that the broker could confirm.
             Status::Settled(_) if settlement.has_receipt => Err(CallError::Stale),
             Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
-            Status::Settled(_) | Status::InTransaction(..) | Status::Unsubscribed => {
-                Err(CallError::Stale)
-            }
+            Status::Settled(_)
+            | Status::InTransaction(..)
+            | Status::Unsubscribed
+            | Status::Forgotten => Err(CallError::Stale),
         }
     }
 
@@ -138,6 +142,7 @@ impl Transactions {
         if is_held {
             return Ok(Queued::Nothing);
         }
+        transaction.written_acks = transaction.acks.len();
         // `commit` writes what does not fit into the outbox now.
         drop(transaction.write_held(protocol));
         Ok(Queued::Frame)
@@ -159,7 +164,7 @@ impl Transactions {
             Status::Unsubscribed => {
                 transaction.held.is_empty() && !server.broker().unsubscribe_voids_open_acks
             }
-            Status::Unsettled | Status::Settled(_) => false,
+            Status::Unsettled | Status::Settled(_) | Status::Forgotten => false,
         };
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(CallError::Stale);
@@ -169,6 +174,11 @@ impl Transactions {
         transaction.end(receipt, |request| protocol.commit(request))?;
         for (ticket, verdict) in transaction.acks.drain(..) {
             ticket.settle(verdict);
+        }
+        if server.broker().commit_forgets_open_acks {
+            for other in self.0.values_mut() {
+                other.forgotten_acks = other.written_acks;
+            }
         }
         Ok(receipt.into())
     }
@@ -193,8 +203,8 @@ impl Transactions {
     /// Forgets a transaction. If it is still open, queues ABORT and returns `Some`.
     pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<()> {
         let transaction = self.0.remove(&key)?;
-        for (ticket, _) in &transaction.acks {
-            ticket.delist();
+        for (index, (ticket, _)) in transaction.acks.iter().enumerate() {
+            ticket.delist(index < transaction.forgotten_acks);
         }
         // ABORT is refused only when the session is ending, which aborts the transaction too.
         protocol.abort(transaction.handle?).ok()

@@ -65,6 +65,13 @@ fn is_rabbitmq_session(session: &str) -> bool {
     session.strip_prefix("session-").is_some_and(|id| id.len() == 22 && id.bytes().all(is_base64))
 }
 
+/// RabbitMQ's streams do not support NACK. Its quorum queues count it as a delivery, and by default
+/// delete a message after 20, which an application that subscribes in a loop would reach.
+fn is_safe_to_nack(message: &Frame) -> bool {
+    let deliveries = message.header("x-delivery-count").and_then(|count| count.parse::<u64>().ok());
+    message.header("x-stream-offset").is_none() && deliveries.is_none_or(|count| count < 10)
+}
+
 type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 
 /// What the client knows about its server, from the configuration and from the latest CONNECTED.
@@ -155,6 +162,12 @@ impl Server {
                 vec![("consumer-window-size", window.to_string())]
             }
         }
+    }
+
+    /// Returns a test for the untaken messages that need a NACK when their subscription ends.
+    pub(crate) fn returns_untaken(&self) -> Option<fn(&Frame) -> bool> {
+        // A relay can reorder the frames of the transaction that this takes.
+        (self.broker().keeps_unacked && !self.endpoint().is_relay).then_some(is_safe_to_nack)
     }
 
     pub(crate) fn classify(&self, error: &Frame) -> ErrorClass {

@@ -48,6 +48,14 @@ pub(crate) struct Traits {
     pub(crate) accepts_late_acks: bool,
     /// Whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.
     pub(crate) unsubscribe_voids_open_acks: bool,
+    /// Whether a COMMIT makes it forget the ack ids that other open transactions have used, so that
+    /// it refuses them after an ABORT.
+    pub(crate) commit_forgets_open_acks: bool,
+    /// Whether unacknowledged messages stay with the connection after UNSUBSCRIBE.
+    pub(super) keeps_unacked: bool,
+    /// The header of SUBSCRIBE whose value also applies to later subscriptions that lack it. The
+    /// value `0` ends that.
+    pub(crate) inherited_prefetch_header: Option<&'static str>,
 }
 
 /// How SUBSCRIBE limits the unacknowledged messages.
@@ -86,6 +94,9 @@ pub(super) const GENERIC: Traits = Traits {
     ack_overrides_open_acks: false,
     accepts_late_acks: true,
     unsubscribe_voids_open_acks: false,
+    commit_forgets_open_acks: false,
+    keeps_unacked: false,
+    inherited_prefetch_header: None,
 };
 
 pub(super) const RABBITMQ: Traits = Traits {
@@ -94,6 +105,8 @@ pub(super) const RABBITMQ: Traits = Traits {
     has_known_errors: true,
     opens_temp_queues: true,
     cumulative_ack_spans_subscriptions: true,
+    keeps_unacked: true,
+    inherited_prefetch_header: Some("prefetch-count"),
     accepts_late_acks: false,
     ..GENERIC
 };
@@ -118,6 +131,7 @@ const ACTIVEMQ: Traits = Traits {
     ack_overrides_open_acks: true,
     accepts_late_acks: false,
     unsubscribe_voids_open_acks: true,
+    commit_forgets_open_acks: true,
     ..GENERIC
 };
 
@@ -135,6 +149,7 @@ const SPRING: Traits = Traits {
 const STOMP_BROKER: Traits = Traits {
     profile: Profile::StompBroker,
     name: Some("stomp-broker"),
+    keeps_unacked: true,
     has_known_errors: true,
     opens_temp_queues: true,
     ..GENERIC

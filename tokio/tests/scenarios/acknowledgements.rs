@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::logs::warnings;
 use crate::peer::{
-    Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
 };
 
 /// Starts a session whose CONNECTED has this `server` header.
@@ -333,5 +333,62 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
         // Brokers differ on whether a cumulative ACK covers what another open transaction has acknowledged.
         let may_keep_more = mode == AckMode::Client && !holds_all;
         assert!(waiting == left || (may_keep_more && waiting > left), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_prefetch_of_ack_on_take_is_not_inherited_on_rabbitmq() {
+    for (server, calls, counts) in [
+        (RABBITMQ, "plain take plain plain", "- 64 0 0"),
+        (RABBITMQ, "limit plain take plain", "5 - 64 5"),
+        (RABBITMQ, "take header plain", "64 7 7"),
+        (RABBITMQ, "limited-take plain", "5 -"),
+        (ACTIVEMQ, "take plain", "64 -"),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let mut kept = Vec::new();
+        for (call, count) in calls.split(' ').zip(counts.split(' ')) {
+            let subscribe = client.subscribe("/a").ack_mode(AckMode::Client);
+            let subscribe = match call {
+                "take" => subscribe.ack_on_take(),
+                "limit" => subscribe.prefetch(5),
+                "limited-take" => subscribe.ack_on_take().prefetch(5),
+                "header" => subscribe.header("prefetch-count", "7"),
+                _ => subscribe,
+            };
+            let (subscription, frame) = tokio::join!(soon(subscribe), connection.confirm());
+            assert_eq!(header(&frame, "prefetch-count").unwrap_or("-"), count, "{calls}");
+            kept.push(subscription);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_after_an_abort_is_stale_if_another_commit_made_activemq_forget_it() {
+    for (server, commit_at, result) in [
+        (ACTIVEMQ, "before", Ok(())),
+        (ACTIVEMQ, "between", Err(Error::Stale)),
+        (ACTIVEMQ, "between, held", Ok(())),
+        (ACTIVEMQ, "after", Ok(())),
+        (RABBITMQ, "between", Ok(())),
+    ] {
+        let (client, _peer, mut connection) = start_as(config().receipts(false), server).await;
+        let (_jobs, [a, ..]) =
+            three_jobs(&client, &mut connection, AckMode::ClientIndividual).await;
+        let commit = async |at| {
+            if commit_at.starts_with(at) {
+                client.begin().await.unwrap().commit().await.unwrap();
+            }
+        };
+        let begun = client.begin().await.unwrap();
+        let aborted = if commit_at.ends_with("held") { begun.hold_acks() } else { begun };
+        commit("before").await;
+        aborted.ack(&a).await.unwrap();
+        commit("between").await;
+        drop(aborted);
+        commit("after").await;
+        client.flush().await.unwrap();
+        assert_eq!((a.is_stale(), a.ack().await), (result.is_err(), result.clone()), "{commit_at}");
+        assert_eq!(written(&mut connection).await.ends_with("ACK:a"), result.is_ok());
     }
 }

@@ -4,6 +4,7 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
 use tokio::time::sleep;
 
+use crate::logs::warnings;
 use crate::peer::{Peer, config, give_up, secs, settle, soon, start};
 
 const JOBS: usize = 500;
@@ -195,4 +196,91 @@ async fn reading_the_prefetch_after_a_reconnect_does_not_overflow() {
     broker.cut();
     sleep(secs(60)).await;
     assert_eq!((jobs.end_reason(), client.state().sessions), (None, 2));
+}
+
+/// Each session delivers 100 jobs of about 1 kB to a reader that takes none of them.
+#[tokio::test(start_paused = true)]
+async fn stale_messages_are_given_up_only_to_avoid_an_overflow() {
+    for waiting in ["nobody", "reader", "call"] {
+        for overflow in [None, Some(Overflow::StopReading), Some(Overflow::Buffer)] {
+            for limit in [0, 50_000, 1 << 20] {
+                let case = format!("{waiting} waits, {overflow:?}, {limit}");
+                let (broker, client) = backlog().await;
+                let mut other = client.subscribe("/queue/other").await.unwrap();
+                let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
+                if let Some(overflow) = overflow {
+                    jobs = jobs.overflow(overflow);
+                }
+                let mut jobs = jobs.prefetch(100).max_parked_len(limit).await.unwrap();
+                if waiting == "reader" {
+                    tokio::spawn(async move { other.next().await });
+                }
+                settle().await;
+                warnings();
+                broker.cut();
+                sleep(secs(60)).await;
+                if waiting == "call" {
+                    soon(client.send("/queue/results")).await.unwrap();
+                }
+
+                let (mut stale, mut done) = (0, 0);
+                while done < JOBS {
+                    let job = soon(jobs.next()).await.expect(&case);
+                    if job.ack().await.is_ok() { done += 1 } else { stale += 1 }
+                }
+                let can_pause = waiting == "nobody" || (waiting == "reader" && overflow.is_some());
+                let keeps_all = can_pause || limit == 1 << 20 || overflow == Some(Overflow::Buffer);
+                let kept = match limit {
+                    _ if keeps_all => 100..=100,
+                    0 => 0..=1,
+                    _ => 35..=50,
+                };
+                assert!(kept.contains(&stale), "{case}: {stale} stale messages");
+                let count = warnings().matches("messages of a lost session").count();
+                assert_eq!(count, usize::from(!keeps_all), "{case}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn current_messages_overflow_an_explicit_capacity_or_an_ignored_prefetch() {
+    for is_respected in [true, false] {
+        let (broker, client) = backlog().await;
+        let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(100);
+        let jobs =
+            if is_respected { jobs.capacity(10) } else { jobs.header("prefetch-count", "0") };
+        let jobs = jobs.max_parked_len(20_000).await.unwrap();
+        settle().await;
+        broker.cut();
+        sleep(secs(1)).await;
+        soon(client.send("/queue/results")).await.unwrap();
+        assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 20_000 }));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reading_resumes_only_when_no_subscription_is_full() {
+    for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let mut all = Vec::new();
+        for _ in 0..3 {
+            all.push(connection.grant(client.subscribe("/a").capacity(1)).await);
+        }
+        let receipt = client.send("/b").start().await;
+        for id in ["1", "2", "3"] {
+            connection.deliver(id, "job").await;
+        }
+        connection.confirm().await;
+        receipt.await.unwrap();
+        let before = client.stats().await.unwrap().frames_received;
+        connection.deliver("1", "last").await;
+        for index in order {
+            settle().await;
+            assert_eq!(client.stats().await.unwrap().frames_received, before);
+            all.get_mut(index).unwrap().next().await.unwrap();
+        }
+        settle().await;
+        assert_eq!(client.stats().await.unwrap().frames_received, before + 1);
+    }
 }

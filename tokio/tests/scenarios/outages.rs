@@ -142,3 +142,37 @@ async fn the_client_reconnects_when_missing_receipts_reach_their_limit() {
     let serve = async { peer.accept().await.confirm().await };
     assert_eq!(tokio::join!(soon(client.send("/a")), serve).0, Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions() {
+    for (also, resets) in [("", false), ("lasts", true), ("confirms", true), ("rejects", true)] {
+        let (client, mut peer, mut connection) = start(config()).await;
+        let mut jobs = connection.grant(client.subscribe("/a")).await;
+        let mut delays = Vec::new();
+        for _ in 0..12 {
+            drop(connection);
+            let end = Instant::now();
+            connection = peer.accept().await;
+            delays.push(end.elapsed().as_millis());
+            connection.confirm().await;
+            connection.deliver("1", "again").await;
+            jobs.next().await.unwrap();
+            match also {
+                "lasts" => sleep(secs(5)).await,
+                "confirms" => {
+                    tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap()
+                }
+                "rejects" => {
+                    let receipt = client.send("/b").start().await;
+                    connection.write("ERROR\nmessage:no\n\n\0").await;
+                    assert!(matches!(receipt.await, Err(SendError::Rejected { .. })));
+                }
+                _ => {}
+            }
+        }
+        // The first session has confirmed the application's SUBSCRIBE.
+        let short = delays.iter().take_while(|delay| **delay <= 101).count();
+        assert!(if resets { short == 12 } else { (4..=5).contains(&short) }, "{also}: {delays:?}");
+        assert_eq!(delays.pop() > Some(10_000), !resets, "{also}");
+    }
+}

@@ -2,12 +2,13 @@
 
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use stomp_tokio::{Config, EndReason, Subscription};
+use stomp_tokio::{Config, EndReason, Subscription, SubscriptionStatus};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::acknowledgements::written;
-use crate::peer::{RABBITMQ, config, give_up, header, secs, soon, start, start_as};
+use crate::logs::warnings;
+use crate::peer::{RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as};
 
 const LOCKED: &str = "ERROR\nmessage:resource_locked\n\nRESOURCE_LOCKED - locked queue 'mine'\0";
 
@@ -96,4 +97,101 @@ async fn request_does_not_overtake_the_subscribe_of_a_refused_reply_queue() {
     });
     assert!(frames.starts_with("SUBSCRIBE") && frames.ends_with("SEND"), "{frames}");
     assert!(reply.is_err());
+}
+
+/// Subscribes to `/0`, `/1` and so on, and cuts the connection. The broker then answers the
+/// SUBSCRIBE of each with `error` until its second in `locks`. Returns the subscriptions after ten
+/// minutes, with the number of sessions.
+async fn outlast(locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
+    let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let mut subscriptions = Vec::new();
+    for number in 0..locks.len() {
+        subscriptions.push(connection.grant(client.subscribe(format!("/{number}"))).await);
+    }
+    drop(connection);
+    let (start, mut connection) = (Instant::now(), peer.accept_as(RABBITMQ).await);
+    while start.elapsed() < secs(600) {
+        let frame = connection.frame().await;
+        let Some(destination) = header(&frame, "destination") else { continue };
+        let number: usize = destination.trim_start_matches('/').parse().unwrap();
+        if start.elapsed() < secs(*locks.get(number).unwrap()) {
+            connection.write(error).await;
+            connection = peer.accept_as(RABBITMQ).await;
+        } else {
+            let receipt = header(&frame, "receipt").unwrap();
+            connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+        }
+    }
+    (subscriptions, client.state().sessions)
+}
+
+/// Each session delivers the unacknowledged messages of all subscriptions once more, and RabbitMQ
+/// deletes a quorum queue's message after 20 deliveries.
+#[tokio::test(start_paused = true)]
+async fn refused_subscriptions_share_about_fifteen_retries() {
+    for (locks, sessions) in [(&[1000, 0][..], 17), (&[1000; 2], 18), (&[1000; 3], 19)] {
+        let (subscriptions, count) = outlast(locks, LOCKED).await;
+        assert!((15..=sessions).contains(&count), "{locks:?}: {count} sessions");
+        for (subscription, lock) in subscriptions.iter().zip(locks) {
+            assert_eq!(subscription.end_reason().is_some(), *lock > 0, "{locks:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscription_that_stays_refused_does_not_keep_others_from_their_retry() {
+    // After an unrecognized ERROR, every pending SUBSCRIBE counts as refused.
+    for error in [LOCKED, "ERROR\nmessage:no\n\n\0"] {
+        for locks in [[1000, 0, 0], [1000, 50, 0], [50, 1000, 100], [100, 50, 1000], [9; 3]] {
+            let (subscriptions, _) = outlast(&locks, error).await;
+            for (subscription, lock) in subscriptions.iter().zip(locks) {
+                let is_active = subscription.status() == SubscriptionStatus::Active;
+                assert_eq!(is_active, lock < 1000, "{locks:?}, {error}: {subscription:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_follows_the_subscription_through_a_refusal() {
+    let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let mut jobs = connection.grant(client.subscribe("/a")).await;
+    assert_eq!(jobs.status(), SubscriptionStatus::Active);
+    drop(connection);
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    connection.frame().await;
+    assert_eq!(jobs.status(), SubscriptionStatus::Resubscribing);
+
+    connection.write(LOCKED).await;
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    settle().await;
+    assert!(client.state().is_connected());
+    assert_eq!(
+        jobs.status().to_string(),
+        r#"retrying: broker refused the subscription: "resource_locked": "RESOURCE_LOCKED - locked queue 'mine'""#
+    );
+    connection.confirm().await;
+    settle().await;
+    assert_eq!(jobs.status(), SubscriptionStatus::Active);
+
+    jobs.drain();
+    connection.confirm().await;
+    settle().await;
+    assert_eq!(jobs.status(), SubscriptionStatus::Ended(EndReason::Drained));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_subscribe_logs_the_first_line_of_the_explanation() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    warnings();
+    let (result, ()) = tokio::join!(soon(client.subscribe("/queue/a")), async {
+        connection.frame().await;
+        connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\nsecret\0").await;
+    });
+    assert!(result.unwrap_err().to_string().contains("last_error"));
+    let log = warnings();
+    for part in ["/queue/a", "inequivalent arg", "last_error"] {
+        assert!(log.contains(part), "{log}");
+    }
+    assert!(!log.contains("secret"), "{log}");
 }

@@ -2,7 +2,7 @@
 
 use core::future::IntoFuture;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
@@ -212,4 +212,48 @@ async fn cancelled_send_does_not_delay_disconnect() {
     connection.frame().await;
     let ((), frame) = tokio::join!(soon(client.disconnect()), connection.confirm());
     assert!(frame.starts_with("DISCONNECT"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_of_two_lost_sessions_are_resent_one_at_a_time() {
+    let (client, mut peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
+    let send = |destination| client.send(destination).start();
+    let old = [send("/1").await, send("/2").await, send("/3").await];
+    for _ in 0..2 {
+        assert_eq!(connection.unread().await.matches("SEND").count(), 3);
+        drop(connection);
+        connection = peer.accept().await;
+    }
+    let (new, ()) = tokio::join!(join_all(["/4", "/5"].map(send)), async {
+        for expected in [&["/1"][..], &["/2"], &["/3"], &["/4", "/5"]] {
+            let written = connection.unread().await;
+            let frames: Vec<_> = written.split_terminator('\0').collect();
+            let destinations = frames.iter().map(|frame| header(frame, "destination").unwrap());
+            assert_eq!(Vec::from_iter(destinations), expected);
+            for receipt in frames.iter().map(|frame| header(frame, "receipt").unwrap()) {
+                connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+            }
+        }
+    });
+    soon(try_join_all(old.into_iter().chain(new))).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn resent_message_that_times_out_does_not_block_the_next_one() {
+    let config = config().resend(Resend::AtLeastOnce).receipt_timeout(secs(9));
+    let (client, mut peer, mut connection) = start(config).await;
+    let old = client.send("/old").start().await;
+    for _ in 0..2 {
+        connection.frame().await;
+        drop(connection);
+        connection = peer.accept().await;
+    }
+    sleep(secs(5)).await;
+    let (new, ()) = tokio::join!(client.send("/new").into_future(), async {
+        connection.frame().await;
+        assert_eq!(connection.frame().await, "");
+        assert_eq!(old.await, Err(SendError::TimedOut));
+        connection.confirm().await;
+    });
+    assert_eq!(new, Ok(()));
 }

@@ -1,6 +1,5 @@
 //! Executes the application's commands, and gives each call its result.
 
-use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Buf;
@@ -15,15 +14,15 @@ use crate::command::{Action, Call, Command, Key, SubscribeOptions};
 use crate::driver::frames::{Protocol, Queued, queued_len};
 use crate::driver::replies::REPLY_QUEUE;
 use crate::driver::requests::Requests;
+use crate::driver::unsubscribes::no_objection;
 use crate::error::{CallError, EndReason, Error};
 use crate::inbox::{Bounds, Inbox};
-use crate::unacked::{Phase, Unacked};
+use crate::status::SubscriptionStatus;
+use crate::unacked::Unacked;
 
 /// A message that can expire is queued only while the outbox holds at most this many bytes, which
 /// the next write is likely to take. Once in the outbox, a frame cannot be withdrawn.
 const MAX_LEN_BEFORE_EXPIRING: usize = 16 << 10;
-/// A warning is logged if the client's first receipt takes longer than this.
-const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a call. The caller gets it when this is dropped.
 pub(in crate::driver) struct Answer {
@@ -89,10 +88,10 @@ impl Session {
         let unacked = Unacked::new(destination.clone(), None, Arc::clone(&self.signals));
         let options = SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() };
         // The inbox stays empty, because each reply goes to its request.
-        let inbox = Inbox::new(Bounds::default(), unacked);
+        let inbox = Inbox::new(Bounds::default(), false, unacked);
         self.inboxes.add(REPLY_QUEUE, Arc::new(options), Arc::new(inbox));
         if self.live.is_some() {
-            self.resubscribes.plan(REPLY_QUEUE, now);
+            self.resubscribes.plan(REPLY_QUEUE);
             self.resubscribe(now);
         }
     }
@@ -141,19 +140,22 @@ impl Session {
                 self.ledger.queued_untracked(queued_len(protocol));
             }
         }
-        self.unsubscribe_unwanted();
+        self.unsubscribe_ended();
     }
 
     /// Queues the frames of the ready calls in order, while the session has capacity.
     pub(super) fn queue_ready(&mut self, now: Instant) {
-        self.unsubscribe_unwanted();
+        self.unsubscribe_ended();
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
-            // A SUBSCRIBE may reuse the id of a dropped subscription, whose UNSUBSCRIBE must
-            // therefore come first.
-            if matches!(call.action, Action::Subscribe(_)) {
-                self.unsubscribe_unwanted();
+            if let Action::Subscribe(options) = &call.action {
+                let id = options.id.clone();
+                // An ended subscription may be needed to stay within `max_subscriptions`.
+                self.unsubscribe_ended();
+                if id.is_some_and(|id| !self.free_id(&id, now)) {
+                    break;
+                }
             }
             match self.try_queue(None, now) {
                 Attempt::Blocked => break,
@@ -165,7 +167,7 @@ impl Session {
                 }
             }
         }
-        self.unsubscribe_unwanted();
+        self.unsubscribe_ended();
     }
 
     /// Tries to queue the frame of a `new` call, or else of the first ready one.
@@ -182,13 +184,14 @@ impl Session {
             || protocol.outbox().remaining() > MAX_LEN_BEFORE_EXPIRING;
         // A call that has timed out or expired must not be sent. `advance` removes it.
         let is_overdue = call.deadline.into_iter().chain(call.expires()).any(|time| time <= now);
-        if is_overdue || (is_congested && call.expires().is_some()) {
+        if is_overdue || (is_congested && call.expires().is_some()) || self.ledger.must_wait(call) {
             return Attempt::Blocked;
         }
         let mut requests = Requests {
             protocol,
             inboxes: &mut self.inboxes,
             transactions: &mut live.transactions,
+            prefetch: &mut live.prefetch,
             server: &self.server,
             uses_receipts: self.uses_receipts,
             session: self.count,
@@ -205,9 +208,7 @@ impl Session {
                 Attempt::Done(Ok(()))
             }
             Ok(Queued::Pending(receipt)) => {
-                if self.first_receipt == FirstReceipt::NotRequested {
-                    self.first_receipt = FirstReceipt::Expected(now + FIRST_RECEIPT_TIMEOUT);
-                }
+                self.first_receipt.expect(now);
                 Attempt::Pending(receipt, queued_len(protocol))
             }
             Err(CallError::Refused(RequestError::NotConnected | RequestError::Ended)) => {
@@ -223,7 +224,9 @@ impl Session {
             {
                 // If all pending receipts belong to calls that have timed out, only a new session
                 // frees them.
-                if self.ledger.pending().next().is_none() {
+                if self.ledger.pending().next().is_none()
+                    && !self.inboxes.unsubscribes.awaits_receipt()
+                {
                     warn!(%limit, "reconnecting, because the broker has left too many receipts pending");
                     protocol.handle_lost();
                 }
@@ -234,22 +237,37 @@ impl Session {
     }
 
     /// Queues UNSUBSCRIBE for the subscriptions that have ended, each after its acknowledgements.
-    fn unsubscribe_unwanted(&mut self) {
-        self.inboxes.end_settled();
-        let Some(protocol) = &mut self.protocol else { return };
-        while let Some((handle, unacked)) = self.inboxes.unwanted.front() {
-            let is_its_ack = |call: &Call| match &call.action {
-                Action::Settle(settlement) => settlement.ticket.belongs_to(unacked),
-                _ => false,
-            };
-            let must_wait = !protocol.has_room() || self.ledger.ready().any(is_its_ack);
-            if must_wait || protocol.unsubscribe(*handle).is_err() {
-                return;
-            }
-            unacked.enter(Phase::Unsubscribed);
-            self.ledger.queued_untracked(queued_len(protocol));
-            self.inboxes.unwanted.pop_front();
+    fn unsubscribe_ended(&mut self) {
+        for key in self.signals.take_settled() {
+            self.inboxes.release(key);
         }
+        let Some(protocol) = &mut self.protocol else { return };
+        while self.inboxes.unsubscribes.queue_next(protocol, |unsubscribe| {
+            self.ledger.ready().any(|call| match &call.action {
+                Action::Settle(settlement) => settlement.ticket.belongs_to(&unsubscribe.unacked),
+                _ => false,
+            })
+        }) {
+            self.ledger.queued_untracked(queued_len(protocol));
+        }
+    }
+
+    /// Returns whether a SUBSCRIBE can use this id. The broker may deliver the messages of an
+    /// earlier subscription under it until it has confirmed that one's UNSUBSCRIBE.
+    fn free_id(&mut self, id: &str, now: Instant) -> bool {
+        let (Some(protocol), Some(_)) = (&mut self.protocol, &self.live) else { return false };
+        let unsubscribes = &mut self.inboxes.unsubscribes;
+        // All earlier calls are queued, and a later acknowledgement would wait for this SUBSCRIBE.
+        if unsubscribes.prioritize(id) && unsubscribes.queue_next(protocol, no_objection) {
+            self.ledger.queued_untracked(queued_len(protocol));
+        }
+        if self.first_receipt == FirstReceipt::Missing {
+            unsubscribes.abandon_receipts();
+        }
+        if unsubscribes.uses_id(id) && unsubscribes.awaits_receipt() {
+            self.first_receipt.expect(now);
+        }
+        !unsubscribes.uses_id(id)
     }
 
     /// Gives a call its result after the next write.
@@ -274,7 +292,11 @@ impl Session {
             Action::Subscribe(_) => {
                 self.resubscribes.forget(key);
                 match &result {
-                    Ok(()) => {}
+                    Ok(()) => {
+                        if let Some(entry) = self.inboxes.get(key) {
+                            entry.inbox.set_status(SubscriptionStatus::Active);
+                        }
+                    }
                     // The caller gets the error instead of a subscription.
                     Err(_) if reply.is_some() => self.inboxes.end(key, EndReason::Closed),
                     Err(error) => self.fail_subscription(key, error.clone()),
@@ -283,6 +305,7 @@ impl Session {
             Action::Unsubscribe { subscription, .. } => {
                 // Cancel the subscription's resubscribe, if one is unfinished.
                 self.ledger.remove(subscription);
+                self.resubscribes.forget(subscription);
                 self.inboxes.end(subscription, EndReason::Drained);
             }
             _ => {}

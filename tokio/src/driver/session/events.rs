@@ -6,11 +6,10 @@ use stomp_proto::client::{Connected, Event, Message, ReceiptId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{FirstReceipt, Live, Session, TransportState};
+use super::{FirstReceipt, Live, Progress, Session, TransportState};
 use crate::command::{Action, Call};
-use crate::driver::inboxes::Reading;
 use crate::driver::replies::REPLY_QUEUE;
-use crate::inbox::Delivery;
+use crate::inbox::{Delivery, Reading};
 
 impl Session {
     /// Takes events until there are none, or until an inbox is full and no call waits for the broker.
@@ -18,7 +17,11 @@ impl Session {
         while self.close_reason.is_none() {
             let is_idle = self.ledger.is_idle() && self.replies.is_empty() && !self.is_leaving();
             let is_open = self.live.is_some() && self.transport != TransportState::Ending;
-            self.reading = if is_idle && is_open { self.inboxes.reading(now) } else { Reading::On };
+            self.reading = if is_idle && is_open {
+                self.inboxes.reading(self.signals.has_waiting_reader(), now)
+            } else {
+                Reading::On
+            };
             let Some(protocol) = self.protocol.as_mut().filter(|_| self.reading == Reading::On)
             else {
                 return;
@@ -31,7 +34,8 @@ impl Session {
                 Some(Event::Connected(connected)) => self.connected(&connected, now),
                 Some(Event::Message(message)) => self.deliver(message, is_idle),
                 Some(Event::Receipt(receipt)) => {
-                    self.first_receipt = FirstReceipt::Done;
+                    self.first_receipt = FirstReceipt::Arrived;
+                    self.inboxes.unsubscribes.confirm(receipt);
                     self.confirm(receipt);
                 }
                 Some(Event::UnknownReceipt(id)) => {
@@ -54,11 +58,12 @@ impl Session {
         self.server.identify(connected.as_frame());
         self.live = Some(Live::default());
         self.count += 1;
+        self.resubscribes.start_session(now);
         for key in self.inboxes.keys() {
             // A subscription that was never confirmed needs no resubscribe, because its original
             // call is sent again.
             if !self.ledger.contains(key) {
-                self.resubscribes.plan(key, now);
+                self.resubscribes.plan(key);
             }
         }
         // A message can follow CONNECTED in the same read, so the routes must exist by then.
@@ -71,9 +76,12 @@ impl Session {
     /// application's later calls.
     pub(super) fn resubscribe(&mut self, now: Instant) {
         while let Some(key) = self.resubscribes.next_due(now) {
-            let Some(entry) = self.inboxes.get(key) else { continue };
-            if entry.inbox.end_reason().is_none() && !self.is_leaving() {
-                self.ledger.add(Call::internal(key, Action::Subscribe(Arc::clone(&entry.options))));
+            match self.inboxes.get(key) {
+                Some(entry) if entry.inbox.end_reason().is_none() && !self.is_leaving() => {
+                    let subscribe = Action::Subscribe(Arc::clone(&entry.options));
+                    self.ledger.add(Call::internal(key, subscribe));
+                }
+                _ => self.resubscribes.forget(key),
             }
         }
     }
@@ -86,8 +94,10 @@ impl Session {
             }
             _ => true,
         });
-        live.was_useful |= !call.as_ref().is_some_and(Call::is_resubscribe);
         if let Some(call) = call {
+            if !call.is_resubscribe() {
+                live.progress = Progress::Certain;
+            }
             // The call's frame is already written, so its result need not wait for the next write.
             drop(self.conclude(call, Ok(())));
         }
@@ -95,7 +105,7 @@ impl Session {
 
     fn deliver(&mut self, message: Message, is_idle: bool) {
         if let Some(live) = &mut self.live {
-            live.was_useful = true;
+            live.progress = live.progress.max(Progress::Delivery);
         }
         let Some((key, ticket, receipt)) = self.inboxes.route(&message, self.count) else {
             return;

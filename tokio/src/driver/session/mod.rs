@@ -17,17 +17,23 @@ use tracing::warn;
 
 use self::calls::Answer;
 use super::frames::Protocol;
-use super::inboxes::{Inboxes, Reading};
+use super::inboxes::Inboxes;
 use super::ledger::Ledger;
 use super::replies::{REPLY_QUEUE, Replies};
 use super::reporter::Reporter;
+use super::requests::InheritedPrefetch;
 use super::resubscribe::Resubscribes;
 use super::transactions::Transactions;
-use crate::command::Call;
+use crate::command::{Action, Call};
 use crate::config::Config;
 use crate::error::{CallError, Error};
+use crate::inbox::Reading;
 use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
 use crate::signals::Signals;
+use crate::status::SubscriptionStatus;
+
+/// A warning is logged if the client's first receipt takes longer than this.
+const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Session {
     /// The reporter is dropped first, so that a caller who gets `Closed` finds it in the state too.
@@ -66,11 +72,22 @@ pub(super) struct Session {
 #[derive(Default)]
 pub(super) struct Live {
     transactions: Transactions,
-    /// Whether a message or the receipt of a call has arrived.
-    pub(super) was_useful: bool,
+    prefetch: InheritedPrefetch,
+    pub(super) progress: Progress,
     /// Whether `disconnect` has stopped waiting for pending receipts.
     abandons_receipts: bool,
     pub(super) is_disconnect_queued: bool,
+}
+
+/// What a session has achieved, which decides whether the back-off starts again.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Progress {
+    #[default]
+    None,
+    /// A message has arrived. Every session may get the same one.
+    Delivery,
+    /// A call of the application has its result, or the session has lasted.
+    Certain,
 }
 
 /// The state of the transport after the last write.
@@ -90,8 +107,17 @@ pub(super) enum TransportState {
 enum FirstReceipt {
     NotRequested,
     Expected(Instant),
-    /// The first receipt has arrived, or the warning was logged.
-    Done,
+    /// The warning was logged, and still no receipt has arrived.
+    Missing,
+    Arrived,
+}
+
+impl FirstReceipt {
+    fn expect(&mut self, now: Instant) {
+        if *self == Self::NotRequested {
+            *self = Self::Expected(now + FIRST_RECEIPT_TIMEOUT);
+        }
+    }
 }
 
 impl Session {
@@ -128,8 +154,11 @@ impl Session {
             Some(protocol) => {
                 protocol.reconnect(config, now)?;
                 // Prevent the sans-IO client from resubscribing, because the headers of SUBSCRIBE
-                // depend on the server and on the attempt.
-                self.old_handles.drain(..).try_for_each(|handle| protocol.unsubscribe(handle))?;
+                // depend on the server and on the attempt. It removes its newest subscription fastest.
+                self.old_handles
+                    .drain(..)
+                    .rev()
+                    .try_for_each(|handle| protocol.unsubscribe(handle))?;
             }
             None => self.protocol = Some(Protocol::new(config, now)?),
         }
@@ -174,7 +203,7 @@ impl Session {
             self.finish(call, Err(error));
         }
         if matches!(self.first_receipt, FirstReceipt::Expected(time) if time <= now) {
-            self.first_receipt = FirstReceipt::Done;
+            self.first_receipt = FirstReceipt::Missing;
             warn!("{SLOW_RECEIPT_HINT}");
         }
         self.resubscribe(now);
@@ -230,20 +259,38 @@ impl Session {
             // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
             // could overtake it. The next request retries it instead.
             if may_retry && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
-                let destination = self.inboxes.get(call.key).map(|it| &*it.options.destination);
-                warn!(destination, %reason, "cannot resubscribe; trying again later");
-            } else {
-                self.finish(call, Err(error));
+                if let Some((entry, frame)) = self.inboxes.get(call.key).zip(frame) {
+                    let destination = &entry.options.destination;
+                    warn!(destination, %reason, "cannot resubscribe; trying again later");
+                    entry.inbox.set_status(SubscriptionStatus::retrying(frame));
+                }
+                continue;
             }
+            // The caller's error has only the `message` header, which can be as vague as
+            // "precondition_failed".
+            if let Action::Subscribe(options) = &call.action {
+                if is_rejected && !call.is_resubscribe() {
+                    warn!(
+                        destination = options.destination,
+                        %reason,
+                        "broker refused the subscription; `State::last_error` has the whole ERROR"
+                    );
+                }
+            }
+            self.finish(call, Err(error));
         }
         self.replies.fail(&Error::ConnectionLost, |key| !self.ledger.contains(key));
         self.answers.clear();
         has_rejection
     }
 
+    fn awaits_receipt(&self) -> bool {
+        self.ledger.pending().next().is_some() || self.inboxes.unsubscribes.awaits_receipt()
+    }
+
     fn cancel_receipt_warning(&mut self) {
         let is_expected = matches!(self.first_receipt, FirstReceipt::Expected(_));
-        if is_expected && self.ledger.pending().next().is_none() {
+        if is_expected && !self.awaits_receipt() {
             self.first_receipt = FirstReceipt::NotRequested;
         }
     }

@@ -1,0 +1,189 @@
+//! The end of a subscription on the wire: its UNSUBSCRIBE, the messages that go back to the broker
+//! with it, and the time from which its id can be used again.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use stomp_proto::client::{
+    AckRequest, AckToken, ReceiptId, SubscriptionHandle, Transaction, UnsubscribeRequest,
+};
+use stomp_proto::{Frame, LimitKind, RequestError};
+
+use super::frames::Protocol;
+use crate::inbox::Delivery;
+use crate::unacked::{Phase, Status, Unacked};
+
+/// How many messages one UNSUBSCRIBE returns. Brokers limit a transaction to 1,024 frames.
+const MAX_RETURNED: usize = 1000;
+
+/// The messages of a subscription that the application will never take.
+///
+/// RabbitMQ keeps them with the connection after UNSUBSCRIBE. It refuses a NACK after that frame,
+/// and delivers the message again after an earlier one. NACKs in a transaction that is committed
+/// after UNSUBSCRIBE avoid both.
+#[derive(Default)]
+pub(super) struct Untaken {
+    /// Selects the messages to return. `None` if the broker needs no NACK, or must not get one.
+    can_return: Option<fn(&Frame) -> bool>,
+    /// The messages whose NACK is not queued yet, in order of arrival.
+    tokens: BTreeMap<u64, AckToken>,
+    count: usize,
+    transaction: Option<Transaction>,
+}
+
+impl Untaken {
+    pub(super) fn new(can_return: Option<fn(&Frame) -> bool>) -> Self {
+        Self { can_return, ..Self::default() }
+    }
+
+    pub(super) fn extend(&mut self, deliveries: impl IntoIterator<Item = Delivery>) {
+        let Some(can_return) = self.can_return else { return };
+        for Delivery { frame, ticket } in deliveries {
+            let Some(ticket) = ticket else { continue };
+            let is_current = ticket.status(None) == Status::Unsettled;
+            if self.count < MAX_RETURNED && is_current && can_return(&frame) {
+                self.tokens.insert(ticket.number, ticket.token.clone());
+                self.count += 1;
+            }
+        }
+    }
+
+    /// Queues UNSUBSCRIBE and returns the messages. If the outbox fills up, the next call continues.
+    pub(super) fn unsubscribe(
+        &mut self,
+        protocol: &mut Protocol,
+        request: UnsubscribeRequest<'_>,
+    ) -> Result<(), RequestError> {
+        while let Some(token) = self.tokens.first_entry() {
+            let transaction = match &self.transaction {
+                Some(transaction) => transaction,
+                None => self.transaction.insert(protocol.begin()?),
+            };
+            // RabbitMQ can be configured to discard a message by default.
+            let nack = AckRequest::new(token.get()).header("requeue", "true");
+            protocol.nack(nack.transaction(transaction))?;
+            token.remove();
+        }
+        protocol.unsubscribe(request)?;
+        if let Some(transaction) = self.transaction.take() {
+            let result = protocol.commit(transaction);
+            debug_assert!(result.is_ok(), "COMMIT needs no capacity and no receipt");
+        }
+        Ok(())
+    }
+}
+
+/// An UNSUBSCRIBE that the client sends by itself.
+pub(super) struct Unsubscribe {
+    pub(super) handle: SubscriptionHandle,
+    pub(super) id: String,
+    pub(super) unacked: Arc<Unacked>,
+    pub(super) untaken: Untaken,
+    /// Whether the subscription uses receipts.
+    pub(super) has_receipt: bool,
+    /// Whether the application may use the id again. Only then is a receipt needed.
+    pub(super) may_be_reused: bool,
+}
+
+/// The subscriptions of the current session that have ended, until the broker knows that.
+#[derive(Default)]
+pub(super) struct Unsubscribes {
+    unqueued: VecDeque<Unsubscribe>,
+    /// The ids under which the broker may still deliver, with the receipt that ends this. `None`
+    /// until UNSUBSCRIBE is queued.
+    ids: BTreeMap<String, Option<ReceiptId>>,
+    by_receipt: BTreeMap<ReceiptId, String>,
+}
+
+impl Unsubscribes {
+    pub(super) fn add(&mut self, unsubscribe: Unsubscribe) {
+        self.ids.insert(unsubscribe.id.clone(), None);
+        self.unqueued.push_back(unsubscribe);
+    }
+
+    /// Queues the first UNSUBSCRIBE, unless `must_wait` objects. Returns whether it did.
+    pub(super) fn queue_next(
+        &mut self,
+        protocol: &mut Protocol,
+        must_wait: impl FnOnce(&Unsubscribe) -> bool,
+    ) -> bool {
+        let Some(next) = self.unqueued.front_mut() else { return false };
+        if !protocol.has_room() || must_wait(next) {
+            return false;
+        }
+        let receipt = (next.has_receipt && next.may_be_reused).then(|| protocol.next_receipt());
+        let mut request = UnsubscribeRequest::new(next.handle);
+        if let Some(receipt) = receipt {
+            request = request.receipt(receipt);
+        }
+        match next.untaken.unsubscribe(protocol, request) {
+            Ok(()) => {}
+            // The pending receipts may never arrive, and the subscription must end anyway.
+            Err(RequestError::Full(limit)) if limit.kind == LimitKind::PendingReceipts => {
+                next.has_receipt = false;
+                return self.queue_next(protocol, no_objection);
+            }
+            Err(_) => return false,
+        }
+        next.unacked.enter(Phase::Unsubscribed);
+        let id = core::mem::take(&mut next.id);
+        self.unqueued.pop_front();
+        self.ids.remove(&id);
+        if let Some(receipt) = receipt {
+            self.reserve(id, receipt);
+        }
+        true
+    }
+
+    /// If the UNSUBSCRIBE of this id is not queued yet, makes it the next one and returns `true`.
+    pub(super) fn prioritize(&mut self, id: &str) -> bool {
+        if self.ids.get(id) != Some(&None) {
+            return false;
+        }
+        let index = self.unqueued.iter().position(|unsubscribe| unsubscribe.id == id);
+        let Some(mut unsubscribe) = index.and_then(|index| self.unqueued.remove(index)) else {
+            debug_assert!(false, "an id without a receipt belongs to an unqueued UNSUBSCRIBE");
+            return false;
+        };
+        unsubscribe.may_be_reused = true;
+        self.unqueued.push_front(unsubscribe);
+        true
+    }
+
+    /// Keeps an id in use until the receipt of its UNSUBSCRIBE arrives.
+    pub(super) fn reserve(&mut self, id: String, receipt: ReceiptId) {
+        self.ids.insert(id.clone(), Some(receipt));
+        self.by_receipt.insert(receipt, id);
+    }
+
+    pub(super) fn confirm(&mut self, receipt: ReceiptId) {
+        if let Some(id) = self.by_receipt.remove(&receipt) {
+            self.ids.remove(&id);
+        }
+    }
+
+    /// Frees the ids that wait for a receipt, because the server sends none.
+    pub(super) fn abandon_receipts(&mut self) {
+        for id in core::mem::take(&mut self.by_receipt).into_values() {
+            self.ids.remove(&id);
+        }
+    }
+
+    pub(super) fn awaits_receipt(&self) -> bool {
+        !self.by_receipt.is_empty()
+    }
+
+    /// Returns whether a message of an ended subscription can still arrive with this id.
+    pub(super) fn uses_id(&self, id: &str) -> bool {
+        self.ids.contains_key(id)
+    }
+
+    /// Returns the subscriptions whose UNSUBSCRIBE was never queued.
+    pub(super) fn into_handles(self) -> impl Iterator<Item = SubscriptionHandle> {
+        self.unqueued.into_iter().map(|unsubscribe| unsubscribe.handle)
+    }
+}
+
+pub(super) fn no_objection(_: &Unsubscribe) -> bool {
+    false
+}
