@@ -85,8 +85,8 @@ fn user_who_reads_no_pongs_cannot_send_endless_pings() {
     let mut user = User::join(&address, "ann", "/tea");
     let socket = user.0.get_mut();
     socket.set_write_timeout(Some(Duration::from_secs(1))).unwrap();
-    // 131 MB of masked pings are far more than the sockets hold.
-    let pings = [&[0x89, 0x80 | 125][..], &[0; 4 + 125]].concat().repeat(1000);
+    // 131 MB of masked pings of 125 bytes are far more than the sockets hold.
+    let pings = [&[0x89, 0xfd][..], &[0; 4 + 125]].concat().repeat(1000);
     assert!((0..1000).any(|_| socket.write_all(&pings).is_err()));
 }
 
