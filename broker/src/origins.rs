@@ -134,6 +134,54 @@ mod tests {
     }
 
     #[test]
+    fn random_origin_matches_only_its_scheme_host_and_port() {
+        let random = |rng: &mut fastrand::Rng| {
+            let (scheme, default) = rng.choice([("http", 80), ("https", 443)]).unwrap();
+            let host = rng.choice(["a.example", "a.example.b", "aa.example", "[::1]"]).unwrap();
+            let port = rng.choice([80, 443, 8080]).unwrap();
+            let suffix =
+                if port == default && rng.bool() { String::new() } else { format!(":{port}") };
+            ((scheme, host, port), format!("{scheme}://{host}{suffix}"))
+        };
+        let mut allowed = 0;
+        for seed in 0..3000 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let ((listed, typed), (page, sent)) = (random(&mut rng), random(&mut rng));
+            let typed = if rng.bool() { typed } else { format!(" {}/", typed.to_uppercase()) };
+            let headers = [(HOST, "broker.example"), (ORIGIN, &*sent)];
+            let headers =
+                HeaderMap::from_iter(headers.map(|(name, value)| (name, value.parse().unwrap())));
+            let result = is_allowed(&headers, [192, 0, 2, 1].into(), &[typed.parse().unwrap()]);
+            assert_eq!(result, listed == page, "{typed} {sent}");
+            allowed += usize::from(result);
+        }
+        assert!(allowed > 50, "{allowed}");
+    }
+
+    #[test]
+    fn random_text_is_rejected_or_has_a_form_that_browsers_send() {
+        const PIECES: &[&str] = &[
+            "a", "A", ".", ":", "80", "443", "0", "/", "*", "@", "?", "#", ",", " ", "[::1]",
+            "\u{e9}",
+        ];
+        let mut accepted = 0;
+        for seed in 0..5000 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let rest: String = (0..rng.usize(..6)).map(|_| *rng.choice(PIECES).unwrap()).collect();
+            let text = format!("{}{rest}", rng.choice(["http://", "https://", ""]).unwrap());
+            let Ok(origin) = text.parse::<Origin>() else { continue };
+            accepted += 1;
+            assert_eq!(origin.0 == "*", text.trim() == "*", "{text}");
+            if let Some((_, authority)) = origin.0.split_once("://") {
+                let is_foreign =
+                    |character: char| "/*@?#, ".contains(character) || character.is_uppercase();
+                assert!(!authority.contains(is_foreign), "{text}");
+            }
+        }
+        assert!(accepted > 100, "{accepted}");
+    }
+
+    #[test]
     fn malformed_origin_is_rejected() {
         for text in ["", "a.example", "localhost:3000", "http://a.example/app", "https://*.example"]
         {

@@ -268,6 +268,57 @@ mod tests {
         assert_eq!(users.add_lines("secret"), Err((1, UserError::MissingColon)));
     }
 
+    fn random_text(rng: &mut fastrand::Rng, pieces: &[&str], len: usize) -> String {
+        (0..rng.usize(..=len)).map(|_| *rng.choice(pieces).unwrap()).collect()
+    }
+
+    #[test]
+    fn random_file_admits_exactly_its_users() {
+        const PIECES: &[&str] = &["a", "B", " ", "\t", "#", "\\", "\"", "$", "\u{e9}", "e\u{301}"];
+        for seed in 0..300 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let ending = rng.choice(["\n", "\r\n", "\r"]).unwrap();
+            let (mut lines, mut expected) = (Vec::new(), Vec::new());
+            for number in 0..rng.usize(1..5) {
+                let name = format!("{number}{}", random_text(&mut rng, PIECES, 3));
+                let passcode = [(); 2].map(|()| random_text(&mut rng, PIECES, 3)).join(":");
+                let (prefix, is_user) = rng
+                    .choice([("", true), ("\u{feff}", true), ("#", false), (" #", false)])
+                    .unwrap();
+                lines.push(format!("{prefix}{name}:{passcode}"));
+                lines.extend(rng.bool().then(|| random_text(&mut rng, &[" ", "\t"], 2)));
+                expected.push((name, passcode, is_user));
+            }
+            let mut users = Users::default();
+            users.add_lines(&lines.join(ending)).unwrap();
+            for (name, passcode, is_user) in &expected {
+                assert_eq!(admits(&users, name, passcode), *is_user, "seed {seed}");
+                assert!(!admits(&users, name, &format!("{passcode} ")), "seed {seed}");
+                assert!(!admits(&users, &format!("#{name}"), passcode), "seed {seed}");
+            }
+            assert_eq!(users.hashes.len(), expected.iter().filter(|user| user.2).count());
+
+            let index = rng.usize(..=lines.len());
+            lines.insert(index, "no colon".into());
+            let error = Users::default().add_lines(&lines.join(ending));
+            assert_eq!(error, Err((index + 1, UserError::MissingColon)), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn random_text_never_admits_an_empty_name_or_passcode() {
+        const PIECES: &[&str] = &["a", ":", ":", "#", " ", "\n", "\r", "\u{feff}", "\0"];
+        for seed in 0..2000 {
+            let text = random_text(&mut fastrand::Rng::with_seed(seed), PIECES, 8);
+            let mut users = Users::default();
+            // The users before an invalid line remain added.
+            let _ = users.add_lines(&text);
+            for (name, passcode) in [("", ""), ("a", ""), ("", "a"), (" ", ""), ("#", "a")] {
+                assert!(!admits(&users, name, passcode), "{text:?}");
+            }
+        }
+    }
+
     #[test]
     fn debug_output_hides_credentials() {
         let users = users(&["alice:secret"]);
