@@ -273,7 +273,7 @@ impl<B: Backend> Service<B> {
             // A client that needs no handshake gets its ERROR at shutdown.
             biased;
             result = timeout_at(deadline, handshakes) => {
-                result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "the handshake timed out"))??
+                result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "timed out in the handshake"))??
             }
             () = self.shutdown() => return Ok(()),
         };

@@ -43,6 +43,8 @@ pub(crate) enum Queues {
 pub(crate) struct Target {
     pub(crate) tcp: SocketAddr,
     pub(crate) ws: SocketAddr,
+    pub(crate) tls: SocketAddr,
+    pub(crate) wss: SocketAddr,
     pub(crate) queues: Queues,
     pub(crate) process: u32,
 }
@@ -58,19 +60,46 @@ pub(crate) struct Measured {
     pub(crate) slowest: Duration,
 }
 
+/// The files of an ordinary case: the broker's pipes, the bystander and a few connections.
+const FILES_PER_CASE: usize = 12;
+
+/// What the running cases use together.
+struct Usage {
+    slots: usize,
+    files: usize,
+}
+
+/// Returns how many files the cases may hold together. On macOS the default limit is 256.
+fn max_files() -> usize {
+    #[cfg(unix)]
+    let limit = usize::try_from(rlimit::increase_nofile_limit(16_384).unwrap()).unwrap();
+    #[cfg(not(unix))]
+    let limit = usize::MAX;
+    limit.saturating_sub(16)
+}
+
 impl Attack {
-    /// Runs it, and holds what it came to against what it has to.
-    pub(crate) fn run(&self, queues: Queues) -> Result<Measured, String> {
+    /// Runs it, and holds what it came to against what it has to. `crowd` is the number of its
+    /// connections, if there are more than a few.
+    pub(crate) fn run(&self, queues: Queues, crowd: usize) -> Result<Measured, String> {
         // The cases on RabbitMQ open hundreds of connections each, so they run one at a time. Those that
         // never wait run a few at a time, or they would slow each other down until the broker times out.
-        static RUNNING: Mutex<usize> = Mutex::new(0);
+        static USED: Mutex<Usage> = Mutex::new(Usage { slots: 0, files: 0 });
         static FINISHED: Condvar = Condvar::new();
         const SLOTS: usize = 4;
         let slots = if queues == Queues::InRabbitMq { SLOTS } else { usize::from(self.waits == 0) };
-        *FINISHED.wait_while(RUNNING.lock().unwrap(), |used| *used + slots > SLOTS).unwrap() +=
-            slots;
+        let (files, max_files) = (FILES_PER_CASE + crowd, max_files());
+        let is_full = |used: &mut Usage| {
+            used.slots + slots > SLOTS || (used.files > 0 && used.files + files > max_files)
+        };
+        let mut used = FINISHED.wait_while(USED.lock().unwrap(), is_full).unwrap();
+        used.slots += slots;
+        used.files += files;
+        drop(used);
         let result = caught(|| self.measure(queues)).and_then(|measured| measured);
-        *RUNNING.lock().unwrap() -= slots;
+        let mut used = USED.lock().unwrap();
+        used.slots -= slots;
+        used.files -= files;
         FINISHED.notify_all();
         result
     }

@@ -1,33 +1,9 @@
 //! Before CONNECT: nobody has said who it is, and nobody gets far.
 
-use core::time::Duration;
-use std::thread;
-use std::time::Instant;
-
 use crate::attack::{Attack, Target};
-use crate::peer::{MARKS, Peer, TIMEOUT};
+use crate::peer::{MARKS, Peer};
 
 pub(crate) const ATTACKS: &[Attack] = &[
-    Attack {
-        name: "silent",
-        does: "opens 200 connections and says nothing",
-        answer: "ERROR connect timeout",
-        logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
-        ceiling: 32,
-        waits: 10,
-        rounds: 0,
-        run: says_nothing,
-    },
-    Attack {
-        name: "slow-loris",
-        does: "opens 200 connections, on each a byte of CONNECT at a time; half of them fall silent",
-        answer: "ERROR connect timeout",
-        logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
-        ceiling: 32,
-        waits: 10,
-        rounds: 0,
-        run: slow_loris,
-    },
     Attack {
         name: "line-endings-before-login",
         does: "1,000,000 line ends",
@@ -120,37 +96,6 @@ fn endless(target: &Target, start: &str, over_and_over: &str) -> String {
     let mut peer = Peer::open(target.tcp);
     peer.say(start);
     peer.flood_on(over_and_over.repeat(8192).as_bytes())
-}
-
-fn says_nothing(target: &Target) -> String {
-    let mut peers: Vec<_> = (0..200).map(|_| Peer::open(target.tcp)).collect();
-    common(peers.iter_mut().map(Peer::ending))
-}
-
-fn slow_loris(target: &Target) -> String {
-    let mut peers: Vec<_> = (0..200).map(|_| Peer::open(target.tcp)).collect();
-    let [login, passcode] = MARKS;
-    let start = format!("CONNECT\nlogin:{login}\npasscode:{passcode}");
-    let mut bytes = start.bytes().chain(core::iter::repeat(b'x'));
-    let mut endings = vec![None; peers.len()];
-    let start = Instant::now();
-    for turn in 0.. {
-        let byte = [bytes.next().unwrap()];
-        for (index, (peer, ending)) in peers.iter_mut().zip(&mut endings).enumerate() {
-            let is_silent = index % 2 == 0 && turn > 10;
-            *ending = ending.take().or_else(|| peer.ending_by_now());
-            if ending.is_none() && !is_silent {
-                // It may end just now.
-                peer.flood(&byte);
-            }
-        }
-        if endings.iter().all(Option::is_some) {
-            break;
-        }
-        assert!(start.elapsed() < TIMEOUT, "neither answered nor cut off");
-        thread::sleep(Duration::from_millis(100));
-    }
-    common(endings.into_iter().flatten())
 }
 
 /// What all of them came to.

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::fs;
 use std::io::Read;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::thread::{self, JoinHandle};
@@ -12,12 +13,15 @@ use std::time::Instant;
 
 use crate::attack::{Queues, Target};
 use crate::peer::TIMEOUT;
+use crate::tls::IDENTITY;
 
 /// Sessions in a RabbitMQ.
 pub(crate) const MAX_SESSIONS: usize = 1010;
 
 pub(crate) struct Broker {
     child: Child,
+    /// The file with its certificate and key.
+    pem: PathBuf,
     queues: Queues,
     /// What it has printed: where it listens, and its log.
     out: Printed,
@@ -31,7 +35,10 @@ impl Broker {
     pub(crate) fn start(queues: Queues) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
         command.args(["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0", "--memory", "256"]);
-        command.args(["--log", "trace"]);
+        command.args(["--log", "trace"]).env_remove("STOMP_BROKER_AMQP_URI");
+        let pem = std::env::temp_dir().join(format!("stomp-hostile-{}.pem", fastrand::u64(..)));
+        fs::write(&pem, IDENTITY.cert.pem() + &IDENTITY.signing_key.serialize_pem()).unwrap();
+        command.args(["--tls", "127.0.0.1:0", "--wss", "127.0.0.1:0", "--tls-cert"]).arg(&pem);
         if queues == Queues::InRabbitMq {
             let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
             command.args([
@@ -53,15 +60,15 @@ impl Broker {
             gather(child.stdout.take().unwrap(), out.clone()),
             gather(child.stderr.take().unwrap(), log.clone()),
         ];
-        Self { child, queues, out, log, gathering }
+        Self { child, pem, queues, out, log, gathering }
     }
 
     /// Where it listens, which it is to say soon.
     pub(crate) fn target(&self) -> Target {
         let start = Instant::now();
         while start.elapsed() < TIMEOUT {
-            if let Some((tcp, ws)) = addresses(&text(&self.out)) {
-                return Target { tcp, ws, queues: self.queues, process: self.child.id() };
+            if let Some([tcp, ws, tls, wss]) = addresses(&text(&self.out)) {
+                return Target { tcp, ws, tls, wss, queues: self.queues, process: self.child.id() };
             }
             thread::sleep(Duration::from_millis(10));
         }
@@ -99,6 +106,7 @@ impl Drop for Broker {
         // Where something else has failed.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        let _ = fs::remove_file(&self.pem);
     }
 }
 
@@ -126,10 +134,10 @@ fn memory(process: u32, line: &str) -> Option<usize> {
 }
 
 /// Where it says that it listens, if it has said all of it.
-fn addresses(printed: &str) -> Option<(SocketAddr, SocketAddr)> {
-    let (tcp, rest) = printed.strip_prefix("listening on tcp://")?.split_once('\n')?;
-    let (ws, _) = rest.strip_prefix("listening on ws://")?.split_once('\n')?;
-    Some((tcp.parse().unwrap(), ws.parse().unwrap()))
+fn addresses(printed: &str) -> Option<[SocketAddr; 4]> {
+    let lines = printed.strip_suffix('\n')?.lines();
+    let addresses = lines.map(|line| line.split_once("://").unwrap().1.parse().unwrap());
+    addresses.collect::<Vec<_>>().try_into().ok()
 }
 
 fn text(printed: &Printed) -> String {

@@ -18,12 +18,14 @@ mod before_login;
 mod broker;
 mod bystander;
 mod credentials;
+mod crowds;
 mod endings;
 mod framing;
 mod peer;
 mod queues;
 mod requests;
 mod smuggling;
+mod tls;
 mod unread;
 mod websocket;
 
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         unread::ATTACKS,
         endings::ATTACKS,
         websocket::ATTACKS,
+        tls::ATTACKS,
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads = arguments
@@ -58,19 +61,22 @@ fn main() -> ExitCode {
     let mut in_memory: Vec<_> = all.into_iter().flatten().collect();
     in_memory.sort_by_key(|attack| Reverse(attack.waits));
     let in_memory =
-        in_memory.into_iter().map(|it| trial(it, Queues::InMemory, arguments.nocapture));
+        in_memory.into_iter().map(|it| trial(it, Queues::InMemory, 0, arguments.nocapture));
+    let crowds = crowds::ATTACKS
+        .iter()
+        .map(|it| trial(it, Queues::InMemory, crowds::SIZE, arguments.nocapture));
     let in_rabbitmq = amqp::ATTACKS.iter().map(|it| {
-        trial(it, Queues::InRabbitMq, arguments.nocapture)
+        trial(it, Queues::InRabbitMq, 0, arguments.nocapture)
             .with_ignored_flag(env::var_os("STOMP_BROKER_AMQP").is_none())
     });
-    libtest_mimic::run(&arguments, in_memory.chain(in_rabbitmq).collect()).exit_code()
+    libtest_mimic::run(&arguments, crowds.chain(in_memory).chain(in_rabbitmq).collect()).exit_code()
 }
 
-fn trial(attack: &'static Attack, queues: Queues, is_verbose: bool) -> Trial {
+fn trial(attack: &'static Attack, queues: Queues, crowd: usize, is_verbose: bool) -> Trial {
     let Attack { name, does, ceiling, .. } = attack;
     Trial::test(*name, move || {
         let Measured { peak, rounds, slowest } =
-            attack.run(queues).map_err(|error| format!("{does}: {error}"))?;
+            attack.run(queues, crowd).map_err(|error| format!("{does}: {error}"))?;
         if is_verbose {
             let peak = peak.map_or("?".into(), |peak| peak.to_string());
             writeln!(

@@ -6,22 +6,6 @@ use crate::peer::{Flood, MARKS, Peer, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
-        name: "ws-half-a-handshake",
-        does: "opens 200 connections, on each half of a WebSocket handshake",
-        answer: "end of stream",
-        logged: "timed out",
-        ceiling: 32,
-        waits: 10,
-        rounds: 0,
-        run: |target| {
-            let mut peers: Vec<_> = (0..200).map(|_| Peer::open(target.ws)).collect();
-            for peer in &mut peers {
-                peer.say(HANDSHAKE.split_at(HANDSHAKE.len() / 2).0);
-            }
-            common(peers.iter_mut().map(Peer::ending))
-        },
-    },
-    Attack {
         name: "ws-endless-handshake",
         does: "a WebSocket handshake with header lines that do not end",
         answer: "cut off",
@@ -228,7 +212,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
 ];
 
-const HANDSHAKE: &str = "GET /stomp HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\n\
+pub(crate) const HANDSHAKE: &str = "GET /stomp HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\n\
     Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
     Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
 // RFC 6455, 5.2.
