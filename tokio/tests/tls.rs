@@ -8,8 +8,10 @@ mod support;
 
 use std::sync::Arc;
 
+use stomp_broker::backend::{Memory, MemoryLimits};
+use stomp_broker::{Address, Protocol, Tls};
 use stomp_tokio::rustls::crypto::ring;
-use stomp_tokio::rustls::pki_types::PrivatePkcs8KeyDer;
+use stomp_tokio::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use stomp_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use stomp_tokio::{Config, ConnectError};
 use support::{Broker, in_time};
@@ -28,13 +30,6 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
         .with_no_client_auth()
         .with_single_cert(vec![certificate.clone()], key.into())
         .unwrap();
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate).unwrap();
-    let client = ClientConfig::builder_with_provider(ring::default_provider().into())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (port, broker) = (listener.local_addr().unwrap().port(), broker.address());
     let acceptor = TlsAcceptor::from(Arc::new(server));
@@ -46,7 +41,55 @@ async fn encrypted(broker: &Broker) -> (u16, Arc<ClientConfig>) {
             tokio::spawn(async move { drop(copy_bidirectional(&mut socket, &mut broker).await) });
         }
     });
-    (port, Arc::new(client))
+    (port, trusting(certificate))
+}
+
+fn trusting(certificate: CertificateDer<'static>) -> Arc<ClientConfig> {
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate).unwrap();
+    let client = ClientConfig::builder_with_provider(ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Arc::new(client)
+}
+
+#[tokio::test]
+async fn backlog_passes_between_the_tls_listeners_of_stomp_broker() {
+    in_time(async {
+        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+        let key = made.signing_key.serialize_pem();
+        let tls = Tls::from_pem(made.cert.pem().as_bytes(), key.as_bytes()).unwrap();
+        let backend = Memory::new(MemoryLimits::default());
+        let broker = stomp_broker::Broker::bind(stomp_broker::Config::default(), backend, &[]);
+        let mut broker = broker.await.unwrap();
+        for protocol in [Protocol::Tcp, Protocol::WebSocket] {
+            let address = Address { protocol, address: "127.0.0.1:0".into() };
+            broker = broker.listen_tls(&address, &tls).await.unwrap();
+        }
+        let ports: Vec<_> = broker.tls_addresses().map(|(_, address)| address.port()).collect();
+        tokio::spawn(broker.run(core::future::pending()));
+
+        let mut clients = Vec::new();
+        for (scheme, port) in ["stomps", "wss"].into_iter().zip(ports) {
+            let config = Config::new(format!("{scheme}://localhost:{port}").parse().unwrap());
+            clients.push(config.tls(trusting(made.cert.der().clone())).connect().await.unwrap());
+        }
+        let sizes = [100, 100_000, 2_000_000, 100];
+        let bodies: Vec<_> = (0..).zip(sizes).map(|(byte, size)| vec![byte; size]).collect();
+        for (number, (sender, receiver)) in clients.iter().zip(clients.iter().rev()).enumerate() {
+            let queue = format!("/queue/{number}");
+            for body in &bodies {
+                sender.send(&queue).body(body.clone()).await.unwrap();
+            }
+            let mut subscription = receiver.subscribe(&queue).await.unwrap();
+            for body in &bodies {
+                assert!(subscription.next().await.unwrap().body() == &body[..]);
+            }
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
 from harness.stories import attack, tell_stories
 from harness.table import table
+from harness.tls import check_tls
 from peers import install
 from peers.activemq import activemq
 from peers.broker import broker, build
@@ -29,7 +30,7 @@ TIMEOUT = 60
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "commands", "contract", "recipes")
+QUICK_PARTS = ("broker", "tls", "commands", "contract", "recipes")
 PARTS = (*QUICK_PARTS, "chat", "crashes")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
@@ -80,6 +81,8 @@ class Run:
             rabbit = start(rabbitmq(folder, ports))
             if self._includes("broker"):
                 self._tell_stories(rabbit)
+            if self._includes("tls"):
+                check_tls(folder, ports, rabbit)
             if self._includes("commands"):
                 check_commands(folder, ports, rabbit.amqp)
             classic = start(activemq(folder, ports))
