@@ -108,6 +108,10 @@ fn from_file(path: &Path) -> Result<Amqp, String> {
     let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim());
     let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let amqp = match (lines.next(), lines.next()) {
+        // A comment on the same line would become part of the virtual host.
+        (Some(line), None) if line.contains(" #") || line.contains("\t#") => {
+            Err("there is text after the URI; put a comment on its own line".into())
+        }
         (Some(line), None) => Amqp::new(unquote(line)),
         (Some(_), Some(_)) => Err("the file has several lines; expected one URI".into()),
         (None, _) => Err("the file has no URI".into()),

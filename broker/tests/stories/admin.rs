@@ -15,7 +15,7 @@ use crate::socket::Socket;
 use crate::support::{Peer, Running, start, start_on, start_with, within};
 
 /// Status and body of what is answered to such a request.
-async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
+pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let request = format!("{line} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -288,4 +288,20 @@ async fn refused_login_is_not_listed_as_user() {
     wire.say("CONNECT\nlogin:secret\npasscode:alice\n\n\0").await;
     assert!(wire.hear().await.starts_with("ERROR\n"));
     assert_eq!(connections(&broker).await[0].get("user"), Some(&Value::Null));
+}
+
+#[tokio::test]
+async fn health_reports_the_totals_of_queues_in_memory() {
+    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let mut expected = json!({
+        "status": "ok", "connections": 0, "memory_bytes": 0, "waiting_senders": 0, "dropped": 0,
+    });
+    assert_eq!(get(&broker, "/health").await, expected);
+    let mut peer = broker.client().await;
+    peer.send("/queue/a", &"x".repeat(10_000)).await;
+    let bytes = get(&broker, "/queues").await["queues"][0]["bytes"].clone();
+    assert!(bytes.as_u64() > Some(10_000), "{bytes}");
+    expected["connections"] = json!(1);
+    expected["memory_bytes"] = bytes;
+    assert_eq!(get(&broker, "/health").await, expected);
 }

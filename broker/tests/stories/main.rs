@@ -12,6 +12,7 @@ extern crate alloc;
 
 mod admin;
 mod amqp;
+mod amqp_connection;
 mod amqp_hosts;
 mod amqp_limits;
 mod amqp_load;
@@ -35,6 +36,7 @@ mod queues;
 mod redelivery;
 mod refusals;
 mod replies;
+mod service;
 mod shutdown;
 mod socket;
 mod support;

@@ -28,8 +28,16 @@ pub(crate) struct Ended {
 
 impl Program {
     pub(crate) fn start(arguments: &[&str]) -> Self {
+        Self::spawn(Self::command().args(arguments))
+    }
+
+    pub(crate) fn command() -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
-        command.args(arguments).env_remove("NO_COLOR");
+        command.env_remove("NO_COLOR").env_remove("STOMP_BROKER_AMQP_URI");
+        command
+    }
+
+    pub(crate) fn spawn(command: &mut Command) -> Self {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (out, mut errors) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());

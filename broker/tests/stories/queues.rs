@@ -141,6 +141,19 @@ async fn exclusive_queue_belongs_to_one_session() {
 }
 
 #[tokio::test]
+async fn send_that_is_not_persistent_creates_an_exclusive_queue() {
+    let broker = start().await;
+    let (mut sender, mut other) = (broker.client().await, broker.client().await);
+    sender.request(SendRequest::new("/queue/a").header("persistent", "false")).await;
+    other.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    assert_eq!(other.error().await.0, "resource_locked");
+    sender.disconnect().await;
+    let mut third = broker.client().await;
+    third.subscribe(SubscribeRequest::new("/queue/a")).await;
+    third.quiet().await;
+}
+
+#[tokio::test]
 async fn queue_errors_use_rabbitmq_wording() {
     let broker = start().await;
     for (destination, header, message, explanation) in [

@@ -57,6 +57,7 @@ impl Drop for Folder {
 /// A certificate for `localhost`, issued by an intermediate CA.
 pub(crate) struct Identity {
     root: CertificateDer<'static>,
+    pub(crate) root_pem: String,
     intermediate: String,
     leaf: String,
     pub(crate) key: String,
@@ -77,6 +78,7 @@ impl Identity {
         let leaf = CertificateParams::new(["localhost".to_owned()]).unwrap();
         Self {
             root: root.der().clone(),
+            root_pem: root.pem(),
             intermediate: issuer.pem(),
             leaf: leaf.signed_by(&key, &issuer).unwrap().pem(),
             key: key.serialize_pem(),

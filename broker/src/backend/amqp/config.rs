@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 
+use lapin::ErrorKind;
 use stomp_proto::server::ErrorResponse;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -182,11 +183,15 @@ impl Amqp {
     ///
     /// Fails if the connection or the login is refused, or if either step takes more than 10 s.
     pub async fn check(&self) -> io::Result<()> {
-        let connected = self
-            .endpoint
-            .connect(&self.endpoint.uri.vhost, None)
-            .await
-            .map_err(|error| self.unavailable(error))?;
+        let connected = self.endpoint.connect(&self.endpoint.uri.vhost, None).await;
+        let connected = connected.map_err(|error| {
+            let is_amqp = matches!(error.kind(), ErrorKind::ProtocolError(_));
+            let is_closed = matches!(error.kind(), ErrorKind::IOError(cause) if cause.kind() == io::ErrorKind::ConnectionRefused);
+            if is_amqp || is_closed || self.endpoint.tls.is_some() {
+                return self.unavailable(error);
+            }
+            self.unavailable(format!("{error}; if this is its TLS port, use amqps://"))
+        })?;
         let closed =
             timeout(CLOSE_TIMEOUT, connected.connection.close(200, "checked".into())).await;
         closed.map_err(|_| self.unavailable("it does not answer"))?.map_err(io::Error::other)

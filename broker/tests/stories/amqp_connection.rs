@@ -1,0 +1,286 @@
+//! The connection to RabbitMQ: where its URI comes from, TLS, health, and the causes of its errors.
+
+#![cfg(unix)]
+
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+use core::sync::atomic::{AtomicUsize, Ordering};
+use core::time::Duration;
+
+use stomp_broker::backend::{Amqp, Memory, MemoryLimits};
+use stomp_broker::{Address, Broker, Config, Protocol, Tls};
+use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
+use stomp_proto::{Client, ClientConfig};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::admin::request;
+use crate::amqp::{rabbitmqctl, start, uri};
+use crate::program::Program;
+use crate::support::{Peer, Running, delete_queues, start_on, within};
+use crate::tls::{Folder, Identity, saved_forms};
+
+/// No server listens here, so the broker exits and names the address that it has read.
+const UNREACHABLE: &str = "amqp://guest:secret@127.0.0.1:1/%2f";
+const DIALLED: &str = "cannot use RabbitMQ at 127.0.0.1:1: ";
+
+/// Returns the log of a broker that fails at startup.
+fn failure(program: Program) -> String {
+    let ended = program.ended();
+    assert!(!ended.status.success() && !ended.log.contains("secret"), "{}", ended.log);
+    ended.log
+}
+
+#[test]
+fn uri_comes_from_the_environment_unless_an_option_gives_it() {
+    let folder = Folder::new();
+    let file = folder.file("uri", UNREACHABLE);
+    let start = |uri, options: &[&str]| {
+        Program::spawn(Program::command().env("STOMP_BROKER_AMQP_URI", uri).args(options))
+    };
+    for (variable, options, expected) in [
+        (UNREACHABLE, &["--allow-anonymous"][..], DIALLED),
+        ("secret", &["--amqp", UNREACHABLE], DIALLED),
+        ("secret", &["--amqp-file", &file, "--allow-anonymous"], DIALLED),
+        // Queues in memory would accept any login.
+        ("", &["--tcp", "0"], "not an AMQP URI"),
+        (UNREACHABLE, &["--user", "a:b"], "RabbitMQ decides who may log in"),
+        (UNREACHABLE, &["--max-queues", "1"], "cannot be used with"),
+        (UNREACHABLE, &["--memory", "1024"], "--memory is ignored"),
+        (UNREACHABLE, &["--amqp-ca", &file], "must begin with amqps://"),
+        (
+            "amqp://u:p@127.0.0.1:2/secret@127.0.0.1:1",
+            &[],
+            "write '/' in a user or password as %2F",
+        ),
+    ] {
+        let log = failure(start(variable, options));
+        assert!(log.contains(expected) && !log.contains("127.0.0.1:2"), "{options:?}: {log}");
+    }
+    let help = start(UNREACHABLE, &["--help"]).ended().lines.concat();
+    assert!(help.contains("STOMP_BROKER_AMQP_URI") && !help.contains("secret"), "{help}");
+}
+
+#[test]
+fn uri_file_works_as_people_save_it() {
+    let folder = Folder::new();
+    let utf16 = format!("\u{feff}{UNREACHABLE}\r\n");
+    for (contents, expected) in [
+        (format!("{UNREACHABLE}\n").into_bytes(), DIALLED),
+        (format!("\u{feff}# production\r\n\r\n  {UNREACHABLE} \r\n\r\n").into(), DIALLED),
+        (format!("# production\r{UNREACHABLE}\r").into(), DIALLED),
+        (format!("\"{UNREACHABLE}\" \r\n").into(), DIALLED),
+        (utf16.encode_utf16().flat_map(u16::to_le_bytes).collect(), DIALLED),
+        (utf16.encode_utf16().flat_map(u16::to_be_bytes).collect(), DIALLED),
+        (format!("{UNREACHABLE}\n{UNREACHABLE}\n").into(), "several lines"),
+        (format!("URI={UNREACHABLE}\n").into(), "not an AMQP URI"),
+        (format!("{UNREACHABLE} # production\n").into(), "text after the URI"),
+        (b"# nothing\n".into(), "has no URI"),
+        (b"amqp://guest:secret\xe4@127.0.0.1:1".into(), "line 1 is not UTF-8"),
+    ] {
+        let log = failure(Program::start(&["--amqp-file", &folder.file("uri", contents)]));
+        assert!(log.contains(expected), "{expected}: {log}");
+    }
+}
+
+/// The server is a STOMP broker, so even after a successful handshake the login fails.
+#[tokio::test]
+async fn certificate_of_rabbitmq_is_verified() {
+    let (identity, other) = (Identity::new(), Identity::new());
+    let tls = Tls::from_pem(identity.chain().as_bytes(), identity.key.as_bytes()).unwrap();
+    let address = Address { protocol: Protocol::Tcp, address: "127.0.0.1:0".into() };
+    let backend = Memory::new(MemoryLimits::default());
+    let server = Broker::bind(Config::default(), backend, core::slice::from_ref(&address));
+    let server = server.await.unwrap().listen_tls(&address, &tls).await.unwrap();
+    let plain = server.addresses().next().unwrap().1.port();
+    let port = server.tls_addresses().next().unwrap().1.port();
+    tokio::spawn(server.run(core::future::pending()));
+
+    let folder = Folder::new();
+    let run = async |host: &str, port: u16, system: &str, ca: Option<&[u8]>| {
+        let mut command = Program::command();
+        command.env("SSL_CERT_FILE", folder.file("system.pem", system)).env_remove("SSL_CERT_DIR");
+        command.args(["--amqp", &format!("amqps://guest:secret@{host}:{port}/%2f")]);
+        if let Some(ca) = ca {
+            command.args(["--amqp-ca", &folder.file("ca.pem", ca)]);
+        }
+        spawn_blocking(move || failure(Program::spawn(&mut command))).await.unwrap()
+    };
+    let is_verified = |log: &str| log.contains("cannot use RabbitMQ") && !log.contains("certific");
+    let (root, foreign) = (&*identity.root_pem, &*other.root_pem);
+    let log = run("localhost", port, root, None).await;
+    assert!(is_verified(&log), "{log}");
+    for bundle in saved_forms(&format!("{foreign}{root}")) {
+        let log = run("localhost", port, "", Some(&bundle)).await;
+        assert!(is_verified(&log), "{log}");
+    }
+    for (host, port, system, ca, expected) in [
+        ("localhost", port, foreign, None, "CA with --amqp-ca"),
+        ("localhost", port, root, Some(foreign), "CA with --amqp-ca"),
+        ("localhost", port, "", None, "the system has no root certificates"),
+        ("127.0.0.1", port, root, None, "name the host of the URI"),
+        ("localhost", plain, root, None, "is this RabbitMQ's TLS port?"),
+        ("localhost", port, root, Some(&*identity.key), "a private key, but no certificate"),
+    ] {
+        let log = run(host, port, system, ca.map(str::as_bytes)).await;
+        assert!(log.contains(expected), "{expected}: {log}");
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Network {
+    Up,
+    /// Connections are closed.
+    Down,
+    /// Connections stay open, and nothing passes.
+    Silent,
+}
+
+/// A proxy in front of RabbitMQ. It replaces the bytes `~~` from the client with invalid UTF-8.
+struct Proxy {
+    uri: String,
+    network: watch::Sender<Network>,
+    accepted: Arc<AtomicUsize>,
+}
+
+impl Proxy {
+    async fn start() -> Self {
+        let target = uri();
+        let (credentials, place) = target.rsplit_once('@').unwrap();
+        let (address, vhost) = place.split_once('/').unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("{credentials}@{}/{vhost}", listener.local_addr().unwrap());
+        let (network, state) = watch::channel(Network::Up);
+        let accepted = Arc::new(AtomicUsize::new(0));
+        let (count, address) = (accepted.clone(), address.to_owned());
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                count.fetch_add(1, Ordering::Relaxed);
+                let server = TcpStream::connect(&address).await.unwrap();
+                tokio::spawn(Self::forward(client, server, state.clone()));
+            }
+        });
+        Self { uri, network, accepted }
+    }
+
+    async fn forward(
+        mut client: TcpStream,
+        mut server: TcpStream,
+        mut state: watch::Receiver<Network>,
+    ) {
+        let (mut from_client, mut to_client) = client.split();
+        let (mut from_server, mut to_server) = server.split();
+        let upstream = async {
+            let mut bytes = Vec::with_capacity(64 << 10);
+            while from_client.read_buf(&mut bytes).await? > 0 {
+                if let Some(start) = memchr::memmem::find(&bytes, b"~~") {
+                    bytes[start] = 0xff;
+                }
+                to_server.write_all(&bytes).await?;
+                bytes.clear();
+            }
+            Ok::<_, std::io::Error>(())
+        };
+        tokio::select! {
+            biased;
+            _ = state.wait_for(|network| *network != Network::Up) => {}
+            _ = upstream => {}
+            _ = copy(&mut from_server, &mut to_client) => {}
+        }
+        let _ = state.wait_for(|network| *network != Network::Silent).await;
+    }
+}
+
+/// Polls `/health` until it has this status, and returns its `error`.
+async fn health_becomes(admin: SocketAddr, expected: u16) -> String {
+    within(async {
+        loop {
+            let (status, body) = request(admin, "GET /health").await;
+            if status == expected {
+                break body["error"].as_str().unwrap_or_default().to_owned();
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn health_fails_without_rabbitmq() {
+    let broker = start_on(Config::default(), Amqp::new(UNREACHABLE).unwrap()).await;
+    let (status, body) = request(broker.admin, "GET /health").await;
+    assert_eq!((status, body["status"].as_str()), (503, Some("unavailable")));
+    let error = body["error"].as_str().unwrap();
+    assert!(error.contains("RabbitMQ is not available") && !error.contains("secret"), "{error}");
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn health_follows_rabbitmq_on_one_connection() {
+    let proxy = Proxy::start().await;
+    let broker = start_on(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
+    // Long enough for several real checks.
+    for _ in 0..25 {
+        assert_eq!(request(broker.admin, "GET /health").await.0, 200);
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(proxy.accepted.load(Ordering::Relaxed), 1);
+    for (outage, cause) in [(Network::Down, "not available"), (Network::Silent, "does not answer")]
+    {
+        proxy.network.send_replace(outage);
+        let error = health_becomes(broker.admin, 503).await;
+        assert!(error.contains(cause), "{error}");
+        if outage == Network::Down {
+            let (start, before) = (Instant::now(), proxy.accepted.load(Ordering::Relaxed));
+            for _ in 0..50 {
+                assert_eq!(request(broker.admin, "GET /health").await.0, 503);
+            }
+            let attempts = proxy.accepted.load(Ordering::Relaxed) - before;
+            assert!(attempts as u64 <= start.elapsed().as_secs() + 1, "{attempts}");
+        }
+        proxy.network.send_replace(Network::Up);
+        health_becomes(broker.admin, 200).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn message_that_lapin_cannot_parse_is_no_outage() {
+    let broker = start().await;
+    let proxy = Proxy::start().await;
+    let producer = start_on(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
+    for (name, value) in [("correlation-id", "~~"), ("~~", "value")] {
+        producer.client().await.request(SendRequest::new("/queue/a").header(name, value)).await;
+        // The message is not lost, so a second consumer gets it too.
+        for mode in [AckMode::Auto, AckMode::Client] {
+            let mut consumer = broker.client().await;
+            consumer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(mode)).unwrap();
+            let (message, body, _) = consumer.error().await;
+            assert_eq!(message, "message cannot be read", "{name}: {body}");
+            assert!(body.contains("not UTF-8"), "{body}");
+        }
+        within(delete_queues(&uri())).await;
+    }
+}
+
+async fn refusal(broker: &Running, host: &str) -> (String, String, bool) {
+    let client = Client::new(ClientConfig::new(host), Instant::now()).unwrap();
+    Peer::new(broker.tcp, client).await.unwrap().error().await
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn stopped_virtual_host_is_unavailable() {
+    let broker = start_on(Config::default(), Amqp::new(&uri()).unwrap()).await;
+    let create = r#"rabbit_vhost:add(H, <<"test">>),
+        rabbit_auth_backend_internal:set_permissions(<<"guest">>, H, <<>>, <<>>, <<>>, <<"test">>)"#;
+    let stop = "rabbit_vhost_sup_sup:stop_and_delete_vhost(H)";
+    rabbitmqctl(&format!(r#"eval 'H = <<"stories-stopped">>, {create}, {stop}.'"#)).await;
+    let (message, body, _) = refusal(&broker, "stories-stopped").await;
+    rabbitmqctl("delete_vhost stories-stopped").await;
+    assert_eq!(message, "broker is unavailable");
+    assert_eq!(body, "virtual host 'stories-stopped' is down in RabbitMQ\n");
+}

@@ -1,0 +1,119 @@
+//! The broker under a service manager: SIGHUP, the limits of connections and files, and warnings.
+
+#![cfg(unix)]
+
+use std::process::Command;
+
+use stomp_proto::ClientConfig;
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+
+use crate::program::Program;
+use crate::support::{Peer, QUIET};
+
+/// Starts the broker from a shell that has run `setup`.
+fn start_after(setup: &str, options: &str) -> Program {
+    let script = format!(r#"{setup} && exec "$0" --tcp 0 {options}"#);
+    Program::spawn(Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_stomp-broker")]))
+}
+
+fn hang_up(program: &Program) {
+    assert!(Command::new("kill").args(["-HUP", &program.id()]).status().unwrap().success());
+}
+
+#[tokio::test]
+async fn sighup_shuts_down_like_sigterm() {
+    // If the tests run under `nohup`, a child inherits the ignored signal, but not this handler.
+    let _handler = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
+    let program = Program::start(&["--tcp", "0"]);
+    let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+    peer.send("/queue/a", "x").await;
+    hang_up(&program);
+    assert_eq!(peer.error().await.0, "broker is shutting down");
+    drop(peer);
+    let ended = program.ended();
+    assert!(ended.status.success() && ended.log.contains("discarded 1 message"), "{}", ended.log);
+}
+
+/// After a hangup the terminal is gone, so every line of the log fails.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn unwritable_log_does_not_prevent_the_shutdown() {
+    let program = start_after("exec 2>/dev/full", "");
+    let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+    let stopped = tokio::task::spawn_blocking(|| program.log_when_told_to_end());
+    assert_eq!(peer.error().await.0, "broker is shutting down");
+    drop(peer);
+    stopped.await.unwrap();
+}
+
+#[tokio::test]
+async fn ignored_sighup_stays_ignored() {
+    let program = start_after("trap '' HUP", "");
+    let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+    hang_up(&program);
+    peer.quiet().await;
+    peer.send("/queue/a", "x").await;
+}
+
+#[tokio::test]
+async fn reaching_the_connection_limit_is_logged_once() {
+    for (limit, expected) in [("1", 1), ("20", 0)] {
+        let program = Program::start(&["--tcp", "0", "--max-connections", limit]);
+        let address = program.listens("tcp");
+        for _ in 0..3 {
+            Peer::connect(address, ClientConfig::new("h")).await.disconnect().await;
+        }
+        let log = program.log_when_told_to_end();
+        assert_eq!(log.matches("further ones wait; see --max-connections").count(), expected);
+    }
+}
+
+#[tokio::test]
+async fn soft_limit_of_open_files_is_raised() {
+    let program = start_after("ulimit -Sn 32", "--max-connections 40");
+    let address = program.listens("tcp");
+    let mut others = Vec::new();
+    for _ in 0..35 {
+        others.push(TcpStream::connect(address).await.unwrap());
+    }
+    sleep(QUIET).await;
+    Peer::connect(address, ClientConfig::new("h")).await.disconnect().await;
+    drop(others);
+    let log = program.log_when_told_to_end();
+    assert!(!log.contains("open files"), "{log}");
+}
+
+#[test]
+fn low_hard_limit_of_open_files_is_reported() {
+    let program = start_after("ulimit -n 100", "--ws 0 --max-connections 50");
+    program.listens("tcp");
+    let log = program.log_when_told_to_end();
+    assert!(log.contains("the limit of open files is 100, and the broker can need 164"), "{log}");
+}
+
+#[test]
+fn bare_port_is_on_loopback() {
+    let program = Program::start(&["--tcp", "0", "--ws", "0"]);
+    assert!(program.listens("tcp").ip().is_loopback() && program.listens("ws").ip().is_loopback());
+}
+
+#[test]
+fn doubtful_options_cause_a_warning() {
+    let sha256 = format!("b:{}", "5e88".repeat(16));
+    for (options, expected) in [
+        (&["--allow-origin", "*"][..], Some("--allow-origin is ignored")),
+        (&["--require-subprotocol"], Some("--require-subprotocol is ignored")),
+        (&["--user", "b:$2y$05$5e885e88"], Some("user number 2 looks like a hash")),
+        (&["--user", "b:{SHA}5e885e88="], Some("user number 2 looks like a hash")),
+        (&["--user", &sha256], Some("user number 2 looks like a hash")),
+        (&["--user", "b:$5e88", "--memory", "1", "--ws", "0", "--require-subprotocol"], None),
+    ] {
+        let common = ["--tcp", "0", "--max-connections", "9", "--user", "a:b"];
+        let program = Program::start(&[&common, options].concat());
+        program.listens("tcp");
+        let log = program.log_when_told_to_end();
+        assert_eq!(log.matches("WARN").count(), usize::from(expected.is_some()), "{log}");
+        assert!(log.contains(expected.unwrap_or_default()) && !log.contains("5e88"), "{log}");
+    }
+}
