@@ -1,56 +1,122 @@
 //! The headers that an application adds to a request.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 use smallvec::SmallVec;
 
 use crate::codec::{EncodeError, HeadWriter};
-use crate::frame::{Command, Header, SharedStr, name};
+use crate::frame::{Command, Frame, Header, SharedStr, name};
 use crate::session::{ReceiptId, UsageError};
 
 /// The headers that the application added, replaced or removed.
+///
+/// Each builder method moves the whole request, so removals share one list with the headers.
 #[derive(Clone, Default)]
 pub(super) struct ExtraHeaders<'a> {
-    /// An entry without a value only removes relayed headers.
-    all: SmallVec<[(&'a str, Option<&'a str>); 4]>,
-    /// The number of leading entries that override relayed headers.
+    all: SmallVec<[Entry<'a>; 4]>,
+    /// The number of leading entries that override relayed headers by name.
     replacing: usize,
+}
+
+#[derive(Clone, Copy)]
+enum Entry<'a> {
+    Header(&'a str, &'a str),
+    Removal(Removal<'a>),
+}
+
+/// Identifies relayed headers to omit. As a separate enum, it adds nothing to the size of [`Entry`].
+#[derive(Clone, Copy)]
+enum Removal<'a> {
+    Name(&'a str),
+    /// The position among the headers of the relayed frame.
+    Index(usize),
+}
+
+impl<'a> Entry<'a> {
+    fn name(self) -> Option<&'a str> {
+        match self {
+            Self::Header(name, _) | Self::Removal(Removal::Name(name)) => Some(name),
+            Self::Removal(Removal::Index(_)) => None,
+        }
+    }
 }
 
 impl<'a> ExtraHeaders<'a> {
     #[inline]
     pub(super) fn push(&mut self, name: &'a str, value: &'a str) {
-        self.all.push((name, Some(value)));
+        self.all.push(Entry::Header(name, value));
     }
 
     pub(super) fn replace(&mut self, name: &'a str, value: Option<&'a str>) {
         let at = self.replaced_names().filter(|it| *it != name).count();
-        self.all.retain(|(it, _)| *it != name);
-        self.all.insert(at, (name, value));
+        self.all.retain(|entry| entry.name() != Some(name));
+        let entry = match value {
+            Some(value) => Entry::Header(name, value),
+            None => Entry::Removal(Removal::Name(name)),
+        };
+        self.all.insert(at, entry);
         self.replacing = at + 1;
     }
 
-    fn replaced_names(&self) -> impl Iterator<Item = &'a str> {
-        self.all.iter().take(self.replacing).map(|(name, _)| *name)
-    }
-
-    /// Returns whether a relayed header was replaced or removed.
-    pub(super) fn replaces(&self, relayed: Header<'_>) -> bool {
-        self.replaced_names().any(|name| relayed.name() == name)
-    }
-
-    /// Removes the headers that `keep` rejects. A relayed header that one of them replaced stays
-    /// removed.
-    pub(super) fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
-        for (name, value) in &mut self.all {
-            if value.is_some_and(|value| !keep(name, value)) {
-                *value = None;
+    /// Removes the headers that `keep` rejects, among the added ones and those that
+    /// [`Self::retained_from`] returns.
+    pub(super) fn retain(
+        &mut self,
+        relayed: Option<&Frame>,
+        owner: Command,
+        mut keep: impl FnMut(&str, &str) -> bool,
+    ) {
+        let mut removals = Vec::new();
+        if let Some(relayed) = relayed {
+            for (index, header) in self.retained_from(relayed, owner) {
+                if !keep(&header.name(), &header.value()) {
+                    removals.push(Entry::Removal(Removal::Index(index)));
+                }
             }
         }
+        for entry in &mut self.all {
+            match *entry {
+                // If the header replaced relayed ones, those must stay removed.
+                Entry::Header(name, value) if !keep(name, value) => {
+                    *entry = Entry::Removal(Removal::Name(name));
+                }
+                Entry::Header(..) | Entry::Removal(_) => {}
+            }
+        }
+        self.all.extend(removals);
+    }
+
+    fn replaced_names(&self) -> impl Iterator<Item = &'a str> {
+        self.all.iter().take(self.replacing).filter_map(|entry| entry.name())
+    }
+
+    /// Returns the headers of `relayed` that were neither replaced nor removed, with their indices.
+    /// Those that a session owns in the command `owner` are omitted too.
+    pub(super) fn retained_from<'b>(
+        &self,
+        relayed: &'b Frame,
+        owner: Command,
+    ) -> impl Iterator<Item = (usize, Header<'b>)> {
+        let mut removed = Vec::new();
+        for entry in &self.all {
+            if let Entry::Removal(Removal::Index(index)) = entry {
+                removed.push(*index);
+            }
+        }
+        removed.sort_unstable();
+        relayed.headers().iter().enumerate().filter(move |(index, header)| {
+            !name::is_owned(owner, header.raw_name())
+                && !self.replaced_names().any(|name| header.name() == name)
+                && removed.binary_search(index).is_err()
+        })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.all.iter().filter_map(|&(name, value)| Some((name, value?)))
+        self.all.iter().filter_map(|entry| match *entry {
+            Entry::Header(name, value) => Some((name, value)),
+            Entry::Removal(_) => None,
+        })
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &'a str> {

@@ -58,7 +58,6 @@ mod incoming;
 mod notice;
 mod outgoing;
 mod receipts;
-mod relayed;
 mod request;
 mod resubscriptions;
 mod settlement;

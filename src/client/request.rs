@@ -8,7 +8,6 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::headers::ExtraHeaders;
-use super::relayed::Relayed;
 use super::settlement::Transaction;
 use super::subscriptions::SubscriptionHandle;
 #[cfg(doc)]
@@ -16,6 +15,10 @@ use crate::UsageError;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, name};
 use crate::session::ReceiptId;
+
+/// A relayed SEND omits the headers that a session owns in this command. Unlike those of SEND, they
+/// include the ones with which a broker identifies a message.
+const RELAY_OWNER: Command = Command::Message;
 
 /// A builder for a SEND frame. Pass it to [`Client::send`](super::Client::send).
 ///
@@ -47,7 +50,7 @@ use crate::session::ReceiptId;
 pub struct SendRequest<'a> {
     /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
-    relayed: Option<Relayed<'a>>,
+    relayed: Option<&'a Frame>,
     pub(super) transaction: Option<&'a Transaction>,
     pub(super) headers: ExtraHeaders<'a>,
     pub(super) receipt: SendReceipt<'a>,
@@ -111,8 +114,7 @@ impl<'a> SendRequest<'a> {
         };
         Self {
             destination: None,
-            // A relayed SEND also omits the headers with which a broker identifies a MESSAGE.
-            relayed: Some(Relayed::new(frame, Command::Message)),
+            relayed: Some(frame),
             content_length,
             body: frame.body().clone(),
             ..Self::new("")
@@ -160,11 +162,8 @@ impl<'a> SendRequest<'a> {
     /// }
     /// ```
     #[doc(alias = "filter")]
-    pub fn retain_headers(mut self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
-        if let Some(relayed) = &mut self.relayed {
-            relayed.retain(&self.headers, &mut keep);
-        }
-        self.headers.retain(keep);
+    pub fn retain_headers(mut self, keep: impl FnMut(&str, &str) -> bool) -> Self {
+        self.headers.retain(self.relayed, RELAY_OWNER, keep);
         self
     }
 
@@ -222,8 +221,7 @@ impl<'a> SendRequest<'a> {
             Some(destination) => !destination.is_empty(),
             None => self
                 .relayed
-                .as_ref()
-                .and_then(|relayed| relayed.frame.headers().find(name::DESTINATION))
+                .and_then(|frame| frame.headers().find(name::DESTINATION))
                 .is_some_and(|it| !it.raw_value().is_empty()),
         }
     }
@@ -233,8 +231,8 @@ impl<'a> SendRequest<'a> {
         if let Some(destination) = self.destination {
             head.inlined_header(name::DESTINATION.as_bytes(), destination.as_bytes())?;
         }
-        if let Some(relayed) = &self.relayed {
-            self.write_relayed(relayed, head)?;
+        if let Some(frame) = self.relayed {
+            self.write_relayed(frame, head)?;
         }
         if let Some(transaction) = self.transaction {
             transaction.write(head);
@@ -243,35 +241,32 @@ impl<'a> SendRequest<'a> {
         if let SendReceipt::Untracked(id) = self.receipt {
             head.header(name::RECEIPT.as_bytes(), id.as_bytes())?;
         }
-        match self.content_length {
-            LengthRule::Chosen(content_length) => head.content_length(&self.body, content_length),
-            LengthRule::UnlessText if is_text(&self.body) => Ok(()),
-            LengthRule::UnlessText | LengthRule::Always => {
-                head.decimal(name::CONTENT_LENGTH, self.body.len() as u64);
-                Ok(())
-            }
+        if let LengthRule::Chosen(content_length) = self.content_length {
+            return head.content_length(&self.body, content_length);
+        }
+        self.write_relayed_length(head);
+        Ok(())
+    }
+
+    #[cold]
+    fn write_relayed_length(&self, head: &mut HeadWriter<'_>) {
+        let is_text = || !self.body.contains(&0) && core::str::from_utf8(&self.body).is_ok();
+        if matches!(self.content_length, LengthRule::Always) || !is_text() {
+            head.decimal(name::CONTENT_LENGTH, self.body.len() as u64);
         }
     }
 
     #[cold]
-    fn write_relayed(
-        &self,
-        relayed: &Relayed<'_>,
-        head: &mut HeadWriter<'_>,
-    ) -> Result<(), EncodeError> {
-        let original = relayed.frame.headers().find(name::DESTINATION);
+    fn write_relayed(&self, frame: &Frame, head: &mut HeadWriter<'_>) -> Result<(), EncodeError> {
+        let original = frame.headers().find(name::DESTINATION);
         if let (None, Some(original)) = (self.destination, original) {
             head.entry(original)?;
         }
-        for header in relayed.headers(&self.headers) {
+        for (_, header) in self.headers.retained_from(frame, RELAY_OWNER) {
             head.entry(header)?;
         }
         Ok(())
     }
-}
-
-fn is_text(body: &[u8]) -> bool {
-    !body.contains(&0) && core::str::from_utf8(body).is_ok()
 }
 
 impl fmt::Debug for SendRequest<'_> {
@@ -299,7 +294,7 @@ impl fmt::Debug for SendRequest<'_> {
 pub struct SubscribeRequest<'a> {
     /// The destination, or `None` to use that of the relayed frame.
     destination: Option<&'a str>,
-    relayed: Option<Relayed<'a>>,
+    relayed: Option<&'a Frame>,
     pub(super) id: Option<&'a str>,
     pub(super) ack_mode: AckMode,
     pub(super) headers: ExtraHeaders<'a>,
@@ -330,7 +325,7 @@ impl<'a> SubscribeRequest<'a> {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
         Self {
             destination: None,
-            relayed: Some(Relayed::new(frame, Command::Subscribe)),
+            relayed: Some(frame),
             ..Self::new("").ack_mode(ack_mode.unwrap_or_default())
         }
     }
@@ -366,11 +361,8 @@ impl<'a> SubscribeRequest<'a> {
 
     /// Removes the headers for which `keep` returns `false`. See [`SendRequest::retain_headers`].
     #[doc(alias = "filter")]
-    pub fn retain_headers(mut self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
-        if let Some(relayed) = &mut self.relayed {
-            relayed.retain(&self.headers, &mut keep);
-        }
-        self.headers.retain(keep);
+    pub fn retain_headers(mut self, keep: impl FnMut(&str, &str) -> bool) -> Self {
+        self.headers.retain(self.relayed, Command::Subscribe, keep);
         self
     }
 
@@ -396,14 +388,17 @@ impl<'a> SubscribeRequest<'a> {
 
 impl SubscribeRequest<'_> {
     pub(super) fn effective_destination(&self) -> Cow<'_, str> {
-        let relayed = || self.relayed.as_ref()?.frame.header(name::DESTINATION);
+        let relayed = || self.relayed?.header(name::DESTINATION);
         self.destination.map(Cow::Borrowed).or_else(relayed).unwrap_or_default()
     }
 
     /// Returns the relayed headers that the request does not own, followed by the added ones.
     pub(super) fn headers(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-        let relayed = self.relayed.iter().flat_map(|relayed| relayed.headers(&self.headers));
-        let relayed = relayed.map(|header| (header.name(), header.value()));
+        let relayed = self
+            .relayed
+            .into_iter()
+            .flat_map(|frame| self.headers.retained_from(frame, Command::Subscribe));
+        let relayed = relayed.map(|(_, header)| (header.name(), header.value()));
         let added = self.headers.iter().map(|(name, value)| (name.into(), value.into()));
         relayed.chain(added)
     }
