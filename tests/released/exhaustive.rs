@@ -1,16 +1,19 @@
-//! Writes out every released struct with public fields, and matches every released enum.
+//! Writes out every released struct with public fields, matches every released enum, and implements every
+//! released trait that is not sealed.
 //!
-//! `.ci/released` compiles this file. A new field, a new variant of an exhaustive enum or a changed type is
-//! an error here, as it is in the program of a user. Change the library then, and not this file.
+//! `.ci/released` compiles this file. A new field, a new variant of an exhaustive enum, a new required method or
+//! a changed type is an error here, as it is in the program of a user. Change the library then, and not this file.
 
 use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use stomp_proto::bytes::Bytes;
+use stomp_broker::backend::{self, Backend, Channel, Job, Login, Outcome, Submitted, Wanted};
+use stomp_proto::bytes::{Bytes, BytesMut};
 use stomp_proto::{client::*, codec::*, destination::*, server::*, websocket::*, *};
-use stomp_tokio::ConnectError;
+use stomp_tokio::{ConnectError, Failure, Profile, Status};
 
 macro_rules! write_out {
     ($($name:ty { $($field:ident: $type:ty),* };)*) => {$(
@@ -38,6 +41,20 @@ macro_rules! match_in_full {
                             $({ $($field: any::<$type>()),* })?;
                     })*
                     $($others => {})?
+                }
+            }
+        };
+    )*};
+}
+
+/// For structs and variants that are `#[non_exhaustive]`: they can get fields, but keep these.
+macro_rules! read_fields {
+    ($($name:ty $(as $variant:ident)? { $($field:ident: $type:ty),* };)*) => {$(
+        const _: () = {
+            type Type = $name;
+            fn read_fields(value: Type) {
+                if let Type $(::$variant)? { $($field,)* .. } = value {
+                    $(let _: $type = $field;)*
                 }
             }
         };
@@ -93,6 +110,43 @@ write_out! {
     OutgoingFrame { bytes: Bytes, is_text: bool };
     Refused<u64> { error: RequestError, value: u64 };
     stomp_tokio::Backoff { first: Duration, longest: Duration, max_attempts: Option<u32> };
+    stomp_broker::Address { protocol: stomp_broker::Protocol, address: String };
+    stomp_broker::Config {
+        dialect: Dialect, scheme: Scheme, selectors: stomp_broker::Selectors, heart_beat: HeartBeat,
+        subprotocol: stomp_broker::Subprotocol, max_connections: usize
+    };
+    backend::AmqpLimits { max_sessions: usize, max_pending_logins: usize };
+    backend::MemoryLimits {
+        max_queue_len: usize, max_len: usize, max_wait: Duration, max_queues: usize,
+        max_bindings: usize, prefetch_count: u16
+    };
+    backend::Queues { total: usize, queues: Vec<backend::QueueRecord> };
+    backend::QueueRecord {
+        name: String, ready: usize, unacknowledged: usize, bytes: usize, consumers: usize
+    };
+    backend::Outgoing<'static> { headers: Headers<'static>, body: &'static Bytes };
+    Login { name: String, passcode: String };
+}
+
+read_fields! {
+    Notice as RenewalRefused { subscription: SubscriptionHandle, is_named: bool };
+    Notice as SubscriptionNotFound { explanation: SharedStr };
+    Subscription { destination: SharedStr, kind: Kind, mode: AckMode, queue: SharedStr };
+    Stats {
+        frames_received: u64, frames_queued: u64, bytes_received: u64, bytes_written: u64,
+        line_ends_received: u64, heart_beats_queued: u64, errors: u64, max_inbox_len: usize,
+        max_outbox_len: usize, max_unacknowledged: usize
+    };
+    testing::Pair<Duration> {
+        client: Client<Duration>, server: Server<Duration, ()>, now: Duration, is_stalled: bool
+    };
+    Failure as Connect { address: String, error: Arc<ConnectError> };
+    Failure as Session { address: String, reason: CloseReason, io: Option<Arc<io::Error>> };
+    Status as Connected { address: String, version: Version };
+    stomp_tokio::State {
+        status: Status, since: tokio::time::Instant, sessions: u64, last_error: Option<Failure>,
+        profile: Profile, connected_frame: Option<Frame>
+    };
 }
 
 match_in_full! {
@@ -102,7 +156,9 @@ match_in_full! {
         Connected(Connected), Message(Message), Receipt(ReceiptId), ReceiptOverdue(ReceiptId),
         UnknownReceipt(SharedStr), Closed(CloseReason)
     };
-    Deviation { MissingDestination, MissingMessageId, MissingSubscription, InvalidHeartBeat } or _;
+    Deviation {
+        MissingDestination, MissingMessageId, MissingSubscription, InvalidHeartBeat, MissingAck
+    } or _;
     Sent { NotWritten, Written, Received };
     MalformedHeader { Reject, Keep };
     Item { Eol, Frame(Frame) };
@@ -116,7 +172,8 @@ match_in_full! {
     EncodeError {
         Unrepresentable { name: SharedStr, command: Command, version: Version }, EmptyName,
         ContentLengthMismatch { body_len: usize }, NulWithoutContentLength,
-        UnexpectedBody { command: Command }, HeadTooLong { limit: usize }
+        UnexpectedBody { command: Command }, HeadTooLong { limit: usize },
+        BufferTooSmall { needed: usize, available: usize }
     } or _;
     Position {
         CommandLine { byte: usize },
@@ -228,7 +285,19 @@ match_in_full! {
     Version { V1_0, V1_1, V1_2 };
     EmptyAcceptVersion { NoVersion, Means1_0 };
     Answer { Negotiated(Version), None, Unsolicited(Option<Version>), NotOffered(Version), Unknown };
-    stomp_tokio::AddressError { Url(url::ParseError), Scheme(String), MissingHost, NotUtf8 } or _;
+    driver::Step<Duration> { Progress, Wait { deadline: Option<Duration> }, Finished };
+    driver::Next<u8, u16> { Event(u8), Work(u16) };
+    driver::Received { Data, Partial, Eof };
+    stomp_tokio::AddressError {
+        Url(url::ParseError), Scheme(String), MissingHost, NotUtf8, Unescaped(char), Parameters
+    } or _;
+    stomp_tokio::codec::CodecError {
+        Io(io::Error), Decode(DecodeError), Encode(EncodeError), NotNegotiated(Command),
+        UnsupportedVersion(String)
+    } or _;
+    stomp_tokio::ErrorClass { Outage, TemporaryRefusal, Refusal, Unrecognized } or _;
+    Profile { Generic, RabbitMq, ActiveMq, Artemis, Spring, StompBroker } or _;
+    Status { Connecting, Closed } or _;
     stomp_tokio::Resend { Never, AtLeastOnce };
     stomp_tokio::ConnectError {
         Io(io::Error), TimedOut, Refused(CloseReason), Config(RequestError), Credentials(String),
@@ -236,10 +305,10 @@ match_in_full! {
     } or _;
     stomp_tokio::SendError {
         Rejected { message: String, explanation: String }, Unknown { received: bool }, TimedOut,
-        Refused(RequestError), Closed
+        Refused(RequestError), Closed, Expired
     } or _;
     stomp_tokio::Error {
-        Rejected { message: String }, ConnectionLost, TimedOut, Refused(RequestError), Closed
+        Rejected { message: String }, ConnectionLost, TimedOut, Refused(RequestError), Closed, Stale
     } or _;
     stomp_tokio::ConnectionEvent {
         Connected { address: String, version: Version }, Disconnected { reason: String },
@@ -251,4 +320,58 @@ match_in_full! {
         Rejected { message: String, explanation: String }, NotRenewed
     } or _;
     testing::PairEvent { Client(client::Event), Server(server::Event<()>) };
+    stomp_broker::Protocol { Tcp, WebSocket };
+    stomp_broker::Selectors { Refused, Ignored };
+    stomp_broker::Subprotocol { Optional, Required };
+    stomp_broker::UserError { MissingColon, EmptyName, EmptyPasscode, Duplicate } or _;
+    backend::HostHeader { VirtualHost, Ignored };
+    backend::Notice<u64> {
+        Done, Failed(ErrorResponse),
+        Message { consumer: ConsumerTag, delivery: Delivery, token: u64 }, Cancelled(ConsumerTag)
+    };
+    Outcome { Consumed, GivenBack, Unsent, Rejected };
+    Submitted { Done, Failed(ErrorResponse), UnderWay };
+    Wanted { All, NoMessage };
+}
+
+// `match_in_full` takes no variant with two unnamed fields.
+fn match_job(job: Job<'static, u64>) -> Job<'static, u64> {
+    match job {
+        Job::Carry { .. } => Job::Carry {
+            plan: any::<Vec<Action<'static>>>(),
+            message: any::<Option<backend::Outgoing<'static>>>(),
+        },
+        Job::Settle(..) => Job::Settle(any::<Outcome>(), any::<Vec<u64>>()),
+    }
+}
+
+#[derive(Clone)]
+struct Own;
+
+impl Buffer for Own {
+    fn append_bytes(&mut self, _: &[u8]) {}
+    fn position(&self) -> usize { any() }
+    fn rewind_to(&mut self, _: usize) {}
+}
+
+impl driver::Transport for Own {
+    fn poll_read(&mut self, _: &mut Context<'_>, _: &mut BytesMut) -> Poll<io::Result<driver::Received>> { any() }
+    fn poll_write(&mut self, _: &mut Context<'_>, _: &mut Outbox) -> Poll<io::Result<()>> { any() }
+    fn poll_flush(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> { any() }
+    fn poll_close(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> { any() }
+}
+
+impl Backend for Own {
+    type Channel = Own;
+    async fn open(&self) -> io::Result<Own> { any() }
+}
+
+impl Channel for Own {
+    type Token = u64;
+    fn is_ready(&self) -> bool { any() }
+    fn log_in(&mut self, _: Option<&str>, _: Vec<Login>) -> Submitted { any() }
+    fn submit(&mut self, _: Vec<Job<'_, u64>>) -> Submitted { any() }
+    fn settle(&mut self, _: Outcome, _: Vec<u64>) {}
+    async fn next_notice(&mut self, _: Wanted) -> backend::Notice<u64> { any() }
+    async fn close(self, _: Vec<u64>) {}
 }
