@@ -32,6 +32,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: rustup target add wasm32-unknown-unknown
+      - run: rustup toolchain install 1.85.0 --profile minimal
       - run: .ci/run
 
   test:
