@@ -2,9 +2,9 @@
 #![expect(clippy::print_stdout, reason = "shows the result")]
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let client = stomp_tokio::Client::connect(&url).await?;
+    let client = stomp_tokio::Config::new(url.parse()?).connect().await?;
     let mut greetings = client.subscribe("/queue/greetings").ack_on_take().await?;
     client.send("/queue/greetings").body("hello").await?;
     println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());

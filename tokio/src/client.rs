@@ -33,8 +33,9 @@ use crate::transaction::Transaction;
 /// connection task at once, and unwritten frames can be lost.
 ///
 /// ```no_run
-/// # async fn run() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-/// let client = stomp_tokio::Client::connect("stomp://guest:guest@localhost/%2F").await?;
+/// # async fn run() -> Result<(), Box<dyn std::error::Error>> {
+/// let address = "stomp://guest:guest@localhost/%2F".parse()?;
+/// let client = stomp_tokio::Config::new(address).connect().await?;
 /// client.send("/queue/a").body("hello").await?;
 /// client.disconnect().await;
 /// # Ok(())
@@ -106,6 +107,9 @@ impl Client {
 
     /// Connects to a URL such as `stomp://user:passcode@host:61613/vhost`, with the defaults of
     /// [`Config::new`].
+    ///
+    /// `?` cannot convert its boxed error to `Box<dyn Error>` or `anyhow::Error`.
+    /// `Config::new(url.parse()?).connect().await?` does the same, and works with both.
     ///
     /// # Errors
     ///

@@ -12,6 +12,9 @@ mod support;
 #[path = "../examples/rabbitmq_stream.rs"]
 mod rabbitmq_stream;
 #[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../examples/refused_login.rs"]
+mod refused_login;
+#[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/worker.rs"]
 mod worker;
 
@@ -58,6 +61,53 @@ async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
 async fn the_first_program_receives_its_greeting() {
     let broker = Broker::start().await;
     assert_prints("greet", &broker.url(), &["hello"]).await;
+}
+
+/// `anyhow::Error` converts from any error type with these bounds.
+#[tokio::test]
+async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
+    #[derive(Debug)]
+    struct Any;
+    impl<E: core::error::Error + Send + Sync + 'static> From<E> for Any {
+        fn from(_: E) -> Self {
+            Self
+        }
+    }
+    async fn connect(url: &str) -> Result<Client, Any> {
+        Ok(Config::new(url.parse()?).connect().await?)
+    }
+    assert!(connect(&Broker::start().await.url()).await.unwrap().state().is_connected());
+}
+
+#[tokio::test]
+async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
+    in_time(async {
+        let peer = Peer::bind().await;
+        let mut program = example("refused_login", &peer.url());
+        let (output, ()) = tokio::join!(program.output(), async {
+            let mut connection = peer.accept().await;
+            assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+            connection.write("RECEIPT\nreceipt-id:1\n\n\0").await;
+            drop(connection);
+            for text in ["Processing error", "broker is unavailable", "Bad CONNECT"] {
+                let mut connection = peer.accept_socket().await;
+                connection.frame().await;
+                connection.write(&format!("ERROR\nmessage:{text}\n\n\0")).await;
+            }
+        });
+        let output = output.unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        assert!(String::from_utf8(output.stderr).unwrap().contains("Bad CONNECT"));
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ"]
+async fn rabbitmq_refusal_of_a_login_is_recognized() {
+    let url = url("RABBITMQ").replace(":guest@", ":revoked@");
+    let client = Config::new(url.parse().unwrap()).connect_in_background();
+    in_time(client.watch().wait_for(refused_login::login_is_refused)).await.unwrap();
 }
 
 #[tokio::test]

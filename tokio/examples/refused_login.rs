@@ -1,0 +1,37 @@
+//! Prints messages until the broker refuses the login of a reconnect.
+#![expect(clippy::print_stdout, reason = "shows the result")]
+use std::io::ErrorKind;
+
+use stomp_tokio::{CloseReason, Config, ConnectError, Failure, State};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    let watcher = client.clone();
+    tokio::spawn(async move {
+        if watcher.watch().wait_for(login_is_refused).await.is_ok() {
+            watcher.disconnect().await; // Ends the subscriptions, and fails the pending calls.
+        }
+    });
+    let mut news = client.subscribe("/queue/news").ack_on_take().await?;
+    while let Some(message) = news.next().await {
+        println!("{:?}", message.body());
+    }
+    Err(client.state().last_error.ok_or("subscription ended")?.into())
+}
+
+pub(crate) fn login_is_refused(state: &State) -> bool {
+    let Some(Failure::Connect { error, .. }) = &state.last_error else { return false };
+    match &**error {
+        // A broker that is down can also send an ERROR, so look for the text of yours. These are
+        // those of RabbitMQ and stomp-broker, and of ActiveMQ.
+        ConnectError::Refused(CloseReason::Error { frame, .. }) => {
+            let text = frame.header("message").unwrap_or_default();
+            text.starts_with("Bad CONNECT") || text.ends_with("password is invalid.")
+        }
+        // The WebSocket handshake got HTTP 401 or 403.
+        ConnectError::Io(error) => error.kind() == ErrorKind::PermissionDenied,
+        _ => false,
+    }
+}
