@@ -154,7 +154,8 @@ impl Config {
 
     /// Sets the server's profile. Default: it is detected from each CONNECTED frame.
     ///
-    /// A Spring application cannot be detected and needs [`Profile::Spring`].
+    /// A Spring application cannot be detected and needs [`Profile::Spring`]. An Artemis that hides its
+    /// `server` header needs [`Profile::Artemis`].
     pub fn profile(mut self, profile: Profile) -> Self {
         self.server.configure(profile);
         self
@@ -312,7 +313,7 @@ impl Config {
     }
 
     /// Sets how early the client sends its heart-beats, and how late the broker's may arrive. Default:
-    /// [`HeartBeatTiming::default`].
+    /// [`HeartBeatTiming::default`], but with a timeout of three intervals on [ActiveMQ](Profile::ActiveMq).
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
         self.server.timing = Some(timing);
         self

@@ -36,7 +36,9 @@ use crate::unacked::Verdict;
 ///   commit has succeeded.
 /// * After a crash, RabbitMQ can redeliver a job although its commit has succeeded.
 /// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
-///   other open transactions. Use `client-individual` mode or [`Transaction::hold_acks`].
+///   other open transactions. Use [`Transaction::hold_acks`].
+/// * In `client-individual` mode, ActiveMQ keeps every message that a transaction acknowledges,
+///   until its heap is full. Use `client` mode with `hold_acks`, or acknowledge after the commit.
 /// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
 pub struct Transaction {
@@ -52,11 +54,15 @@ impl Transaction {
     /// Keeps later acknowledgements in the client, and writes them just before COMMIT.
     ///
     /// Use this with Artemis, which applies an ACK at once, so that an abort would lose the
-    /// message. A connection that fails between those ACKs and COMMIT can still lose it.
+    /// message. There the client writes them only after COMMIT and the transaction's messages are
+    /// confirmed, and [`commit`](Self::commit) waits until they are confirmed too. If it fails or
+    /// is dropped in between, the messages are published, but the acknowledged ones are delivered
+    /// again. Without [receipts](crate::Config::receipts) the client cannot wait, so a refused
+    /// message does not hold back the acknowledgements.
     ///
     /// Held messages count against the [prefetch](crate::Subscribe::prefetch), so a transaction
     /// that waits for more messages than that stalls. An invalid NACK header is reported by
-    /// [`commit`](Self::commit).
+    /// [`commit`](Self::commit), on Artemis after the messages are published.
     #[must_use = "dropping the transaction aborts it"]
     pub fn hold_acks(mut self) -> Self {
         self.holds_acks = true;
@@ -87,6 +93,8 @@ impl Transaction {
     }
 
     /// Sends a [NACK](Message::nack) as part of the transaction.
+    ///
+    /// ActiveMQ does not support this: the commit fails, and the session ends.
     ///
     /// # Errors
     ///
@@ -119,7 +127,8 @@ impl Transaction {
     /// * [`Error::Rejected`] if the broker refused COMMIT or one of the messages. It may have
     ///   [applied the rest](Self#atomicity-depends-on-the-broker).
     /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown. This includes
-    ///   an ERROR that the client cannot attribute to the transaction, so limit your retries.
+    ///   an ERROR that the client cannot attribute to the transaction, so limit your retries. On
+    ///   Artemis it also includes a held acknowledgement that became stale during the commit.
     /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect: the message was
     ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.

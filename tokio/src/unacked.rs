@@ -221,6 +221,11 @@ impl Ticket {
         Arc::ptr_eq(&self.unacked, unacked)
     }
 
+    /// Returns whether the message's subscription is in `client` mode.
+    pub(crate) fn ack_is_cumulative(&self) -> bool {
+        self.unacked.lock().scope.ack_is_cumulative
+    }
+
     /// Returns the state of the message as seen from within `transaction`, or from outside of any.
     pub(crate) fn status(&self, transaction: Option<u64>) -> Status {
         let table = self.unacked.lock();

@@ -1,11 +1,16 @@
-"""A scripted stand-in for ActiveMQ Artemis 2.44, which Debian and conda-forge do not package.
+"""A scripted stand-in for ActiveMQ Artemis 2.44 and 2.56, which Debian and conda-forge do not package.
 
 Usage: artemis.py DEFAULT_PORT PREFIX_PORT
 
 It speaks STOMP 1.2 over TCP and follows the specification, except for these traits of Artemis:
 
-* A subscription's window counts bytes, and in `auto` mode no credit comes back.
+* A subscription's window counts bytes, and in `auto` mode no credit comes back. A message is
+  delivered while any byte of the window is left.
 * An ACK takes effect at once, even in a transaction. NACK deletes the message.
+* Each transaction id takes a server session until the connection ends. A finished id can be used
+  again. Here the heap is full after 100 sessions.
+* It keeps reading after it has refused a SEND or a SUBSCRIBE, as it does here for `/queue/secret`.
+  The ERROR for a SEND repeats the headers, and the one for a SUBSCRIBE has no `receipt-id`.
 * A connection without heart-beats is closed after 60 idle seconds.
 * A destination is multicast unless a header asks for ANYCAST. On the second port `/queue/` is
   anycast too, as on an acceptor with `anycastPrefix=/queue/`.
@@ -19,11 +24,13 @@ from collections import defaultdict, deque
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-SERVER = "ActiveMQ-Artemis/2.44.0 (scripted)"
+SERVER = "ActiveMQ-Artemis/2.56.0 (scripted)"
 IDLE_SECONDS = 60
 DEFAULT_WINDOW = 10_240
 # Roughly what a message takes of the window in addition to its body, in bytes.
 OVERHEAD = 220
+MAX_TRANSACTION_IDS = 100
+FORBIDDEN = "/queue/secret"
 
 # Header values are never unescaped: they are only compared and passed on.
 Headers = dict[str, str]
@@ -84,12 +91,13 @@ class Session:
     idle_seconds: float = IDLE_SECONDS
     consumers: dict[str, Consumer] = field(default_factory=dict)
     transactions: dict[str, list[Frame]] = field(default_factory=dict)
+    transaction_ids: set[str] = field(default_factory=set)
 
     def reply(self, command: str, headers: Headers) -> None:
         self.writer.write(Frame(command, headers).encode())
 
     def handle(self, frame: Frame) -> None:
-        """Raises `KeyError` for a missing header, or an unknown command or id."""
+        """Raises `KeyError` for a missing header, or an unknown command or id, and `MemoryError`."""
         headers = frame.headers
         receipt = headers.pop("receipt", None)
         match frame.command:
@@ -97,6 +105,14 @@ class Session:
                 beat = int(headers.get("heart-beat", "0,0").split(",")[0])
                 self.idle_seconds = 2 * beat / 1000 or IDLE_SECONDS
                 self.reply("CONNECTED", {"version": "1.2", "server": SERVER, "heart-beat": f"0,{beat}"})
+            case "SEND" if headers["destination"] == FORBIDDEN:
+                repeated = ", ".join(f"{name}={value}" for name, value in headers.items())
+                named = {} if receipt is None else {"receipt-id": receipt}
+                self.reply("ERROR", {"message": f"AMQ339011 Error sending message {repeated}", **named})
+                return
+            case "SUBSCRIBE" if headers["destination"] == FORBIDDEN:
+                self.reply("ERROR", {"message": f"AMQ339016 Error creating subscription {headers['id']}"})
+                return
             case "SEND" if "transaction" in headers:
                 self.transactions[headers.pop("transaction")].append(frame)
             case "SEND":
@@ -108,7 +124,7 @@ class Session:
             case "ACK" | "NACK":
                 self.delete(headers["id"])
             case "BEGIN":
-                self.transactions[headers["transaction"]] = []
+                self.begin(headers["transaction"])
             case "COMMIT":
                 for message in self.transactions.pop(headers["transaction"]):
                     self.publish(message)
@@ -121,6 +137,14 @@ class Session:
         if receipt is not None:
             self.reply("RECEIPT", {"receipt-id": receipt})
         self.broker.dispatch()
+
+    def begin(self, transaction: str) -> None:
+        if transaction in self.transactions:
+            raise KeyError(transaction)
+        self.transactions[transaction] = []
+        self.transaction_ids.add(transaction)
+        if len(self.transaction_ids) > MAX_TRANSACTION_IDS:
+            raise MemoryError
 
     def is_anycast(self, headers: Headers, type_header: str) -> bool:
         by_prefix = self.has_prefix and headers["destination"].startswith("/queue/")
@@ -185,6 +209,8 @@ async def serve(
         session.reply("ERROR", {"message": r"AMQ229014\c Did not receive data within the TTL"})
     except KeyError as error:
         session.reply("ERROR", {"message": f"missing or unknown {error}"})
+    except MemoryError:
+        session.reply("ERROR", {"message": "Java heap space"})
     except (asyncio.IncompleteReadError, ConnectionError):
         pass
     finally:

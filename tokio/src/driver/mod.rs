@@ -18,6 +18,7 @@
 // | What does the application learn about the connection? | reporter     |
 // | How is a request of the sans-IO client built?         | frames       |
 // | How are TCP, TLS and WebSocket opened?                | transport    |
+// | What does the log show of a frame?                    | trace        |
 // | How are the ledger's calls stored?                    | sorted_queue |
 //
 // Each file imports only from files below it in this table.
@@ -35,6 +36,7 @@ mod resubscribe;
 mod session;
 mod shared;
 mod sorted_queue;
+mod trace;
 mod transactions;
 mod transport;
 mod unsubscribes;

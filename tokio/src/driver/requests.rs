@@ -2,6 +2,7 @@
 
 use stomp_proto::client::{ReceiptId, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::{AckMode, Command, Frame};
+use tracing::warn;
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
 use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
@@ -9,7 +10,7 @@ use super::transactions::Transactions;
 use super::unsubscribes::Untaken;
 use crate::command::{Action, Call, Headers, Key, SubscribeOptions};
 use crate::error::CallError;
-use crate::profile::Server;
+use crate::profile::{KEPT_MESSAGES_WARNING, Server};
 use crate::unacked::Scope;
 
 /// The parts of a session that a call needs.
@@ -18,6 +19,7 @@ pub(super) struct Requests<'a> {
     pub(super) inboxes: &'a mut Inboxes,
     pub(super) transactions: &'a mut Transactions,
     pub(super) prefetch: &'a mut InheritedPrefetch,
+    pub(super) has_warned_of_kept_messages: &'a mut bool,
     pub(super) server: &'a Server,
     pub(super) uses_receipts: bool,
     /// The number of the session.
@@ -64,6 +66,12 @@ impl Requests<'_> {
                 transactions.send(protocol, *transaction, message, self.server)
             }
             Action::SettleInTransaction { settlement, transaction, is_held } => {
+                let is_kept = self.server.broker().keeps_transacted_messages
+                    && !settlement.ticket.ack_is_cumulative();
+                if is_kept && !*self.has_warned_of_kept_messages {
+                    *self.has_warned_of_kept_messages = true;
+                    warn!("{KEPT_MESSAGES_WARNING}");
+                }
                 transactions.settle_in(protocol, *transaction, settlement, *is_held)
             }
             Action::Commit { transaction } => {

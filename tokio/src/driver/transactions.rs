@@ -4,6 +4,9 @@
 //! transaction's SENDs follow it, and they confirm that the messages are stored. So a commit waits
 //! for all of them. They are tracked here and not by the sans-IO client, because none arrives before
 //! COMMIT or after ABORT, so they must not count against a limit.
+//!
+//! Artemis applies an ACK at once, even after it has refused one of the transaction's SENDs. There a
+//! commit has a second round: once it is confirmed, the same call writes the held acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -33,11 +36,12 @@ struct Transaction {
     destinations: BTreeSet<String>,
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,
-    acks: Vec<(Arc<Ticket>, Verdict)>,
+    acks: VecDeque<(Arc<Ticket>, Verdict)>,
     /// How many of the first `acks` were not held, and how many of those the broker has forgotten.
     written_acks: usize,
     forgotten_acks: usize,
-    /// The ACK and NACK frames that are not written yet. They precede COMMIT.
+    /// The ACK and NACK frames that are not written yet. They precede COMMIT, except in a second
+    /// round, where each belongs to the entry of `acks` at the same position.
     held: VecDeque<(AckToken, Settlement)>,
     /// Whether the transaction was aborted because one of its messages was nacked outside it. Only
     /// `commit` reports that.
@@ -96,6 +100,9 @@ impl Transactions {
                 Ok(receipt.into())
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
+                if self.get(key)?.is_committed() {
+                    return Err(CallError::Stale);
+                }
                 // The NACK cannot wait for the transaction to be dropped, because a cumulative ACK
                 // could consume the message first.
                 self.release(protocol, key).ok_or(RequestError::Ended)?;
@@ -138,7 +145,7 @@ impl Transactions {
         }
         transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
         settlement.ticket.enlist(key, verdict, !is_held);
-        transaction.acks.push((Arc::clone(&settlement.ticket), verdict));
+        transaction.acks.push_back((Arc::clone(&settlement.ticket), verdict));
         if is_held {
             return Ok(Queued::Nothing);
         }
@@ -157,6 +164,10 @@ impl Transactions {
         server: &Server,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
+        let has_receipts = uses_receipts || transaction.sends > 0;
+        if transaction.is_committed() {
+            return transaction.write_second_round(protocol, key, has_receipts);
+        }
         // Check the acknowledgements before COMMIT, because the broker would publish the SENDs even
         // if one of them failed.
         let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
@@ -169,11 +180,17 @@ impl Transactions {
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(CallError::Stale);
         }
-        transaction.write_held(protocol)?;
-        let receipt = (uses_receipts || transaction.sends > 0).then(|| protocol.next_receipt());
+        if !server.broker().applies_acks_at_once {
+            transaction.write_held(protocol)?;
+        }
+        let receipt = has_receipts.then(|| protocol.next_receipt());
         transaction.end(receipt, |request| protocol.commit(request))?;
-        for (ticket, verdict) in transaction.acks.drain(..) {
+        let applied = transaction.acks.len().saturating_sub(transaction.held.len());
+        for (ticket, verdict) in transaction.acks.drain(..applied) {
             ticket.settle(verdict);
+        }
+        if !has_receipts {
+            transaction.write_second_round(protocol, key, has_receipts)?;
         }
         if server.broker().commit_forgets_open_acks {
             for other in self.0.values_mut() {
@@ -225,6 +242,11 @@ impl Transactions {
         transaction.early_receipt.filter(|_| transaction.unconfirmed.is_empty())
     }
 
+    /// Returns whether a confirmed commit still has acknowledgements to write.
+    pub(super) fn needs_second_round(&self, key: Key) -> bool {
+        self.0.get(&key).is_some_and(|transaction| !transaction.held.is_empty())
+    }
+
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
         self.0.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
     }
@@ -237,6 +259,11 @@ impl Transactions {
 impl Transaction {
     fn handle(&self) -> Result<&client::Transaction, CallError> {
         self.handle.as_ref().ok_or(CallError::LOST)
+    }
+
+    /// Returns whether COMMIT is queued.
+    fn is_committed(&self) -> bool {
+        self.handle.is_none() && !self.is_aborted
     }
 
     /// Queues COMMIT or ABORT with `queue`. If that fails, the transaction stays open.
@@ -261,6 +288,32 @@ impl Transaction {
             self.held.pop_front();
         }
         Ok(())
+    }
+
+    /// Queues the held acknowledgements after COMMIT. Only the last one needs a receipt, because the
+    /// ERROR for an earlier one would come first.
+    fn write_second_round(
+        &mut self,
+        protocol: &mut Protocol,
+        key: Key,
+        has_receipts: bool,
+    ) -> Result<Queued, CallError> {
+        let mut receipt = None;
+        while let Some((token, settlement)) = self.held.front() {
+            let Settlement { ticket, verdict, .. } = settlement;
+            // `Stale` would mean that nothing was applied, but the messages are published.
+            if ticket.status(Some(key)) != Status::InTransaction(key, *verdict) {
+                return Err(CallError::LOST);
+            }
+            if has_receipts && self.held.len() == 1 {
+                receipt = Some(protocol.next_receipt());
+            }
+            write(protocol, token, settlement, None, receipt)?;
+            ticket.settle(*verdict);
+            self.held.pop_front();
+            self.acks.pop_front();
+        }
+        Ok(receipt.into())
     }
 }
 

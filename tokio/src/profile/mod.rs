@@ -5,7 +5,8 @@ mod traits;
 
 use std::sync::Arc;
 
-use stomp_proto::{AckMode, ClientConfig, Frame, HeartBeatPolicy, HeartBeatTiming};
+use stomp_proto::{AckMode, Client, ClientConfig, Frame, HeartBeatPolicy, HeartBeatTiming};
+use tokio::time::Instant;
 
 pub use self::errors::ErrorClass;
 pub(crate) use self::errors::{quoted_name, refuses_subscribe};
@@ -17,11 +18,17 @@ use self::traits::{GENERIC, Prefetch, RABBITMQ, TABLE, Traits};
 pub(crate) const SLOW_RECEIPT_HINT: &str = "the server has not sent a receipt yet; if it never \
     does, set `Config::profile(Profile::Spring)` for Spring, or `Config::receipts(false)`";
 
+/// The warning for a broker that [keeps the messages](Traits::keeps_transacted_messages) of transactions.
+pub(crate) const KEPT_MESSAGES_WARNING: &str = "in `client-individual` mode ActiveMQ keeps every \
+    message that a transaction acknowledges, until its heap is full; use `AckMode::Client` with \
+    `hold_acks`, or call `ack` after the commit";
+
 /// Identifies a server product, so that the client can adapt to its behaviour.
 ///
 /// The client detects the profile from each CONNECTED frame and reports it in
-/// [`State::profile`](crate::State::profile). Only [`Profile::Spring`] has to be set, with
-/// [`Config::profile`](crate::Config::profile). The [guide](crate::guide::servers) has a recipe for each server.
+/// [`State::profile`](crate::State::profile). Set it with [`Config::profile`](crate::Config::profile) for
+/// Spring, and for an Artemis that hides its `server` header.
+/// The [guide](crate::guide::servers) has a recipe for each server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Profile {
@@ -31,10 +38,12 @@ pub enum Profile {
     /// RabbitMQ, also with `stomp.hide_server_info`. The client sends no SUBSCRIBE for a `/temp-queue/`,
     /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode.
     RabbitMq,
-    /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it.
+    /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it, and by
+    /// default times out after three heart-beat intervals instead of two.
     ActiveMq,
     /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
-    /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes.
+    /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses
+    /// transaction ids, and writes [held acknowledgements](crate::Transaction::hold_acks) after the commit.
     Artemis,
     /// A Spring application, with the simple broker or a broker relay. It is never detected, because Spring
     /// does not identify itself.
@@ -95,8 +104,13 @@ impl Server {
         self.configured.map(|row| row.profile)
     }
 
-    pub(crate) fn identify(&mut self, connected: &Frame) {
+    /// Identifies the server, and adapts the session that `connected` has started.
+    pub(crate) fn identify(&mut self, connected: &Frame, session: &mut Client<Instant>) {
         self.detected = Some(detect(connected));
+        session.set_heart_beat_timing(self.heart_beat_timing());
+        if self.endpoint().keeps_transaction_ids {
+            session.reuse_transaction_ids();
+        }
     }
 
     pub(crate) fn profile(&self) -> Profile {
@@ -116,7 +130,11 @@ impl Server {
 
     /// Returns the heart-beat timing for this server.
     pub(crate) fn heart_beat_timing(&self) -> HeartBeatTiming {
-        let mut timing = self.timing.unwrap_or_default();
+        let mut timing = self.timing.unwrap_or(HeartBeatTiming {
+            // One more interval is the margin for a late heart-beat.
+            timeout_intervals: self.broker().silent_intervals + 1,
+            ..HeartBeatTiming::default()
+        });
         // Spring's relay does not forward frames for `/app`, so its broker would see a busy client
         // as silent.
         if self.endpoint().is_relay {

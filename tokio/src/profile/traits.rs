@@ -26,10 +26,15 @@ pub(crate) struct Traits {
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
     pub(crate) websocket_max_message_len: Option<usize>,
+    /// Whether it keeps memory for each transaction id until the connection ends. Reusing an id
+    /// needs frames to stay in order, which a relay does not promise.
+    pub(super) keeps_transaction_ids: bool,
 
     // Traits of the broker that holds the queues. See `Server::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
     pub(crate) idle_timeout: Option<Duration>,
+    /// For how many whole heart-beat intervals it can be silent although it is healthy.
+    pub(super) silent_intervals: u32,
     /// Whether `reply-to` opens a temporary queue. Such a broker refuses a SUBSCRIBE to it.
     pub(crate) opens_temp_queues: bool,
     pub(super) prefetch: Prefetch,
@@ -44,6 +49,11 @@ pub(crate) struct Traits {
     /// Whether a cumulative ACK also consumes what an open transaction has acknowledged, so that
     /// its COMMIT fails.
     pub(crate) ack_overrides_open_acks: bool,
+    /// Whether an ACK or NACK in a transaction takes effect at once.
+    pub(crate) applies_acks_at_once: bool,
+    /// Whether, in `client-individual` mode, it never frees a message that a transaction
+    /// acknowledged.
+    pub(crate) keeps_transacted_messages: bool,
     /// Whether an ACK after UNSUBSCRIBE may take effect. The specification leaves that open.
     pub(crate) accepts_late_acks: bool,
     /// Whether UNSUBSCRIBE invalidates the ACKs of a transaction that is still open.
@@ -85,13 +95,17 @@ pub(super) const GENERIC: Traits = Traits {
     needs_binary_type: false,
     has_known_errors: false,
     websocket_max_message_len: None,
+    keeps_transaction_ids: false,
     idle_timeout: None,
+    silent_intervals: 1,
     opens_temp_queues: false,
     prefetch: Prefetch::Count,
     inactive_durable_header: None,
     nack_is_cumulative: true,
     cumulative_ack_spans_subscriptions: false,
     ack_overrides_open_acks: false,
+    applies_acks_at_once: false,
+    keeps_transacted_messages: false,
     accepts_late_acks: true,
     unsubscribe_voids_open_acks: false,
     commit_forgets_open_acks: false,
@@ -116,8 +130,10 @@ const ARTEMIS: Traits = Traits {
     name: Some("ActiveMQ-Artemis"),
     has_known_errors: true,
     websocket_max_message_len: Some(64_000),
+    keeps_transaction_ids: true,
     idle_timeout: Some(Duration::from_secs(60)),
     prefetch: Prefetch::Window { message_len: 1024 },
+    applies_acks_at_once: true,
     accepts_late_acks: false,
     ..GENERIC
 };
@@ -126,9 +142,11 @@ const ACTIVEMQ: Traits = Traits {
     profile: Profile::ActiveMq,
     name: Some("ActiveMQ"),
     has_known_errors: true,
+    silent_intervals: 2,
     inactive_durable_header: Some("activemq.subscriptionName"),
     nack_is_cumulative: false,
     ack_overrides_open_acks: true,
+    keeps_transacted_messages: true,
     accepts_late_acks: false,
     unsubscribe_voids_open_acks: true,
     commit_forgets_open_acks: true,

@@ -1,14 +1,21 @@
-//! Records the warnings that the client logs, separately for each test's thread.
+//! Records the warnings and frames that the client logs, separately for each test's thread, and
+//! tests the log of frames.
 
 use core::cell::RefCell;
 use core::fmt::{Debug, Write};
 
+use stomp_tokio::Config;
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
+use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
+
+use crate::peer::{Peer, config, settle, start, start_as};
 
 thread_local! {
     static WARNINGS: RefCell<String> = RefCell::default();
+    /// `None` unless the test has asked for frames.
+    static FRAMES: RefCell<Option<Vec<String>>> = RefCell::default();
 }
 
 /// Returns the warnings of this thread since the last call. Call it once to start recording.
@@ -20,16 +27,31 @@ pub(crate) fn warnings() -> String {
     WARNINGS.take()
 }
 
+/// Returns the frames that this thread has logged since the last call. Call it once to start recording.
+fn frames() -> Vec<String> {
+    warnings();
+    FRAMES.replace(Some(Vec::new())).unwrap_or_default()
+}
+
 struct Recorder;
 
 impl Subscriber for Recorder {
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::sometimes()
+    }
+
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::WARN
+        let is_frame = metadata.target() == "stomp_tokio::frames";
+        *metadata.level() <= Level::WARN || (is_frame && FRAMES.with_borrow(Option::is_some))
     }
 
     fn event(&self, event: &Event<'_>) {
         event.record(&mut |field: &Field, value: &dyn Debug| {
-            WARNINGS.with_borrow_mut(|log| writeln!(log, "{field}={value:?}").unwrap());
+            if *event.metadata().level() == Level::TRACE {
+                FRAMES.with_borrow_mut(|log| log.as_mut().unwrap().push(format!("{value:?}")));
+            } else {
+                WARNINGS.with_borrow_mut(|log| writeln!(log, "{field}={value:?}").unwrap());
+            }
         });
     }
 
@@ -41,4 +63,60 @@ impl Subscriber for Recorder {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_frame_is_logged_on_one_line_without_secrets() {
+    frames();
+    let config = Config::new("stomp://alice:hush@broker.test/v".parse().unwrap());
+    let (client, _peer, mut connection) =
+        start_as(config.header("key", "hush"), "key:hush\n").await;
+    let _jobs = connection.grant(client.subscribe("/a").header("key", "hush")).await;
+    let send = client.send("/a").header("Authorization", "hush").header("note", "a").body("1\n2");
+    send.no_receipt().await.unwrap();
+    connection.write("MESSAGE\nsubscription:1\nmessage-id:a\\nb\nid:\0hush\n\n\x1b\0").await;
+    connection.write("ERROR\nmessage:no\nkey:hush\n\nfull\0").await;
+    settle().await;
+    assert_eq!(
+        frames(),
+        [
+            r#"sending CONNECT accept-version:"1.0,1.1,1.2" host:"v" login:<redacted> passcode:<redacted> key:<redacted>"#,
+            r#"received CONNECTED version:"1.2" key:<redacted>"#,
+            r#"sending SUBSCRIBE id:"1" destination:"/a" key:<redacted> receipt:"1""#,
+            r#"received RECEIPT receipt-id:"1""#,
+            r#"sending SEND destination:"/a" Authorization:<redacted> note:"a" content-length:"3" body="1\n2""#,
+            r#"received MESSAGE subscription:"1" message-id:"a\nb" <malformed header, 8 bytes> body="\x1b""#,
+            r#"received ERROR message:"no" key:<redacted> body="full""#,
+        ]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_that_may_quote_a_secret_is_logged_without_its_text() {
+    frames();
+    let (config, mut peer) = Peer::behind(config());
+    let _client = config.connect_in_background();
+    peer.answer("ERROR\nmessage:hush is wrong\n\nhush is wrong\0").await;
+    for quote in ["CONNECT\\nkey=hush", "SUBSCRIBE key=hush", "{Passcode=hush}"] {
+        let body = quote.replace("\\n", "\n");
+        peer.accept().await.write(&format!("ERROR\nmessage:{quote}\n\n{body}\0")).await;
+    }
+    settle().await;
+    let mut errors = frames();
+    errors.retain(|line| line.contains("ERROR"));
+    assert_eq!(errors, ["received ERROR message:<redacted> body=<redacted>"; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_is_logged_once_and_cut_short_from_whenever_logging_starts() {
+    let (client, _peer, mut connection) = start(config().receipts(false)).await;
+    client.send("/partly-written").body(vec![b'x'; 20_000]).await.unwrap();
+    frames();
+    for number in 0..100 {
+        client.send(format!("/{number}")).body(vec![b'x'; 20_000]).await.unwrap();
+    }
+    while !connection.frame().await.is_empty() {}
+    let body = format!(r#"content-length:"20000" body="{}"… (20000 bytes)"#, "x".repeat(128));
+    let expected = (0..100).map(|number| format!(r#"sending SEND destination:"/{number}" {body}"#));
+    assert_eq!(frames(), expected.collect::<Vec<_>>());
 }

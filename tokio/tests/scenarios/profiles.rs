@@ -1,9 +1,12 @@
 //! How the client identifies a server and adapts to it.
 
+use stomp_tokio::proto::HeartBeatTiming;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, HeartBeat, Profile};
+use stomp_tokio::{AckMode, Config, HeartBeat, Profile};
 use tokio::time::sleep;
 
+use crate::acknowledgements::{three_jobs, written};
+use crate::logs::warnings;
 use crate::peer::{
     ACTIVEMQ, ARTEMIS, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
 };
@@ -165,5 +168,79 @@ async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
             let types: Vec<_> = types.map(stomp_tokio::proto::frame::Header::value).collect();
             assert_eq!(types, expected.as_slice());
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
+    let beating = config().heart_beat(HeartBeat::every(secs(10)));
+    let cases: [(Config, &[_]); 4] = [
+        (beating.clone(), &[(ACTIVEMQ, 30), (RABBITMQ, 20), (ARTEMIS, 20), (ACTIVEMQ, 30)]),
+        (beating.clone().profile(Profile::ActiveMq), &[("", 30)]),
+        (beating.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 20)]),
+        (beating.heart_beat_timing(HeartBeatTiming::default()), &[(ACTIVEMQ, 20)]),
+    ];
+    for (config, sessions) in cases {
+        let (client, mut peer, connection) = start(config).await;
+        drop(connection);
+        for &(server, seconds) in sessions {
+            let _silent = peer.accept_as(&format!("{server}heart-beat:10000,0\n")).await;
+            sleep(secs(seconds)).await;
+            assert!(client.state().is_connected(), "{server}");
+            sleep(secs(1)).await;
+            assert!(!client.state().is_connected(), "{server}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_artemis_gets_finished_transaction_ids_again() {
+    for (config, server, ids) in [
+        (config(), ARTEMIS, "1 2 2 2 2"),
+        (config().profile(Profile::Artemis), "", "1 2 2 2 2"),
+        (config(), ACTIVEMQ, "1 2 3 4 5"),
+        (config().profile(Profile::Spring), ARTEMIS, "1 2 3 4 5"),
+    ] {
+        let (client, _peer, mut connection) = start_as(config.receipts(false), server).await;
+        let _open = client.begin().await.unwrap();
+        client.begin().await.unwrap().commit().await.unwrap();
+        client.begin().await.unwrap().abort().await.unwrap();
+        drop(client.begin().await.unwrap());
+        let _last = client.begin().await.unwrap();
+        let output = connection.unread().await;
+        let begins = output.split('\0').filter(|frame| frame.starts_with("BEGIN"));
+        let found: Vec<_> = begins.filter_map(|frame| header(frame, "transaction")).collect();
+        assert_eq!(found.join(" "), ids, "{server}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn artemis_without_its_name_gets_a_window_if_the_profile_is_set() {
+    let (client, _peer, mut connection) = start(config().profile(Profile::Artemis)).await;
+    give_up(client.subscribe("/a").ack_mode(AckMode::Client).prefetch(1)).await;
+    let frame = connection.frame().await;
+    let names = ["activemq.prefetchSize", "consumer-window-size"];
+    assert_eq!(names.map(|name| header(&frame, name)), [None, Some("1")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn transactions_that_fill_the_heap_of_activemq_cause_one_warning() {
+    for (server, mode, count) in [
+        (ACTIVEMQ, AckMode::ClientIndividual, 1),
+        (ACTIVEMQ, AckMode::Client, 0),
+        (RABBITMQ, AckMode::ClientIndividual, 0),
+    ] {
+        warnings();
+        let (client, mut peer, mut connection) = start_as(config(), server).await;
+        let (mut jobs, [a, b, _]) = three_jobs(&client, &mut connection, mode).await;
+        let transaction = client.begin().await.unwrap().hold_acks();
+        transaction.ack(&a).await.unwrap();
+        transaction.ack(&b).await.unwrap();
+        drop(connection);
+        let mut connection = peer.accept_as(server).await;
+        written(&mut connection).await;
+        connection.deliver("1", "a").await;
+        client.begin().await.unwrap().ack(&jobs.next().await.unwrap()).await.unwrap();
+        assert_eq!(warnings().matches("heap is full").count(), count, "{server} {mode:?}");
     }
 }

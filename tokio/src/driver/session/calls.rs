@@ -192,6 +192,7 @@ impl Session {
             inboxes: &mut self.inboxes,
             transactions: &mut live.transactions,
             prefetch: &mut live.prefetch,
+            has_warned_of_kept_messages: &mut self.has_warned_of_kept_messages,
             server: &self.server,
             uses_receipts: self.uses_receipts,
             session: self.count,

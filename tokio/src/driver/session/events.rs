@@ -9,6 +9,7 @@ use tracing::debug;
 use super::{FirstReceipt, Live, Progress, Session, TransportState};
 use crate::command::{Action, Call};
 use crate::driver::replies::REPLY_QUEUE;
+use crate::driver::trace;
 use crate::inbox::{Delivery, Reading};
 
 impl Session {
@@ -27,11 +28,17 @@ impl Session {
                 return;
             };
             let event = protocol.poll_event(now);
+            if let Some(event) = &event {
+                trace::received(event, self.live.is_some());
+            }
             while let Some(notice) = protocol.poll_notice() {
                 debug!(?notice, "the session continues");
             }
             match event {
-                Some(Event::Connected(connected)) => self.connected(&connected, now),
+                Some(Event::Connected(connected)) => {
+                    self.server.identify(connected.as_frame(), protocol);
+                    self.connected(&connected, now);
+                }
                 Some(Event::Message(message)) => self.deliver(message, is_idle),
                 Some(Event::Receipt(receipt)) => {
                     self.first_receipt = FirstReceipt::Arrived;
@@ -55,7 +62,6 @@ impl Session {
     }
 
     fn connected(&mut self, connected: &Connected, now: Instant) {
-        self.server.identify(connected.as_frame());
         self.live = Some(Live::default());
         self.count += 1;
         self.resubscribes.start_session(now);
@@ -97,6 +103,11 @@ impl Session {
         if let Some(call) = call {
             if !call.is_resubscribe() {
                 live.progress = Progress::Certain;
+            }
+            if let Action::Commit { transaction } = call.action {
+                if live.transactions.needs_second_round(transaction) {
+                    return self.ledger.add(call);
+                }
             }
             // The call's frame is already written, so its result need not wait for the next write.
             drop(self.conclude(call, Ok(())));

@@ -59,6 +59,7 @@ pub(super) struct Session {
     old_handles: Vec<SubscriptionHandle>,
     uses_receipts: bool,
     first_receipt: FirstReceipt,
+    has_warned_of_kept_messages: bool,
     /// How many sessions have begun.
     count: u64,
     /// When the application asked to disconnect.
@@ -141,6 +142,7 @@ impl Session {
             old_handles: Vec::new(),
             uses_receipts: config.uses_receipts(),
             first_receipt: FirstReceipt::NotRequested,
+            has_warned_of_kept_messages: false,
             count: 0,
             leaving: None,
             disconnect_timeout: total,

@@ -12,12 +12,13 @@ mod websocket;
 use core::task::{Context, Poll};
 use std::io;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use stomp_proto::{Client, Outbox, Version};
 use tokio::time::Instant;
 
 pub(super) use self::tcp::Candidates;
 use self::ticker::Ticker;
+use super::trace;
 use crate::address::Address;
 use crate::config::{Config, Socket};
 use crate::error::{ConnectError, explain};
@@ -30,6 +31,8 @@ pub(super) struct Connection {
     subprotocol: Option<Version>,
     /// Paces the heart-beats for a broker that needs them although none were negotiated.
     heart_beats: Ticker,
+    /// How many bytes at the start of the outbox an earlier write has left, and so has logged.
+    logged_len: usize,
 }
 
 enum Framing {
@@ -44,7 +47,6 @@ pub(super) async fn open(
     config: &Config,
 ) -> Result<Connection, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
-    let heart_beats = Ticker::default();
     // Without a feature, `Address` refuses the schemes that need it.
     #[cfg(feature = "websocket")]
     if let Some(url) = &address.websocket {
@@ -53,14 +55,10 @@ pub(super) async fn open(
         let (subprotocol, unread) =
             upgrade::upgrade(&mut socket, url, &headers, config).await.map_err(unreachable)?;
         let socket = Box::new(websocket::MonitoredWebSocket::new(socket, unread, config).await);
-        return Ok(Connection { framing: Framing::WebSocket(socket), subprotocol, heart_beats });
+        return Ok(Connection::new(Framing::WebSocket(socket), subprotocol));
     }
     let socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
-    Ok(Connection {
-        framing: Framing::Bytes(ByteStream::new(socket)),
-        subprotocol: None,
-        heart_beats,
-    })
+    Ok(Connection::new(Framing::Bytes(ByteStream::new(socket)), None))
 }
 
 async fn open_socket(
@@ -80,6 +78,10 @@ async fn open_socket(
 }
 
 impl Connection {
+    fn new(framing: Framing, subprotocol: Option<Version>) -> Self {
+        Self { framing, subprotocol, heart_beats: Ticker::default(), logged_len: 0 }
+    }
+
     /// Returns the version that the WebSocket handshake selected.
     pub(super) fn subprotocol(&self) -> Option<Version> {
         self.subprotocol
@@ -125,7 +127,10 @@ impl Transport for Connection {
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
-        self.transport().poll_write(cx, outbox)
+        trace::sending(outbox, self.logged_len);
+        let written = self.transport().poll_write(cx, outbox);
+        self.logged_len = outbox.remaining();
+        written
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
