@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 
 use stomp_proto::Version;
 use stomp_proto::codec::Limits;
-use stomp_proto::server::{FrameEnd, ServerConfig};
+use stomp_proto::server::{Dialect, FrameEnd, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
 use tokio::sync::watch;
@@ -284,10 +284,13 @@ impl<B: Backend> Service<B> {
             self.records.register(peer, protocol)
         };
         let gateway = self.gateway(&limits, &entry).await?;
-        let server = ServerConfig::new()
+        let mut server = ServerConfig::new()
             .dialect(self.config.dialect)
             .limits(limits.clone())
             .message_id_prefix(names::message_id_prefix());
+        if self.config.dialect == Dialect::LENIENT {
+            server = server.ignore_blank_body();
+        }
         match protocol {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);

@@ -9,7 +9,8 @@ use stomp_proto::server::Dialect;
 /// The settings that a [`Broker`](crate::Broker) applies to every connection.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The deviations from the specification that are accepted. Default: [`Dialect::LENIENT`].
+    /// The deviations from the specification that are accepted. Default: [`Dialect::LENIENT`],
+    /// with which the broker also [ignores a blank body](stomp_proto::ServerConfig::ignore_blank_body).
     pub dialect: Dialect,
     /// The mapping from destinations to queues and exchanges. Default: [`Scheme::Current`].
     pub scheme: Scheme,

@@ -27,6 +27,7 @@ async fn manual_table_matches_each_dialect_and_scheme() {
                 subscription(&broker).await,
                 ack_in_auto(&broker).await,
                 second_ack(&broker).await,
+                blank_body(&broker).await,
             ];
             let of_scheme =
                 [plain_name(&broker).await, reached_from(&broker).await, durable(&broker).await];
@@ -125,6 +126,11 @@ async fn second_ack(broker: &Running) -> String {
     let ack = format!("ACK\nid:{}\nreceipt:r\n\n\0", header(&message, "ack").unwrap_or_default());
     wire.ask(&ack).await;
     passes(&command(&mut wire, &ack).await)
+}
+
+async fn blank_body(broker: &Running) -> String {
+    let mut wire = connected(broker, Version::V1_2).await;
+    passes(&command(&mut wire, "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\n\0").await)
 }
 
 async fn plain_name(broker: &Running) -> String {
