@@ -168,6 +168,7 @@ const STOMP_BROKER: Traits = Traits {
     profile: Profile::StompBroker,
     name: Some("stomp-broker"),
     keeps_unacked: true,
+    inherited_prefetch_header: Some("prefetch-count"),
     has_known_errors: true,
     opens_temp_queues: true,
     ..GENERIC

@@ -1,7 +1,9 @@
 //! The guarantees in the client's documentation, and which servers give them.
 
-use crate::runner::Support::{self, No, NotOverWebSocket, Racy, Skip, Yes, YesIf};
-use crate::server::Server::{self, ActiveMq, Artemis, RabbitMq, Relay, Spring};
+use crate::runner::Support::{
+    self, No, NotOverWebSocket, Racy, RacyOverWebSocket, Skip, Yes, YesIf,
+};
+use crate::server::Server::{self, ActiveMq, Artemis, RabbitMq, Relay, Spring, Testing};
 
 pub(crate) struct Guarantee {
     pub(crate) text: &'static str,
@@ -42,6 +44,10 @@ const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction. 
 const SMALL_FRAMES: &str = "By default, Spring ends a session that sends a frame above 64 KiB.";
 const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection without an ERROR, so \
     the result is `Unknown`.";
+const NOT_RELAYED: &str = "This is not checked through the relay.";
+const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
+    The client then reconnects with its back-off until one arrives.";
+const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
 
 guarantees! {
     sending::ok_means_received: "`send` returns `Ok` only if the server has the message",
@@ -111,6 +117,34 @@ guarantees! {
         Spring => Skip(NO_QUEUES);
     acknowledging::ack_on_take_survives_reconnect: "`ack_on_take` loses nothing in a reconnect",
         Spring => Skip(NO_QUEUES);
+
+    conflicts::ack_on_take_leaves_a_blocked_thread:
+        "On a multi-thread runtime, `ack_on_take` acknowledges while the handler blocks",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    conflicts::ack_waits_for_abort: "`ack` is `Stale` until the message's transaction is aborted",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(EARLY_ACK);
+    conflicts::no_ack_ends_the_session: "No order of ACKs, commits and aborts ends the session",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+
+    ending::untaken_messages_return: "Other consumers get the untaken messages after unsubscribing",
+        Testing => No(KEEPS_UNTAKEN),
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    ending::reused_id_gets_no_old_message: "A subscription that reuses an id gets no old message",
+        Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    ending::default_prefetch_is_not_inherited: "`ack_on_take` does not limit later subscriptions",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+
+    reconnecting::retries_keep_other_jobs:
+        "Retrying a refused subscription shows in its `status`, and takes fewer than 20 sessions",
+        RabbitMq => RacyOverWebSocket(HIDES_REFUSAL),
+        Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    reconnecting::redelivery_loop_backs_off: "The back-off grows although each session redelivers",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    reconnecting::resending_does_not_multiply:
+        "`AtLeastOnce` stores at most three copies beside a message that ends each session",
+        Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    reconnecting::prefetch_never_overflows: "With `prefetch`, reconnects cause no `Overflow`",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
     transactions::commit_applies_everything: "`commit` applies sends and acknowledgements",
         Spring => Skip(NO_QUEUES);

@@ -14,7 +14,10 @@ mod server;
 // The table of guarantees and its checks.
 mod acknowledging;
 mod backlog;
+mod conflicts;
+mod ending;
 mod guarantees;
+mod reconnecting;
 mod sending;
 mod subscribing;
 mod table;

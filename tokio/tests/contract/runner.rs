@@ -17,6 +17,8 @@ pub(crate) enum Support {
     YesIf(&'static str),
     /// The check must find the guarantee broken over WebSocket, and must pass on other transports.
     NotOverWebSocket(&'static str),
+    /// The check must pass, except over WebSocket, where the verdict depends on timing.
+    RacyOverWebSocket(&'static str),
     /// The check must find the guarantee broken.
     No(&'static str),
     /// The server breaks the guarantee depending on timing, so either verdict is accepted.
@@ -32,7 +34,10 @@ pub(crate) fn run(
 ) {
     let support = |server, transport| match support(server) {
         Support::NotOverWebSocket(note) if transport == Transport::WebSocket => Support::No(note),
-        Support::NotOverWebSocket(_) => Support::Yes,
+        Support::RacyOverWebSocket(note) if transport == Transport::WebSocket => {
+            Support::Racy(note)
+        }
+        Support::NotOverWebSocket(_) | Support::RacyOverWebSocket(_) => Support::Yes,
         support => support,
     };
     run_on_endpoints(support, check);

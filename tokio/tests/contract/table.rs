@@ -27,7 +27,9 @@ fn manual_shows_the_table() {
 fn cell(support: Support, notes: &mut Vec<&str>) -> String {
     let (word, note) = match support {
         Support::Yes => return "yes".to_owned(),
-        Support::YesIf(note) | Support::NotOverWebSocket(note) => ("yes", note),
+        Support::YesIf(note)
+        | Support::NotOverWebSocket(note)
+        | Support::RacyOverWebSocket(note) => ("yes", note),
         Support::No(note) => ("**no**", note),
         Support::Racy(note) => ("**not always**", note),
         Support::Skip(note) => ("–", note),

@@ -1,0 +1,90 @@
+//! Acknowledgements that meet a transaction or a blocked thread.
+
+use core::time::Duration;
+use std::sync::mpsc;
+
+use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
+use stomp_tokio::Error;
+use tokio::time::sleep;
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session};
+
+pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+    transaction.ack(&job).await.unwrap();
+    let result = job.ack().await;
+    ensure(result == Err(Error::Stale), "expected Stale", result)?;
+    transaction.abort().await.unwrap();
+    job.ack().await.unwrap();
+    f.leaves(&client, [1]).await?;
+    one_session(&client)
+}
+
+pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
+    const JOBS: usize = 6;
+    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 600 } else { 40 };
+    for seed in 0..seeds {
+        let (mut random, client) = (fastrand::Rng::with_seed(seed), f.client().await);
+        let mode = if random.bool() { Cumulative } else { ClientIndividual };
+        let queue = format!("{}-{seed}", f.queue);
+        let mut jobs = client.subscribe(&queue).ack_mode(mode).prefetch(100).await.unwrap();
+        fill(&client, &queue, 0..JOBS.try_into().unwrap()).await;
+        let messages = f.take(&mut jobs, JOBS).await?;
+        let (mut open, mut steps) = (Vec::new(), Vec::new());
+        for _ in 0..30 {
+            let (job, at) = (random.usize(..JOBS), random.usize(..open.len().max(1)));
+            let (call, result) = match random.u8(..16) {
+                0 => ("ack", messages[job].ack().await),
+                1 if random.bool() => ("nack", messages[job].nack().await),
+                1..5 => ("begin", client.begin().await.map(|begun| open.push(begun))),
+                5 => ("hold", client.begin().await.map(|begun| open.push(begun.hold_acks()))),
+                _ if open.is_empty() => continue,
+                6..9 => ("abort", open.remove(at).abort().await),
+                9..11 => ("commit", open.remove(at).commit().await),
+                _ => ("ack in", open[at].ack(&messages[job]).await),
+            };
+            steps.push(format!("{call} t{at} m{job}"));
+            let what = format!("seed {seed}, {mode:?}, {}", steps.join(", "));
+            ensure(matches!(result, Ok(()) | Err(Error::Stale)), &what, client.state().last_error)?;
+        }
+        drop(open);
+        for message in &messages {
+            let _: Result<(), _> = message.ack().await;
+        }
+        client.disconnect().await;
+        one_session(&client)
+            .map_err(|why| format!("seed {seed}, {mode:?}, {}: {why}", steps.join(", ")))?;
+    }
+    Ok(())
+}
+
+/// With `prefetch(1)`, the second job arrives only if the broker has the ACK of the first.
+pub(crate) async fn ack_on_take_leaves_a_blocked_thread(f: &Fixture) -> Verdict {
+    fill(&f.bystander().await, &f.queue, 0..2).await;
+    let (config, queue) = (f.direct.clone(), f.queue.clone());
+    let run = move || {
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
+        let client = runtime.block_on(config.connect()).unwrap();
+        // These channels wake no task, which would disturb the scheduler's queues.
+        let ((pass_on, passed), (release, released)) = (mpsc::channel(), mpsc::channel());
+        let subscriber = client.clone();
+        let handler = runtime.spawn(async move {
+            let mut jobs = subscriber.subscribe(queue).ack_on_take().prefetch(1).await.unwrap();
+            sleep(QUIET).await;
+            jobs.next().await.unwrap();
+            pass_on.send(jobs).unwrap();
+            released.recv_timeout(Duration::from_secs(30))
+        });
+        runtime.block_on(async {
+            passed.recv().unwrap().next().await.unwrap();
+            let _: Result<(), _> = release.send(());
+            client.disconnect().await;
+            handler.await.unwrap()
+        })
+    };
+    let result = tokio::task::spawn_blocking(run).await.unwrap();
+    ensure(result.is_ok(), "the ACK waited for the handler", result)?;
+    f.audit(&f.queue).await.holds([]).await
+}

@@ -1,0 +1,121 @@
+//! What a subscription leaves behind when it ends.
+
+use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
+use stomp_tokio::{Client, Error, Subscription};
+use tokio::time::sleep;
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, one_session, stays_empty};
+use crate::reconnecting::queue_of_type;
+use crate::runner::run_only;
+use crate::server::Server::RabbitMq;
+
+/// Subscribes, and waits until the client has buffered `count` messages.
+async fn buffer(client: &Client, queue: &str, count: u16) -> Subscription {
+    let frames = async || client.stats().await.unwrap().frames_received;
+    // One more frame is the receipt.
+    let expected = frames().await + u64::from(count) + 1;
+    let jobs = client.subscribe(queue).ack_mode(ClientIndividual).prefetch(count).await.unwrap();
+    while frames().await < expected {
+        sleep(QUIET / 30).await;
+    }
+    jobs
+}
+
+pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
+    for kind in ["classic", "quorum"] {
+        for (end, count) in [("unsubscribe", 1000), ("drop", 10), ("drain", 10)] {
+            let queue = queue_of_type(f, &format!("{}-{kind}-{end}", f.queue), kind).await;
+            let client = f.client().await;
+            fill(&client, &queue, 0..count.into()).await;
+            let mut jobs = buffer(&client, &queue, count).await;
+            let job = f.next(&mut jobs).await?;
+            if end == "drain" {
+                jobs.drain();
+            }
+            job.ack().await.unwrap();
+            if end == "unsubscribe" {
+                jobs.unsubscribe().await.unwrap();
+            } else {
+                drop(jobs);
+            }
+            // The receipt shows that the server has read the earlier frames.
+            fill(&client, &f.results, 0..1).await;
+            f.audit(&queue).await.holds(1..count.into()).await?;
+            one_session(&client)?;
+        }
+    }
+    Ok(())
+}
+
+/// Each return counts as a delivery, and RabbitMQ deletes a message after 20.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn repeated_unsubscribe_does_not_reach_the_delivery_limit() {
+    run_only(&[RabbitMq], async |f| {
+        let (queue, client) = (queue_of_type(f, &f.queue, "quorum").await, f.client().await);
+        fill(&client, &queue, 0..5).await;
+        for _ in 0..25 {
+            let jobs = client.subscribe(&queue).ack_on_take().await.unwrap();
+            sleep(QUIET).await;
+            jobs.unsubscribe().await.unwrap();
+        }
+        client.disconnect().await;
+        f.audit(&queue).await.holds(0..5).await
+    });
+}
+
+/// A stream refuses a NACK, and the queue of a topic is deleted before the COMMIT.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn unsubscribing_from_a_stream_or_a_topic_keeps_the_session() {
+    run_only(&[RabbitMq], async |f| {
+        let stream = queue_of_type(f, &f.queue, "stream").await;
+        for destination in [stream, f.queue.replace("/queue/", "/topic/")] {
+            let client = f.client().await;
+            let subscribe = client.subscribe(&destination).ack_mode(ClientIndividual).prefetch(10);
+            let mut jobs = subscribe.await.unwrap();
+            let before = client.stats().await.unwrap().frames_received;
+            fill(&client, &destination, 0..5).await;
+            while client.stats().await.unwrap().frames_received < before + 10 {
+                sleep(QUIET / 30).await;
+            }
+            f.next(&mut jobs).await?;
+            jobs.unsubscribe().await.unwrap();
+            sleep(QUIET).await;
+            fill(&client, &f.results, 0..1).await;
+            one_session(&client)?;
+        }
+        Ok(())
+    });
+}
+
+pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    fill(&client, &f.queue, 0..1000).await;
+    let subscribe = |to: &str| client.subscribe(to).id("jobs").ack_mode(ClientIndividual);
+    let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
+    f.next(&mut old).await?;
+    drop(old);
+    let mut new = subscribe(&f.results).await.unwrap();
+    stays_empty(&mut new).await?;
+    drop(new);
+
+    let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
+    f.next(&mut old).await?;
+    drop(old);
+    // ActiveMQ accepts every destination, but refuses this selector.
+    let result = subscribe(f.server.forbidden()).header("selector", "((").await;
+    ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
+    f.leaves(&client, 0..1000).await
+}
+
+pub(crate) async fn default_prefetch_is_not_inherited(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let _events = client.subscribe(&f.results).ack_on_take().await.unwrap();
+    let mut jobs = client.subscribe(&f.queue).ack_mode(Cumulative).await.unwrap();
+    fill(&client, &f.queue, 0..100).await;
+    let batch = f.take(&mut jobs, 100).await?;
+    ensure(batch.iter().map(number).eq(0..100), "wrong messages", &batch)?;
+    batch[99].ack().await.unwrap();
+    f.leaves(&client, []).await
+}

@@ -1,0 +1,163 @@
+//! Reconnects that the client causes or repeats, and what they cost.
+
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use core::time::Duration;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use stomp_tokio::AckMode::ClientIndividual;
+use stomp_tokio::{Backoff, EndReason, ErrorClass, Resend, SubscriptionStatus};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::{Instant, sleep};
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, padded};
+use crate::network::{BUFFER_LEN, Upstream};
+use crate::server::Server::RabbitMq;
+
+/// The size by which a relay recognizes the message that ends each session, also within TLS.
+const POISON_LEN: usize = 8000;
+
+/// The default back-off, fifty times as fast.
+fn quick_backoff() -> Backoff {
+    let Backoff { first, longest, max_attempts } = Backoff::default();
+    Backoff { first: first / 50, longest: longest / 50, max_attempts }
+}
+
+/// Creates the queue with this type on RabbitMQ, and returns a destination that needs no header
+/// for the type.
+pub(crate) async fn queue_of_type(f: &Fixture, queue: &str, kind: &str) -> String {
+    if f.server != RabbitMq {
+        return queue.to_owned();
+    }
+    let client = f.bystander().await;
+    let subscribe = client.subscribe(queue).header("x-queue-type", kind).ack_on_take();
+    subscribe.await.unwrap().unsubscribe().await.unwrap();
+    client.disconnect().await;
+    format!("/amq{queue}")
+}
+
+pub(crate) async fn retries_keep_other_jobs(f: &Fixture) -> Verdict {
+    let queue = queue_of_type(f, &f.queue, "quorum").await;
+    let config = f.config().backoff(quick_backoff()).resubscribe_timeout(Duration::from_secs(6));
+    let config = config.classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
+    let client = config.connect().await.unwrap();
+    let mut jobs = client.subscribe(&queue).ack_mode(ClientIndividual).prefetch(8).await.unwrap();
+    fill(&client, &queue, 0..10).await;
+    f.take(&mut jobs, 8).await?;
+
+    let is_refused = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&is_refused);
+    // ActiveMQ refuses the first header, and the others refuse the second.
+    let control = client.subscribe(&f.results).headers_from(move || {
+        let invalid = [("selector", "(("), ("x-max-length", "-1")];
+        let headers = invalid.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        if flag.load(Relaxed) { headers.into() } else { Vec::new() }
+    });
+    let control = control.await.unwrap();
+    is_refused.store(true, Relaxed);
+    if let Upstream::Memory(broker) = &f.upstream {
+        broker.refuse(&f.results);
+    }
+    f.cut(&client).await;
+    let mut was_retrying = false;
+    let reason = loop {
+        ensure(client.state().sessions < 20, "too many sessions", client.state().last_error)?;
+        sleep(Duration::from_millis(20)).await;
+        match control.status() {
+            SubscriptionStatus::Ended(reason) => break reason,
+            SubscriptionStatus::Active => return Err("the server accepted the headers".into()),
+            status => was_retrying |= matches!(status, SubscriptionStatus::Retrying { .. }),
+        }
+    };
+    ensure(was_retrying && matches!(reason, EndReason::Rejected { .. }), "wrong status", reason)?;
+    client.disconnect().await;
+    f.audit(&queue).await.holds(0..10).await
+}
+
+pub(crate) async fn redelivery_loop_backs_off(f: &Fixture) -> Verdict {
+    let backoff = Backoff { first: Duration::from_millis(10), ..Backoff::default() };
+    let client = f.config().backoff(backoff).connect().await.unwrap();
+    let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).await.unwrap();
+    fill(&client, &f.queue, 0..1).await;
+    // A slow machine can make a session long enough to reset the back-off.
+    for _ in 0..18 {
+        f.next(&mut jobs).await?;
+        let start = Instant::now();
+        f.cut(&client).await;
+        if start.elapsed() > Duration::from_secs(1) {
+            return f.leaves(&client, [0]).await;
+        }
+    }
+    Err("the delay between the sessions did not grow".into())
+}
+
+pub(crate) async fn resending_does_not_multiply(f: &Fixture) -> Verdict {
+    let network = f.network.clone();
+    let config = f.direct.clone().connector(move |_| {
+        let network = network.clone();
+        async move {
+            let (theirs, ours) = tokio::io::duplex(BUFFER_LEN);
+            tokio::spawn(relay_until_poison(ours, network.open().await?));
+            Ok(theirs)
+        }
+    });
+    let config = config.resend(Resend::AtLeastOnce).backoff(quick_backoff());
+    let client = config.connect().await.unwrap();
+    let poison = client.send(&f.results).body(padded(0, POISON_LEN));
+    let good = (0..10).map(|number| client.send(&f.queue).body(number.to_string()));
+    let results = join_all([poison].into_iter().chain(good).map(IntoFuture::into_future)).await;
+    let is_expected = results[0].is_err() && results[1..].iter().all(Result::is_ok);
+    ensure(is_expected, "wrong results", results)?;
+    client.disconnect().await;
+    let found = f.audit(&f.queue).await.read(10).await;
+    let copies = |number| found.iter().filter(|found| **found == number).count();
+    ensure((0..10).all(|number| (1..=3).contains(&copies(number))), "wrong copies", &found)
+}
+
+/// Relays a connection. Once the client has sent a large message, the server processes what it has got,
+/// but no reply arrives.
+async fn relay_until_poison(client: DuplexStream, server: DuplexStream) {
+    let (mut from_client, mut to_client) = tokio::io::split(client);
+    let (mut from_server, mut to_server) = tokio::io::split(server);
+    let mut buffer = vec![0; BUFFER_LEN];
+    let requests = async {
+        while let Ok(len @ 1..) = from_client.read(&mut buffer).await {
+            let is_written = to_server.write_all(&buffer[..len]).await.is_ok();
+            if !is_written || len >= POISON_LEN {
+                break;
+            }
+        }
+    };
+    tokio::select! {
+        () = requests => sleep(QUIET / 3).await,
+        _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
+    }
+}
+
+pub(crate) async fn prefetch_never_overflows(f: &Fixture) -> Verdict {
+    let (queue, client) = (queue_of_type(f, &f.queue, "quorum").await, f.client().await);
+    for number in 0..100 {
+        client.send(&queue).body(padded(number, 10_000)).await.unwrap();
+    }
+    let jobs = client.subscribe(&queue).ack_mode(ClientIndividual).prefetch(70);
+    let mut jobs = jobs.max_parked_len(100_000).await.unwrap();
+    for sessions in 1..=3 {
+        // The client has to read on for these calls, until it has the whole prefetch.
+        while client.stats().await.unwrap().bytes_received < 700_000 && jobs.end_reason().is_none()
+        {
+            fill(&client, &f.results, 0..1).await;
+        }
+        if sessions < 3 {
+            f.cut(&client).await;
+        }
+    }
+    let mut done = Vec::new();
+    while done.len() < 100 {
+        let job = f.next(&mut jobs).await?;
+        if job.ack().await.is_ok() {
+            done.push(number(&job));
+        }
+    }
+    client.disconnect().await;
+    f.audit(&queue).await.holds([]).await
+}
