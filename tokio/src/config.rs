@@ -74,7 +74,8 @@ pub enum Resend {
     #[default]
     Never,
     /// The message is resent after the reconnect, so the broker may receive it twice. This has no effect on
-    /// a message without a [receipt](Config::receipts).
+    /// a message without a [receipt](Config::receipts). Messages that were written in two lost sessions are
+    /// sent one at a time, so that one that ends the session does not multiply the others.
     ///
     /// The sender still gets `Unknown` if the message itself may be what ends the sessions: after a refusal
     /// that may be about it, after an [unrecognized](ErrorClass::Unrecognized) ERROR when it has been
@@ -198,6 +199,10 @@ impl Config {
     ///
     /// After that time the subscription ends with [`EndReason::Rejected`](crate::EndReason::Rejected). A
     /// permanent refusal ends it at once.
+    ///
+    /// Each refused retry ends the session, which [redelivers](crate::guide#what-a-reconnect-costs) the
+    /// messages of all subscriptions. The defaults allow about 15 retries. A longer timeout or a shorter
+    /// [`Backoff::longest`] allows more.
     pub fn resubscribe_timeout(mut self, timeout: Duration) -> Self {
         self.resubscribe_timeout = timeout;
         self

@@ -134,7 +134,8 @@ impl Message {
     ///
     /// * [`Error::ConnectionLost`] if the session of the message has ended.
     /// * [`Error::Stale`] if the end of its subscription made it [stale](Message::is_stale), if it
-    ///   was settled the opposite way, or if an open transaction settles it.
+    ///   was settled the opposite way, or if an open transaction settles it. In the last case,
+    ///   [abort the transaction](crate::guide#acknowledging-in-a-transaction) first.
     /// * [`Error::TimedOut`] if the outbox stays full for the
     ///   [`receipt_timeout`](crate::Config::receipt_timeout).
     /// * [`Error::Closed`] if the client has disconnected.
@@ -169,7 +170,8 @@ impl Message {
     /// Reports to the broker that the message was not consumed. Otherwise it works like
     /// [`Message::ack`].
     ///
-    /// * RabbitMQ redelivers the message at once, so one that always fails returns forever.
+    /// * RabbitMQ redelivers the message at once, so one that always fails returns forever, or
+    ///   until a quorum queue's [delivery limit](crate::guide#what-a-reconnect-costs) deletes it.
     ///   Discard it with [`Message::nack_with`].
     /// * ActiveMQ moves a persistent message to its dead-letter queue, and discards any other. In
     ///   `client` mode, earlier messages are not affected.
