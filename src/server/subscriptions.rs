@@ -148,7 +148,8 @@ impl Subscriptions {
         let text = name.text();
         let handle = self.push(name, destination, ack_mode, Version::V1_0);
         if missing == MissingIdOn1_0::Numbered {
-            self.by_id.insert(text, handle.index);
+            let replaced = self.by_id.insert(text, handle.index);
+            debug_assert!(replaced.is_none(), "names in use were skipped");
         }
         handle
     }
@@ -189,20 +190,31 @@ impl Subscriptions {
 
     /// Finds the active subscription with this id.
     pub(super) fn by_id(&self, id: &str) -> Option<SubscriptionId> {
-        Some(self.slots.get(*self.by_id.get(id)?)?.handle)
+        Some(self.indexed(*self.by_id.get(id)?)?.handle)
     }
 
     /// Finds the oldest active subscription to `destination` (1.0 only).
     pub(super) fn by_destination(&self, destination: &str) -> Option<SubscriptionId> {
         let index = *self.by_destination.get(self.position(destination, 0))?;
-        let subscription = self.slots.get(index)?;
+        let subscription = self.indexed(index)?;
         (*subscription.destination == *destination).then_some(subscription.handle)
+    }
+
+    /// Returns the subscription that an entry of `by_id` or `by_destination` refers to.
+    fn indexed(&self, index: Index) -> Option<&Subscription> {
+        let subscription = self.slots.get(index);
+        debug_assert!(
+            subscription
+                .is_some_and(|found| matches!(found.stage, Stage::Requested | Stage::Active)),
+            "an ended subscription is still indexed"
+        );
+        subscription
     }
 
     /// Returns a subscription's position or insertion point in `by_destination`.
     fn position(&self, destination: &str, number: u64) -> usize {
         self.by_destination.partition_point(|index| {
-            let of = self.slots.get(*index);
+            let of = self.indexed(*index);
             of.is_some_and(|it| (&*it.destination, it.handle.number) < (destination, number))
         })
     }
@@ -217,8 +229,7 @@ impl Subscriptions {
 
     /// Ends a subscription; its id is free again.
     pub(super) fn end(&mut self, handle: SubscriptionId) {
-        let Some(subscription) = self.get_mut(handle) else { return };
-        subscription.stage = Stage::Ended;
+        let Some(subscription) = self.get(handle) else { return };
         let name = subscription.name.text();
         let destination = subscription.destination.clone();
         // An `auto-N` that is only a display name may equal another subscription's real id.
@@ -231,6 +242,9 @@ impl Subscriptions {
             if self.by_destination.len() < self.by_destination.capacity() / 4 {
                 self.by_destination.shrink_to_fit();
             }
+        }
+        if let Some(subscription) = self.get_mut(handle) {
+            subscription.stage = Stage::Ended;
         }
     }
 
@@ -255,6 +269,7 @@ impl Subscriptions {
 
     /// Records the names by which a late frame could refer to this subscription.
     pub(super) fn remember_ended(&mut self, handle: SubscriptionId, version: Version) {
+        debug_assert!(self.get(handle).is_some(), "the subscription is not forgotten yet");
         let Some(subscription) = self.slots.get(handle.index) else { return };
         if self.by_id.get(&subscription.name.text()) == Some(&handle.index) {
             self.ended.refresh(subscription.fingerprint);
@@ -285,6 +300,7 @@ impl Subscriptions {
 
     /// Returns whether the subscription at `index`, active or ended, has this client id.
     pub(super) fn has_id(&self, index: Index, id: &str) -> bool {
+        debug_assert!(self.slots.get(index).is_some(), "a subscription outlives its deliveries");
         let given = self.slots.get(index).and_then(|it| it.name.id());
         given.is_some_and(|given| given.text == *id)
     }

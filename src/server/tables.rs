@@ -43,6 +43,10 @@ impl<T> Slots<T> {
 
     #[inline]
     pub(super) fn insert(&mut self, value: T) {
+        debug_assert!(
+            self.survivors.keys().next().is_none_or(|lowest| *lowest > self.next_index()),
+            "the slab would reuse the index of a survivor"
+        );
         self.slab.insert(value);
         if !self.survivors.is_empty() {
             self.restore_survivors();

@@ -84,6 +84,7 @@ impl Transactions {
 
     /// Buffers a frame that has passed [`Transactions::check_capacity`].
     pub(super) fn hold(&mut self, name: &str, held: HeldFrame) {
+        debug_assert!(self.open.contains_key(name), "`check_capacity` refuses other names");
         if let Some(transaction) = self.open.get_mut(name) {
             self.bytes += held.bytes();
             transaction.frames.push(held);
@@ -94,7 +95,9 @@ impl Transactions {
     pub(super) fn end(&mut self, name: &str) -> Result<Vec<HeldFrame>, ProtocolError> {
         let held = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
         let bytes: usize = held.iter().map(HeldFrame::bytes).sum();
+        debug_assert!(bytes <= self.bytes, "`hold` counted these bytes");
         self.bytes = self.bytes.saturating_sub(bytes);
+        debug_assert!(self.bytes == 0 || !self.open.is_empty(), "only open transactions count");
         Ok(held)
     }
 

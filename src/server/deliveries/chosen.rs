@@ -80,7 +80,8 @@ struct Message {
 impl ChosenIdIndex {
     pub(super) fn insert(&mut self, ids: &ChosenIds, to: Receiver, tag: u64, index: Index) {
         if let Some(id) = &ids.ack_id {
-            self.by_ack_id.insert(id.clone(), index);
+            let replaced = self.by_ack_id.insert(id.clone(), index);
+            debug_assert!(replaced.is_none(), "`deliver` refuses an ack id that is in use");
         }
         if let Some(id) = &ids.message_id {
             let message = self.messages.entry(id.clone()).or_insert(Message {
@@ -91,14 +92,17 @@ impl ChosenIdIndex {
             });
             message.deliveries += 1;
             self.by_age.insert((message.key, tag), index);
-            self.by_subscription.insert((message.key, to.id, to.subscription.number), index);
+            let key = (message.key, to.id, to.subscription.number);
+            let replaced = self.by_subscription.insert(key, index);
+            debug_assert!(replaced.is_none(), "`deliver` refuses a message id that is in use");
         }
     }
 
     /// Removes the ids of a delivery that is settled.
     pub(super) fn remove(&mut self, ids: ChosenIds, to: Receiver, tag: u64, keep: Remembered) {
         if let Some(id) = ids.ack_id {
-            self.by_ack_id.remove(&id);
+            let removed = self.by_ack_id.remove(&id);
+            debug_assert!(removed.is_some(), "a chosen ack id is indexed");
             if keep.ack_ids {
                 self.ack_ids.push(Fingerprint::of(&id));
             }
@@ -110,10 +114,13 @@ impl ChosenIdIndex {
         if keep.pairs {
             self.pairs.push(to.id.and(&id));
         }
+        debug_assert!(self.messages.contains_key(&id), "a chosen message id is indexed");
         let Entry::Occupied(mut entry) = self.messages.entry(id) else { return };
         let message = entry.get_mut();
-        self.by_age.remove(&(message.key, tag));
-        self.by_subscription.remove(&(message.key, to.id, to.subscription.number));
+        let by_age = self.by_age.remove(&(message.key, tag));
+        let by_subscription =
+            self.by_subscription.remove(&(message.key, to.id, to.subscription.number));
+        debug_assert!(by_age.is_some() && by_age == by_subscription, "both refer to the delivery");
         message.deliveries -= 1;
         if message.deliveries == 0 {
             entry.remove();

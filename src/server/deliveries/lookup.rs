@@ -10,7 +10,7 @@
 
 use super::chosen::ChosenIdIndex;
 use super::generated::{parse, parse_ack, parse_consumed};
-use super::{Available, Deliveries, Hold, Receiver};
+use super::{Available, Deliveries, Hold, Receiver, Transacted};
 use crate::server::config::{AckInAuto, Dialect};
 use crate::server::subscriptions::Subscriptions;
 use crate::server::tables::{Fingerprint, Index};
@@ -156,7 +156,7 @@ impl<T> Search<'_, T> {
     /// Finds the earlier frame of the same transaction that holds this delivery.
     fn own_hold(&self, index: Index) -> Option<Hold> {
         let (transaction, entry) = (self.transaction?, self.deliveries.entries.get(index)?);
-        let held = &self.deliveries.lists.get(&entry.list)?.transacted.as_ref()?.held;
+        let held = &self.deliveries.transacted(entry.list)?.held;
         // The ACK or NACK that holds a delivery names that delivery or a newer one.
         let first = Hold { transaction, tag: entry.tag, list: entry.list };
         let mut holds = held.range(first..=Hold { tag: u64::MAX, ..first });
@@ -236,11 +236,18 @@ impl<T> Deliveries<T> {
 
     #[inline]
     fn available(&self, index: Index) -> Option<Available> {
-        let Self { entries, lists, .. } = self;
-        let entry = entries.get(index)?;
-        let is_available = entry.links.is_some()
-            || lists.get(&entry.list)?.transacted.as_ref()?.reopened.contains(entry.tag);
+        debug_assert!(self.entries.get(index).is_some(), "an id resolves only to a used slot");
+        let entry = self.entries.get(index)?;
+        let is_available =
+            entry.links.is_some() || self.transacted(entry.list)?.reopened.contains(entry.tag);
         is_available.then_some(Available { tag: entry.tag, index, list: entry.list })
+    }
+
+    /// Returns where a list keeps its deliveries that are not in the chain. It must have one.
+    fn transacted(&self, list: Index) -> Option<&Transacted> {
+        let transacted = self.lists.get(&list).and_then(|list| list.transacted.as_deref());
+        debug_assert!(transacted.is_some(), "only a transaction unlinks a delivery that stays");
+        transacted
     }
 
     fn parse_message_id(&self, id: &str) -> Option<(u64, Index)> {

@@ -220,6 +220,7 @@ impl<T> Deliveries<T> {
         }
         let empty = || List { receiver, first: None, last: None, transacted: None, len: 0 };
         let list = self.lists.entry(receiver.subscription.index).or_insert_with(empty);
+        debug_assert_eq!(list.receiver, receiver, "the slot was reused while it had deliveries");
         list.len += 1;
         let previous = list.last.replace(index);
         match links_mut(&mut self.entries, previous) {
@@ -237,26 +238,37 @@ impl<T> Deliveries<T> {
         &mut self,
         named: Available,
     ) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
-        self.remove(named.list, |list| Covered {
+        let settled = self.remove(named.list, |list| Covered {
             unlinked: list.take_reopened(named).map_or_else(Vec::new, TagSet::into_vec),
             chain: list.chain_through(named),
-        })
+        });
+        debug_assert_eq!(
+            settled.as_ref().and_then(|(_, settled)| settled.last()).map(|newest| newest.tag.0),
+            Some(named.tag),
+            "the named delivery is the newest that is settled"
+        );
+        settled
     }
 
     /// Holds the deliveries that an ACK or NACK covers, until COMMIT or ABORT.
     pub(super) fn hold(&mut self, named: Available, transaction: u64) -> Option<(Receiver, Hold)> {
+        debug_assert!(self.lists.contains_key(&named.list), "an available delivery has a list");
         let list = self.lists.get_mut(&named.list)?;
         let (again, mut chain) =
             (list.take_reopened(named).unwrap_or_default(), list.chain_through(named));
         let first_time =
             iter::from_fn(|| list.unlink_next(&mut chain, &mut self.entries)).collect();
         let hold = Hold { transaction, tag: named.tag, list: named.list };
-        list.transacted.get_or_insert_default().held.insert(hold, Held { again, first_time });
+        let covered = Held { again, first_time };
+        debug_assert!(covered.contains(named.tag), "the named delivery was available");
+        let replaced = list.transacted.get_or_insert_default().held.insert(hold, covered);
+        debug_assert!(replaced.is_none(), "a transaction holds a delivery only once");
         Some((list.receiver, hold))
     }
 
     /// Removes and returns the deliveries that a transaction's ACK or NACK covers, oldest first.
     pub(super) fn settle_held(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
+        debug_assert!(self.has_hold(hold), "a hold ends only once");
         let settled = self.remove(hold.list, |list| {
             let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
             let unlinked = taken.unwrap_or_default().into_vec();
@@ -267,6 +279,7 @@ impl<T> Deliveries<T> {
 
     /// Makes the deliveries of an aborted ACK or NACK available again.
     pub(super) fn abort(&mut self, hold: Hold) {
+        debug_assert!(self.has_hold(hold), "a hold ends only once");
         if let Some(chosen) = &mut self.chosen {
             chosen.aborts += 1;
         }
@@ -298,7 +311,9 @@ impl<T> Deliveries<T> {
     pub(super) fn drain(&mut self) -> Vec<UnackedDelivery<T>> {
         let empty = Self { max_len: self.max_len, ..Self::new(Box::default()) };
         let Self { entries, lists, .. } = mem::replace(self, empty);
+        debug_assert_eq!(lists.values().map(|list| list.len).sum::<usize>(), entries.len());
         let open = entries.into_values().filter_map(|Entry { tag, list, value, .. }| {
+            debug_assert!(lists.contains_key(&list), "every delivery has a list");
             let subscription = lists.get(&list)?.receiver.subscription;
             Some(UnackedDelivery { tag: DeliveryTag(tag), subscription, value })
         });
@@ -309,12 +324,18 @@ impl<T> Deliveries<T> {
 
     /// Frees spare capacity if nothing is unacknowledged.
     pub(super) fn shrink(&mut self) {
+        debug_assert_eq!(self.lists.is_empty(), self.entries.len() == 0);
         if self.lists.is_empty() {
             (self.entries, self.lists) = (Slots::new(), BTreeMap::new());
             if let Some(chosen) = &mut self.chosen {
                 chosen.shrink();
             }
         }
+    }
+
+    fn has_hold(&self, hold: Hold) -> bool {
+        let transacted = self.lists.get(&hold.list).and_then(|list| list.transacted.as_ref());
+        transacted.is_some_and(|transacted| transacted.held.contains_key(&hold))
     }
 
     /// Removes the deliveries that `choose` takes from a list.
@@ -328,10 +349,16 @@ impl<T> Deliveries<T> {
         let (mut unlinked, mut removed) =
             (unlinked.iter().copied(), Vec::with_capacity(unlinked.len() + 1));
         let subscription = list.receiver.subscription;
-        while let Some((_, index)) =
+        while let Some((listed_tag, index)) =
             unlinked.next().or_else(|| list.unlink_next(&mut chain, &mut self.entries))
         {
-            let Some(Entry { tag, ids, value, .. }) = self.entries.remove(index) else { continue };
+            let entry = self.entries.remove(index);
+            debug_assert_eq!(
+                entry.as_ref().map(|entry| (entry.tag, entry.list)),
+                Some((listed_tag, key)),
+                "a list refers only to its own deliveries"
+            );
+            let Some(Entry { tag, ids, value, .. }) = entry else { continue };
             if let Some(chosen) = &mut self.chosen {
                 chosen.remove(ids, list.receiver, tag, self.remembered);
             }
@@ -339,6 +366,7 @@ impl<T> Deliveries<T> {
         }
         let receiver = list.receiver;
         list.len -= removed.len();
+        debug_assert_eq!(list.len == 0, list.is_empty(), "`len` counts the list's deliveries");
         if list.len == 0 {
             self.lists.remove(&key);
         }
@@ -361,6 +389,14 @@ struct Chain {
 }
 
 impl List {
+    /// Returns whether the list refers to no delivery, without relying on `len`.
+    fn is_empty(&self) -> bool {
+        let is_unused = |transacted: &Transacted| {
+            transacted.held.is_empty() && matches!(transacted.reopened, TagSet::Empty)
+        };
+        self.first.or(self.last).is_none() && self.transacted.as_deref().is_none_or(is_unused)
+    }
+
     /// Returns the section of the linked list that an ACK or NACK covers (STOMP 1.2, "SUBSCRIBE ack
     /// Header").
     #[inline]
@@ -410,5 +446,7 @@ impl List {
 
 #[inline]
 fn links_mut<T>(entries: &mut Slots<Entry<T>>, index: Option<Index>) -> Option<&mut Links> {
-    entries.get_mut(index?)?.links.as_mut()
+    let links = entries.get_mut(index?).and_then(|entry| entry.links.as_mut());
+    debug_assert!(links.is_some(), "a link refers to a delivery that is in the chain");
+    links
 }

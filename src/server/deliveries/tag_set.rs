@@ -80,6 +80,7 @@ impl TagSet {
                 _ => halves.1.join(other),
             },
             _ => {
+                debug_assert_ne!(ours, theirs, "a delivery is in only one set");
                 let Some(bit) = (ours ^ theirs).checked_ilog2() else { return };
                 let this = mem::take(self);
                 let halves = Box::new(if ours < theirs { (this, other) } else { (other, this) });
