@@ -34,6 +34,7 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
         2 => place.clone().prop_map(Operation::Renew),
         3 => (rarely(), any::<bool>())
             .prop_map(|(transaction, receipt)| Operation::Send { transaction, receipt }),
+        1 => rarely().prop_map(|transaction| Operation::SendUntracked { transaction }),
         3 => Just(Operation::Begin),
         3 => (any::<bool>(), place.clone(), any::<bool>())
             .prop_map(|(commit, place, receipt)| Operation::End { commit, place, receipt }),

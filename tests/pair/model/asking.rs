@@ -31,7 +31,8 @@ impl Player {
         let is_settled = |it: &&Token| matches!(&what, What::Settle { ids, .. } if it.ids == *ids);
         let settles = self.tokens.iter().find(is_settled).map(|token| token.number);
         let (start, end) = (self.start, self.said());
-        self.asked.push(Asked { what, settles, receipt, start, end, answer: Answer::Nothing });
+        let answer = Answer::Nothing;
+        self.asked.push(Asked { what, settles, receipt, untracked: None, start, end, answer });
         Some(value)
     }
 
@@ -109,10 +110,30 @@ impl Player {
 
     pub(super) fn send(&mut self, transaction: Option<usize>, receipt: bool) {
         let receipt = self.receipt(receipt);
+        self.queue_send(transaction, receipt, None);
+    }
+
+    pub(super) fn send_untracked(&mut self, transaction: Option<usize>) {
+        self.start = self.said();
+        let place = self.asked.len();
+        let id = format!("untracked:{place}\\");
+        self.queue_send(transaction, None, Some(&id));
+        if let Some(asked) = self.asked.get_mut(place) {
+            asked.untracked = Some(id);
+        }
+    }
+
+    fn queue_send(
+        &mut self,
+        transaction: Option<usize>,
+        receipt: Option<ReceiptId>,
+        untracked: Option<&str>,
+    ) {
         let transaction = self.transaction(transaction).map(|place| &self.transactions[place]);
         let body = format!("request {}", self.asked.len());
         let request =
             SendRequest::new("/sent").body(body.clone()).with(receipt, SendRequest::receipt);
+        let request = request.with(untracked, SendRequest::untracked_receipt);
         let request = request.with(transaction.map(|it| &it.1), SendRequest::transaction);
         let transaction = transaction.map(|it| it.0);
         let asked = self.pair.client.send(&request);

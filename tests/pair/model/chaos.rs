@@ -13,9 +13,9 @@ pub(crate) const STEPS: &[(usize, &[&str])] = &[
     (60, &["publish", "run"]),
     (30, &["subscribe", "send", "settle", "confirm", "turn"]),
     (10, &["unsubscribe", "transaction", "events per turn", "pause", "capacity"]),
-    (5, &["answer at once", "latency", "reconnect"]),
+    (5, &["answer at once", "latency", "reconnect", "partial input"]),
     (2, &["stall", "disconnect", "cut"]),
-    (1, &["answer later", "answer with ERROR", "fail", "silence", "lose"]),
+    (1, &["answer later", "answer with ERROR", "fail", "silence", "lose", "write fails"]),
 ];
 
 /// The number of a step is below 3000. A request that is refused is not made again.
@@ -32,6 +32,8 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "send" => {
             let receipt = (number % 4 < 2).then(|| client.next_receipt());
             let request = SendRequest::new("/sent").with(receipt, SendRequest::receipt);
+            let request =
+                request.with((number % 4 == 2).then_some("u"), SendRequest::untracked_receipt);
             client.send(&request.body(vec![b'x'; number])).ok()?;
         }
         "settle" if is_even => client.ack(&app.messages.pop()?.token()?).ok()?,
@@ -58,6 +60,10 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "stall" => pair.now += time * 4,
         "silence" => wire.fall_silent(),
         "cut" => wire.cut = Some(wire.record().len() + number / 2),
+        "partial input" if is_even => client.handle_partial_input(),
+        "partial input" => server.handle_partial_input(),
+        "write fails" if is_even => client.handle_write_failed(),
+        "write fails" => server.handle_write_failed(),
         "lose" => pair.lose(),
         "reconnect" => {
             end(pair);

@@ -15,10 +15,22 @@ pub(crate) struct Asked {
     /// The message that it settles.
     pub(crate) settles: Option<u64>,
     pub(crate) receipt: Option<ReceiptId>,
+    /// The id of a receipt that the session does not track.
+    pub(crate) untracked: Option<String>,
     /// Its place in the bytes that the client writes.
     pub(crate) start: usize,
     pub(crate) end: usize,
     pub(crate) answer: Answer,
+}
+
+impl Asked {
+    /// Returns the event that the request's RECEIPT produces, if it asks for one.
+    pub(super) fn confirmation(&self) -> Option<String> {
+        match &self.untracked {
+            Some(id) => Some(format!("RECEIPT {id}, unknown")),
+            None => self.receipt.map(|receipt| format!("RECEIPT {receipt}")),
+        }
+    }
 }
 
 /// What the client was told about a request.
@@ -123,7 +135,8 @@ impl Player {
             let frame = asked.receipt.map(|receipt| format!("RECEIPT\nreceipt-id:{receipt}\n\n"));
             frame.is_some_and(|frame| frame.as_bytes() == last)
         };
-        if last.starts_with(b"RECEIPT") && !self.asked.iter().any(is_of_another) {
+        let is_untracked = last.starts_with(b"RECEIPT\nreceipt-id:untracked");
+        if last.starts_with(b"RECEIPT") && !is_untracked && !self.asked.iter().any(is_of_another) {
             let disconnect = self.asked.iter_mut().find(|it| matches!(it.what, What::Disconnect));
             disconnect.expect("DISCONNECT").answer = Answer::Receipt;
         }

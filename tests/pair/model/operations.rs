@@ -12,6 +12,7 @@ pub(crate) enum Operation {
     Unsubscribe { place: usize, receipt: bool },
     Renew(usize),
     Send { transaction: Option<usize>, receipt: bool },
+    SendUntracked { transaction: Option<usize> },
     Settle { nack: bool, token: usize, transaction: Option<usize>, receipt: bool, unchecked: bool },
     Begin,
     End { commit: bool, place: usize, receipt: bool },

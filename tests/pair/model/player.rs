@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use bytes::Buf;
-use stomp_proto::client::{AckMode, AckToken, Message, ReceiptId, SubscriptionHandle, Transaction};
+use stomp_proto::client::{AckMode, AckToken, Message, SubscriptionHandle, Transaction};
 use stomp_proto::server::Dialect;
 use stomp_test::broker_app::Answers;
 use stomp_test::model::{Ids, Model, Outcome, What};
@@ -75,8 +75,8 @@ pub(crate) struct Player {
     pub(super) reference: Model,
     /// How many of `asked` the server has read.
     arrived: usize,
-    /// Requests that the application has not answered.
-    pub(super) pending: VecDeque<(Option<ReceiptId>, Effect)>,
+    /// Requests that the application has not answered, with the client's event for their receipt.
+    pub(super) pending: VecDeque<(Option<String>, Effect)>,
     /// The events that the application behind the server has to get.
     pub(super) expected_events: Vec<String>,
     /// Under way to the client.
@@ -135,6 +135,7 @@ impl Player {
             Operation::Unsubscribe { place, receipt } => self.unsubscribe(place, receipt),
             Operation::Renew(name) => self.renew(name % NAMES.len()),
             Operation::Send { transaction, receipt } => self.send(transaction, receipt),
+            Operation::SendUntracked { transaction } => self.send_untracked(transaction),
             Operation::Settle { nack, token, transaction, receipt, unchecked } => {
                 self.settle(nack, token, transaction, receipt, unchecked);
             }
@@ -217,10 +218,10 @@ impl Player {
     fn process(&mut self, request: &Asked) {
         let place = self.reference.subscriptions.len();
         match self.reference.process(&request.what) {
-            Outcome::Silent => self.apply(request.receipt, Effect::Nothing),
+            Outcome::Silent => self.apply(request.confirmation(), Effect::Nothing),
             Outcome::Aborted(events) => {
                 self.expected_events.extend(events);
-                self.apply(request.receipt, Effect::Nothing);
+                self.apply(request.confirmation(), Effect::Nothing);
             }
             Outcome::Malformed => panic!("a client wrote {request:?}"),
             Outcome::Fault(reason, message) => {
@@ -240,17 +241,17 @@ impl Player {
                     self.server = Stage::Closing;
                 }
                 match self.pair.broker.answers {
-                    Answers::AtOnce => self.apply(request.receipt, effect),
-                    _ => self.pending.push_back((request.receipt, effect)),
+                    Answers::AtOnce => self.apply(request.confirmation(), effect),
+                    _ => self.pending.push_back((request.confirmation(), effect)),
                 }
             }
         }
     }
 
     /// A request was confirmed.
-    pub(super) fn apply(&mut self, receipt: Option<ReceiptId>, effect: Effect) {
-        if let Some(receipt) = receipt {
-            self.expect(format!("RECEIPT {receipt}"));
+    pub(super) fn apply(&mut self, confirmation: Option<String>, effect: Effect) {
+        if let Some(confirmation) = confirmation {
+            self.expect(confirmation);
         }
         match effect {
             Effect::Nothing => {}
