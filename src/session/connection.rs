@@ -392,6 +392,10 @@ impl<I: Instant> Connection<I> {
         if self.clock.is_overdue(Timer::Write) {
             return;
         }
+        if let WriteTimeout::Strict(_) = timeout {
+            // A heart-beat is output too, and the next poll can be a whole interval away.
+            self.queue_due_beat();
+        }
         let limit = match timeout {
             WriteTimeout::WhenFull(limit) if self.is_full() && self.inbox.is_full() => limit,
             WriteTimeout::Strict(limit) if !self.outbox.is_empty() => {
@@ -405,9 +409,8 @@ impl<I: Instant> Connection<I> {
         }
     }
 
-    /// Checks the deadlines and returns what the driver should do next.
-    pub(crate) fn next_io(&mut self) -> Io<I> {
-        self.check_deadlines();
+    #[inline]
+    fn queue_due_beat(&mut self) {
         let must_beat = match self.clock.take_due_beat() {
             None => false,
             // Output that waits will serve as the heart-beat once it is written.
@@ -417,6 +420,12 @@ impl<I: Instant> Connection<I> {
         if must_beat {
             self.outbox.beat();
         }
+    }
+
+    /// Checks the deadlines and returns what the driver should do next.
+    pub(crate) fn next_io(&mut self) -> Io<I> {
+        self.check_deadlines();
+        self.queue_due_beat();
         let (read, write, can_write) =
             (self.wants_read(), !self.outbox.is_empty(), self.can_write());
         if let Some(end) = self.end.as_mut().filter(|_| !write) {

@@ -187,6 +187,18 @@ fn strict_write_timeout_closes_a_subscriber_that_does_not_read() {
 }
 
 #[test]
+fn strict_write_timeout_starts_when_a_heart_beat_is_queued() {
+    let config = ServerConfig::new().strict_write_timeout(ms(7000));
+    let mut broker = ServerEnd::beating(config, "0,60000", "60000,0");
+    broker.at(0);
+    assert_eq!(broker.deadline(), Some(55_000));
+    // The driver cannot write the heart-beat, and waits for the deadline of this one call.
+    let io = broker.server.poll_io(ms(55_000));
+    assert_eq!(io, Io::Wait { read: true, write: true, deadline: Some(ms(62_000)) });
+    assert_eq!(broker.events_at(62_000), ["CLOSED TimedOut []"]);
+}
+
+#[test]
 fn strict_write_timeout_spares_a_slow_reader_and_an_idle_client() {
     let mut broker = strictly_watched(ServerConfig::new(), "0,0", 10);
     for at in (0..=60_000).step_by(6000) {
