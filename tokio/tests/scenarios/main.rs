@@ -14,6 +14,7 @@ mod profiles;
 mod requests;
 mod resubscribing;
 mod sending;
+mod splitting;
 mod subscriptions;
 mod transactions;
 mod transports;
