@@ -1,19 +1,3 @@
-//! Any bytes, cut in two where the input says: they are the frames and the error that the reference decoder
-//! finds in the whole.
-
 #![no_main]
 
-mod rules;
-
-use libfuzzer_sys::fuzz_target;
-use stomp_test::choices::Choices;
-use stomp_test::naive;
-
-fuzz_target!(|input: &[u8]| {
-    let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
-    let setup = rules::choose(&mut choices);
-    let (start, end) = bytes.split_at(choices.below(bytes.len() + 1));
-    let reads = [start, end];
-    let outcome = if choices.flip() { setup.scan(reads) } else { setup.decode(reads) };
-    assert_eq!(outcome, naive::decode(bytes, &setup));
-});
+libfuzzer_sys::fuzz_target!(|input: &[u8]| stomp_proto_fuzz::decode::run(input));

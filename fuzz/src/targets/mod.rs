@@ -1,0 +1,15 @@
+//! The checks of each fuzz target. `tests/corpus.rs` builds this folder too.
+
+pub mod builder;
+pub mod client;
+pub mod decode;
+pub mod destination;
+pub mod pair;
+pub mod relay;
+pub mod round_trip;
+pub mod server;
+pub mod splits;
+pub mod timeouts;
+
+mod network;
+mod rules;

@@ -1,0 +1,224 @@
+//! Relays any frame with any edits, as a MESSAGE and as a SEND of each version. What is written must
+//! equal the result of the same edits on a plain list of headers.
+
+use stomp_proto::client::SendRequest;
+use stomp_proto::codec::{self, ContentLength};
+use stomp_proto::server::{Delivery, Dialect};
+use stomp_proto::{Command, Frame, OutgoingFrame, Version};
+use stomp_test::choices::Choices;
+use stomp_test::client_end::ClientEnd;
+use stomp_test::decoding::{Item, Plain, Setup};
+use stomp_test::server_end::ServerEnd;
+use stomp_test::{naive, words};
+
+use super::rules::is_representable;
+
+/// The headers that a relay does not copy. A client owns the first four, and a server all of them.
+const OWNED: [&str; 7] = [
+    "destination",
+    "content-length",
+    "receipt",
+    "transaction",
+    "message-id",
+    "subscription",
+    "ack",
+];
+
+/// Names and values for edits, in addition to the frame's own.
+const TEXTS: [&str; 10] = ["a", "A", "", " a", "a:b", "a\\c", "a\n", "a\r", "a\0", "ack"];
+
+/// Body lengths on both sides of the size from which a body is shared instead of copied.
+const BODY_LENS: [usize; 4] = [0, 1, 900, 1100];
+
+/// Checks one input, and panics if it finds a fault.
+pub fn run(input: &[u8]) {
+    let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
+    let mut decoder = Setup::of(choices.pick(&Version::ALL)).decoder();
+    decoder.push(bytes);
+    let Ok(Some(codec::Item::Frame(frame))) = decoder.next_item() else { return };
+
+    let headers = words::headers(frame.headers());
+    let mut texts = Vec::from(TEXTS);
+    texts.extend(headers.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]));
+    let edits: Vec<_> = (0..choices.below(7)).map(|_| Edit::choose(&texts, &mut choices)).collect();
+    let late: Vec<_> =
+        (0..choices.below(3)).map(|_| (choices.pick(&texts), choices.pick(&texts))).collect();
+
+    let destination = frame.header("destination").unwrap_or_default();
+    let mut model = Model {
+        destination: &destination,
+        headers: headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+        body: frame.body(),
+        omits_length: false,
+    };
+    model.remove_owned();
+    for edit in &edits {
+        model.apply(edit);
+    }
+    check_send(&frame, &edits, &model);
+    check_message(&frame, &edits, &late, model);
+}
+
+#[derive(Debug)]
+enum Edit<'a> {
+    Add(&'a str, &'a str),
+    Set(&'a str, &'a str),
+    Remove(&'a str),
+    /// Keeps the headers whose name and value both differ from this text.
+    Filter(&'a str),
+    Destination(&'a str),
+    Body(Vec<u8>),
+    OmitLength,
+}
+
+impl<'a> Edit<'a> {
+    fn choose(texts: &[&'a str], choices: &mut Choices<'_>) -> Self {
+        match choices.below(7) {
+            0 => Self::Add(choices.pick(texts), choices.pick(texts)),
+            1 => Self::Set(choices.pick(texts), choices.pick(texts)),
+            2 => Self::Remove(choices.pick(texts)),
+            3 => Self::Filter(choices.pick(texts)),
+            4 => Self::Destination(choices.pick(texts)),
+            5 => Self::Body(vec![choices.pick(&[b'x', 0, 0xff]); choices.pick(&BODY_LENS)]),
+            _ => Self::OmitLength,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Model<'a> {
+    destination: &'a str,
+    headers: Vec<(&'a str, &'a str)>,
+    body: &'a [u8],
+    omits_length: bool,
+}
+
+impl<'a> Model<'a> {
+    fn apply(&mut self, edit: &'a Edit<'a>) {
+        match *edit {
+            Edit::Add(name, value) => self.headers.push((name, value)),
+            Edit::Set(name, value) => self.set(name, value),
+            Edit::Remove(name) => self.headers.retain(|header| header.0 != name),
+            Edit::Filter(text) => {
+                self.headers.retain(|&(name, value)| name != text && value != text)
+            }
+            Edit::Destination(destination) => self.destination = destination,
+            Edit::Body(ref body) => self.body = body,
+            Edit::OmitLength => self.omits_length = true,
+        }
+    }
+
+    fn set(&mut self, name: &'a str, value: &'a str) {
+        self.headers.retain(|header| header.0 != name);
+        self.headers.push((name, value));
+    }
+
+    fn remove_owned(&mut self) {
+        self.headers.retain(|(name, _)| !OWNED.contains(name));
+    }
+
+    /// Returns the expected frame, without the headers that `version` cannot represent.
+    fn frame(&self, command: Command, version: Version, has_length: bool) -> Plain {
+        let all = [&[("destination", self.destination)], &self.headers[..]].concat();
+        let carried = all.into_iter().filter(|header| can_carry(version, *header));
+        let mut headers: Vec<_> =
+            carried.map(|(name, value)| (name.into(), value.into())).collect();
+        if has_length || self.body.contains(&0) {
+            headers.push(("content-length".into(), self.body.len().to_string()));
+        }
+        Plain { command, headers, malformed: Vec::new(), body: self.body.to_vec() }
+    }
+}
+
+fn can_carry(version: Version, (name, value): (&str, &str)) -> bool {
+    is_representable(Command::Message, version, name, value)
+}
+
+/// A client refuses a request that it cannot write exactly.
+fn check_send(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>) {
+    let request = edits.iter().fold(SendRequest::relay(frame), |request, edit| match *edit {
+        Edit::Add(name, value) => request.header(name, value),
+        Edit::Set(name, value) => request.set_header(name, value),
+        Edit::Remove(name) => request.remove_header(name),
+        Edit::Filter(text) => request.retain_headers(|name, value| name != text && value != text),
+        Edit::Destination(destination) => request.destination(destination),
+        Edit::Body(ref body) => request.body(body.clone()),
+        Edit::OmitLength => request.content_length(ContentLength::Omit),
+    });
+    let is_binary =
+        frame.header("content-length").is_some() || core::str::from_utf8(model.body).is_err();
+    for version in Version::ALL {
+        let is_allowed =
+            |header: &(&str, &str)| can_carry(version, *header) && !OWNED[..4].contains(&header.0);
+        let is_valid = !model.destination.is_empty()
+            && can_carry(version, ("destination", model.destination))
+            && model.headers.iter().all(is_allowed)
+            && !(model.omits_length && model.body.contains(&0));
+        let mut client = ClientEnd::connected(version).client;
+        let sent = client.send(&request);
+        let written = client.outbox().next_frame();
+        assert_eq!((sent.is_ok(), written.is_some()), (is_valid, is_valid), "{sent:?}: {model:?}");
+
+        let Some(written) = written else { continue };
+        let mut written = decode(&written, version);
+        let mut expected = model.frame(Command::Send, version, is_binary && !model.omits_length);
+        // Only the order of headers with the same name has a meaning.
+        for frame in [&mut written, &mut expected] {
+            frame.headers.sort_by(|one, other| one.0.cmp(&other.0));
+        }
+        assert_eq!(written, expected, "{version}: {edits:?}");
+    }
+}
+
+/// A server omits the headers that it cannot write. `late` are set on the finished message.
+fn check_message<'a>(
+    frame: &Frame,
+    edits: &[Edit<'_>],
+    late: &[(&'a str, &'a str)],
+    mut model: Model<'a>,
+) {
+    let builder = edits.iter().fold(Delivery::relay_frame(frame), |builder, edit| match *edit {
+        Edit::Add(name, value) => builder.header(name, value),
+        Edit::Set(name, value) => builder.set_header(name, value),
+        Edit::Remove(name) => builder.remove_header(name),
+        Edit::Filter(text) => builder.retain_headers(|name, value| name != text && value != text),
+        Edit::Destination(destination) => builder.destination(destination),
+        Edit::Body(ref body) => builder.body(body.clone()),
+        Edit::OmitLength => builder.content_length(ContentLength::Omit),
+    });
+    let mut delivery = builder.build();
+    for (name, value) in late {
+        delivery = delivery.with_header(name, value);
+        model.headers.retain(|header| can_carry(Version::V1_2, *header));
+        model.set(name, value);
+    }
+    model.remove_owned();
+    for version in Version::ALL {
+        let mut broker = ServerEnd::subscribed(Dialect::LENIENT, version, &["auto"]);
+        let delivered = broker.server.deliver(broker.subscriptions[0], &delivery, 1);
+        let written = broker.server.outbox().next_frame();
+        let is_valid = can_carry(version, ("destination", model.destination));
+        assert_eq!((delivered.is_ok(), written.is_some()), (is_valid, is_valid), "{model:?}");
+
+        let (Ok(delivered), Some(written)) = (delivered, written) else { continue };
+        let dropped = model.headers.iter().filter(|header| !can_carry(version, **header));
+        assert_eq!(delivered.dropped_headers, dropped.count(), "{version}: {model:?}");
+        let has_length = !model.body.is_empty() && !model.omits_length;
+        let mut expected = model.frame(Command::Message, version, has_length);
+        let ids = [("subscription".into(), "0".into()), ("message-id".into(), "1".into())];
+        expected.headers.splice(..0, ids);
+        assert_eq!(decode(&written, version), expected, "{version}: {edits:?}");
+    }
+}
+
+fn decode(written: &OutgoingFrame, version: Version) -> Plain {
+    assert_eq!(written.is_text, core::str::from_utf8(&written.bytes).is_ok());
+    let mut setup = Setup::of(version);
+    // The edits can add headers to a frame that was at the limit.
+    setup.config.limits.max_headers *= 2;
+    let outcome = naive::decode(&written.bytes, &setup);
+    match (&outcome.items[..], outcome.finish) {
+        ([Item::Frame(frame)], Ok(())) => frame.clone(),
+        _ => panic!("{version}: {outcome:?}"),
+    }
+}

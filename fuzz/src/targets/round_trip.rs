@@ -1,0 +1,67 @@
+//! A decoded frame is encoded exactly if its version can represent it, and then decodes to the same frame.
+
+use bytes::BytesMut;
+use stomp_proto::Version;
+use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, EncodeError, Item, encode};
+use stomp_proto::frame::name;
+use stomp_test::decoding::{self, Plain, Setup};
+
+use super::rules::is_representable;
+
+/// Checks one input, and panics if it finds a fault.
+pub fn run(input: &[u8]) {
+    let Some((first, bytes)) = input.split_first() else { return };
+    let version = Version::ALL[usize::from(*first) % 3];
+    let mut decoder = Decoder::new(DecoderConfig::default());
+    decoder.set_version(version);
+    decoder.push(bytes);
+    while let Ok(Some(item)) = decoder.next_item() {
+        let Item::Frame(frame) = item else { continue };
+        let decoding::Item::Frame(mut plain) = frame.as_frame_ref().into() else { continue };
+        // Those are not written.
+        plain.malformed.clear();
+        let representable = plain
+            .headers
+            .iter()
+            .all(|(name, value)| is_representable(plain.command, version, name, value));
+        let mut out = BytesMut::new();
+        match encode(frame.as_frame_ref(), version, ContentLength::Automatic, &mut out) {
+            Ok(()) => {
+                assert!(representable && has_exact_length(&plain), "{version}: {frame:?}");
+                assert_eq!(decoded(version, &out), with_length(plain));
+                continue;
+            }
+            Err(EncodeError::ContentLengthMismatch { .. }) if !has_exact_length(&plain) => {}
+            Err(EncodeError::Unrepresentable { .. }) if !representable => {}
+            Err(error) => panic!("{version}: {error}: {frame:?}"),
+        }
+        assert!(out.is_empty());
+    }
+}
+
+/// Returns whether every `content-length` is the length of the body, in digits only.
+fn has_exact_length(frame: &Plain) -> bool {
+    let mut lengths = frame.headers.iter().filter(|(name, _)| name == name::CONTENT_LENGTH);
+    lengths.all(|(_, value)| !value.starts_with('+') && value.parse() == Ok(frame.body.len()))
+}
+
+fn decoded(version: Version, bytes: &[u8]) -> Plain {
+    let mut setup = Setup { version: Some(version), ..Setup::default() };
+    // With the `content-length` that was added there may be one more than before.
+    setup.config.limits.max_headers += 1;
+    setup.config.limits.max_head_len += 100;
+    let outcome = setup.decode([bytes]);
+    assert_eq!(outcome.rest, Ok(Vec::new()));
+    match <[_; 1]>::try_from(outcome.items) {
+        Ok([decoding::Item::Frame(frame)]) => frame,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn with_length(mut frame: Plain) -> Plain {
+    let announced = frame.headers.iter().any(|(name, _)| name == name::CONTENT_LENGTH);
+    if !announced && !frame.body.is_empty() {
+        frame.headers.push((name::CONTENT_LENGTH.into(), frame.body.len().to_string()));
+    }
+    frame
+}

@@ -1,0 +1,208 @@
+//! Any bytes against a server with a scripted application and an unreliable driver: the highest common
+//! version is negotiated, each delivery is settled once, the output is valid, and `Closed` comes last.
+
+use alloc::collections::BTreeSet;
+use core::time::Duration;
+
+use stomp_proto::codec::Limits;
+use stomp_proto::server::{
+    ConnectFrame, ConnectResponse, Delivery, DeliveryBuilder, Dialect, ErrorResponse, Event,
+    Responder, ServerConfig, SubscriptionId, TransactionOperation, UnackedDelivery,
+};
+use stomp_proto::{HeartBeat, Server, Version, VersionSet};
+use stomp_test::With;
+use stomp_test::choices::Choices;
+
+use super::network::Network;
+
+/// Checks one input, and panics if it finds a fault.
+pub fn run(input: &[u8]) {
+    let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
+    let dialect = choices.pick(&[Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ]);
+    let limits = if choices.below(2) == 1 { tight() } else { Limits::SERVER };
+    // The start of a frame that was polled already does not count as waiting input.
+    let max_inbox = limits.max_inbox_len + limits.max_head_len + limits.max_body_len;
+    let versions = choices.pick(&[&Version::ALL[..], &Version::ALL[..2], &Version::ALL[1..]]);
+    let versions = VersionSet::of(versions);
+    let mut config = ServerConfig::new().versions(versions).dialect(dialect).limits(limits);
+    if choices.flip() {
+        config = config.ignore_blank_body();
+    }
+    let mut broker = Broker {
+        server: Server::new(config, Duration::ZERO),
+        versions,
+        network: Network::default(),
+        owed: Vec::new(),
+        subscriptions: Vec::new(),
+        open: BTreeSet::new(),
+        delivered: 0,
+        is_closed: false,
+    };
+    let mut rest = bytes;
+    while !rest.is_empty() && broker.network.driver.wants_read() {
+        let size = rest.len().min(1 + choices.below(64));
+        broker.server.receive(&rest[..size]);
+        rest = &rest[size..];
+        broker.turn(&mut choices);
+        let (inbox, _) = broker.server.buffers();
+        assert!(broker.is_closed || inbox.len() <= max_inbox + 64);
+    }
+    match choices.below(3) {
+        0 => broker.server.handle_eof(),
+        1 => broker.server.handle_lost(),
+        _ => {}
+    }
+    for _ in 0..20 {
+        broker.network.now += Duration::from_secs(3600);
+        broker.turn(&mut choices);
+    }
+    broker.server.handle_lost();
+    broker.turn(&mut choices);
+    assert!(broker.is_closed && broker.network.driver.is_finished());
+    assert!(broker.open.is_empty(), "{:?} were never settled", broker.open);
+}
+
+fn tight() -> Limits {
+    let mut limits = Limits::SERVER;
+    (limits.max_head_len, limits.max_connect_head_len, limits.max_body_len) = (200, 100, 50);
+    (limits.max_subscriptions, limits.max_unacknowledged, limits.max_transactions) = (2, 3, 2);
+    (limits.max_inbox_len, limits.max_outbox_len) = (300, 400);
+    limits
+}
+
+/// Negotiates the version as STOMP 1.2, "Protocol Negotiation", describes.
+fn highest_common(connect: &ConnectFrame, supported: VersionSet) -> Option<Version> {
+    let list = connect.as_frame().header("accept-version").unwrap_or_default();
+    let mut offered: Vec<_> = list.split(',').map(|item| item.trim_matches([' ', '\t'])).collect();
+    if offered.iter().all(|item| item.is_empty()) {
+        offered = vec!["1.0"];
+    }
+    supported.iter().filter(|version| offered.contains(&version.as_str())).max()
+}
+
+struct Broker {
+    server: Server<Duration, u64>,
+    versions: VersionSet,
+    network: Network,
+    owed: Vec<Responder>,
+    subscriptions: Vec<SubscriptionId>,
+    /// Delivered and not settled.
+    open: BTreeSet<u64>,
+    delivered: u64,
+    is_closed: bool,
+}
+
+impl Broker {
+    fn turn(&mut self, choices: &mut Choices<'_>) {
+        self.network.pass_time(choices);
+        while let Some(event) = self.server.poll_event(self.network.now) {
+            assert!(!self.is_closed, "{event:?} after the last event");
+            self.act(choices, event);
+        }
+        self.act_unasked(choices);
+        let version = self.server.version();
+        self.network.perform_io(&mut self.server, version, choices);
+    }
+
+    fn act(&mut self, choices: &mut Choices<'_>, event: Event<u64>) {
+        match event {
+            Event::Connect { frame, responder } => {
+                assert_eq!(Some(frame.version()), highest_common(&frame, self.versions));
+                let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };
+                let accept = ConnectResponse::new("session-1").heart_beat(heart_beat);
+                if choices.below(8) == 7 {
+                    self.server.fail(responder, &ErrorResponse::new("no"));
+                } else {
+                    self.server.accept(responder, &accept).unwrap();
+                }
+            }
+            Event::Subscribe { frame, responder } => {
+                self.subscriptions.push(frame.subscription());
+                self.answer(choices, responder);
+            }
+            Event::Unsubscribe { frame, responder } => {
+                let open = self.server.release(frame.subscription());
+                self.settle(open);
+                self.answer(choices, responder);
+            }
+            Event::Ack { deliveries, responder, .. }
+            | Event::Nack { deliveries, responder, .. } => {
+                self.settle(deliveries);
+                self.answer(choices, responder);
+            }
+            Event::Commit { operations, responder, .. } => {
+                for operation in operations {
+                    match operation {
+                        TransactionOperation::Send(_) => {}
+                        TransactionOperation::Ack { deliveries, .. }
+                        | TransactionOperation::Nack { deliveries, .. } => {
+                            self.settle(deliveries);
+                        }
+                    }
+                }
+                self.answer(choices, responder);
+            }
+            Event::Send { responder, .. } | Event::Disconnect { responder, .. } => {
+                self.answer(choices, responder);
+            }
+            Event::Closed { open, .. } => {
+                self.settle(open);
+                self.is_closed = true;
+            }
+        }
+    }
+
+    /// What the broker does of its own accord.
+    fn act_unasked(&mut self, choices: &mut Choices<'_>) {
+        if !self.subscriptions.is_empty() && choices.below(3) > 0 {
+            let subscription = choices.pick(&self.subscriptions);
+            // These ids are in the dictionary, and two of them collide with generated ones.
+            let message_id = choices.pick(&[None, None, Some("1"), Some("2-1")]);
+            let ack_id = choices.pick(&[None, None, Some("0"), Some("a2-1")]);
+            let delivery = Delivery::builder("/queue/a")
+                .with(message_id, DeliveryBuilder::message_id)
+                .with(ack_id, DeliveryBuilder::ack_id)
+                .header("a", "b:c")
+                .body("hi\0");
+            self.delivered += 1;
+            match self.server.deliver(subscription, &delivery.build(), self.delivered) {
+                Ok(delivered) if delivered.settled.is_some() => {}
+                Ok(_) => assert!(self.open.insert(self.delivered)),
+                Err(refused) => assert_eq!(refused.value, self.delivered),
+            }
+        }
+        if !self.owed.is_empty() && choices.below(2) == 1 {
+            let responder = self.owed.remove(choices.below(self.owed.len()));
+            self.server.confirm(responder);
+        }
+        if !self.subscriptions.is_empty() && choices.below(16) == 15 {
+            let subscription = choices.pick(&self.subscriptions);
+            let open = self.server.release(subscription);
+            self.settle(open);
+        }
+    }
+
+    fn answer(&mut self, choices: &mut Choices<'_>, responder: Responder) {
+        match choices.below(16) {
+            15 => {
+                self.server.fail(responder, &ErrorResponse::new("not now"));
+            }
+            11 => {
+                // Only 1.2 can represent this header.
+                if let Err(refused) = self.server.confirm_with(responder, &[("a", "b\r")]) {
+                    self.owed.push(refused.value);
+                }
+            }
+            12..15 => self.owed.push(responder),
+            _ => {
+                self.server.confirm(responder);
+            }
+        }
+    }
+
+    fn settle(&mut self, deliveries: Vec<UnackedDelivery<u64>>) {
+        for delivery in deliveries {
+            assert!(self.open.remove(&delivery.value), "{} is settled twice", delivery.value);
+        }
+    }
+}
