@@ -78,6 +78,7 @@ struct EndedSubscription {
 
 /// The subscription to which a message belongs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(super) struct Route {
     /// The subscription's handle, or `None` if it has ended or is unknown.
     pub(super) subscription: Option<SubscriptionHandle>,

@@ -33,7 +33,7 @@ fn assert_fatal(mut app: ClientEnd, bytes: &str, read_len: usize) {
 fn line_with_a_nul_in_its_value_is_set_aside() {
     let long = format!("k:{}", "x\0".repeat(100));
     for line in
-        ["k:\0", "k:7\07", "k:\0\0:\0", "k:\\\0", "é:é\0", ":\0", "content-lengths:1\0", &long]
+        ["k:\0", "k:a\0b", "k:\0\0:\0", "k:\\\0", "é:é\0", ":\0", "content-lengths:1\0", &long]
     {
         for (version, eol) in [(V1_0, "\n"), (V1_1, "\n"), (V1_2, "\n"), (V1_2, "\r\n")] {
             // The second frame has a valid line, off the fast path, where the first has its NUL.

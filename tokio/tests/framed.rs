@@ -187,9 +187,10 @@ struct Traffic {
 impl Traffic {
     async fn random(rng: &mut Rng) -> Self {
         let version = Version::ALL[rng.usize(..3)];
-        let (sender, commands) = match rng.bool() {
-            true => (Role::Client, [Command::Send, Command::Subscribe, Command::Ack]),
-            false => (Role::Server, [Command::Message, Command::Receipt, Command::Error]),
+        let (sender, commands) = if rng.bool() {
+            (Role::Client, [Command::Send, Command::Subscribe, Command::Ack])
+        } else {
+            (Role::Server, [Command::Message, Command::Receipt, Command::Error])
         };
         // A server's codec and its client's both learn the version from CONNECTED.
         let (codec, first) = match sender {
@@ -280,7 +281,8 @@ async fn nul_anywhere_in_the_headers_is_refused() {
             let valid = written(&sender);
             let headers = command.as_str().len() + 1..=valid.find("\n\n").unwrap() + 1;
             for at in headers.filter(|at| valid.is_char_boundary(*at)) {
-                let input = format!("{}\0{}", &valid[..at], &valid[at..]);
+                let mut input = valid.clone();
+                input.insert(at, '\0');
                 let item = connection(codec(role).with_version(version), &input).next().await;
                 let Some(Err(CodecError::Decode(error))) = item else { panic!("{input:?}") };
                 assert_eq!((error.kind, error.offset), (DecodeErrorKind::NulInHead, at as u64));
