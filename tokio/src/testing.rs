@@ -4,19 +4,23 @@ mod routing;
 mod state;
 
 use core::fmt;
+use core::future::poll_fn;
+use core::pin::pin;
+use core::task::{Poll, ready};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
+use stomp_proto::Frame;
+use stomp_proto::driver::{Link, Step};
 use stomp_proto::server::{Delivery, ErrorResponse};
-use stomp_proto::{Frame, Io};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::sync::Notify;
+use tokio::io::DuplexStream;
 use tokio::time::{Instant, sleep_until};
 
 use self::state::{Activity, ConnectionId, Session, State};
 use crate::address::Address;
 use crate::config::Config;
+use crate::transport::ByteStream;
 
 /// The number of bytes that a connection buffers in each direction.
 const BUFFER_LEN: usize = 16 << 10;
@@ -158,49 +162,34 @@ impl Broker {
     }
 
     fn accept(&self) -> io::Result<DuplexStream> {
-        let (id, changed) = self.lock().connect().ok_or(io::ErrorKind::ConnectionRefused)?;
+        let id = self.lock().connect().ok_or(io::ErrorKind::ConnectionRefused)?;
         let (ours, theirs) = tokio::io::duplex(BUFFER_LEN);
-        tokio::spawn(self.clone().serve(id, ours, changed));
+        tokio::spawn(self.clone().serve(id, ours));
         Ok(theirs)
     }
 
-    async fn serve(
-        self,
-        id: ConnectionId,
-        stream: DuplexStream,
-        changed: Arc<Notify>,
-    ) -> Option<()> {
-        let (mut reader, mut writer) = tokio::io::split(stream);
-        let mut input = vec![0; BUFFER_LEN];
-        loop {
-            let (io, output) = self.lock().poll(id)?;
-            match io {
-                // The `select!` is biased, so that tests are repeatable. Writing does not starve
-                // reading, because it blocks as soon as the small buffer is full.
-                Io::Wait { read, write, deadline } => tokio::select! {
-                    biased;
-                    () = changed.notified() => {}
-                    count = writer.write(&output), if write => {
-                        let mut state = self.lock();
-                        let session = state.session(id)?;
-                        match count {
-                            // `cut` on another thread may have emptied the outbox.
-                            Ok(count) if count <= session.outbox().remaining() => {
-                                session.outbox().advance(count);
-                            }
-                            _ => session.handle_lost(),
-                        }
+    /// Serves a connection. Its session is in the shared state, where others deliver to it.
+    async fn serve(self, id: ConnectionId, stream: DuplexStream) {
+        let mut link = Link::new(ByteStream::new(stream));
+        let mut timer = pin!(sleep_until(Instant::now()));
+        poll_fn(|cx| {
+            let mut state = self.lock();
+            loop {
+                let Some(session) = ready!(state.poll_session(id, cx)) else { break };
+                match link.step(cx, session, Instant::now()) {
+                    Step::Progress => {}
+                    Step::Wait { deadline: None } => return Poll::Pending,
+                    Step::Wait { deadline: Some(deadline) } => {
+                        timer.as_mut().reset(deadline);
+                        ready!(timer.as_mut().poll(cx));
                     }
-                    count = reader.read(&mut input), if read => match count {
-                        Ok(0) | Err(_) => self.lock().session(id)?.handle_eof(),
-                        Ok(count) => self.lock().session(id)?.receive(input.get(..count)?),
-                    },
-                    () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
-                },
-                Io::CloseWrite => drop(writer.shutdown().await),
-                Io::Finished => return self.lock().remove(id),
+                    Step::Finished => break,
+                }
             }
-        }
+            state.remove(id);
+            Poll::Ready(())
+        })
+        .await;
     }
 }
 

@@ -1,18 +1,16 @@
 //! The test broker's sessions, queues and consumers. This module does no I/O.
 
+use core::task::{Context, Poll, Waker};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
-use bytes::Buf;
 use stomp_proto::server::{
     ConnectResponse, Delivery, Dialect, ErrorResponse, Event, SendFrame, SubscribeFrame,
     SubscriptionId, Tolerance, TransactionOperation, UnackedDelivery,
 };
-use stomp_proto::{Frame, HeartBeat, Io, Limits, Server, ServerConfig};
-use tokio::sync::Notify;
+use stomp_proto::{Frame, HeartBeat, Limits, Server, ServerConfig};
 use tokio::time::Instant;
 
-use super::{BUFFER_LEN, routing};
+use super::routing;
 
 pub(super) type ConnectionId = u64;
 pub(super) type Session = Server<Instant, Unacked>;
@@ -42,7 +40,7 @@ pub(super) enum Activity {
 struct Connection {
     session: Session,
     /// Wakes the task that serves the connection.
-    changed: Arc<Notify>,
+    waker: Waker,
     /// Whether the test has ended the connection, which takes effect even while the broker is
     /// paused.
     is_closing: bool,
@@ -84,34 +82,33 @@ impl State {
     }
 
     /// Adds a connection, unless the broker is stopped.
-    pub(super) fn connect(&mut self) -> Option<(ConnectionId, Arc<Notify>)> {
+    pub(super) fn connect(&mut self) -> Option<ConnectionId> {
         if self.activity == Activity::Stopped {
             return None;
         }
         self.last_connection += 1;
-        let changed = Arc::new(Notify::new());
         let connection = Connection {
             session: Server::new(self.config.clone(), Instant::now()),
-            changed: Arc::clone(&changed),
+            waker: Waker::noop().clone(),
             is_closing: false,
             abandoned: Vec::new(),
         };
         self.connections.insert(self.last_connection, connection);
-        Some((self.last_connection, changed))
+        Some(self.last_connection)
     }
 
     /// Removes a finished connection and its temporary queues.
-    pub(super) fn remove(&mut self, id: ConnectionId) -> Option<()> {
+    pub(super) fn remove(&mut self, id: ConnectionId) {
         if self.is_strict {
             self.queues.retain(|name, _| routing::owner(name) != Some(id));
         }
-        self.connections.remove(&id).map(drop)
+        self.connections.remove(&id);
     }
 
     pub(super) fn set_activity(&mut self, activity: Activity) {
         self.activity = activity;
         for connection in self.connections.values() {
-            connection.changed.notify_one();
+            connection.waker.wake_by_ref();
         }
     }
 
@@ -119,25 +116,33 @@ impl State {
         for connection in self.connections.values_mut() {
             close(&mut connection.session);
             connection.is_closing = true;
-            connection.changed.notify_one();
+            connection.waker.wake_by_ref();
         }
     }
 
-    pub(super) fn session(&mut self, id: ConnectionId) -> Option<&mut Session> {
+    fn session(&mut self, id: ConnectionId) -> Option<&mut Session> {
         self.connections.get_mut(&id).map(|connection| &mut connection.session)
     }
 
-    /// Handles a connection's events. Returns its next I/O step and a copy of the bytes to write.
-    pub(super) fn poll(&mut self, id: ConnectionId) -> Option<(Io<Instant>, Vec<u8>)> {
-        if self.activity == Activity::Paused && !self.connections.get(&id)?.is_closing {
-            return Some((Io::Wait { read: false, write: false, deadline: None }, Vec::new()));
+    /// Handles a connection's events, and returns its session for I/O. Pending while the broker is
+    /// paused.
+    pub(super) fn poll_session(
+        &mut self,
+        id: ConnectionId,
+        cx: &Context<'_>,
+    ) -> Poll<Option<&mut Session>> {
+        let Some(connection) = self.connections.get_mut(&id) else { return Poll::Ready(None) };
+        connection.waker.clone_from(cx.waker());
+        if self.activity == Activity::Paused && !connection.is_closing {
+            return Poll::Pending;
         }
-        while let Some(event) = self.session(id)?.poll_event(Instant::now()) {
-            self.handle(id, event)?;
+        while let Some(event) = self.session(id).and_then(|it| it.poll_event(Instant::now())) {
+            if self.handle(id, event).is_none() {
+                return Poll::Ready(None);
+            }
         }
         self.dispatch();
-        let session = self.session(id)?;
-        Some((session.poll_io(Instant::now()), session.outbox().take(BUFFER_LEN).chunk().to_vec()))
+        Poll::Ready(self.session(id))
     }
 
     fn handle(&mut self, id: ConnectionId, event: Event<Unacked>) -> Option<()> {
@@ -312,7 +317,7 @@ impl State {
             consumer.credit -= 1;
             queue.unacknowledged += 1;
         }
-        connection.changed.notify_one();
+        connection.waker.wake_by_ref();
         queue.waiting.pop_front().map(drop)
     }
 }
