@@ -100,7 +100,7 @@ impl<'a> Model<'a> {
             Edit::Set(name, value) => self.set(name, value),
             Edit::Remove(name) => self.headers.retain(|header| header.0 != name),
             Edit::Filter(text) => {
-                self.headers.retain(|&(name, value)| name != text && value != text)
+                self.headers.retain(|&(name, value)| name != text && value != text);
             }
             Edit::Destination(destination) => self.destination = destination,
             Edit::Body(ref body) => self.body = body,
