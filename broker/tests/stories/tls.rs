@@ -163,7 +163,7 @@ async fn tls_listeners_replace_the_default_port_and_check_origins() {
     let open = async |origin: &str| {
         let mut request = format!("wss://localhost:{}/", wss.port()).into_client_request().unwrap();
         request.headers_mut().insert("origin", origin.parse().unwrap());
-        within(client_async(request, identity.open(wss).await.0)).await
+        within(Box::pin(client_async(request, identity.open(wss).await.0))).await
     };
     assert!(open(&format!("https://localhost:{}", wss.port())).await.is_ok());
     assert!(open("https://b.example").await.unwrap_err().to_string().contains("403"));
