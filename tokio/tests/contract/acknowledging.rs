@@ -155,3 +155,16 @@ pub(crate) async fn ack_on_take_survives_reconnect(f: &Fixture) -> Verdict {
     ensure(numbers.iter().copied().eq(0..200), "wrong messages", numbers)?;
     f.leaves(&client, []).await
 }
+
+pub(crate) async fn confirmed_ack_survives_a_lost_connection(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 3).await;
+    let taken = f.take(&mut jobs, 3).await?;
+    taken[1].ack_confirmed().await.unwrap();
+    f.network.set(Condition::RequestsStall);
+    let (result, ()) = tokio::join!(taken[2].ack_confirmed(), async {
+        sleep(QUIET).await;
+        f.go_offline(&client).await;
+    });
+    ensure(result.is_err(), "an ACK that never arrived was confirmed", result)?;
+    f.leaves(&client, [0, 2]).await
+}

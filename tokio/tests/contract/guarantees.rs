@@ -48,6 +48,9 @@ const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
     The client then reconnects with its back-off until one arrives.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
+const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
+const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
+    receipts of its broker. Subscribe one at a time.";
 
 guarantees! {
     sending::ok_means_received: "`send` returns `Ok` only if the server has the message",
@@ -55,13 +58,14 @@ guarantees! {
     sending::order_is_kept: "Messages keep their order, including those sent while offline",
         Spring | Relay => YesIf(SPRING_ORDER);
     sending::content_is_unchanged: "Headers and 60 kB text or binary bodies arrive unchanged";
+    adaptations::binary_body_needs_no_type: "A binary body needs no `content-type`";
     sending::lost_receipt_is_unknown: "A lost receipt gives `Unknown` and no duplicate",
         Spring => Skip(NO_RECEIPTS);
     sending::at_least_once_resends: "`AtLeastOnce` resends after a lost connection",
         Spring => No(NO_RECEIPTS);
     sending::refused_send_is_rejected: "A refused `send` is `Rejected`, and later ones work",
         RabbitMq => NotOverWebSocket(CLOSES_SILENTLY),
-        Spring => No(NO_RECEIPTS), Artemis => Skip(NOT_SCRIPTED);
+        Spring => No(NO_RECEIPTS);
     sending::unsent_message_never_arrives: "`Refused`, `Expired` and `Closed` mean not sent";
     sending::expires_while_blocked: "`expires` works while the server is not reading";
     sending::flush_reports_loss: "`flush` reports an unwritten message to its sender";
@@ -72,13 +76,18 @@ guarantees! {
     subscribing::subscription_survives_reconnect: "A subscription continues after a reconnect";
     subscribing::refused_subscribe_is_rejected:
         "A refused `subscribe` is `Rejected`, and other subscriptions continue",
-        Spring => No(NO_RECEIPTS), Artemis => Skip(NOT_SCRIPTED);
+        Spring => No(NO_RECEIPTS);
+    adaptations::only_the_refused_subscribe_fails:
+        "Of concurrent `subscribe` calls, only the refused one fails",
+        Spring => Skip(NO_RECEIPTS), Relay => Racy(EARLY_ERROR);
     subscribing::unsubscribe_stops_delivery: "Unsubscribing or dropping stops deliveries";
     subscribing::topic_wildcard_matches: "Each matching topic subscription gets a copy",
         Artemis => Skip(NOT_SCRIPTED);
     subscribing::prefetch_is_reached: "`prefetch(n)` lets n small messages arrive";
     subscribing::prefetch_is_not_exceeded: "`prefetch(n)` leaves the rest to other consumers",
         Spring => No(NO_QUEUES), Artemis => No(BYTE_WINDOW);
+    adaptations::prefetch_of_one_is_exact: "`prefetch(1)` lets one message arrive at a time",
+        Spring => No(NO_QUEUES);
     subscribing::unread_subscription_blocks_nothing: "An unread subscription blocks no other call";
     backlog::backlog_arrives_without_a_pause:
         "A backlog of 100 × 100 kB or 30 × 1 MB arrives without a pause",
@@ -88,6 +97,8 @@ guarantees! {
         Spring => Skip(NO_QUEUES);
     #[ignore = "takes 70 s"]
     subscribing::idle_client_keeps_session: "An idle client keeps its session";
+    #[ignore = "takes 11 s"]
+    adaptations::late_heart_beat_keeps_session: "A slightly late heart-beat keeps the session";
     subscribing::replies_reach_their_requests: "Each `request` gets its own reply",
         Spring | Relay | Artemis => YesIf(NO_TEMP_QUEUES);
     subscribing::temporary_queue_is_private: "A temporary queue is private",
@@ -100,6 +111,9 @@ guarantees! {
     acknowledging::cumulative_ack_covers_earlier: "In `client` mode, `ack` covers earlier messages",
         Spring => Skip(NO_QUEUES);
     acknowledging::repeated_ack_is_harmless: "A repeated or covered `ack` is harmless";
+    acknowledging::confirmed_ack_survives_a_lost_connection:
+        "After `ack_confirmed`, a lost connection does not redeliver the message",
+        Spring => Skip(NO_QUEUES);
     acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
         Spring => No(NO_QUEUES);
     acknowledging::late_ack_is_truthful: "After unsubscribing, `ack` takes effect or fails",
@@ -148,6 +162,10 @@ guarantees! {
 
     transactions::commit_applies_everything: "`commit` applies sends and acknowledgements",
         Spring => Skip(NO_QUEUES);
+    transactions::commit_applies_a_nack: "`commit` applies a `nack`",
+        Spring => Skip(NO_QUEUES), ActiveMq => No(FAILED_NACK);
+    adaptations::many_transactions_keep_session: "120 transactions in a row keep the session",
+        Spring => Skip(NO_QUEUES);
     transactions::transaction_exceeds_max_pending: "A transaction can exceed `max_pending`",
         Spring => Skip(NO_QUEUES);
     transactions::commit_works_after_drain: "`commit` applies an `ack` after `drain`",
@@ -155,11 +173,14 @@ guarantees! {
     transactions::commit_works_after_unsubscribe: "`commit` applies an `ack` after `unsubscribe`",
         Spring => Skip(NO_QUEUES), ActiveMq => No(STALE_COMMIT);
     transactions::refused_send_fails_commit: "`commit` fails if one of its sends is refused",
-        Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
+        Spring => Skip(NO_QUEUES);
     transactions::failed_commit_applies_nothing: "Such a failed `commit` applies nothing",
-        RabbitMq | ActiveMq | Relay => Racy(NOT_ATOMIC),
-        Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
+        RabbitMq | ActiveMq | Relay | Artemis => Racy(NOT_ATOMIC), Spring => Skip(NO_QUEUES);
+    adaptations::refused_result_keeps_job: "With `hold_acks`, such a failed `commit` keeps the job",
+        RabbitMq | ActiveMq | Relay => Racy(NOT_ATOMIC), Spring => Skip(NO_QUEUES);
     transactions::lost_session_aborts: "A lost session aborts its transactions",
+        Spring => Skip(NO_QUEUES);
+    transactions::abort_is_confirmed: "`abort` is confirmed, and the jobs can be acknowledged",
         Spring => Skip(NO_QUEUES);
     transactions::abort_discards_sends: "An abort discards sends",
         Spring => No(NO_QUEUES);

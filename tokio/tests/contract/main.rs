@@ -13,6 +13,7 @@ mod server;
 
 // The table of guarantees and its checks.
 mod acknowledging;
+mod adaptations;
 mod backlog;
 mod conflicts;
 mod ending;

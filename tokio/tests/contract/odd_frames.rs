@@ -1,7 +1,7 @@
 //! Frames from real brokers that violate the specification, and must not stop a consumer.
 
 use stomp_proto::Version;
-use stomp_tokio::AckMode;
+use stomp_tokio::{AckMode, SendError};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use crate::fixture::{Fixture, ensure, fill, number, one_session, stays_empty};
@@ -20,7 +20,10 @@ async fn send_raw(f: &Fixture, ids: &[&[u8]]) {
     let connect = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0";
     exchange(connect, b"CONNECTED").await;
     for (job, id) in ids.iter().enumerate() {
-        let start = format!("SEND\ndestination:{}\nreceipt:r\ncorrelation-id:", f.queue);
+        let start = format!(
+            "SEND\ndestination:{}\nreply-to:{}\nreceipt:r\ncorrelation-id:",
+            f.queue, f.results
+        );
         let end = format!("\n\n{job}\0");
         exchange(&[start.as_bytes(), id, end.as_bytes()].concat(), b"RECEIPT").await;
     }
@@ -45,6 +48,25 @@ fn header_with_a_nul_does_not_block_its_queue() {
             f.leaves(&client, [3]).await
         });
     }
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn reply_is_refused_rather_than_sent_without_its_correlation_id() {
+    run_over_tcp(&[RabbitMq, ActiveMq], async |f| {
+        // ActiveMQ replaces invalid UTF-8, so only RabbitMQ relays the first of these.
+        let binary: &[u8] = if f.server == RabbitMq { b"\x9a\xf1" } else { b"\x00" };
+        send_raw(f, &[binary, b"7\x007", b"plain"]).await;
+        let client = f.client().await;
+        let mut requests = client.subscribe(&f.queue).await.unwrap();
+        for request in f.take(&mut requests, 3).await? {
+            let result = request.reply().unwrap().body(request.body().clone()).await;
+            let is_refused = matches!(result, Err(SendError::Refused(_)));
+            let is_set_aside = request.malformed_headers().count() == 1;
+            ensure(is_refused == is_set_aside, "wrong result", result)?;
+        }
+        f.audit(&f.results).await.holds([2]).await
+    });
 }
 
 /// ActiveMQ does not support browsing on STOMP 1.0.

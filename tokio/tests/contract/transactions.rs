@@ -88,6 +88,29 @@ pub(crate) async fn ack_works_after_abort(f: &Fixture) -> Verdict {
     one_session(&client)
 }
 
+pub(crate) async fn abort_is_confirmed(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let (taken, transaction) = (f.take(&mut jobs, 2).await?, client.begin().await.unwrap());
+    let transaction = transaction.hold_acks();
+    transaction.send(&f.results).body("0").await.unwrap();
+    for job in &taken {
+        transaction.ack(job).await.unwrap();
+    }
+    transaction.abort().await.map_err(|error| error.to_string())?;
+    taken[0].ack().await.unwrap();
+    f.leaves(&client, [1]).await?;
+    f.audit(&f.results).await.holds([]).await?;
+    one_session(&client)
+}
+
+pub(crate) async fn commit_applies_a_nack(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+    transaction.nack_with(&job, &[("requeue", "false")]).await.unwrap();
+    transaction.commit().await.map_err(|error| error.to_string())?;
+    f.leaves(&client, [1]).await
+}
+
 pub(crate) async fn commit_works_after_drain(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
     let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());

@@ -120,3 +120,16 @@ async fn a_backlog_is_logged_once_and_cut_short_from_whenever_logging_starts() {
     let expected = (0..100).map(|number| format!(r#"sending SEND destination:"/{number}" {body}"#));
     assert_eq!(frames(), expected.collect::<Vec<_>>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_subscribe_logs_the_explanation_of_the_server() {
+    warnings();
+    let (client, _peer, mut connection) = start(config()).await;
+    let (result, ()) = tokio::join!(client.subscribe("/queue/a"), async {
+        connection.frame().await;
+        connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\0").await;
+    });
+    result.unwrap_err();
+    let log = warnings();
+    assert!(["/queue/a", "inequivalent arg", "last_error"].iter().all(|part| log.contains(part)));
+}

@@ -7,6 +7,7 @@ mod back_pressure;
 mod batching;
 mod connecting;
 mod errors;
+mod held_acks;
 mod logs;
 mod outages;
 mod peer;

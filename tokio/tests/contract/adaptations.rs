@@ -1,0 +1,94 @@
+//! Guarantees that hold only because the client adapts to a trait of some server.
+
+use core::future::IntoFuture;
+use core::time::Duration;
+
+use futures_util::future::join_all;
+use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
+use stomp_tokio::{Error, HeartBeat};
+use tokio::time::sleep;
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session, stays_empty};
+use crate::network::Condition;
+
+pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let mut messages = client.subscribe(&f.queue).await.unwrap();
+    let body = &[0x89, b'P', 0xff, 0, 1][..];
+    client.send(&f.queue).body(body).await.unwrap();
+    let message = f.next(&mut messages).await?;
+    ensure(message.body() == body, "the body changed", message)?;
+    f.leaves(&client, []).await?;
+    one_session(&client)
+}
+
+pub(crate) async fn only_the_refused_subscribe_fails(f: &Fixture) -> Verdict {
+    for refused in 0..3 {
+        let client = f.client().await;
+        let mut requests = vec![client.subscribe(&f.queue), client.subscribe(&f.results)];
+        // ActiveMQ accepts every destination, but refuses this selector.
+        requests.insert(refused, client.subscribe(f.server.forbidden()).header("selector", "(("));
+        let mut results = join_all(requests.into_iter().map(IntoFuture::into_future)).await;
+        let result = results.remove(refused);
+        ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
+        for (queue, result) in [&f.queue, &f.results].into_iter().zip(&mut results) {
+            let messages = result.as_mut().map_err(|error| error.to_string())?;
+            fill(&client, queue, 0..1).await;
+            f.next(messages).await?;
+        }
+        client.disconnect().await;
+    }
+    Ok(())
+}
+
+pub(crate) async fn prefetch_of_one_is_exact(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(1).await.unwrap();
+    fill(&client, &f.queue, 0..5).await;
+    f.next(&mut jobs).await?.ack().await.unwrap();
+    let _unacknowledged = f.next(&mut jobs).await?;
+    stays_empty(&mut jobs).await?;
+    f.leaves(&client, 1..5).await
+}
+
+/// ActiveMQ sends its first heart-beat after two whole intervals.
+pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
+    let heart_beat = HeartBeat::every(Duration::from_secs(5));
+    let client = f.config().heart_beat(heart_beat).connect().await.unwrap();
+    sleep(Duration::from_millis(9500)).await;
+    f.network.set(Condition::RepliesStall);
+    sleep(Duration::from_millis(1500)).await;
+    f.network.set(Condition::Up);
+    client.disconnect().await;
+    one_session(&client)
+}
+
+pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap().hold_acks());
+    transaction.ack(&job).await.unwrap();
+    // The refusal arrives only after COMMIT is written, as it does over a slow network.
+    f.network.set(Condition::RepliesStall);
+    // ActiveMQ accepts every destination, but refuses this header.
+    transaction.send(f.server.forbidden()).header("amq-msg-type", "none").await.unwrap();
+    let (result, ()) = tokio::join!(transaction.commit(), async {
+        sleep(QUIET).await;
+        f.network.set(Condition::Up);
+    });
+    assert!(result.is_err());
+    f.leaves(&client, [0]).await
+}
+
+pub(crate) async fn many_transactions_keep_session(f: &Fixture) -> Verdict {
+    let (client, mut jobs) = f.worker(Cumulative, 121).await;
+    for _ in 0..120 {
+        let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
+        let transaction = transaction.hold_acks();
+        transaction.send(&f.results).body(job.body().clone()).await.unwrap();
+        transaction.ack(&job).await.unwrap();
+        transaction.commit().await.map_err(|error| error.to_string())?;
+    }
+    f.leaves(&client, [120]).await?;
+    f.audit(&f.results).await.holds(0..120).await?;
+    one_session(&client)
+}
