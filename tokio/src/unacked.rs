@@ -276,6 +276,15 @@ impl Ticket {
         earlier.chain([&self.token]).cloned().collect()
     }
 
+    /// Returns the open transactions whose messages an acknowledgement of this one takes away.
+    pub(crate) fn overridden(&self, verdict: Verdict) -> BTreeSet<u64> {
+        let table = self.unacked.lock();
+        if !table.scope.covers_reserved || !table.is_cumulative(verdict) {
+            return BTreeSet::new();
+        }
+        table.reserved.range(..self.number).map(|(_, (transaction, _))| *transaction).collect()
+    }
+
     /// Settles the earlier messages that need a frame of their own, until `write` fails.
     pub(crate) fn settle_earlier<E>(
         &self,

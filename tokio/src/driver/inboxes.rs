@@ -23,7 +23,7 @@ const MAX_EARLY_LEN: usize = 1 << 20;
 pub(super) struct Inboxes {
     entries: BTreeMap<Key, Entry>,
     by_handle: BTreeMap<SubscriptionHandle, Key>,
-    /// The subscriptions by the `subscription` header of their messages.
+    /// The subscriptions by their [ids](Entry::ids), and by the name of their temporary queue.
     by_id: BTreeMap<String, Key>,
     /// The inboxes that may be [full](Inbox::is_full), and those that may
     /// [hold back other readers](Inbox::reading_for_others). Only a new message adds one.
@@ -59,6 +59,14 @@ pub(super) enum Route {
     Ending,
     /// The broker delivers to this temporary queue without a SUBSCRIBE, with the destination as its id.
     TempQueue,
+}
+
+impl Entry {
+    /// Returns the id on the wire and the one that the application has set, which can differ. A
+    /// subscription has neither before its first SUBSCRIBE.
+    fn ids(&self) -> impl Iterator<Item = &String> {
+        self.id.iter().flat_map(|id| [id].into_iter().chain(&self.options.id))
+    }
 }
 
 // Subscribing and unsubscribing.
@@ -131,12 +139,12 @@ impl Inboxes {
         }
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.route = Route::Live(handle);
-        entry.id = Some(id.clone());
+        entry.id = Some(id);
         entry.receipt = receipt;
         entry.untaken = untaken;
         entry.inbox.unacked.set_scope(scope);
         self.by_handle.insert(handle, key);
-        self.by_id.insert(id, key);
+        self.by_id.extend(entry.ids().map(|id| (id.clone(), key)));
     }
 
     /// Opens the route of a temporary queue, and delivers the replies that arrived early.
@@ -193,10 +201,13 @@ impl Inboxes {
         else {
             return;
         };
-        for id in id.iter().chain([&options.destination]) {
+        for id in id.iter().chain(&options.id).chain([&options.destination]) {
             if self.by_id.get(id) == Some(&key) {
                 self.by_id.remove(id);
             }
+        }
+        if let (Route::Live(_) | Route::Ending, Some(id)) = (route, &options.id) {
+            self.unsubscribes.record_ended(id);
         }
         if let (Route::Live(handle), Some(id)) = (route, id) {
             self.by_handle.remove(&handle);
@@ -225,8 +236,10 @@ impl Inboxes {
             entry.inbox.end_session();
             entry.inbox.end_reason().is_none()
         });
-        let ids = self.entries.iter().filter_map(|(key, entry)| Some((entry.id.clone()?, *key)));
-        self.by_id = ids.collect();
+        self.by_id.clear();
+        for (key, entry) in &self.entries {
+            self.by_id.extend(entry.ids().map(|id| (id.clone(), *key)));
+        }
         self.maybe_full.retain(|key| self.entries.contains_key(key));
         self.maybe_near_limit.retain(|key| self.entries.contains_key(key));
         let ended = core::mem::take(&mut self.unsubscribes).into_handles();
@@ -245,7 +258,7 @@ impl Inboxes {
     ) -> Option<(Key, Option<Arc<Ticket>>, Option<ReceiptId>)> {
         let key = match message.subscription() {
             Some(handle) => self.by_handle.get(&handle).copied(),
-            None => self.by_id.get(&*message.headers().get("subscription")?).copied(),
+            None => self.receiver_of(&message.headers().get("subscription")?),
         };
         let Some(key) = key else {
             self.keep_if_reply(message.as_frame());
@@ -254,6 +267,13 @@ impl Inboxes {
         let entry = self.entries.get_mut(&key)?;
         let ticket = message.token().map(|token| entry.inbox.unacked.add(session, &token));
         Some((key, ticket, entry.receipt.take()))
+    }
+
+    /// Finds the subscription of a message for which the sans-IO client knows no active one.
+    fn receiver_of(&self, id: &str) -> Option<Key> {
+        let key = *self.by_id.get(id)?;
+        let entry = self.get(key)?;
+        (matches!(entry.route, Route::TempQueue) || entry.id.as_deref() == Some(id)).then_some(key)
     }
 
     /// Stores a message. `is_idle` means that no call is waiting for the broker.

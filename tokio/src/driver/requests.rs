@@ -91,7 +91,10 @@ impl Requests<'_> {
             self.inboxes.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
-        let (id, mut headers) = (self.inboxes.id_for(key)?, own_headers(options));
+        let (mut id, mut headers) = (self.inboxes.id_for(key)?, own_headers(options));
+        if broker.delivers_after_unsubscribe && self.inboxes.unsubscribes.has_ended(&id) {
+            id = format!("{id}~{key}");
+        }
         let inherited = broker.inherited_prefetch_header;
         let is_default = options.has_default_prefetch
             && inherited.is_some_and(|name| value_of(&headers, name).is_none());

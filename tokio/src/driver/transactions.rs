@@ -43,7 +43,7 @@ struct Transaction {
     /// The ACK and NACK frames that are not written yet. They precede COMMIT, except in a second
     /// round, where each belongs to the entry of `acks` at the same position.
     held: VecDeque<(AckToken, Settlement)>,
-    /// Whether the transaction was aborted because one of its messages was nacked outside it. Only
+    /// Whether the transaction was aborted because one of its messages was settled outside it. Only
     /// `commit` reports that.
     is_aborted: bool,
 }
@@ -96,7 +96,12 @@ impl Transactions {
                 })?;
                 let receipt = settlement.has_receipt.then(|| protocol.next_receipt());
                 write(protocol, &ticket.token, settlement, None, receipt)?;
+                let overridden = ticket.overridden(*verdict);
                 ticket.settle(*verdict);
+                // Any COMMIT would make ActiveMQ apply their ACKs, and fail.
+                for key in overridden {
+                    self.force_abort(protocol, key)?;
+                }
                 Ok(receipt.into())
             }
             Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
@@ -105,8 +110,7 @@ impl Transactions {
                 }
                 // The NACK cannot wait for the transaction to be dropped, because a cumulative ACK
                 // could consume the message first.
-                self.release(protocol, key).ok_or(RequestError::Ended)?;
-                self.0.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
+                self.force_abort(protocol, key)?;
                 self.settle(protocol, settlement)
             }
             // Without a frame there is nothing that the broker could confirm.
@@ -117,6 +121,13 @@ impl Transactions {
             | Status::Unsubscribed
             | Status::Forgotten => Err(CallError::Stale),
         }
+    }
+
+    /// Aborts an open transaction whose handle the application still has.
+    fn force_abort(&mut self, protocol: &mut Protocol, key: Key) -> Result<(), RequestError> {
+        self.release(protocol, key).ok_or(RequestError::Ended)?;
+        self.0.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
+        Ok(())
     }
 
     pub(super) fn settle_in(

@@ -1,7 +1,7 @@
 //! The end of a subscription on the wire: its UNSUBSCRIBE, the messages that go back to the broker
 //! with it, and the time from which its id can be used again.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use stomp_proto::client::{
@@ -15,6 +15,8 @@ use crate::unacked::{Phase, Status, Unacked};
 
 /// How many messages one UNSUBSCRIBE returns. Brokers limit a transaction to 1,024 frames.
 const MAX_RETURNED: usize = 1000;
+/// How many ids of ended subscriptions are remembered.
+const MAX_ENDED: usize = 1024;
 
 /// The messages of a subscription that the application will never take.
 ///
@@ -93,6 +95,9 @@ pub(super) struct Unsubscribes {
     /// until UNSUBSCRIBE is queued.
     ids: BTreeMap<String, Option<ReceiptId>>,
     by_receipt: BTreeMap<ReceiptId, String>,
+    /// The ids that the application had set for the latest ended subscriptions, and their order.
+    ended: BTreeSet<String>,
+    ended_order: VecDeque<String>,
 }
 
 impl Unsubscribes {
@@ -176,6 +181,22 @@ impl Unsubscribes {
     /// Returns whether a message of an ended subscription can still arrive with this id.
     pub(super) fn uses_id(&self, id: &str) -> bool {
         self.ids.contains_key(id)
+    }
+
+    pub(super) fn record_ended(&mut self, id: &str) {
+        if self.ended.insert(id.to_owned()) {
+            self.ended_order.push_back(id.to_owned());
+        }
+        if self.ended.len() > MAX_ENDED {
+            if let Some(oldest) = self.ended_order.pop_front() {
+                self.ended.remove(&oldest);
+            }
+        }
+    }
+
+    /// Returns whether a subscription for which the application had set this id has ended lately.
+    pub(super) fn has_ended(&self, id: &str) -> bool {
+        self.ended.contains(id)
     }
 
     /// Returns the subscriptions whose UNSUBSCRIBE was never queued.

@@ -61,6 +61,9 @@ pub(crate) struct Traits {
     /// Whether a COMMIT makes it forget the ack ids that other open transactions have used, so that
     /// it refuses them after an ABORT.
     pub(crate) commit_forgets_open_acks: bool,
+    /// Whether messages can follow the receipt of UNSUBSCRIBE, and the id has no other meaning, so
+    /// that the client may choose another one.
+    pub(crate) delivers_after_unsubscribe: bool,
     /// Whether unacknowledged messages stay with the connection after UNSUBSCRIBE.
     pub(super) keeps_unacked: bool,
     /// The header of SUBSCRIBE whose value also applies to later subscriptions that lack it. The
@@ -109,6 +112,7 @@ pub(super) const GENERIC: Traits = Traits {
     accepts_late_acks: true,
     unsubscribe_voids_open_acks: false,
     commit_forgets_open_acks: false,
+    delivers_after_unsubscribe: false,
     keeps_unacked: false,
     inherited_prefetch_header: None,
 };
@@ -150,6 +154,7 @@ const ACTIVEMQ: Traits = Traits {
     accepts_late_acks: false,
     unsubscribe_voids_open_acks: true,
     commit_forgets_open_acks: true,
+    delivers_after_unsubscribe: true,
     ..GENERIC
 };
 

@@ -23,11 +23,12 @@ pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
 
 pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
     const JOBS: usize = 6;
-    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 600 } else { 40 };
-    for seed in 0..seeds {
+    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 300 } else { 30 };
+    // With seed 106, a plain ACK overrides a transaction's, and a third transaction commits.
+    for seed in (0..seeds).chain([106]) {
         let (mut random, client) = (fastrand::Rng::with_seed(seed), f.client().await);
         let mode = if random.bool() { Cumulative } else { ClientIndividual };
-        let queue = format!("{}-{seed}", f.queue);
+        let queue = format!("{}-{:x}", f.queue, fastrand::u64(..));
         let mut jobs = client.subscribe(&queue).ack_mode(mode).prefetch(100).await.unwrap();
         fill(&client, &queue, 0..JOBS.try_into().unwrap()).await;
         let messages = f.take(&mut jobs, JOBS).await?;

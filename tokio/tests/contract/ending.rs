@@ -91,14 +91,15 @@ fn unsubscribing_from_a_stream_or_a_topic_keeps_the_session() {
 
 pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
     let client = f.client().await;
-    fill(&client, &f.queue, 0..1000).await;
+    fill(&client, &f.queue, 0..2000).await;
     let subscribe = |to: &str| client.subscribe(to).id("jobs").ack_mode(ClientIndividual);
-    let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
-    f.next(&mut old).await?;
-    drop(old);
-    let mut new = subscribe(&f.results).await.unwrap();
-    stays_empty(&mut new).await?;
-    drop(new);
+    // Whether messages are in flight at the drop depends on timing.
+    for _ in 0..3 {
+        let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
+        f.next(&mut old).await?;
+        drop(old);
+        stays_empty(&mut subscribe(&f.results).await.unwrap()).await?;
+    }
 
     let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
     f.next(&mut old).await?;
@@ -106,7 +107,7 @@ pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
     // ActiveMQ accepts every destination, but refuses this selector.
     let result = subscribe(f.server.forbidden()).header("selector", "((").await;
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
-    f.leaves(&client, 0..1000).await
+    f.leaves(&client, 0..2000).await
 }
 
 pub(crate) async fn default_prefetch_is_not_inherited(f: &Fixture) -> Verdict {

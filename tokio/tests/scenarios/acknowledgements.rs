@@ -392,3 +392,15 @@ async fn ack_after_an_abort_is_stale_if_another_commit_made_activemq_forget_it()
         assert_eq!(written(&mut connection).await.ends_with("ACK:a"), result.is_ok());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn transaction_that_a_cumulative_ack_overrides_is_aborted_before_another_commits() {
+    let (client, _peer, mut connection) = start_as(config().receipts(false), ACTIVEMQ).await;
+    let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    let overridden = client.begin().await.unwrap();
+    overridden.ack(&a).await.unwrap();
+    b.ack().await.unwrap();
+    client.begin().await.unwrap().commit().await.unwrap();
+    assert_eq!(overridden.commit().await, Err(Error::Stale));
+    assert_eq!(written(&mut connection).await, "BEGIN ACK:a ACK:b ABORT BEGIN COMMIT");
+}

@@ -1,11 +1,19 @@
 //! How a subscription begins, continues in the next session, and ends.
 
-use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, EndReason, Error};
-use tokio::time::sleep;
+use core::future::IntoFuture;
+use core::pin::pin;
 
+use futures_util::FutureExt;
+use stomp_tokio::proto::Limits;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, EndReason, Error, Overflow, Profile};
+use tokio::time::{Instant, sleep};
+
+use crate::acknowledgements::written;
 use crate::logs::warnings;
-use crate::peer::{config, give_up, header, secs, settle, soon, start};
+use crate::peer::{
+    ACTIVEMQ, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
+};
 
 #[tokio::test(start_paused = true)]
 async fn cancelled_or_timed_out_subscribe_is_undone() {
@@ -167,4 +175,202 @@ async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once(
         sleep(secs(2)).await;
         assert_eq!(warnings().contains("Config::"), is_logged);
     }
+}
+
+const STOMP_BROKER: &str = "server:stomp-broker/0.1\n";
+const RETURNED: &str = "ACK:a BEGIN NACK:b NACK:c UNSUBSCRIBE:1 COMMIT";
+const KEPT: &str = "ACK:a UNSUBSCRIBE:1";
+
+#[tokio::test(start_paused = true)]
+async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
+    for (server, mode, frames) in [
+        (RABBITMQ, AckMode::ClientIndividual, RETURNED),
+        (RABBITMQ, AckMode::Client, RETURNED),
+        (RABBITMQ, AckMode::Auto, "UNSUBSCRIBE:1"),
+        (STOMP_BROKER, AckMode::ClientIndividual, RETURNED),
+        // A cumulative NACK would also cover the messages that the application holds.
+        (STOMP_BROKER, AckMode::Client, KEPT),
+        (ACTIVEMQ, AckMode::ClientIndividual, KEPT),
+        ("", AckMode::ClientIndividual, KEPT),
+    ] {
+        for end in ["drop", "unsubscribe", "refused unsubscribe", "drain"] {
+            // With the smaller limit, each frame fills the outbox.
+            for max_outbox_len in [1, 1 << 20] {
+                let limits = Limits { max_outbox_len, ..Limits::CLIENT };
+                let (client, _peer, mut connection) =
+                    start_as(config().limits(limits), server).await;
+                let mut jobs = connection.grant(client.subscribe("/a").ack_mode(mode)).await;
+                connection.deliver("1", "a").await;
+                connection.deliver("1", "b").await;
+                let job = jobs.next().await.unwrap();
+                if end == "drain" {
+                    jobs.drain();
+                    settle().await;
+                }
+                connection.deliver("1", "c").await;
+                settle().await;
+                job.ack().await.unwrap();
+                let work = async {
+                    match end {
+                        "unsubscribe" => jobs.unsubscribe().await.unwrap(),
+                        "refused unsubscribe" => {
+                            let result = jobs.unsubscribe_with(&[("id", "2")]).await;
+                            assert!(matches!(result, Err(Error::Refused(_))));
+                        }
+                        _ => drop(jobs),
+                    }
+                };
+                let ((), written) = tokio::join!(work, written(&mut connection));
+                assert_eq!(written, frames, "{server} {mode:?}, {end}, {max_outbox_len}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_is_not_returned_if_a_nack_could_do_harm() {
+    for (profile, line, is_returned) in [
+        (Profile::RabbitMq, "x-delivery-count:9", true),
+        (Profile::RabbitMq, "x-delivery-count:10", false),
+        (Profile::RabbitMq, "x-stream-offset:7", false),
+        // A Spring application may reorder the frames of the transaction.
+        (Profile::Spring, "a:b", false),
+    ] {
+        let (client, _peer, mut connection) = start_as(config().profile(profile), RABBITMQ).await;
+        let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+        let head = "subscription:1\nmessage-id:a\nack:a\ndestination:/a";
+        connection.write(&format!("MESSAGE\n{head}\n{line}\n\n\0")).await;
+        settle().await;
+        drop(jobs);
+        let frames = connection.unread().await;
+        assert_eq!(frames.contains("NACK"), is_returned, "{line}: {frames}");
+        assert_eq!(frames.contains("requeue:true"), is_returned, "{line}: {frames}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_thousand_current_messages_are_returned() {
+    let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let jobs = client.subscribe("/a").ack_mode(AckMode::Client).overflow(Overflow::Buffer);
+    let jobs = connection.grant(jobs).await;
+    connection.deliver("1", "stale").await;
+    drop(connection);
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    connection.confirm().await;
+    for number in 0..1100 {
+        connection.deliver("1", &number.to_string()).await;
+    }
+    settle().await;
+    drop(jobs);
+    let nacks = Vec::from_iter((0..1000).map(|number| format!("NACK:{number}"))).join(" ");
+    assert_eq!(written(&mut connection).await, format!("BEGIN {nacks} UNSUBSCRIBE:1 COMMIT"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
+    for mode in [AckMode::Auto, AckMode::ClientIndividual] {
+        for end in ["drop", "cancelled unsubscribe", "drain", "drain with a message"] {
+            let (client, _peer, mut connection) = start(config()).await;
+            let subscribe = || client.subscribe("/a").id("jobs").ack_mode(mode);
+            let mut old = connection.grant(subscribe()).await;
+            connection.deliver("jobs", "first").await;
+            let _held = old.next().await.filter(|_| end.ends_with("message"));
+            if end.starts_with("drain") {
+                old.drain();
+            }
+            if end == "cancelled unsubscribe" {
+                assert!(old.unsubscribe().now_or_never().is_none());
+            } else {
+                drop(old);
+            }
+
+            let mut new = pin!(subscribe().into_future());
+            give_up(&mut new).await;
+            let unsubscribe = connection.frame().await;
+            connection.deliver("jobs", "old").await;
+            give_up(&mut new).await;
+            assert_eq!(connection.frame().await, "", "{mode:?}, {end}");
+            let receipt = header(&unsubscribe, "receipt").unwrap();
+            connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+            assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
+            connection.deliver("jobs", "new").await;
+            assert_eq!(soon(new).await.unwrap().next().await.unwrap().body(), "new");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn generated_id_avoids_the_id_of_an_unconfirmed_unsubscribe() {
+    let (client, _peer, mut connection) = start(config()).await;
+    drop(connection.grant(client.subscribe("/a").id("2")).await);
+    connection.frame().await;
+    let (_new, frame) = tokio::join!(soon(client.subscribe("/b")), connection.confirm());
+    assert_eq!(header(&frame, "id"), Some("3"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reused_id_does_not_wait_for_a_receipt_that_cannot_come() {
+    let (client, _peer, mut connection) = start(config().receipts(false)).await;
+    drop(client.subscribe("/a").id("a").await.unwrap());
+    let _new = soon(client.subscribe("/a").id("a")).await.unwrap();
+    assert_eq!(written(&mut connection).await, "SUBSCRIBE:a UNSUBSCRIBE:a SUBSCRIBE:a");
+
+    // The session ends.
+    let (client, mut peer, mut connection) = start(config()).await;
+    drop(connection.grant(client.subscribe("/a").id("a")).await);
+    let (new, frames) = tokio::join!(client.subscribe("/a").id("a").into_future(), async {
+        sleep(secs(60)).await;
+        drop(connection);
+        written(&mut peer.accept().await).await
+    });
+    assert_eq!((new.is_ok(), &*frames), (true, "SUBSCRIBE:a"));
+
+    // The server sends no receipts at all, and only a message confirms a SUBSCRIBE.
+    let (client, _peer, mut connection) = start(config()).await;
+    let start = Instant::now();
+    for _ in 0..3 {
+        let (jobs, ()) = tokio::join!(client.subscribe("/a").id("a").into_future(), async {
+            while !connection.frame().await.starts_with("SUBSCRIBE") {
+                assert!(start.elapsed() < secs(10));
+            }
+            connection.deliver("a", "job").await;
+        });
+        jobs.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipt_of_an_unsubscribe_neither_exceeds_its_limit_nor_causes_a_reconnect() {
+    let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
+    let (client, _peer, mut connection) = start(config().limits(limits)).await;
+    let first = connection.grant(client.subscribe("/a").id("a")).await;
+    let second = connection.grant(client.subscribe("/b").id("b")).await;
+    drop((first, second));
+    let (sent, frames) = tokio::join!(soon(client.send("/c")), async {
+        settle().await;
+        written(&mut connection).await
+    });
+    assert_eq!((sent, &*frames), (Ok(()), "UNSUBSCRIBE:a UNSUBSCRIBE:b SEND"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reused_id_gets_no_message_that_activemq_delivers_after_the_receipt() {
+    let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+    let subscribe = || client.subscribe("/a").id("jobs");
+    let (mut jobs, mut old_id) = (connection.grant(subscribe()).await, "jobs".to_owned());
+    for _ in 0..2 {
+        tokio::join!(soon(jobs.unsubscribe()), connection.confirm()).0.unwrap();
+        let (new, frame) = tokio::join!(soon(subscribe()), connection.confirm());
+        let id = header(&frame, "id").unwrap();
+        connection.deliver("jobs", "old").await;
+        connection.deliver(&old_id, "old").await;
+        connection.deliver(id, "new").await;
+        jobs = new.unwrap();
+        old_id = id.to_owned();
+        assert_eq!(jobs.next().await.unwrap().body(), "new");
+        assert!(matches!(subscribe().await, Err(Error::Refused(_))));
+    }
+    drop(connection);
+    let _connection = peer.accept_as(ACTIVEMQ).await;
+    assert!(matches!(subscribe().await, Err(Error::Refused(_))));
 }
