@@ -73,9 +73,9 @@ def go_home():
         sys.exit("valgrind is not installed: instructions cannot be counted")
 
 
-def build(bench, options=()):
+def build(bench, options=(), package="stomp-proto"):
     """Builds a bench and returns the path of its binary."""
-    command = ["cargo", "bench", "--locked", "-p=stomp-proto", *options, "--bench", bench, "--no-run"]
+    command = ["cargo", "bench", "--locked", f"-p={package}", *options, "--bench", bench, "--no-run"]
     command.append("--message-format=json")
     built = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     messages = (json.loads(line) for line in built.splitlines())

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Shows how the cost of a job of benches/growth.rs depends on its size.
+"""Shows how the cost of a job of benches/growth.rs or tokio/benches/subscriptions.rs depends on its size.
 
 Usage: benches/growth.py [--plot FILE] [JOB-PREFIX ...]     (all jobs, about 5 minutes)
 
@@ -25,6 +25,7 @@ READS = [16, 64, 256, 1448, 4096, 16 << 10, 64 << 10, 256 << 10, 1 << 20]
 OPEN = [10, 100, 1000, 10_000, 100_000, 1_000_000]
 SETTLED = [1, 10, 100, 1000, 10_000, 100_000]
 CONNECTIONS = [10, 100, 1000, 10_000, 100_000]
+SUBSCRIPTIONS = [10, 100, 1000]
 BODIES = [64, 1 << 10, 4 << 10, 16 << 10, 64 << 10]
 
 # Sizes, how many operations to time in a round, and of how many to count the instructions.
@@ -39,6 +40,10 @@ JOBS = {
     "idle": (CONNECTIONS, 5000, 10_000),
     "relay": (BODIES, 500, 1000),
     "copy": (BODIES, 500, 1000),
+    "subscriptions/full": (SUBSCRIPTIONS, 200, 2000),
+    "subscriptions/reply": (SUBSCRIPTIONS, 200, 2000),
+    "subscriptions/replace": (SUBSCRIPTIONS, 200, 2000),
+    "subscriptions/drain": (SUBSCRIPTIONS, 1, 10),
 }
 
 
@@ -52,25 +57,32 @@ def main():
     if options.plot:
         import plots  # Now, so that a missing package does not waste a run.
     callgrind.go_home()
-    binary = callgrind.build("growth")
     wanted = [job for job in JOBS if job.startswith(tuple(options.prefixes))]
     if not wanted:
         sys.exit("no job has such a prefix")
+    binaries = {job: build(job.startswith("subscriptions/")) for job in wanted}
     results = {}
     for job in wanted:
         sizes, _, _ = JOBS[job]
         results[job] = []
         for size in sizes:
-            results[job].append(measure(binary, job, size))
+            results[job].append(measure(binaries[job], job, size))
             print(f"{job} {size} is measured", file=sys.stderr, flush=True)
     for job in MORE_TIMES * wanted:
         for result in results[job]:
-            units, run = timed(binary, job, result["size"])
+            units, run = timed(binaries[job], job, result["size"])
             result["nanoseconds"] = min(result["nanoseconds"], run["nanoseconds"] / units)
     for job in wanted:
         print(*(line(job, result) for result in results[job]), sep="\n")
     if options.plot:
         plots.growth(results, options.plot)
+
+
+def build(is_client: bool) -> str:
+    """Builds the bench of the async client or that of the core, and returns its path."""
+    if is_client:
+        return callgrind.build("subscriptions", package="stomp-tokio")
+    return callgrind.build("growth")
 
 
 def timed(binary, job, size):
