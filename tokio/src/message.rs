@@ -92,13 +92,11 @@ impl Message {
     /// reach its request, so sending it fails with [`SendError::Refused`](crate::SendError::Refused).
     #[must_use]
     pub fn reply(&self) -> Option<Send<'_>> {
-        let reply = match self.header("reply-to") {
-            Some(destination) => Send::new(&self.shared, None, destination.into_owned()),
-            None => {
-                let error = self.error_if_set_aside("reply-to")?;
-                return Some(Send::new(&self.shared, None, String::new()).refuse(error));
-            }
+        let Some(destination) = self.header("reply-to") else {
+            let error = self.error_if_set_aside("reply-to")?;
+            return Some(Send::new(&self.shared, None, String::new()).refuse(error));
         };
+        let reply = Send::new(&self.shared, None, destination.into_owned());
         if let Some(id) = self.header("correlation-id") {
             return Some(reply.header("correlation-id", id));
         }
