@@ -324,11 +324,12 @@ impl Ledger {
             }
             match outcome {
                 Outcome::Rejected => {
-                    failed.push((key, expected(error).map_or(CallError::LOST, CallError::rejected)))
+                    failed
+                        .push((key, expected(error).map_or(CallError::LOST, CallError::rejected)));
                 }
                 Outcome::Unknown => failed.push((key, entry.unless_written(CallError::LOST))),
                 Outcome::RetryAsSuspect if entry.call.is_resubscribe() => {
-                    failed.push((key, CallError::LOST))
+                    failed.push((key, CallError::LOST));
                 }
                 Outcome::Retry | Outcome::RetryAsSuspect => {
                     entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);

@@ -160,7 +160,7 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
             match also {
                 "lasts" => sleep(secs(5)).await,
                 "confirms" => {
-                    tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap()
+                    tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap();
                 }
                 "rejects" => {
                     let receipt = client.send("/b").start().await;

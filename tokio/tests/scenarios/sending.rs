@@ -229,7 +229,7 @@ async fn messages_of_two_lost_sessions_are_resent_one_at_a_time() {
             let written = connection.unread().await;
             let frames: Vec<_> = written.split_terminator('\0').collect();
             let destinations = frames.iter().map(|frame| header(frame, "destination").unwrap());
-            assert_eq!(Vec::from_iter(destinations), expected);
+            assert_eq!(destinations.collect::<Vec<_>>(), expected);
             for receipt in frames.iter().map(|frame| header(frame, "receipt").unwrap()) {
                 connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
             }

@@ -262,7 +262,7 @@ async fn only_the_first_thousand_current_messages_are_returned() {
     }
     settle().await;
     drop(jobs);
-    let nacks = Vec::from_iter((0..1000).map(|number| format!("NACK:{number}"))).join(" ");
+    let nacks = (0..1000).map(|number| format!("NACK:{number}")).collect::<Vec<_>>().join(" ");
     assert_eq!(written(&mut connection).await, format!("BEGIN {nacks} UNSUBSCRIBE:1 COMMIT"));
 }
 
