@@ -174,8 +174,7 @@ impl Broker {
         let mut timer = pin!(sleep_until(Instant::now()));
         poll_fn(|cx| {
             let mut state = self.lock();
-            loop {
-                let Some(session) = ready!(state.poll_session(id, cx)) else { break };
+            while let Some(session) = ready!(state.poll_session(id, cx)) {
                 match link.step(cx, session, Instant::now()) {
                     Step::Progress => {}
                     Step::Wait { deadline: None } => return Poll::Pending,

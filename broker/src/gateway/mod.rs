@@ -154,16 +154,17 @@ impl<C: Channel> Gateway<C> {
     /// Tells the backend if the connection has ended while a request waits. The session reports
     /// that only after its remaining frames, and until then a dead worker would keep taking jobs.
     pub(crate) fn watch_connection(&mut self, server: &mut Server<C>, end: Option<Departure>) {
-        match (end, self.departure) {
-            (Some(departure), None) if self.is_open() && !self.channel.is_ready() => {
-                if self.channel.stop_deliveries(departure) {
-                    self.departure = Some(departure);
-                    self.stage = self.stage.max(Stage::Answering);
-                }
+        let Some(departure) = end else {
+            if self.departure.is_some() {
+                // A silent client has sent something again, but its subscriptions no longer work.
+                self.fail(server, None, timed_out_while_waiting());
             }
-            // A silent client has sent something again, but its subscriptions no longer work.
-            (None, Some(_)) => self.fail(server, None, timed_out_while_waiting()),
-            _ => {}
+            return;
+        };
+        let is_waiting = self.is_open() && !self.channel.is_ready();
+        if is_waiting && self.departure.is_none() && self.channel.stop_deliveries(departure) {
+            self.departure = Some(departure);
+            self.stage = self.stage.max(Stage::Answering);
         }
     }
 
