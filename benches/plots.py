@@ -5,7 +5,7 @@ from matplotlib.figure import Figure
 # The jobs of a panel, what one unit of their cost is, and what their size is.
 GROWTH = [
     (("read/",), "Decoding, per byte", "bytes per read"),
-    (("relay", "copy"), "Relaying one message", "body size in bytes"),
+    (("relay", "copy"), "Relaying, per byte of body", "body size in bytes"),
     (("ack/",), "One ACK and one new delivery", "unacknowledged messages"),
     (("settle",), "Delivery and cumulative ACK,\nper message", "messages per ACK"),
     (("idle",), "Sending and receiving\none heart-beat", "idle sessions"),
@@ -21,15 +21,18 @@ LEGENDS = {
     "ack/1.0": "STOMP 1.0",
 }
 TITLES = {
+    "headers/varied/whole": "Decode varied frames and read every header",
+    "headers/varied-escaped/whole": "Decode varied frames with escapes and read every header",
+    "decode/varied/whole": "Decode varied frames without reading headers",
     "headers/small/whole": "Decode a MESSAGE and read every header",
     "headers/escaped/whole": "Decode a MESSAGE with escapes and read every header",
     "decode/small/whole": "Decode a MESSAGE without reading headers",
     "decode/large-to-nul/16": "Decode 1 MiB from 16-byte reads",
     "encode/send": "Encode a SEND",
 }
-# The plot compares codecs, so it omits sessions and reference jobs that produce no frame.
+# The plot compares codecs, so it omits sessions and all reference jobs but httparse.
 OURS = {
-    "decode": {"ours-owned": "stomp-proto"},
+    "decode": {"ours-owned": "stomp-proto", "ours-borrowed": "stomp-proto: Scanner"},
     "encode": {
         "ours-borrowed": "stomp-proto: existing Frame",
         "ours-parts": "stomp-proto: FrameWriter",
@@ -48,7 +51,7 @@ def growth(results, file):
         for axes, unit in zip(column, UNITS):
             for job, rows in results.items():
                 if job.startswith(prefixes):
-                    sizes, costs = zip(*((row["size"], row[unit]) for row in rows))
+                    sizes, costs = zip(*((row["size"], per_item(job, row, unit)) for row in rows))
                     axes.plot(sizes, costs, "o-", markersize=3, label=LEGENDS.get(job))
             axes.set(xscale="log", ylabel=unit, ylim=(0, 1.1 * axes.get_ylim()[1]))
             axes.grid(alpha=0.3)
@@ -59,6 +62,11 @@ def growth(results, file):
     figure.savefig(file, dpi=80)
 
 
+def per_item(job: str, row: dict[str, float], unit: str) -> float:
+    """The cost in the unit of the job's panel. Relaying is measured per message, and drawn per byte."""
+    return row[unit] / row["size"] if job in ("relay", "copy") else row[unit]
+
+
 def peers(results, file):
     """One row for each job, with a bar for each contestant that has a result."""
     jobs = {}
@@ -66,7 +74,7 @@ def peers(results, file):
     for name, result in sorted(results.items(), key=lambda item: not item[0].startswith("headers/")):
         job, contestant = name.rsplit("/", 1)
         contestant = OURS["encode" if job.startswith("encode/") else "decode"].get(contestant, contestant)
-        if "reason" not in result and "stomp" in contestant:
+        if "reason" not in result and ("stomp" in contestant or contestant == "httparse"):
             jobs.setdefault(job, {})[contestant] = result
     heights = [len(contestants) for contestants in jobs.values()]
     figure = Figure(figsize=(12, sum(heights) / 5 + len(jobs)), layout="constrained")
