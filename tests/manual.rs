@@ -110,6 +110,27 @@ fn both_readmes_have_the_same_features_and_example() {
 }
 
 #[test]
+fn readme_decoding_ratios_match_the_performance_page() {
+    assert_ratios(&read("README.md"), &read("docs/performance.md"));
+}
+
+#[test]
+fn a_changed_ratio_count_or_version_fails_the_ratio_check() {
+    let readme = "| | stomp-proto | peer 1.0 |\n|---|---|---|\n\
+                  | Relative decoding cost³ | 1 | 3.0 |\n\
+                  | The same, with escapes | 1 | does not unescape |";
+    let page = "| instructions per frame | plain | escapes |\n|---|--:|--:|\n\
+                | **stomp-proto** | 1,000 | 2,000 |\n| peer 1.0 | 3,000 (3.0×) | — |";
+    assert_ratios(readme, page);
+    for (old, new) in [("3.0", "3.1"), ("peer 1.0", "peer 1.1"), ("does not unescape", "2.0")] {
+        assert!(catch_unwind(|| assert_ratios(&readme.replace(old, new), page)).is_err(), "{new}");
+    }
+    for (old, new) in [("3.0×", "3.1×"), ("3,000", "4,000"), ("—", "4,000 (2.0×)")] {
+        assert!(catch_unwind(|| assert_ratios(readme, &page.replace(old, new))).is_err(), "{new}");
+    }
+}
+
+#[test]
 fn the_guide_names_each_error_variant() {
     let page = read("src/guide/errors.md");
     let paths = ["src", "tokio/src"].iter().flat_map(|it| files(&root().join(it), "rs"));
@@ -126,6 +147,33 @@ fn the_guide_names_each_error_variant() {
             let variant = line.split([' ', '(', ',']).next().unwrap();
             assert!(section.unwrap().contains(&format!("`{variant}`")), "{name}::{variant}");
         }
+    }
+}
+
+/// Asserts that the README's ratios are those of the page, and follow from its instruction counts.
+fn assert_ratios(readme: &str, page: &str) {
+    let measured = rows(page, &["instructions per frame"]);
+    let ours = measured.iter().find(|row| row[0] == "**stomp-proto**").unwrap();
+    let count = |cell: &str| cell.replace(',', "").parse::<f64>().unwrap();
+    let ratio = |name: &str, column: usize| {
+        let Some(row) = measured.iter().find(|row| row[0] == name) else {
+            return "not measured".to_owned();
+        };
+        if row[column] == "—" {
+            return "does not unescape".to_owned();
+        }
+        let (theirs, documented) = row[column].split_once(' ').unwrap();
+        let ratio = format!("{:.1}", count(theirs) / count(ours[column]));
+        assert_eq!(documented, format!("({ratio}×)"), "{name}");
+        ratio
+    };
+    let peers = readme.lines().find_map(|line| line.strip_prefix("| | stomp-proto |")).unwrap();
+    let features = rows(readme, &["", "stomp-proto"]);
+    for (column, title) in [(1, "Relative decoding cost"), (2, "The same, with escapes")] {
+        let row = features.iter().find(|row| row[0].starts_with(title)).unwrap();
+        let mut expected = vec!["1".to_owned()];
+        expected.extend(peers.split_terminator('|').map(|name| ratio(name.trim(), column)));
+        assert_eq!(row[1..], expected, "{title}");
     }
 }
 

@@ -1,51 +1,84 @@
 //! What is decoded and what is encoded, by name.
 
+use std::iter::Cycle;
+use std::slice;
+
 use stomp_proto::codec::{Decoder, DecoderConfig, Item};
 use stomp_proto::{Command, Frame, Version};
 
-use crate::corpus;
+use crate::{corpus, varied};
 
-/// A frame to decode, over and over.
+/// A batch of frames to decode, over and over.
 pub(crate) struct Corpus {
-    /// The frame and what follows it.
-    pub(crate) unit: Vec<u8>,
-    /// How many lie behind each other where reads are not of one size.
-    pub(crate) batch: usize,
-    /// Its head up to the body, and the body.
-    pub(crate) head_len: usize,
-    pub(crate) body_len: usize,
-    /// Its headers, without escapes.
-    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) stream: Vec<u8>,
+    pub(crate) frames: Vec<Sample>,
     pub(crate) is_send: bool,
 }
 
-pub(crate) const DECODED: [&str; 6] =
-    ["small", "escaped", "send", "beats", "large-counted", "large-to-nul"];
+/// What a decoder must find in one frame of a corpus.
+pub(crate) struct Sample {
+    pub(crate) layout: Layout,
+    /// Its headers, without escapes.
+    pub(crate) headers: Vec<(String, String)>,
+}
+
+/// The lengths of a frame, in bytes.
+#[derive(Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) head: usize,
+    pub(crate) body: usize,
+    /// With the NUL, and the heart-beats after it.
+    pub(crate) total: usize,
+}
+
+/// The layouts of a corpus, repeated as its frames are.
+pub(crate) type Layouts = Cycle<slice::Iter<'static, Layout>>;
+
+pub(crate) const DECODED: [&str; 8] = [
+    "varied",
+    "varied-escaped",
+    "small",
+    "escaped",
+    "send",
+    "beats",
+    "large-counted",
+    "large-to-nul",
+];
 
 /// Line ends between two frames of `beats`.
 const BEATS: usize = 2;
 
 impl Corpus {
     pub(crate) fn named(name: &'static str) -> Self {
-        let (bytes, batch, beats) = match name {
-            "small" => (corpus::SMALL.to_vec(), 64, 0),
-            "escaped" => (corpus::ESCAPED.to_vec(), 64, 0),
-            "send" => (corpus::SEND.to_vec(), 64, 0),
-            "beats" => (corpus::SMALL.to_vec(), 64, BEATS),
-            "large-counted" => (corpus::large_counted(), 1, 0),
-            "large-to-nul" => (corpus::large_to_nul(), 1, 0),
+        let repeated = |frame: &[u8]| vec![frame.to_vec(); corpus::BATCH];
+        let (frames, beats) = match name {
+            "varied" => (varied::plain(), 0),
+            "varied-escaped" => (varied::escaped(), 0),
+            "small" => (repeated(corpus::SMALL), 0),
+            "escaped" => (repeated(corpus::ESCAPED), 0),
+            "send" => (repeated(corpus::SEND), 0),
+            "beats" => (repeated(corpus::SMALL), BEATS),
+            "large-counted" => (vec![corpus::large_counted()], 0),
+            "large-to-nul" => (vec![corpus::large_to_nul()], 0),
             _ => panic!("no corpus is named {name}"),
         };
-        let frame = decoded(&bytes);
-        let body_len = frame.body().len();
-        Self {
-            batch,
-            head_len: bytes.len() - body_len - 1,
-            body_len,
-            headers: pairs(&frame),
-            is_send: frame.command() == Command::Send,
-            unit: [bytes, vec![b'\n'; beats]].concat(),
+        let mut corpus = Self { stream: Vec::new(), frames: Vec::new(), is_send: false };
+        for bytes in frames {
+            let frame = decoded(&bytes);
+            let body = frame.body().len();
+            let layout = Layout { head: bytes.len() - body - 1, body, total: bytes.len() + beats };
+            corpus.frames.push(Sample { layout, headers: pairs(&frame) });
+            corpus.is_send = frame.command() == Command::Send;
+            corpus.stream.extend(bytes);
+            corpus.stream.extend(vec![b'\n'; beats]);
         }
+        corpus
+    }
+
+    pub(crate) fn layouts(&self) -> Layouts {
+        let layouts: Vec<_> = self.frames.iter().map(|frame| frame.layout).collect();
+        // Cycling an owning iterator would allocate during the measurement.
+        layouts.leak().iter().cycle()
     }
 }
 

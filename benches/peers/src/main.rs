@@ -1,7 +1,7 @@
 //! Runs one job a fixed number of times and prints what came of it: `stomp-peers JOB COUNT [ROUNDS]`.
 //!
-//! A job is `decode/CORPUS/READ/CONTESTANT` or `encode/CORPUS/CONTESTANT`; COUNT is of batches: 64
-//! frames, or one of 1 MiB. What is printed is of one round; the time is that of the fastest.
+//! A job is `decode/CORPUS/READ/CONTESTANT` or `encode/CORPUS/CONTESTANT`; COUNT is of batches:
+//! 1,024 varied frames, 64 equal ones, or one of 1 MiB. It prints the fastest round.
 //! `headers/CORPUS/READ/CONTESTANT` decodes, and then reads the value of every header by its name.
 //! Without arguments it prints every job. `benches/peers/measure.py` runs them all.
 
@@ -16,14 +16,14 @@ mod encode;
 #[expect(dead_code, reason = "shared by the benches, each of which uses a part")]
 mod sessions;
 mod tally;
+mod varied;
 
 use std::process::ExitCode;
 use std::time::Instant;
 
 use bytes::BytesMut;
 use corpora::{Corpus, DECODED, ENCODED, Outgoing};
-use decode::Read;
-use tally::Tally;
+use tally::{Headers, Tally};
 
 /// What a job came to.
 struct Outcome {
@@ -64,7 +64,7 @@ fn jobs() -> Vec<String> {
             jobs.extend(contestants.map(|(name, _)| format!("decode/{corpus}/{read}/{name}")));
         }
     }
-    for corpus in ["small", "escaped"] {
+    for corpus in ["varied", "varied-escaped", "small", "escaped"] {
         let contestants = decode::CONTESTANTS.iter().filter(|(name, _)| !is_yardstick(name));
         jobs.extend(contestants.map(|(name, _)| format!("headers/{corpus}/whole/{name}")));
     }
@@ -84,13 +84,15 @@ fn run(job: &str, count: usize, rounds: usize) -> Result<Outcome, String> {
             let (_, read) =
                 decode::READS.into_iter().find(|(name, _)| *name == read).ok_or_else(unknown)?;
             let mut contestants = decode::CONTESTANTS.into_iter();
-            let (name, enter) =
+            let (_, enter) =
                 contestants.find(|(name, _)| *name == contestant).ok_or_else(unknown)?;
             let corpus = Corpus::named(corpus);
             let mut decoder = enter(&corpus, read)?;
-            decoding(&mut *decoder, &corpus, read, is_yardstick(name))?;
-            let headers = if way == "headers" { &corpus.headers[..] } else { &[] };
-            best(rounds, || decode_batches(&mut *decoder, &corpus, read, headers, count))
+            let reads = read.split(&corpus);
+            // The first batch checks the contestant's frames, and grows its buffers.
+            decode_batches(&mut *decoder, &corpus, &reads, Headers::Compare, 1)?;
+            let headers = if way == "headers" { Headers::Read } else { Headers::Ignore };
+            best(rounds, || decode_batches(&mut *decoder, &corpus, &reads, headers, count))
         }
         ["encode", corpus, contestant] => {
             let corpus = ENCODED.into_iter().find(|name| *name == corpus).ok_or_else(unknown)?;
@@ -110,7 +112,7 @@ fn run(job: &str, count: usize, rounds: usize) -> Result<Outcome, String> {
 
 /// Whether it hands out no frames whose headers could be compared.
 fn is_yardstick(name: &str) -> bool {
-    matches!(name, "lower-bound" | "memcpy" | "memchr" | "httparse")
+    matches!(name, "lower-bound" | "memcpy" | "memchr")
 }
 
 /// The fastest of some rounds.
@@ -128,46 +130,30 @@ fn best(
     Ok(fastest)
 }
 
-/// Decodes a batch: a contestant shows what it can, and grows to what it needs.
-fn decoding(
-    decoder: &mut dyn decode::Decode,
-    corpus: &Corpus,
-    read: Read,
-    yardstick: bool,
-) -> Result<(), String> {
-    let mut tally = Tally::expecting(corpus.headers.clone());
-    let stream = corpus.unit.repeat(corpus.batch);
-    decode::run(decoder, &stream, read.len(corpus), 1, &mut tally)?;
-    match tally.wrong {
-        Some(wrong) => Err(wrong),
-        None if yardstick || tally.compared => Ok(()),
-        None => Err("no frame came out".to_owned()),
-    }
-}
-
 fn decode_batches(
     decoder: &mut dyn decode::Decode,
     corpus: &Corpus,
-    read: Read,
-    headers: &[(String, String)],
+    reads: &[&[u8]],
+    headers: Headers,
     count: usize,
 ) -> Result<Outcome, String> {
-    let stream = corpus.unit.repeat(corpus.batch);
-    let mut tally = Tally::reading(headers);
+    let mut tally = Tally::new(&corpus.frames, headers);
     let (allocations, start) = (counting::allocations(), Instant::now());
-    decode::run(decoder, &stream, read.len(corpus), count, &mut tally)?;
+    decode::run(decoder, reads, count, &mut tally)?;
     let nanoseconds = start.elapsed().as_nanos();
     let allocations = counting::allocations() - allocations;
-    let frames = count * corpus.batch;
-    if (tally.frames, tally.body_bytes) != (frames, frames * corpus.body_len) {
+    if let Some(wrong) = tally.wrong {
+        return Err(wrong);
+    }
+    let frames = count * corpus.frames.len();
+    let body_bytes = count * corpus.frames.iter().map(|frame| frame.layout.body).sum::<usize>();
+    if (tally.frames, tally.body_bytes) != (frames, body_bytes) {
         return Err(format!(
-            "{} frames with {} bytes came out of {frames} with {}",
-            tally.frames,
-            tally.body_bytes,
-            frames * corpus.body_len
+            "{} frames with {} bytes came out of {frames} with {body_bytes}",
+            tally.frames, tally.body_bytes
         ));
     }
-    Ok(Outcome { frames, bytes: frames * corpus.unit.len(), allocations, nanoseconds })
+    Ok(Outcome { frames, bytes: count * corpus.stream.len(), allocations, nanoseconds })
 }
 
 /// Frames in what counts as a batch of encoding.

@@ -2,6 +2,10 @@
 
 use std::borrow::Cow;
 use std::hint::black_box;
+use std::iter::Cycle;
+use std::slice;
+
+use crate::corpora::Sample;
 
 /// A frame as a contestant hands it out.
 pub(crate) trait Seen {
@@ -16,27 +20,29 @@ pub(crate) trait Seen {
     fn header(&self, name: &str) -> Option<Cow<'_, str>>;
 }
 
-/// Counts frames and bytes of bodies; the headers of the first frame are compared.
-#[derive(Debug, Default)]
-pub(crate) struct Tally {
-    pub(crate) frames: usize,
-    pub(crate) body_bytes: usize,
-    expected: Option<Vec<(String, String)>>,
-    /// The headers that are read from every frame.
-    names: Vec<String>,
-    /// Whether the headers of a frame were compared.
-    pub(crate) compared: bool,
-    /// What came otherwise than it was sent.
-    pub(crate) wrong: Option<String>,
+/// What is done with the headers of each frame.
+#[derive(Clone, Copy)]
+pub(crate) enum Headers {
+    Ignore,
+    /// Looks up each one by its name.
+    Read,
+    /// Also compares each value with the one that was sent.
+    Compare,
 }
 
-impl Tally {
-    pub(crate) fn expecting(headers: Vec<(String, String)>) -> Self {
-        Self { expected: Some(headers), ..Self::default() }
-    }
+/// Counts frames and the bytes of their bodies.
+pub(crate) struct Tally<'a> {
+    pub(crate) frames: usize,
+    pub(crate) body_bytes: usize,
+    /// The first difference from what was sent.
+    pub(crate) wrong: Option<String>,
+    headers: Headers,
+    expected: Cycle<slice::Iter<'a, Sample>>,
+}
 
-    pub(crate) fn reading(headers: &[(String, String)]) -> Self {
-        Self { names: headers.iter().map(|(name, _)| name.clone()).collect(), ..Self::default() }
+impl<'a> Tally<'a> {
+    pub(crate) fn new(expected: &'a [Sample], headers: Headers) -> Self {
+        Self { frames: 0, body_bytes: 0, wrong: None, headers, expected: expected.iter().cycle() }
     }
 
     /// Counts what was handed out, unless it is a heart-beat.
@@ -44,12 +50,14 @@ impl Tally {
         if !seen.is_frame() {
             return;
         }
-        if let Some(expected) = self.expected.take() {
-            self.compared = true;
-            self.compare(&expected, seen);
-        }
-        for name in &self.names {
-            black_box(seen.header(name).as_deref());
+        match self.headers {
+            Headers::Ignore => {}
+            Headers::Read => {
+                for (name, _) in self.next_headers() {
+                    black_box(seen.header(name).as_deref());
+                }
+            }
+            Headers::Compare => self.compare(seen),
         }
         self.skip(seen.body_len());
         black_box(seen);
@@ -61,13 +69,17 @@ impl Tally {
         self.body_bytes += body_bytes;
     }
 
-    fn compare(&mut self, expected: &[(String, String)], seen: &impl Seen) {
-        for (name, value) in expected {
+    fn next_headers(&mut self) -> &'a [(String, String)] {
+        &self.expected.next().expect("a corpus has frames").headers
+    }
+
+    #[cold]
+    fn compare(&mut self, seen: &impl Seen) {
+        for (name, value) in self.next_headers() {
             let found = seen.header(name);
-            if found.as_deref() != Some(value) {
+            if found.as_deref() != Some(value) && self.wrong.is_none() {
                 let found = found.map_or_else(|| "lost".to_owned(), |found| format!("{found:?}"));
                 self.wrong = Some(format!("header {name} is {found}, not {value:?}"));
-                return;
             }
         }
     }
@@ -85,5 +97,5 @@ pub(crate) fn find_bytes<'a>(
     name: &str,
 ) -> Option<Cow<'a, str>> {
     let (_, value) = headers.iter().find(|(key, _)| key == name.as_bytes())?;
-    Some(String::from_utf8_lossy(value))
+    str::from_utf8(value).ok().map(Cow::Borrowed)
 }

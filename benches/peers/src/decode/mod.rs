@@ -23,6 +23,8 @@ pub(crate) enum Read {
     Of(usize),
 }
 
+const FRAMES_PER_READ: usize = 4;
+
 pub(crate) const READS: [(&str, Read); 3] =
     [("whole", Read::Whole), ("1448", Read::Of(1448)), ("16", Read::Of(16))];
 
@@ -47,25 +49,31 @@ pub(crate) const CONTESTANTS: [(&str, Enter); 14] = [
 ];
 
 impl Read {
-    /// In bytes, for a corpus.
-    pub(crate) fn len(self, corpus: &Corpus) -> usize {
-        match self {
-            Self::Whole => corpus.unit.len() * corpus.batch.min(4),
-            Self::Of(len) => len,
+    /// Splits a corpus into reads.
+    pub(crate) fn split(self, corpus: &Corpus) -> Vec<&[u8]> {
+        let mut rest = &corpus.stream[..];
+        if let Self::Of(len) = self {
+            return rest.chunks(len).collect();
         }
+        let mut reads = Vec::new();
+        for frames in corpus.frames.chunks(FRAMES_PER_READ) {
+            let (read, after) = rest.split_at(frames.iter().map(|frame| frame.layout.total).sum());
+            reads.push(read);
+            rest = after;
+        }
+        reads
     }
 }
 
 /// Has a batch decoded as many times as that.
 pub(crate) fn run(
     decoder: &mut dyn Decode,
-    stream: &[u8],
-    read: usize,
+    reads: &[&[u8]],
     batches: usize,
     tally: &mut Tally,
 ) -> Result<(), String> {
     for _ in 0..batches {
-        for bytes in stream.chunks(read) {
+        for bytes in reads {
             decoder.read(bytes, tally)?;
         }
     }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use stomp_proto::codec::{Decoder, DecoderConfig, Item, Scanner, Step};
 use stomp_proto::frame::{AckMode, FrameRef};
 use stomp_proto::server::{Event, SendFrame};
-use stomp_proto::{Client, Frame, Session, Version, client};
+use stomp_proto::{Client, Frame, Version, client};
 
 use super::{Decode, Read};
 use crate::corpora::Corpus;

@@ -9,7 +9,7 @@ use stomp_parser::server::{MessageFrame, ServerFrame};
 use stomp_rs::protocol::{ClientCommand, Command, Frame, FrameParser, ServerCommand, StompMessage};
 
 use super::{Decode, Read};
-use crate::corpora::Corpus;
+use crate::corpora::{Corpus, Layouts};
 use crate::tally::{Seen, Tally};
 
 struct StompRs<C: Command>(FrameParser<C>);
@@ -46,7 +46,7 @@ impl<C: Into<&'static str>> Seen for Frame<C> {
 
 /// Each frame is cut out for it, since it does not find where one ends.
 struct StompParser {
-    unit_len: usize,
+    layouts: Layouts,
     parse: fn(Vec<u8>, &mut Tally) -> Result<(), String>,
 }
 
@@ -55,7 +55,7 @@ pub(super) fn stomp_parser(corpus: &Corpus, read: Read) -> Result<Box<dyn Decode
         return Err("it takes one whole frame and does not find where one ends");
     }
     let parse = if corpus.is_send { parse_send } else { parse_message };
-    Ok(Box::new(StompParser { unit_len: corpus.unit.len(), parse }))
+    Ok(Box::new(StompParser { layouts: corpus.layouts(), parse }))
 }
 
 fn parse_send(bytes: Vec<u8>, tally: &mut Tally) -> Result<(), String> {
@@ -78,7 +78,13 @@ fn parse_message(bytes: Vec<u8>, tally: &mut Tally) -> Result<(), String> {
 
 impl Decode for StompParser {
     fn read(&mut self, bytes: &[u8], tally: &mut Tally) -> Result<(), String> {
-        bytes.chunks(self.unit_len).try_for_each(|unit| (self.parse)(unit.to_vec(), tally))
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            let (frame, after) = rest.split_at(self.layouts.next().ok_or("no frames")?.total);
+            (self.parse)(frame.to_vec(), tally)?;
+            rest = after;
+        }
+        Ok(())
     }
 }
 

@@ -1,12 +1,15 @@
 //! What the bytes cost to touch: copied, searched for NUL, scanned without a check, or read as HTTP.
 
 use core::hint::black_box;
+use core::iter::Peekable;
+use core::mem::MaybeUninit;
+use std::borrow::Cow;
 
 use wide::u8x16;
 
-use super::{Decode, Read};
-use crate::corpora::Corpus;
-use crate::tally::Tally;
+use super::{Decode, FRAMES_PER_READ, Read};
+use crate::corpora::{Corpus, Layouts};
+use crate::tally::{Seen, Tally};
 
 const WHOLE_ONLY: &str = "it keeps nothing between reads: measured on whole frames only";
 
@@ -14,21 +17,28 @@ const WHOLE_ONLY: &str = "it keeps nothing between reads: measured on whole fram
 const BLOCK: usize = 64;
 
 struct Memcpy {
-    unit_len: usize,
-    body_len: usize,
+    layouts: Peekable<Layouts>,
     out: Vec<u8>,
+    /// The bytes of `out` that belong to frames already counted.
+    counted: usize,
 }
 
 pub(super) fn memcpy(corpus: &Corpus, _: Read) -> Result<Box<dyn Decode>, &'static str> {
-    let (unit_len, body_len) = (corpus.unit.len(), corpus.body_len);
-    Ok(Box::new(Memcpy { unit_len, body_len, out: Vec::with_capacity(2 << 20) }))
+    let layouts = corpus.layouts().peekable();
+    Ok(Box::new(Memcpy { layouts, out: Vec::with_capacity(2 << 20), counted: 0 }))
 }
 
 impl Decode for Memcpy {
     fn read(&mut self, bytes: &[u8], tally: &mut Tally) -> Result<(), String> {
         self.out.extend_from_slice(black_box(bytes));
-        if self.out.len().is_multiple_of(self.unit_len) {
-            (0..self.out.len() / self.unit_len).for_each(|_| tally.skip(self.body_len));
+        while let Some(frame) =
+            self.layouts.next_if(|frame| self.counted + frame.total <= self.out.len())
+        {
+            tally.skip(frame.body);
+            self.counted += frame.total;
+        }
+        if self.counted == self.out.len() {
+            self.counted = 0;
             black_box(&self.out);
             self.out.clear();
         }
@@ -37,19 +47,20 @@ impl Decode for Memcpy {
 }
 
 struct Memchr {
-    head_len: usize,
+    layouts: Layouts,
 }
 
 pub(super) fn memchr(corpus: &Corpus, read: Read) -> Result<Box<dyn Decode>, &'static str> {
     whole(read)?;
-    Ok(Box::new(Memchr { head_len: corpus.head_len }))
+    Ok(Box::new(Memchr { layouts: corpus.layouts() }))
 }
 
 impl Decode for Memchr {
     fn read(&mut self, bytes: &[u8], tally: &mut Tally) -> Result<(), String> {
         let mut rest = black_box(bytes);
         while let Some(len) = memchr::memchr(0, rest) {
-            tally.skip(len - eols(rest) - self.head_len);
+            let head = self.layouts.next().ok_or("no frames")?.head;
+            tally.skip(len - eols(rest) - head);
             rest = &rest[len + 1..];
         }
         Ok(())
@@ -141,40 +152,68 @@ fn eols(bytes: &[u8]) -> usize {
     bytes.iter().take_while(|&&byte| byte == b'\n').count()
 }
 
+/// Parses HTTP responses that have the header lines of the corpus, and skips their bodies.
 struct Httparse {
-    /// As many heads as there are frames in a read, as HTTP has them, with the same header lines.
-    heads: Vec<u8>,
-    head_len: usize,
-    body_len: usize,
+    /// Each head, with the length of the frame's body.
+    heads: Vec<(Vec<u8>, usize)>,
+    next: usize,
 }
+
+/// No frame of a corpus has more headers.
+const MAX_HEADERS: usize = 16;
 
 pub(super) fn httparse(corpus: &Corpus, read: Read) -> Result<Box<dyn Decode>, &'static str> {
     whole(read)?;
-    let head = corpus.unit[..corpus.head_len].to_vec();
-    let head = String::from_utf8(head).map_err(|_| "no text")?;
-    let (_, lines) = head.split_once('\n').ok_or("no head")?;
-    let head = format!("HTTP/1.1 200 OK\n{lines}").replace('\n', "\r\n");
-    let (head_len, body_len) = (head.len(), corpus.body_len);
-    let heads = head.repeat(read.len(corpus) / corpus.unit.len()).into_bytes();
-    Ok(Box::new(Httparse { heads, head_len, body_len }))
+    let mut heads = Vec::new();
+    for frame in &corpus.frames {
+        let mut head = "HTTP/1.1 200 OK\r\n".to_owned();
+        for (name, value) in &frame.headers {
+            if value.contains(['\r', '\n']) {
+                return Err("HTTP has no escapes, so a value cannot contain a line ending");
+            }
+            head += &format!("{name}:{value}\r\n");
+        }
+        head += "\r\n";
+        heads.push((head.into_bytes(), frame.layout.body));
+    }
+    Ok(Box::new(Httparse { heads, next: 0 }))
 }
 
 impl Decode for Httparse {
     fn read(&mut self, _: &[u8], tally: &mut Tally) -> Result<(), String> {
-        let mut rest = black_box(&self.heads[..]);
-        while !rest.is_empty() {
-            let mut headers = [httparse::EMPTY_HEADER; 16];
-            let mut response = httparse::Response::new(&mut headers);
-            match response.parse(rest) {
-                Ok(httparse::Status::Complete(len)) if len == self.head_len => {
-                    black_box(&response);
-                    tally.skip(self.body_len);
-                    rest = &rest[len..];
+        let config = httparse::ParserConfig::default();
+        for (head, body_len) in self.heads[self.next..].iter().take(FRAMES_PER_READ) {
+            let mut headers = [const { MaybeUninit::uninit() }; MAX_HEADERS];
+            let mut response = httparse::Response::new(&mut []);
+            let head = black_box(&head[..]);
+            match config.parse_response_with_uninit_headers(&mut response, head, &mut headers) {
+                Ok(httparse::Status::Complete(len)) if len == head.len() => {
+                    tally.frame(&Response { headers: response.headers, body_len: *body_len });
                 }
                 other => return Err(format!("{other:?}")),
             }
         }
+        self.next += FRAMES_PER_READ;
+        if self.next >= self.heads.len() {
+            self.next = 0;
+        }
         Ok(())
+    }
+}
+
+struct Response<'a> {
+    headers: &'a [httparse::Header<'a>],
+    body_len: usize,
+}
+
+impl Seen for Response<'_> {
+    fn body_len(&self) -> usize {
+        self.body_len
+    }
+
+    fn header(&self, name: &str) -> Option<Cow<'_, str>> {
+        let header = self.headers.iter().find(|header| header.name == name)?;
+        str::from_utf8(header.value).ok().map(Cow::Borrowed)
     }
 }
 
