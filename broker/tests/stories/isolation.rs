@@ -189,6 +189,10 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
             STAGES.repeat(2).into_iter().map(|queue| work(&broker, queue, &done, rng.fork()));
         let workers: Vec<_> = workers.collect();
         let start_workers = async {
+            if !stalled.is_empty() {
+                // Without workers, only the stalled subscribers can give the producers memory.
+                within(async { while get(&broker, "/health").await["dropped"] == 0 {} }).await;
+            }
             within(async { while get(&broker, "/health").await["waiting_senders"] != 4 {} }).await;
             join_all(workers).await;
         };
