@@ -85,7 +85,8 @@ def peers(results, file):
         for axes, unit in zip(row, [*UNITS, "allocations"]):
             values = [contestants[name][unit] for name in names]
             bars = axes.barh(names, [value or 0 for value in values], color=colours)
-            labels = ["not counted" if value is None else f"{value:,.0f}" for value in values]
+            digits = 1 if unit == "allocations" else 0
+            labels = ["not counted" if value is None else f"{value:,.{digits}f}" for value in values]
             axes.bar_label(bars, labels, padding=3)
             axes.set(xlabel=f"{unit} per frame", xlim=(0, 1.4 * max(1, axes.get_xlim()[1])))
             axes.locator_params(axis="x", nbins=5)
