@@ -49,7 +49,7 @@ pub(crate) struct Call {
 
 pub(crate) enum Action {
     Send {
-        message: Outgoing,
+        message: Box<Outgoing>,
         expires: Option<Instant>,
         /// A channel that closes when the message is queued or has failed.
         queued: Option<oneshot::Sender<()>>,
@@ -64,7 +64,7 @@ pub(crate) enum Action {
         transaction: Key,
     },
     SendInTransaction {
-        message: Outgoing,
+        message: Box<Outgoing>,
         transaction: Key,
     },
     SettleInTransaction {
@@ -176,9 +176,15 @@ impl Action {
 }
 
 impl Outgoing {
-    pub(crate) fn new(destination: String, has_receipt: bool) -> Self {
-        let content_length = ContentLength::Automatic;
-        Self { destination, headers: Vec::new(), body: Bytes::new(), content_length, has_receipt }
+    /// The message is boxed, because its call is moved many times and sets the size of a command.
+    pub(crate) fn new(destination: String, has_receipt: bool) -> Box<Self> {
+        Box::new(Self {
+            destination,
+            headers: Vec::new(),
+            body: Bytes::new(),
+            content_length: ContentLength::Automatic,
+            has_receipt,
+        })
     }
 }
 

@@ -36,6 +36,9 @@ const WAITING_ACK_LEN: usize = 512;
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A reader yields after this many messages, and an empty inbox keeps capacity for as many.
 const BATCH: usize = 128;
+/// A full inbox is refilled once this many small messages are taken, which is about one read.
+const REFILL_BATCH: usize = 32;
+const SMALL_BODY_LEN: usize = 512;
 
 /// Selects what happens when the messages of a subscription arrive faster than they are taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -210,10 +213,10 @@ impl Inbox {
     fn give_up_stale(&self, state: &mut State, excess: usize) -> bool {
         let session = state.deliveries.back().and_then(Delivery::session);
         let is_stale = |old: &&Delivery| old.session().is_some() && old.session() < session;
-        let stale = state.deliveries.iter().take_while(is_stale);
+        let old = state.deliveries.iter().take_while(is_stale);
         let (mut count, mut freed) = (0, 0);
         // Each message that leaves makes space for the first parked one.
-        for (_, parked) in stale.zip(state.deliveries.iter().skip(self.capacity)) {
+        for (_, parked) in old.zip(state.deliveries.iter().skip(self.capacity)) {
             count += 1;
             freed += parked.len();
             if freed >= excess {
@@ -290,6 +293,14 @@ impl Inbox {
         }
     }
 
+    /// Frees the buffer if it is empty.
+    pub(crate) fn shrink(&self) {
+        let mut state = self.lock();
+        if state.deliveries.is_empty() {
+            state.deliveries = VecDeque::new();
+        }
+    }
+
     /// Removes the buffered messages that `is_unwanted` selects.
     pub(crate) fn remove(&self, is_unwanted: impl Fn(&Delivery) -> bool) -> VecDeque<Delivery> {
         let mut state = self.lock();
@@ -352,13 +363,13 @@ impl Inbox {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
+        if self.take_resumes_reading(&state) {
+            signals.readers.notify_one();
+        }
         if let Some(unparked) = state.deliveries.get(self.capacity) {
             state.parked_len -= unparked.len();
         }
         state.progress = (state.parked_len > 0).then(Instant::now);
-        if state.deliveries.len() >= self.capacity {
-            signals.readers.notify_one();
-        }
         let delivery = state.deliveries.pop_front();
         if state.deliveries.is_empty() {
             state.deliveries.shrink_to(BATCH);
@@ -371,6 +382,18 @@ impl Inbox {
         state.taken_since_yield = 0;
         signals.readers.notify_one();
         Poll::Pending
+    }
+
+    /// Returns whether taking the next message should wake a connection task that has paused.
+    ///
+    /// Waking it for each small message would cost more than the message. Waiting for a batch of
+    /// large ones would leave the socket unread for longer, which RabbitMQ does not tolerate.
+    fn take_resumes_reading(&self, state: &State) -> bool {
+        let Some(next) = state.deliveries.front() else { return false };
+        let batch = self.capacity.div_ceil(2).min(REFILL_BATCH);
+        state.parked_len > 0
+            || next.frame.body().len() > SMALL_BODY_LEN
+            || state.deliveries.len() - 1 == self.capacity - batch
     }
 
     /// Sets or clears the waiting reader, and keeps the client's count of such readers.

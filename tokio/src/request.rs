@@ -29,13 +29,14 @@ use crate::message::Message;
 #[must_use = "a request is sent when it is awaited"]
 pub struct Request<'a> {
     shared: &'a Arc<Shared>,
-    message: Outgoing,
+    message: Box<Outgoing>,
     timeout: Duration,
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn new(shared: &'a Arc<Shared>, destination: String, body: Bytes) -> Self {
-        let message = Outgoing { body, ..Outgoing::new(destination, shared.uses_receipts) };
+        let mut message = Outgoing::new(destination, shared.uses_receipts);
+        message.body = body;
         Self { shared, message, timeout: Duration::from_secs(30) }
     }
 

@@ -35,7 +35,7 @@ pub struct Send<'a> {
     /// Tracks the lost frames that `flush` must report. `None` for a reply to a message, because
     /// subscribing has already enabled that tracking.
     losses: Option<&'a LossCursor>,
-    message: Outgoing,
+    message: Box<Outgoing>,
     lifetime: Option<Duration>,
     /// The reason the message must not be sent, if that is known already.
     refusal: Option<EncodeError>,

@@ -175,7 +175,7 @@ impl fmt::Debug for Transaction {
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
-    message: Outgoing,
+    message: Box<Outgoing>,
 }
 
 impl TransactionSend<'_> {

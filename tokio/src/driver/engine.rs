@@ -19,8 +19,9 @@ use tokio::time::Instant;
 use super::session::Session;
 use crate::command::Command;
 
-/// How many commands are taken before a write. The limit keeps busy senders from starving the reads.
-const COMMANDS_PER_TURN: usize = 1024;
+/// How many commands are taken before a write. The limit keeps busy senders from starving the reads,
+/// and lets the broker work on the first frames while the others are encoded.
+const COMMANDS_PER_TURN: usize = 256;
 /// The number of calls in quick succession that start a burst, whose frames share writes.
 const CALLS_BEFORE_BURST: u32 = 16;
 /// A pause of this length ends a burst of calls. Within a burst, callers wait for the connection

@@ -98,13 +98,18 @@ impl Inboxes {
         self.entries.keys().copied().collect()
     }
 
+    pub(super) fn shrink(&self) {
+        for entry in self.entries.values() {
+            entry.inbox.shrink();
+        }
+    }
+
     /// Returns the `id` for the next SUBSCRIBE of a subscription.
     pub(super) fn id_for(&self, key: Key) -> Result<String, CallError> {
         let entry = self.get(key).ok_or(CallError::LOST)?;
         match (&entry.id, &entry.options.id) {
-            (Some(id), _) => Ok(id.clone()),
             (None, Some(id)) if self.is_active(id) => Err(UsageError::DuplicateSubscription.into()),
-            (None, Some(id)) => Ok(id.clone()),
+            (Some(id), _) | (None, Some(id)) => Ok(id.clone()),
             (None, None) => Ok(self.free_number().to_string()),
         }
     }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{FirstReceipt, Session, TransportState};
+use super::{FirstReceipt, SHRINK_DELAY, Session, TransportState};
 use crate::command::{Action, Call, Command, Key, SubscribeOptions};
 use crate::driver::frames::{Protocol, Queued, queued_len};
 use crate::driver::replies::REPLY_QUEUE;
@@ -187,6 +187,7 @@ impl Session {
         if is_overdue || (is_congested && call.expires().is_some()) || self.ledger.must_wait(call) {
             return Attempt::Blocked;
         }
+        self.shrink_at.get_or_insert_with(|| now + SHRINK_DELAY);
         let mut requests = Requests {
             protocol,
             inboxes: &mut self.inboxes,

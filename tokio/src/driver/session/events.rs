@@ -6,7 +6,7 @@ use stomp_proto::client::{Connected, Event, Message, ReceiptId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{FirstReceipt, Live, Progress, Session, TransportState};
+use super::{FirstReceipt, Live, Progress, SHRINK_DELAY, Session, TransportState};
 use crate::command::{Action, Call};
 use crate::driver::replies::REPLY_QUEUE;
 use crate::driver::trace;
@@ -30,6 +30,7 @@ impl Session {
             let event = protocol.poll_event(now);
             if let Some(event) = &event {
                 trace::received(event, self.live.is_some());
+                self.shrink_at.get_or_insert_with(|| now + SHRINK_DELAY);
             }
             while let Some(notice) = protocol.poll_notice() {
                 debug!(?notice, "the session continues");

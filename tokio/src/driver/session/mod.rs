@@ -35,6 +35,9 @@ use crate::status::SubscriptionStatus;
 /// A warning is logged if the client's first receipt takes longer than this.
 const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The buffers that a burst has enlarged are freed within this time after it.
+const SHRINK_DELAY: Duration = Duration::from_secs(30);
+
 pub(super) struct Session {
     /// The reporter is dropped first, so that a caller who gets `Closed` finds it in the state too.
     pub(super) reporter: Reporter,
@@ -60,6 +63,8 @@ pub(super) struct Session {
     uses_receipts: bool,
     first_receipt: FirstReceipt,
     has_warned_of_kept_messages: bool,
+    /// When to free the buffers, if they were used since the last time.
+    shrink_at: Option<Instant>,
     /// How many sessions have begun.
     count: u64,
     /// When the application asked to disconnect.
@@ -143,6 +148,7 @@ impl Session {
             uses_receipts: config.uses_receipts(),
             first_receipt: FirstReceipt::NotRequested,
             has_warned_of_kept_messages: false,
+            shrink_at: None,
             count: 0,
             leaving: None,
             disconnect_timeout: total,
@@ -188,15 +194,17 @@ impl Session {
             let is_last = live.abandons_receipts;
             since.checked_add(if is_last { self.disconnect_timeout } else { self.receipts_timeout })
         });
-        [self.ledger.next_alarm(), self.resubscribes.deadline(), pause, warning, disconnect]
-            .into_iter()
-            .flatten()
-            .min()
+        let (call, resubscribe) = (self.ledger.next_alarm(), self.resubscribes.deadline());
+        [call, resubscribe, pause, warning, disconnect, self.shrink_at].into_iter().flatten().min()
     }
 
     /// Does all work that needs no I/O. Receipts that have arrived are handled before deadlines are
     /// checked.
     pub(super) fn advance(&mut self, now: Instant) {
+        if self.shrink_at.take_if(|time| *time <= now).is_some() {
+            // The sans-IO client frees its own buffers when it is polled and finds nothing new.
+            self.inboxes.shrink();
+        }
         // Queue frames first: an ACK that fits into the outbox does not wait for the broker, so it
         // must not prevent reading from pausing.
         self.queue_ready(now);

@@ -1,0 +1,105 @@
+//! What one client allocates. The broker has a thread of its own, whose allocations do not count.
+
+use core::future::IntoFuture;
+use core::time::Duration;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use allocation_counter::measure;
+use futures_util::future::try_join_all;
+use stomp_tokio::{AckMode, Client, Config};
+use tokio::runtime::{Builder, Runtime};
+
+const BURST: u16 = 1000;
+
+/// Confirms every request, and answers SUBSCRIBE with a burst of messages.
+fn serve(listener: &TcpListener) -> io::Result<()> {
+    let socket = listener.accept()?.0;
+    socket.set_nodelay(true)?;
+    for frame in BufReader::new(&socket).split(0) {
+        let frame = String::from_utf8(frame?).unwrap();
+        let header = |name| frame.lines().find_map(|line| line.strip_prefix(name));
+        let mut output = Vec::new();
+        if frame.starts_with("CONNECT") {
+            write!(output, "CONNECTED\nversion:1.2\n\n\0")?;
+        }
+        if let Some(id) = header("receipt:") {
+            write!(output, "RECEIPT\nreceipt-id:{id}\n\n\0")?;
+        }
+        if let (true, Some(id)) = (frame.starts_with("SUBSCRIBE"), header("id:")) {
+            for number in 0..BURST {
+                write!(output, "MESSAGE\nsubscription:{id}\ndestination:/queue/a\n")?;
+                write!(output, "message-id:{number}\nack:{number}\n\n{number:100}\0")?;
+            }
+        }
+        (&socket).write_all(&output)?;
+    }
+    Ok(())
+}
+
+/// Returns a runtime, and the configuration for a broker that accepts one connection.
+fn start() -> (Runtime, Config) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("stomp://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || serve(&listener));
+    (
+        Builder::new_current_thread().enable_all().build().unwrap(),
+        Config::new(address.parse().unwrap()),
+    )
+}
+
+async fn send(client: &Client) {
+    client.send("/queue/a").body(&[b'x'; 100][..]).await.unwrap();
+}
+
+/// Lets a minute pass in which nothing happens.
+async fn rest() {
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    tokio::time::resume();
+}
+
+#[test]
+fn a_single_confirmed_send_takes_few_allocations() {
+    let (runtime, config) = start();
+    let client = runtime.block_on(config.connect()).unwrap();
+    let send_many = || {
+        for _ in 0..100 {
+            runtime.block_on(send(&client));
+        }
+    };
+    send_many();
+    let allocations = measure(send_many).count_total / 100;
+    assert!(allocations <= 9, "{allocations}");
+}
+
+#[test]
+fn buffers_are_freed_after_a_burst() {
+    let (runtime, config) = start();
+    let mut client = None;
+    let idle = measure(|| client = runtime.block_on(config.connect()).ok()).bytes_current;
+    let client = client.unwrap();
+    let after_sending = measure(|| {
+        runtime.block_on(async {
+            let sends = (0..BURST).map(|_| client.send("/queue/a").body("job").into_future());
+            try_join_all(sends).await.unwrap();
+            rest().await;
+        });
+    });
+    let mut jobs = None;
+    let after_receiving = measure(|| {
+        runtime.block_on(async {
+            let subscribe = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual);
+            let jobs = jobs.insert(subscribe.prefetch(BURST).await.unwrap());
+            for _ in 0..BURST {
+                jobs.next().await.unwrap().ack().await.unwrap();
+            }
+            send(&client).await;
+            rest().await;
+        });
+    });
+    assert!(idle < 40_000, "{idle}");
+    // Tokio's channel keeps a few of its blocks, and the subscription is still there.
+    let kept = after_sending.bytes_current + after_receiving.bytes_current;
+    assert!(kept < 20_000, "{kept}");
+}
