@@ -79,6 +79,10 @@ pub struct Limits {
     /// [`disconnect_timeout`](Self::disconnect_timeout) is raised to it. Default: 60 s.
     pub max_disconnect_timeout: Duration,
     /// How long to wait for the peer to close the connection after the last frame. Default: 5 s.
+    ///
+    /// A WebSocket hides the progress of a large frame. If a server's last write had more than
+    /// 64 KiB, it therefore waits this long for each 64 KiB, counted from that write and up to
+    /// [`max_disconnect_timeout`](Self::max_disconnect_timeout).
     pub close_timeout: Duration,
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct Connection<I> {
     known_written: u64,
     /// How many bytes the driver took at its last write.
     last_write_len: u64,
+    /// The time of the poll before that write.
+    last_write_at: I,
     transit: Transit<I>,
     /// What remains of `close_timeout` after a failed write. `None` if input is ignored, so that it
     /// is no reason to wait longer.
@@ -144,6 +146,7 @@ impl<I: Instant> Connection<I> {
             heart_beat: HeartBeat::NONE,
             known_written: 0,
             last_write_len: 0,
+            last_write_at: now,
             transit: Transit::new(now),
             frames_received: 0,
             frames_queued: 0,
@@ -354,6 +357,7 @@ impl<I: Instant> Connection<I> {
         if has_written {
             self.transit.advance(now, self.known_written, self.limits().disconnect_timeout);
             self.last_write_len = self.outbox.written().wrapping_sub(self.known_written);
+            self.last_write_at = self.clock.now();
             self.known_written = self.outbox.written();
             self.clock.stop(Timer::Write);
             self.clock.restart(Timer::Close, self.limits().close_timeout);

@@ -5,6 +5,8 @@ use alloc::boxed::Box;
 use super::{Connection, End, HalfClose, Phase, Transport};
 use crate::codec::DecodeErrorKind::UnknownCommand;
 use crate::codec::{DecodeError, Limits};
+use crate::frame::Role;
+use crate::session::keep_alive::later;
 use crate::session::transit::transfer_timeout;
 use crate::session::{CloseReason, Instant, ProtocolError, Timer};
 
@@ -94,8 +96,24 @@ impl<I: Instant> Connection<I> {
         }
         if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
             self.clock.start(Timer::Close, self.limits().close_timeout);
+            // A client has already allowed for its output while it waited for DISCONNECT's receipt.
+            if self.peer == Role::Client && self.can_write() {
+                self.wait_for_last_write();
+            }
         } else {
             self.clock.stop(Timer::Close);
+        }
+    }
+
+    /// Postpones `close_timeout` while a large write may still be in transit. A WebSocket takes a
+    /// whole frame at once, and the final ERROR or RECEIPT waits until that is flushed.
+    fn wait_for_last_write(&mut self) {
+        let Limits { close_timeout, max_disconnect_timeout, .. } = *self.limits();
+        let timeout = transfer_timeout(close_timeout, self.last_write_len);
+        if let Some(time) = later(self.last_write_at, timeout.min(max_disconnect_timeout)) {
+            if !self.clock.has_passed(time) {
+                self.clock.postpone(Timer::Close, time);
+            }
         }
     }
 

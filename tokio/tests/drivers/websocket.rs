@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
 use stomp_proto::client::{Event, SendRequest};
-use stomp_proto::server::{self, ConnectResponse, Delivery};
+use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse};
 use stomp_proto::{Client, ClientConfig, CloseReason, Server, ServerConfig};
 use stomp_tokio::transport::{Transport, WebSocket};
 use stomp_tokio::{Driver, Next};
@@ -126,5 +126,50 @@ async fn conversions_fit_a_message_type_without_from() {
         let message = far.next().await.unwrap().unwrap();
         assert_eq!(message.is_text(), is_text);
         assert!(message.into_data().ends_with(&[body, b"\0"].concat()));
+    }
+}
+
+/// Ends a server's session `delay` after it has started to write a large frame. Returns how long
+/// the connection lasts from then on.
+async fn fail_during_a_large_frame(socket: Socket, len: usize, delay: Duration) -> Duration {
+    let mut server = Server::<_, ()>::new(ServerConfig::new(), Instant::now());
+    server.receive(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0");
+    let Some(server::Event::Connect { responder, .. }) = server.poll_event(Instant::now()) else {
+        panic!()
+    };
+    server.accept(responder, &ConnectResponse::new("s")).unwrap();
+    let subscription = server.open_subscription("a").unwrap();
+    let post = Delivery::builder("/t").body(vec![b'x'; len]).build();
+    server.deliver(subscription, &post, ()).unwrap();
+    let mut driver = Driver::with_transport(server, WebSocket::tungstenite(socket));
+    assert!(timeout(delay, driver.next_event()).await.is_err());
+
+    let start = Instant::now();
+    driver.session().fail(None, &ErrorResponse::new("shutting down"));
+    while driver.next_event().await.is_some() {}
+    start.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_frame_in_transit_and_the_error_after_it_outlast_the_close_timeout() {
+    let (near, far) = sockets().await;
+    let subscriber = tokio::spawn(async move {
+        let mut rest = Vec::new();
+        read_steadily(near, LARGE).await.get_mut().read_to_end(&mut rest).await.unwrap();
+        rest
+    });
+    fail_during_a_large_frame(far, LARGE, Duration::from_secs(1)).await;
+    assert!(String::from_utf8_lossy(&subscriber.await.unwrap()).contains("shutting down"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_frame_delays_closing_by_its_size_up_to_a_limit() {
+    // The time counts from the write, and is 5 s for each 64 KiB, but at most 60 s.
+    for (len, delay, expected) in
+        [(50_000, 1, 5), (256 << 10, 1, 19), (LARGE, 1, 59), (LARGE, 90, 5)]
+    {
+        let (_near, far) = sockets().await;
+        let elapsed = fail_during_a_large_frame(far, len, Duration::from_secs(delay)).await;
+        assert_eq!(elapsed.as_secs(), expected, "{len} bytes, written {delay} s before");
     }
 }
