@@ -26,6 +26,7 @@ use self::transport::StdTransport;
 use self::waiter::{Signal, USES_THREAD, Waiter};
 use crate::driver::{Activity, Link, Next, Schedule, Step};
 use crate::session::Session;
+use crate::session::connection::Hooks;
 
 /// Drives a [`Client`](crate::Client) or a [`Server`](crate::Server) over TCP or TLS, blocking the
 /// calling thread. See the [crate documentation](crate#example) for an example.
@@ -169,15 +170,32 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// [slow the peer down](crate::driver#back-pressure). The pause applies to this call only, so
     /// have `work` return when you can resume. A connection that ends is reported as
     /// [`Activity::Ending`]; see [`poll_activity`](crate::driver::Driver::poll_activity).
+    ///
+    /// If that ending stops `work`, each [`Waker::wake`] makes a paused call return it again, so that
+    /// you can still resume. `work` is also not called before the session is connected, after
+    /// `disconnect`, or while the outbox is full. To stay paused then, wait with
+    /// [`complete_io`](Self::complete_io), which a waker interrupts in any state.
     pub fn next_activity<W>(
         &mut self,
         is_paused: bool,
         mut work: impl FnMut() -> Option<W>,
     ) -> Option<Activity<S::Event, W>> {
-        self.block_on(|Self { session, link, schedule, .. }, cx| {
-            schedule.poll_activity(cx, session, link, Instant::now(), is_paused, |_| {
-                work().map_or(Poll::Pending, Poll::Ready)
-            })
+        self.block_on(|Self { session, link, schedule, waker }, cx| {
+            let polled =
+                schedule.poll_activity(cx, session, link, Instant::now(), is_paused, |_| {
+                    work().map_or(Poll::Pending, Poll::Ready)
+                });
+            let hooks = S::driver_hooks(session);
+            if polled.is_ready() || !is_paused || hooks.accepts_output(is_paused) {
+                return polled;
+            }
+            // Without events, work or I/O, nothing else would ever end this call.
+            match hooks.ending() {
+                Some(reason) if waker.0.is_woken.swap(false, Ordering::AcqRel) => {
+                    Poll::Ready(Some(Activity::Ending(reason)))
+                }
+                _ => Poll::Pending,
+            }
         })
     }
 
@@ -196,8 +214,9 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// Waits until bytes were read or written, a deadline took effect, or a [`Waker`] was used.
     /// Returns `false` when the connection is finished.
     ///
-    /// Poll all of the session's events before each call. Nothing is written while you handle
-    /// them, so prefer [`next_event_or`](Self::next_event_or) unless your handlers are quick.
+    /// Poll all of the session's events before each call, unless you mean to pause them. Nothing is
+    /// written while you handle them, so prefer [`next_event_or`](Self::next_event_or) unless your
+    /// handlers are quick.
     #[must_use = "`false` ends the loop"]
     pub fn complete_io(&mut self) -> bool {
         self.block_on(|Self { session, link, schedule, waker }, cx| {

@@ -2,7 +2,7 @@
 //!
 //! `std` has no `poll`, so the portable way to wait is to retry after a short pause. Where
 //! possible, a helper thread blocks in `peek` instead, which reports input at once and costs nothing
-//! when idle. //! Socket timeouts are not an alternative: Winsock leaves the socket in an undefined state.
+//! when idle. Socket timeouts are not an alternative: Winsock leaves the socket in an undefined state.
 
 use alloc::sync::Arc;
 use alloc::task::Wake;

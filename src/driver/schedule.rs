@@ -59,6 +59,7 @@ pub enum Activity<E, W> {
     /// | [`PeerSilent`](CloseReason::PeerSilent), [`TimedOut`](CloseReason::TimedOut) | The peer missed a deadline. | stops |
     ///
     /// This is returned once, and again if the reason changes, for example from `Eof` to `Lost`.
+    /// The blocking driver also repeats it [when it is woken](crate::blocking::Driver::next_activity).
     /// `Closed` can have another reason, because the remaining frames may include DISCONNECT or
     /// ERROR. A silent peer that sends again before you resume keeps its session.
     Ending(CloseReason),

@@ -12,6 +12,7 @@ use stomp_proto::client::{
     AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest,
 };
 use stomp_proto::codec::DecodeErrorKind;
+use stomp_proto::driver::Activity;
 use stomp_proto::{
     Client, ClientConfig, CloseReason, Io, ProtocolError, Server, ServerConfig, Session,
 };
@@ -76,6 +77,29 @@ fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
         assert_eq!(driver.into_session().stats().frames_queued, 101);
         let seen = join(broker)?;
         assert_eq!((seen.log.sent.len(), seen.closed), (100, Some(CloseReason::Eof)));
+        Ok(())
+    })
+}
+
+/// A paused loop learns through its work that it can resume, but work stops with the connection.
+#[test]
+fn paused_loop_is_woken_after_the_connection_has_failed() -> Outcome<()> {
+    in_time(|| {
+        let (near, mut far) = sockets();
+        let client = Client::new(ClientConfig::new("/").limits(patient()), Instant::now())?;
+        let mut driver = Driver::new(client, near)?;
+        driver.flush()?;
+        far.write_all(b"CONNECTED\nversion:1.2\n\n\0RECEIPT\nreceipt-id:last\n\n\0")?;
+        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        driver.session().handle_lost();
+        let ending = Some(Activity::Ending(CloseReason::Lost));
+        assert_eq!(driver.next_activity(true, || Some(())), ending);
+
+        let waker = driver.waker();
+        thread::spawn(move || waker.wake());
+        assert_eq!(driver.next_activity(true, || Some(())), ending);
+        assert!(matches!(driver.next_event(), Some(Event::UnknownReceipt(_))));
+        assert_eq!(driver.next_event(), Some(Event::Closed(CloseReason::Lost)));
         Ok(())
     })
 }

@@ -143,6 +143,9 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// The pause applies to this call only. A connection that ends is reported as
     /// [`Activity::Ending`]; see [`poll_activity`](driver::Driver::poll_activity).
     ///
+    /// Wait for the moment to resume in another branch of `tokio::select!`, rather than in `work`,
+    /// which is not polled while the outbox is full or after the connection has failed.
+    ///
     /// # Cancel safety
     ///
     /// This method is cancel safe if `work` is.
