@@ -21,7 +21,9 @@ type Request = server::Event<Option<AckToken>>;
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
-const LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::SERVER };
+const SERVER_LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::SERVER };
+// A broker relays more than a server accepts, and a message that we refused would block its queue.
+const CLIENT_LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::CLIENT };
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -54,7 +56,8 @@ async fn open(client: TcpStream, broker: String) {
 }
 
 pub(crate) async fn serve(client: impl Transport, broker: impl Transport) -> Result<()> {
-    let config = ServerConfig::new().limits(LIMITS).strict_write_timeout(Duration::from_secs(30));
+    let config = ServerConfig::new().limits(SERVER_LIMITS);
+    let config = config.strict_write_timeout(Duration::from_secs(30));
     let mut client = Driver::with_transport(Server::new(config, Instant::now()), client);
     let Some(Request::Connect { frame, responder }) = client.next_event().await else {
         while client.next_event().await.is_some() {}
@@ -62,7 +65,7 @@ pub(crate) async fn serve(client: impl Transport, broker: impl Transport) -> Res
     };
 
     // The broker checks the client's credentials.
-    let mut config = ClientConfig::new("/").heart_beat(HEART_BEAT).limits(LIMITS);
+    let mut config = ClientConfig::new("/").heart_beat(HEART_BEAT).limits(CLIENT_LIMITS);
     if let (Some(login), Some(passcode)) = (frame.login(), frame.passcode()) {
         config = config.login(login).passcode(passcode);
     }

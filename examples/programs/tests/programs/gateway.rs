@@ -216,6 +216,25 @@ async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
     assert!(numbers(&broker.await.unwrap(), "SEND", "number").into_iter().eq(0..COUNT));
 }
 
+#[tokio::test(start_paused = true)]
+async fn message_with_more_headers_than_a_server_accepts_is_relayed() {
+    let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
+    tokio::spawn(program::serve(ByteStream::new(near), ByteStream::new(far)));
+    tokio::spawn(peer(broker_end, Fast, "CONNECTED\nversion:1.2\n\n\0", |frame, sender| {
+        if let Some(id) = header(frame, "id") {
+            let head = format!("MESSAGE\nsubscription:{id}\nmessage-id:1\ndestination:/q\n");
+            sender.send(format!("{head}{}\nbody\0", "name:value\n".repeat(200))).unwrap();
+        }
+    }));
+    client.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0").await.unwrap();
+    let (mut client, mut frame) = (BufReader::new(client), Vec::new());
+    client.read_until(0, &mut Vec::new()).await.unwrap();
+    client.write_all(b"SUBSCRIBE\nid:0\ndestination:/q\n\n\0").await.unwrap();
+    client.read_until(0, &mut frame).await.unwrap();
+    let frame = String::from_utf8(frame).unwrap();
+    assert!(frame.starts_with("MESSAGE\n") && frame.ends_with("body\0"), "{frame}");
+}
+
 #[test]
 fn program_passes_on_credentials_and_a_refusal() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
