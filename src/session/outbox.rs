@@ -192,6 +192,9 @@ impl Outbox {
     /// Performs one vectored write, removes the written bytes, and returns their number. It does
     /// not flush.
     ///
+    /// On Linux, a vectored write to a socket can raise SIGPIPE after the peer has left. Rust
+    /// programs ignore that signal, and a host in another language must do so too.
+    ///
     /// # Errors
     ///
     /// Returns the writer's error, and removes nothing. Retry after `Interrupted` or `WouldBlock`.
@@ -211,7 +214,8 @@ impl Outbox {
     /// Calls a non-blocking vectored write once, and removes the bytes that it accepts.
     ///
     /// This implements [`Transport::poll_write`](crate::driver::Transport::poll_write) for a byte
-    /// stream. Nothing is removed if `write` is pending or fails.
+    /// stream. Nothing is removed if `write` is pending or fails. The note on SIGPIPE at
+    /// [`write_to`](Self::write_to) applies here too.
     #[cfg(feature = "std")]
     pub fn poll_write_with(
         &mut self,
