@@ -46,20 +46,23 @@ pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
 /// Returns the `/`, `?` or `#` that evidently belongs to the user or password.
 ///
 /// In `scheme://authority/path@tail`, the host is in `authority` if the virtual host contains `@`,
-/// and in `tail` if the password contains `/`. The rule is that of stomp-tokio's `Address`.
+/// and in `tail` if the password contains `/`. The rule is that of stomp-tokio's `Address`,
+/// except that it accepts a URI without a password, and one that starts with an evident server.
 fn unescaped_delimiter(text: &str) -> Option<char> {
     let (_, rest) = text.split_once("://")?;
     let (before, tail) = rest.rsplit_once('@')?;
+    if !before.contains(':') {
+        // Neither reading has a password.
+        return None;
+    }
     let delimiter = before.chars().find(|character| "#/?".contains(*character))?;
-    let (authority, path) = before.split_once(delimiter)?;
+    let (authority, _) = before.split_once(delimiter)?;
 
-    let may_have_password = authority.contains(':') || path.contains(':');
-    let tail_host = tail.split(['/', '?']).next().unwrap_or_default().trim_end();
+    let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default().trim_end();
     let has_port = tail_host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let tail_is_server =
-        has_port || (may_have_password && (tail.starts_with('[') || tail.contains('/')));
+    let tail_is_server = has_port || tail.starts_with('[') || tail.contains('/');
     // In `user:12/x@host` the colon starts a password.
-    let starts_password = may_have_password && !authority.contains('@') && !is_server(authority);
+    let starts_password = !authority.contains('@') && !is_server(authority);
     (delimiter != '/' || tail_is_server || starts_password).then_some(delimiter)
 }
 
@@ -144,6 +147,25 @@ mod tests {
             }
         }
         assert!(parse("amqp://user:12/x@mq").unwrap_err().contains("%2F"));
+    }
+
+    #[test]
+    fn virtual_host_may_end_like_a_port_if_no_password_can_be_misread() {
+        for (server, vhost) in [("mq", "team@prod:1"), ("mq", "a=b@c:1"), ("u:p@mq", "team@r&d:1")]
+        {
+            let uri = parse(&format!("amqp://{server}/{vhost}")).unwrap();
+            assert_eq!((&*uri.authority.host, &*uri.vhost), ("mq", vhost));
+        }
+    }
+
+    #[test]
+    fn unusual_port_before_an_at_sign_needs_a_user_or_an_escape() {
+        // This is also the user `mq` with the password `5673/team` on the host `prod`.
+        assert!(parse("amqp://mq:5673/team@prod").unwrap_err().contains("%40"));
+        for text in ["amqp://mq:5673/team%40prod", "amqp://guest:guest@mq:5673/team@prod"] {
+            let uri = parse(text).unwrap();
+            assert_eq!((uri.authority.port, &*uri.vhost), (5673, "team@prod"));
+        }
     }
 
     #[test]
