@@ -58,8 +58,8 @@ impl RabbitMq {
     /// Returns how many files the connections to RabbitMQ can hold open.
     #[cfg(unix)]
     pub(crate) fn open_files(&self) -> usize {
-        // The socket, and the handle that shuts it down.
-        if self.is_selected() { self.max_sessions.get().saturating_mul(2) } else { 0 }
+        // The socket, the handle that shuts it down, and one that the AMQP library opens.
+        if self.is_selected() { self.max_sessions.get().saturating_mul(3) } else { 0 }
     }
 
     /// Creates the backend if a URI is given, and logs who may log in.

@@ -93,6 +93,14 @@ fn low_hard_limit_of_open_files_is_reported() {
 }
 
 #[test]
+fn session_in_rabbitmq_counts_as_three_more_open_files() {
+    // No server listens here. The warning comes before the broker connects.
+    let options = "--amqp amqp://127.0.0.1:1 --max-connections 50 --max-sessions 40";
+    let log = start_after("ulimit -n 100", options).ended().log;
+    assert!(log.contains("the broker can need 234"), "{log}");
+}
+
+#[test]
 fn bare_port_is_on_loopback() {
     let program = Program::start(&["--tcp", "0", "--ws", "0"]);
     assert!(program.listens("tcp").ip().is_loopback() && program.listens("ws").ip().is_loopback());
