@@ -127,6 +127,7 @@ pub mod websocket;
 pub use bytes;
 #[doc(inline)]
 pub use client::{Client, ClientConfig};
+#[doc(inline)]
 pub use codec::{Limits, MalformedHeader};
 #[doc(inline)]
 pub use frame::{AckMode, Command, Frame, FrameRef, Headers, Role, SharedStr};

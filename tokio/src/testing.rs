@@ -36,9 +36,9 @@ const BUFFER_LEN: usize = 16 << 10;
 pub struct Broker(Arc<Mutex<State>>);
 
 impl Broker {
-    /// Creates an empty, lenient broker.
+    /// Creates an empty, lenient broker; prefer [`Broker::strict`].
     ///
-    /// It accepts acknowledgements that real brokers refuse, so prefer [`Broker::strict`].
+    /// This one accepts acknowledgements that real brokers refuse.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
