@@ -132,13 +132,15 @@ fn a_changed_ratio_count_or_version_fails_the_ratio_check() {
 
 #[test]
 fn the_guide_names_each_error_variant() {
-    let page = read("src/guide/errors.md");
+    let pages = ["src/guide/errors.md", "tokio/src/guide/guide.md"].map(read);
+    let sections = pages.iter().flat_map(|page| page.split("\n#").skip(1));
     let paths = ["src", "tokio/src"].iter().flat_map(|it| files(&root().join(it), "rs"));
     let source: String = paths.map(read).collect();
     let core = ["RequestError", "UsageError", "CloseReason", "ProtocolError"].map(|it| (it, it));
-    let tokio = ["ConnectError", "SendError", "Error", "EndReason"].map(|it| (it, "tokio"));
+    let tokio =
+        ["ConnectError", "SendError", "Error", "EndReason"].map(|it| (it, "about each error"));
     for (name, heading) in core.into_iter().chain(tokio) {
-        let section = page.split("\n# ").find(|it| it.lines().next().unwrap().contains(heading));
+        let section = sections.clone().find(|it| it.lines().next().unwrap().contains(heading));
         let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1;
         let lines = body.lines().take_while(|line| *line != "}").map(str::trim);
         let variants: Vec<_> = lines.filter(|line| line.starts_with(char::is_uppercase)).collect();
