@@ -238,12 +238,9 @@ impl Scanner {
         self.offset
     }
 
-    /// Frees the memory for the headers of the last frame, if there were many.
+    /// Frees the memory for the headers of the last frame.
     pub(super) fn shrink(&mut self) {
-        // Space for the headers of an ordinary frame costs less than allocating it for each one.
-        if self.head.spans.capacity() > 8 {
-            self.head.spans = Vec::new();
-        }
+        self.head.spans = Vec::new();
     }
 
     pub(super) fn spans(&self) -> &[Span] {

@@ -61,9 +61,6 @@ pub(super) const BURST: usize = 128 << 10;
 /// Like [`BURST`], for the outbox's queues, which take up to 80 bytes per frame.
 const BURST_FRAMES: usize = 1024;
 
-/// An idle outbox keeps its queue for this many frames, which saves an allocation for the next one.
-const IDLE_FRAMES: usize = 4;
-
 /// Enough bytes for the command and headers of most frames.
 const HEAD_CAPACITY: usize = 256;
 
@@ -302,8 +299,7 @@ impl Outbox {
         self.discarded = self.discarded.saturating_add(self.len);
         self.chunks = VecDeque::new();
         self.tail = BytesMut::new();
-        self.frames.clear();
-        self.frames.shrink_to(IDLE_FRAMES);
+        self.frames = VecDeque::new();
         (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
     }
 

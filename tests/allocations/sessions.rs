@@ -198,7 +198,7 @@ fn an_idle_client_allocates_each_buffer_once() {
         client.ack(&message.token().unwrap()).unwrap();
         rest(&mut client, now + 5);
     });
-    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [4, 3]);
+    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [6, 5]);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn an_idle_server_allocates_each_buffer_once() {
         server.confirm(responder);
         rest(&mut server, 20);
     });
-    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [3, 6]);
+    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [5, 8]);
 }
 
 fn assert_within<S>(most: usize, make: impl FnOnce() -> S) {
