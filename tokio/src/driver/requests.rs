@@ -61,7 +61,13 @@ impl Requests<'_> {
                 Err(CallError::LOST)
             }
             Action::Settle(settlement) => transactions.settle(protocol, settlement),
-            Action::Begin { transaction } => transactions.begin(protocol, *transaction),
+            Action::Begin { transaction } => {
+                // The client's own transactions must not use up the broker's limit.
+                if transactions.open.count() >= self.server.broker().max_transactions {
+                    self.inboxes.unsubscribes.finish_returns(protocol);
+                }
+                transactions.begin(protocol, *transaction)
+            }
             Action::SendInTransaction { message, transaction } => {
                 transactions.send(protocol, *transaction, message, self.server)
             }
@@ -138,7 +144,9 @@ impl Requests<'_> {
         } else {
             None
         };
-        self.inboxes.subscribed(key, handle, id, receipt, scope, Untaken::new(can_return));
+        let untaken =
+            Untaken::new(can_return, self.transactions.open.clone(), broker.max_transactions);
+        self.inboxes.subscribed(key, handle, id, receipt, scope, untaken);
         Ok(receipt.into())
     }
 

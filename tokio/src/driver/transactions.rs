@@ -15,6 +15,7 @@ use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId}
 use stomp_proto::{Refused, RequestError};
 
 use super::frames::{Protocol, Queued, send_request, with_headers};
+use super::unsubscribes::{OpenGuard, OpenTransactions};
 use crate::command::{Key, Outgoing, Settlement};
 use crate::error::CallError;
 use crate::profile::Server;
@@ -22,12 +23,17 @@ use crate::unacked::{Status, Ticket, Verdict};
 
 /// The transactions of a session, by key. Each stays here until its handle is dropped.
 #[derive(Default)]
-pub(super) struct Transactions(BTreeMap<Key, Transaction>);
+pub(super) struct Transactions {
+    by_key: BTreeMap<Key, Transaction>,
+    pub(super) open: OpenTransactions,
+}
 
 #[derive(Default)]
 struct Transaction {
     /// The sans-IO client's transaction, or `None` once COMMIT or ABORT is queued.
     handle: Option<client::Transaction>,
+    /// `Some` as long as `handle` is.
+    guard: Option<OpenGuard>,
     /// How many SENDs have asked for a receipt. `unconfirmed` has the numbers of those that still
     /// wait for it.
     sends: u64,
@@ -50,8 +56,9 @@ struct Transaction {
 
 impl Transactions {
     pub(super) fn begin(&mut self, protocol: &mut Protocol, key: Key) -> Result<Queued, CallError> {
-        self.0
-            .insert(key, Transaction { handle: Some(protocol.begin()?), ..Transaction::default() });
+        let handle = Some(protocol.begin()?);
+        let guard = Some(self.open.add());
+        self.by_key.insert(key, Transaction { handle, guard, ..Transaction::default() });
         Ok(Queued::Frame)
     }
 
@@ -126,7 +133,7 @@ impl Transactions {
     /// Aborts an open transaction whose handle the application still has.
     fn force_abort(&mut self, protocol: &mut Protocol, key: Key) -> Result<(), RequestError> {
         self.release(protocol, key).ok_or(RequestError::Ended)?;
-        self.0.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
+        self.by_key.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
         Ok(())
     }
 
@@ -204,7 +211,7 @@ impl Transactions {
             transaction.write_second_round(protocol, key, has_receipts)?;
         }
         if server.broker().commit_forgets_open_acks {
-            for other in self.0.values_mut() {
+            for other in self.by_key.values_mut() {
                 other.forgotten_acks = other.written_acks;
             }
         }
@@ -230,7 +237,7 @@ impl Transactions {
 
     /// Forgets a transaction. If it is still open, queues ABORT and returns `Some`.
     pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<()> {
-        let transaction = self.0.remove(&key)?;
+        let transaction = self.by_key.remove(&key)?;
         for (index, (ticket, _)) in transaction.acks.iter().enumerate() {
             ticket.delist(index < transaction.forgotten_acks);
         }
@@ -248,22 +255,22 @@ impl Transactions {
     /// Records the receipt of a SEND. If that completes a commit, returns the receipt of COMMIT.
     pub(super) fn confirm_send(&mut self, receipt: &str) -> Option<ReceiptId> {
         let (key, number) = parse_receipt(receipt)?;
-        let transaction = self.0.get_mut(&key)?;
+        let transaction = self.by_key.get_mut(&key)?;
         transaction.unconfirmed.remove(&number);
         transaction.early_receipt.filter(|_| transaction.unconfirmed.is_empty())
     }
 
     /// Returns whether a confirmed commit still has acknowledgements to write.
     pub(super) fn needs_second_round(&self, key: Key) -> bool {
-        self.0.get(&key).is_some_and(|transaction| !transaction.held.is_empty())
+        self.by_key.get(&key).is_some_and(|transaction| !transaction.held.is_empty())
     }
 
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
-        self.0.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
+        self.by_key.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
     }
 
     fn get(&mut self, key: Key) -> Result<&mut Transaction, CallError> {
-        self.0.get_mut(&key).ok_or(CallError::LOST)
+        self.by_key.get_mut(&key).ok_or(CallError::LOST)
     }
 }
 
@@ -287,10 +294,12 @@ impl Transaction {
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
         }
-        queue(request).map_err(|refused| {
+        if let Err(refused) = queue(request) {
             self.handle = Some(refused.value);
-            refused.error.into()
-        })
+            return Err(refused.error.into());
+        }
+        self.guard = None;
+        Ok(())
     }
 
     fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), CallError> {

@@ -2,7 +2,7 @@
 //! with it, and the time from which its id can be used again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use stomp_proto::client::{
     AckRequest, AckToken, ReceiptId, SubscriptionHandle, Transaction, UnsubscribeRequest,
@@ -18,6 +18,25 @@ const MAX_RETURNED: usize = 1000;
 /// How many ids of ended subscriptions are remembered.
 const MAX_ENDED: usize = 1024;
 
+/// Counts the open transactions of a session, including those that return messages.
+#[derive(Clone, Default)]
+pub(super) struct OpenTransactions(Arc<()>);
+
+/// Counts as an open transaction until it is dropped.
+pub(super) struct OpenGuard {
+    _counted: Weak<()>,
+}
+
+impl OpenTransactions {
+    pub(super) fn count(&self) -> usize {
+        Arc::weak_count(&self.0)
+    }
+
+    pub(super) fn add(&self) -> OpenGuard {
+        OpenGuard { _counted: Arc::downgrade(&self.0) }
+    }
+}
+
 /// The messages of a subscription that the application will never take.
 ///
 /// RabbitMQ keeps them with the connection after UNSUBSCRIBE. It refuses a NACK after that frame,
@@ -30,12 +49,19 @@ pub(super) struct Untaken {
     /// The messages whose NACK is not queued yet, in order of arrival.
     tokens: BTreeMap<u64, AckToken>,
     count: usize,
-    transaction: Option<Transaction>,
+    transaction: Option<(Transaction, OpenGuard)>,
+    open: OpenTransactions,
+    /// How many open transactions the broker allows.
+    max_open: usize,
 }
 
 impl Untaken {
-    pub(super) fn new(can_return: Option<fn(&Frame) -> bool>) -> Self {
-        Self { can_return, ..Self::default() }
+    pub(super) fn new(
+        can_return: Option<fn(&Frame) -> bool>,
+        open: OpenTransactions,
+        max_open: usize,
+    ) -> Self {
+        Self { can_return, open, max_open, ..Self::default() }
     }
 
     pub(super) fn extend(&mut self, deliveries: impl IntoIterator<Item = Delivery>) {
@@ -56,10 +82,14 @@ impl Untaken {
         protocol: &mut Protocol,
         request: UnsubscribeRequest<'_>,
     ) -> Result<(), RequestError> {
+        if self.transaction.is_none() && self.open.count() >= self.max_open {
+            // Another BEGIN would end the session, so the messages stay with the connection.
+            self.tokens.clear();
+        }
         while let Some(token) = self.tokens.first_entry() {
-            let transaction = match &self.transaction {
+            let (transaction, _) = match &self.transaction {
                 Some(transaction) => transaction,
-                None => self.transaction.insert(protocol.begin()?),
+                None => self.transaction.insert((protocol.begin()?, self.open.add())),
             };
             // RabbitMQ can be configured to discard a message by default.
             let nack = AckRequest::new(token.get()).header("requeue", "true");
@@ -67,7 +97,7 @@ impl Untaken {
             token.remove();
         }
         protocol.unsubscribe(request)?;
-        if let Some(transaction) = self.transaction.take() {
+        if let Some((transaction, _)) = self.transaction.take() {
             let result = protocol.commit(transaction);
             debug_assert!(result.is_ok(), "COMMIT needs no capacity and no receipt");
         }
@@ -138,6 +168,16 @@ impl Unsubscribes {
             self.reserve(id, receipt);
         }
         true
+    }
+
+    /// Completes the returns of messages that a full outbox has interrupted, which ends their
+    /// transactions. Stops if the outbox fills up again.
+    pub(super) fn finish_returns(&mut self, protocol: &mut Protocol) {
+        while self.unqueued.iter().any(|unsubscribe| unsubscribe.untaken.transaction.is_some()) {
+            if !self.queue_next(protocol, no_objection) {
+                return;
+            }
+        }
     }
 
     /// If the UNSUBSCRIBE of this id is not queued yet, makes it the next one and returns `true`.

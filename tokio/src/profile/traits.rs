@@ -3,6 +3,8 @@
 
 use core::time::Duration;
 
+use stomp_proto::Limits;
+
 use super::Profile;
 
 /// The behaviour of one server.
@@ -66,6 +68,8 @@ pub(crate) struct Traits {
     pub(crate) delivers_after_unsubscribe: bool,
     /// Whether unacknowledged messages stay with the connection after UNSUBSCRIBE.
     pub(super) keeps_unacked: bool,
+    /// How many open transactions it allows. One more ends the session.
+    pub(crate) max_transactions: usize,
     /// The header of SUBSCRIBE whose value also applies to later subscriptions that lack it. The
     /// value `0` ends that.
     pub(crate) inherited_prefetch_header: Option<&'static str>,
@@ -114,6 +118,7 @@ pub(super) const GENERIC: Traits = Traits {
     commit_forgets_open_acks: false,
     delivers_after_unsubscribe: false,
     keeps_unacked: false,
+    max_transactions: usize::MAX,
     inherited_prefetch_header: None,
 };
 
@@ -173,6 +178,7 @@ const STOMP_BROKER: Traits = Traits {
     profile: Profile::StompBroker,
     name: Some("stomp-broker"),
     keeps_unacked: true,
+    max_transactions: Limits::SERVER.max_transactions,
     inherited_prefetch_header: Some("prefetch-count"),
     has_known_errors: true,
     opens_temp_queues: true,

@@ -228,6 +228,55 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn returning_messages_stays_within_the_limit_of_open_transactions() {
+    for (server, open, aborted, is_returned) in [
+        (STOMP_BROKER, 15, 0, true),
+        (STOMP_BROKER, 16, 0, false),
+        (STOMP_BROKER, 16, 1, true),
+        (RABBITMQ, 16, 0, true),
+    ] {
+        for is_dropped in [true, false] {
+            let (client, _peer, mut connection) = start_as(config(), server).await;
+            let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+            connection.deliver("1", "a").await;
+            let mut transactions = Vec::new();
+            for _ in 0..open {
+                transactions.push(client.begin().await.unwrap());
+            }
+            transactions.truncate(open - aborted);
+            written(&mut connection).await;
+            let work =
+                async { if is_dropped { drop(jobs) } else { jobs.unsubscribe().await.unwrap() } };
+            let ((), written) = tokio::join!(work, written(&mut connection));
+            let frames =
+                if is_returned { "BEGIN NACK:a UNSUBSCRIBE:1 COMMIT" } else { "UNSUBSCRIBE:1" };
+            assert_eq!(written, frames, "{server} {open} {aborted} {is_dropped}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_allowed_begin_does_not_overtake_an_interrupted_return() {
+    let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };
+    let (client, _peer, mut connection) = start_as(config().limits(limits), STOMP_BROKER).await;
+    let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+    let mut transactions = Vec::new();
+    for _ in 0..15 {
+        transactions.push(client.begin().await.unwrap());
+    }
+    for number in 0..20 {
+        connection.deliver("1", &number.to_string()).await;
+    }
+    written(&mut connection).await;
+    drop(jobs);
+    // The task writes the first frames, so that the outbox has capacity when the call arrives.
+    tokio::task::yield_now().await;
+    let (last, written) = tokio::join!(client.begin(), written(&mut connection));
+    assert!(last.is_ok());
+    assert!(written.ends_with("NACK:19 UNSUBSCRIBE:1 COMMIT BEGIN"), "{written}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn message_is_not_returned_if_a_nack_could_do_harm() {
     for (profile, line, is_returned) in [
         (Profile::RabbitMq, "x-delivery-count:9", true),
