@@ -40,6 +40,9 @@ pub(super) struct Ledger {
     flushes: usize,
     /// The messages that are [resent alone](LOSSES_BEFORE_ISOLATION).
     isolated: BTreeSet<Key>,
+    /// The subscriptions whose resubscribe was pending in a session that [may have ended with a
+    /// refusal](Server::can_hide_refusal), and that have not been confirmed since.
+    lost_resubscribes: BTreeSet<Key>,
     /// The message that became pending last.
     last_send: Option<Key>,
     resend: Resend,
@@ -214,7 +217,10 @@ impl Ledger {
             self.entries.insert(key, entry);
             return None;
         }
-        self.confirms_subscribe |= matches!(entry.call.action, Action::Subscribe(_));
+        if matches!(entry.call.action, Action::Subscribe(_)) {
+            self.confirms_subscribe = true;
+            self.lost_resubscribes.remove(&key);
+        }
         self.release(&entry.call, false);
         Some(entry.call)
     }
@@ -252,6 +258,7 @@ impl Ledger {
 
     /// Cancels a call. A message within `max_pending` and an acknowledgement are still sent.
     pub(super) fn cancel(&mut self, key: Key) {
+        self.lost_resubscribes.remove(&key);
         match self.entries.get(key).map(|entry| &entry.call.action) {
             Some(Action::Send { .. }) if !self.held.contains(&key) => {}
             Some(Action::Settle(_) | Action::SettleInTransaction { .. }) | None => {}
@@ -313,13 +320,19 @@ impl Ledger {
 
         let lost = self.ready().filter(|call| call.action.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
-        for (key, outcome) in outcomes {
+        for (key, mut outcome) in outcomes {
             let Some(entry) = expected(self.entries.get_mut(key)) else { continue };
             let Some(PendingFrame { receipt, .. }) = expected(entry.frame.take()) else { continue };
             if sent(receipt) != Sent::NotWritten {
                 entry.losses = entry.losses.saturating_add(1);
                 if entry.sent != Sent::Received {
                     entry.sent = sent(receipt);
+                }
+                // One such loss is probably the network's, but a second one counts as a refusal.
+                let may_be_refused =
+                    error.is_none() && entry.call.is_resubscribe() && server.can_hide_refusal();
+                if may_be_refused && !self.lost_resubscribes.insert(key) {
+                    outcome = Outcome::RetryAsSuspect;
                 }
             }
             match outcome {

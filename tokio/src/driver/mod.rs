@@ -195,6 +195,7 @@ async fn run_connection(
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
     let (session, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
     let start = Instant::now();
+    pump.lock().session.server.is_websocket = address.websocket.is_some();
     pump.lock().session.begin(session, start).map_err(ConnectError::Config)?;
 
     let (reason, io) = pump.run(&mut transport).await;

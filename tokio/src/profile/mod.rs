@@ -92,6 +92,8 @@ pub(crate) struct Server {
     pub(crate) classifier: Option<Classifier>,
     /// The heart-beat timing, if the application has set it.
     pub(crate) timing: Option<HeartBeatTiming>,
+    /// Whether the latest connection is a WebSocket.
+    pub(crate) is_websocket: bool,
 }
 
 impl Server {
@@ -126,6 +128,11 @@ impl Server {
     pub(crate) fn broker(&self) -> &'static Traits {
         let (endpoint, detected) = (self.endpoint(), self.detected.unwrap_or(&GENERIC));
         if endpoint.is_relay || endpoint.profile == detected.profile { detected } else { endpoint }
+    }
+
+    /// Returns whether a session that ends without an ERROR can still have ended with a refusal.
+    pub(crate) fn can_hide_refusal(&self) -> bool {
+        self.is_websocket && self.endpoint().closes_websocket_silently
     }
 
     /// Returns the heart-beat timing for this server.

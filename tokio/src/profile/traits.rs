@@ -28,6 +28,8 @@ pub(crate) struct Traits {
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
     pub(crate) websocket_max_message_len: Option<usize>,
+    /// Whether it can close a WebSocket without sending the ERROR of a refusal.
+    pub(super) closes_websocket_silently: bool,
     /// Whether it keeps memory for each transaction id until the connection ends. Reusing an id
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
@@ -102,6 +104,7 @@ pub(super) const GENERIC: Traits = Traits {
     needs_binary_type: false,
     has_known_errors: false,
     websocket_max_message_len: None,
+    closes_websocket_silently: false,
     keeps_transaction_ids: false,
     idle_timeout: None,
     silent_intervals: 1,
@@ -126,6 +129,7 @@ pub(super) const RABBITMQ: Traits = Traits {
     profile: Profile::RabbitMq,
     name: Some("RabbitMQ"),
     has_known_errors: true,
+    closes_websocket_silently: true,
     opens_temp_queues: true,
     cumulative_ack_spans_subscriptions: true,
     keeps_unacked: true,

@@ -2,14 +2,17 @@
 
 use core::future::ready;
 use core::sync::atomic::{AtomicU32, Ordering};
+use core::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
-use stomp_tokio::{Client, Config, Profile};
+use stomp_tokio::SubscriptionStatus::{self, Active, Ended};
+use stomp_tokio::{Client, Config, EndReason, Profile};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::time::{sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
-use crate::peer::{Peer, secs, soon};
+use crate::peer::{ACTIVEMQ, Peer, RABBITMQ, header, secs, soon};
 use crate::transports::accept_websocket;
 
 type Socket = WebSocketStream<DuplexStream>;
@@ -233,4 +236,66 @@ async fn connect_headers_are_computed_before_those_of_the_upgrade() {
     };
     start(plain().websocket_headers_from(source("HTTP")).headers_from(source("STOMP")), "").await;
     assert_eq!([order.recv().await, order.recv().await], [Some("STOMP"), Some("HTTP")]);
+}
+
+/// Subscribes to `/locked` and `/free`. From the second session on, the broker closes the connection
+/// without an ERROR at each SUBSCRIBE of `/locked` for which `closes` returns `true`, given the
+/// number of the session. Returns the state after ten minutes, and the longest wait for that frame.
+async fn close_at_subscribe(
+    server: &'static str,
+    closes: fn(u64) -> bool,
+) -> (u64, [SubscriptionStatus; 2], Duration) {
+    let (config, mut peer) = Peer::behind(plain().receipts(true));
+    let (longest_wait, result) = watch::channel(Duration::ZERO);
+    tokio::spawn(async move {
+        for session in 1.. {
+            let mut socket = accept_async(peer.stream().await).await.unwrap();
+            socket.next().await.unwrap().unwrap();
+            socket.send(format!("CONNECTED\nversion:1.2\n{server}\n\0").into()).await.unwrap();
+            let start = Instant::now();
+            'session: while let Some(Ok(message)) = socket.next().await {
+                for frame in message.to_text().unwrap().split('\0') {
+                    if frame.contains("/locked") {
+                        longest_wait.send_modify(|wait| *wait = start.elapsed().max(*wait));
+                        if session > 1 && closes(session) {
+                            break 'session;
+                        }
+                    }
+                    if let Some(id) = header(frame, "receipt") {
+                        let receipt = format!("RECEIPT\nreceipt-id:{id}\n\n\0");
+                        socket.send(receipt.into()).await.unwrap();
+                    }
+                }
+                // End the first sessions even if they work.
+                if session < 8 && message.to_text().unwrap().contains("/free") {
+                    break;
+                }
+            }
+        }
+    });
+    let client = config.connect().await.unwrap();
+    let locked = client.subscribe("/locked").await.unwrap();
+    let free = client.subscribe("/free").await.unwrap();
+    sleep(secs(600)).await;
+    let longest_wait = *result.borrow();
+    (client.state().sessions, [locked.status(), free.status()], longest_wait)
+}
+
+/// RabbitMQ deletes a quorum queue's message after 20 deliveries, and each session is one.
+#[tokio::test(start_paused = true)]
+async fn resubscribe_that_rabbitmq_keeps_closing_on_is_retried_like_a_refused_one() {
+    let (sessions, statuses, _) = close_at_subscribe(RABBITMQ, |_| true).await;
+    assert!((15..20).contains(&sessions), "{sessions}");
+    assert_eq!(statuses, [Ended(EndReason::NotRenewed), Active]);
+
+    let (_, statuses, _) = close_at_subscribe(RABBITMQ, |session| session < 12).await;
+    assert_eq!(statuses, [Active, Active]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn resubscribe_is_not_delayed_after_single_losses_or_on_other_servers() {
+    let every_other = close_at_subscribe(RABBITMQ, |session| session < 8 && session % 2 == 0);
+    assert_eq!(every_other.await, (8, [Active, Active], Duration::ZERO));
+    let other_server = close_at_subscribe(ACTIVEMQ, |session| session < 12);
+    assert_eq!(other_server.await, (12, [Active, Active], Duration::ZERO));
 }
