@@ -46,7 +46,7 @@ const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection wi
     the result is `Unknown`.";
 const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
-    The client then reconnects with its back-off until one arrives.";
+    The retries are still limited, but `status` may not show the refusal.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
