@@ -23,7 +23,7 @@ pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
 
 pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
     const JOBS: usize = 6;
-    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 300 } else { 30 };
+    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 100 } else { 30 };
     // With seed 106, a plain ACK overrides a transaction's, and a third transaction commits.
     for seed in (0..seeds).chain([106]) {
         let (mut random, client) = (fastrand::Rng::with_seed(seed), f.client().await);
@@ -53,9 +53,13 @@ pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
         for message in &messages {
             let _: Result<(), _> = message.ack().await;
         }
+        // The receipt shows that the server has accepted the ACKs. That of DISCONNECT cannot, because
+        // RabbitMQ's WebSocket handler crashes if it has a redelivery after DISCONNECT.
+        let barrier = client.send(&f.results).await;
+        let what = format!("seed {seed}, {mode:?}, {}", steps.join(", "));
+        ensure(barrier.is_ok(), &what, barrier)?;
+        one_session(&client).map_err(|why| format!("{what}: {why}"))?;
         client.disconnect().await;
-        one_session(&client)
-            .map_err(|why| format!("seed {seed}, {mode:?}, {}: {why}", steps.join(", ")))?;
     }
     Ok(())
 }

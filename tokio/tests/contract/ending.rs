@@ -22,8 +22,11 @@ async fn buffer(client: &Client, queue: &str, count: u16) -> Subscription {
 }
 
 pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
+    // ActiveMQ delivers at most 200 unacknowledged messages, whatever the prefetch.
+    let most =
+        if f.client().await.state().profile == stomp_tokio::Profile::ActiveMq { 200 } else { 1000 };
     for kind in ["classic", "quorum"] {
-        for (end, count) in [("unsubscribe", 1000), ("drop", 10), ("drain", 10)] {
+        for (end, count) in [("unsubscribe", most), ("drop", 10), ("drain", 10)] {
             let queue = queue_of_type(f, &format!("{}-{kind}-{end}", f.queue), kind).await;
             let client = f.client().await;
             fill(&client, &queue, 0..count.into()).await;
