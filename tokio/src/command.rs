@@ -177,6 +177,7 @@ impl Action {
 
 impl Outgoing {
     /// The message is boxed, because its call is moved many times and sets the size of a command.
+    #[expect(clippy::unnecessary_box_returns, reason = "every caller stores the box")]
     pub(crate) fn new(destination: String, has_receipt: bool) -> Box<Self> {
         Box::new(Self {
             destination,

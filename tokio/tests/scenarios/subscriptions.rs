@@ -259,21 +259,24 @@ async fn returning_messages_stays_within_the_limit_of_open_transactions() {
 async fn last_allowed_begin_does_not_overtake_an_interrupted_return() {
     let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };
     let (client, _peer, mut connection) = start_as(config().limits(limits), STOMP_BROKER).await;
-    let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+    let jobs = connection.grant(client.subscribe("/a").ack_on_take().prefetch(500)).await;
     let mut transactions = Vec::new();
     for _ in 0..15 {
         transactions.push(client.begin().await.unwrap());
     }
-    for number in 0..20 {
+    for number in 0..500 {
         connection.deliver("1", &number.to_string()).await;
     }
     written(&mut connection).await;
     drop(jobs);
-    // The task writes the first frames, so that the outbox has capacity when the call arrives.
-    tokio::task::yield_now().await;
-    let (last, written) = tokio::join!(client.begin(), written(&mut connection));
+    let begin = async {
+        // The task yields after a write, so the outbox has capacity when the call arrives.
+        tokio::task::yield_now().await;
+        client.begin().await
+    };
+    let (last, written) = tokio::join!(begin, written(&mut connection));
     assert!(last.is_ok());
-    assert!(written.ends_with("NACK:19 UNSUBSCRIBE:1 COMMIT BEGIN"), "{written}");
+    assert!(written.ends_with("NACK:499 UNSUBSCRIBE:1 COMMIT BEGIN"), "{written}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use stomp_test::peer::{
     CONNECTED, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
 };
 
-use crate::process::{Program, ways_to_leave};
+use crate::process::{Program, reserve_files, ways_to_leave};
 
 const CLIENTS: [&str; 3] =
     [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];
@@ -67,15 +67,16 @@ fn client_ends_when_the_broker_reports_an_error() {
 
 #[test]
 fn client_ends_whatever_its_broker_does() {
-    thread::scope(|scope| {
-        for path in CLIENTS.into_iter().chain([SENSOR]) {
-            for point in POINTS {
-                for how in ways_to_leave() {
+    let _files = reserve_files();
+    for how in ways_to_leave() {
+        thread::scope(|scope| {
+            for path in CLIENTS.into_iter().chain([SENSOR]) {
+                for point in POINTS {
                     scope.spawn(move || run(path, point, how));
                 }
             }
-        }
-    });
+        });
+    }
 }
 
 fn run(path: &str, point: Point, how: Leave) {

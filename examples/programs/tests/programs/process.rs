@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,12 @@ use stomp_test::peer::{LEAVES, LIMIT, Leave};
 /// Silence takes 15 s with the programs' real timeouts, so only the full run includes it.
 pub(crate) fn ways_to_leave() -> impl Iterator<Item = Leave> {
     LEAVES.into_iter().filter(|how| stomp_test::quick_or_full(*how != Leave::Silence, true))
+}
+
+/// Makes the tests that open many files take turns, because macOS allows a process only 256.
+pub(crate) fn reserve_files() -> MutexGuard<'static, ()> {
+    static FILES: Mutex<()> = Mutex::new(());
+    FILES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) struct Program {

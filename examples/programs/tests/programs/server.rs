@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use socket2::SockRef;
 
-use crate::process::Program;
+use crate::process::{Program, reserve_files};
 use stomp_test::peer::{LIMIT, assert_ended, read_frame};
 
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\n\n\0";
@@ -70,19 +70,24 @@ fn server_keeps_nothing_of_clients_that_left() {
         }),
         ("keeps its socket after DISCONNECT", 50, |socket| Some(disconnected(socket))),
     ];
-    thread::scope(|scope| {
-        // Silence takes 15 s with the program's real timeouts, so only the full run includes it.
-        let is_included = |kind: &str| stomp_test::quick_or_full(!kind.contains("silent"), true);
-        for (kind, count, client) in kinds.into_iter().filter(|it| is_included(it.0)) {
-            scope.spawn(move || run(kind, count, client));
-        }
-    });
+    // Silence takes 15 s with the program's real timeouts, so only the full run includes it.
+    let is_included = |kind: &str| stomp_test::quick_or_full(!kind.contains("silent"), true);
+    let kinds: Vec<_> = kinds.into_iter().filter(|it| is_included(it.0)).collect();
+    let _files = reserve_files();
+    for group in kinds.chunks(3) {
+        thread::scope(|scope| {
+            for &(kind, count, client) in group {
+                scope.spawn(move || run(kind, count, client));
+            }
+        });
+    }
 }
 
 /// Without a file descriptor for one more connection it goes on, and accepts when there is one again.
 #[test]
 fn server_outlasts_too_many_clients() {
     const DESCRIPTORS: usize = 40;
+    let _files = reserve_files();
     let path = env!("CARGO_BIN_EXE_server");
     let program = Program::start_with_descriptors(DESCRIPTORS, path, "127.0.0.1:0");
     let line = program.line();

@@ -98,12 +98,15 @@ fn websocket_client_refuses_a_wrong_subprotocol() {
 
 #[test]
 fn websocket_client_ends_whatever_its_broker_does() {
-    thread::scope(|scope| {
-        for point in POINTS {
-            for how in ways_to_leave() {
+    let _files = crate::process::reserve_files();
+    for how in ways_to_leave() {
+        thread::scope(|scope| {
+            for point in POINTS {
                 scope.spawn(move || run(point, how));
             }
-        }
+        });
+    }
+    thread::scope(|scope| {
         for point in
             POINTS.into_iter().filter(|point| (Point::Upgraded..Point::MidFrame).contains(point))
         {
