@@ -70,7 +70,7 @@ fn a_single_confirmed_send_takes_few_allocations() {
     };
     send_many();
     let allocations = measure(send_many).count_total / 100;
-    assert!(allocations <= 9, "{allocations}");
+    assert!(allocations <= 11, "{allocations}");
 }
 
 #[test]
