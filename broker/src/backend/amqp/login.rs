@@ -81,13 +81,15 @@ impl Endpoint {
                 uri.scheme = AMQPScheme::AMQP;
                 // Connecting runs on lapin's thread and cannot be cancelled from outside, so it
                 // needs its own timeout.
-                let connecting = uri.connect_async(&runtime);
+                // Its futures are boxed, because they contain the large state of TLS, and each
+                // session's thread keeps the stack that it has touched.
+                let connecting = Box::pin(uri.connect_async(&runtime));
                 let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
                 if let AsyncTcpStream::Plain(stream) = &stream {
                     Socket::open(&socket, duplicate(stream.get_ref())?)?;
                 }
                 let Some(tls) = tls.clone() else { return Ok(stream) };
-                let stream = stream.into_rustls(&tls.into(), &uri.authority.host).await;
+                let stream = Box::pin(stream.into_rustls(&tls.into(), &uri.authority.host)).await;
                 Ok(stream.map_err(|error| explain_handshake(&error))?)
             },
             properties,
