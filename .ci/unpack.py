@@ -24,6 +24,7 @@ edition = "2024"
 name = "released"
 path = "../src/lib.rs"
 test = false
+bench = false
 
 [[test]]
 name = "differential"
@@ -150,6 +151,9 @@ def _code_of_docs(source: Path) -> str:
             if file.suffix == ".rs":
                 text = "".join(re.findall(r"^ *//[/!] ?(.*\n)", text, re.M))
             fenced = re.findall(r"^```(\S*)\n(.*?)^```$", text, re.M | re.S)
+            if file.name == "threads.md":
+                # Its program on tokio is a binary of examples/programs too.
+                fenced = [block for block in fenced if "use stomp_tokio::" not in block[1]]
             blocks += [code for language, code in fenced if language in ("", "rust", "no_run", "rust,no_run")]
     shown = (re.sub(r"^ *#( |$)", "", block, flags=re.M) for block in blocks)
     return "".join(f"fn block_{number}() -> impl Sized {{\n{code}}}\n" for number, code in enumerate(shown))
