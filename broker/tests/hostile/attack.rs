@@ -75,7 +75,8 @@ fn max_files() -> usize {
     let limit = usize::try_from(rlimit::increase_nofile_limit(16_384).unwrap()).unwrap();
     #[cfg(not(unix))]
     let limit = usize::MAX;
-    limit.saturating_sub(16)
+    // Some ordinary cases open a few more than their share.
+    limit.saturating_sub(48)
 }
 
 impl Attack {
