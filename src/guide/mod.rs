@@ -16,32 +16,18 @@
 //! Each page can be read on its own. The `client`, `broker` and `embedded` pages pass bytes in and
 //! out by hand, so that you can see what is on the wire.
 
-#[doc = include_str!("client/before.md")]
-#[doc = "```"]
-#[doc = include_str!("client/worker.rs")]
-#[doc = include_str!("client/run.rs")]
-#[doc = "```"]
+// The tests of examples/programs check that each page shows the programs that the tests run.
+
 #[doc = include_str!("client.md")]
 pub mod client {}
 
-#[doc = include_str!("broker/before.md")]
-#[doc = "```"]
-#[doc = include_str!("broker/queues.rs")]
-#[doc = include_str!("broker/run.rs")]
-#[doc = "```"]
 #[doc = include_str!("broker.md")]
 pub mod broker {}
 
-#[doc = include_str!("embedded/before.md")]
-#[doc = "```"]
-#[doc = include_str!("embedded/sensor.rs")]
-#[doc = include_str!("embedded/run.rs")]
-#[doc = "```"]
-#[doc = include_str!("embedded/after.md")]
+#[doc = include_str!("embedded.md")]
 pub mod embedded {}
 
 // The programs of these pages need a peer and other crates, so they are not doc tests.
-// The tests of examples/programs run them, and check that the pages show the same code.
 #[cfg(not(doctest))]
 #[doc = include_str!("loops.md")]
 pub mod loops {}

@@ -2,7 +2,7 @@
 
 use super::counting::{held, peak};
 
-include!("../../src/guide/embedded/sensor.rs");
+include!("../../examples/programs/src/guide/sensor.rs");
 
 /// What the guide says of its peak, and of what it has when nothing happens.
 const PEAK: isize = 4 << 10;

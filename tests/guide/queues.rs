@@ -1,6 +1,6 @@
 //! The broker with its queues: what it keeps of its clients, however they leave.
 
-include!("../../src/guide/broker/queues.rs");
+include!("../../examples/programs/src/guide/queues.rs");
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\npasscode:hush\n\n\0";
 const SEND: &str = "SEND\ndestination:/queue/a\n\nhi\0";

@@ -3,7 +3,7 @@
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 use stomp_proto::{HeartBeat, ProtocolError};
 
-include!("../../src/guide/client/worker.rs");
+include!("../../examples/programs/src/guide/worker.rs");
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 const ORDER: &str =

@@ -1,6 +1,6 @@
 //! The sensor of the guide, driven from C.
 
-include!("../../../src/guide/embedded/sensor.rs");
+include!("../../../examples/programs/src/guide/sensor.rs");
 
 /// What C calls for bytes: it gives or takes at most `len`, and says how many; more: the stream ended.
 type Carry = extern "C" fn(bytes: *mut u8, len: usize) -> usize;

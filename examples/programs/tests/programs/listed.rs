@@ -14,12 +14,15 @@ const PAGES: [(&str, &[&str]); 6] = [
     ("src/guide/embassy.md", &["embassy"]),
 ];
 
-/// The programs of the docs that deal with a connection, and the test that runs each of them.
-const OF_THE_DOCS: [(&str, &str); 3] = [
-    ("guide/client/worker.rs", "tests/guide/worker.rs"),
-    ("guide/broker/queues.rs", "tests/guide/queues.rs"),
-    ("guide/embedded/sensor.rs", "tests/guide/sensor.rs"),
+/// The pages whose first block is a program of `src/guide`, followed by the `main` of a doc test.
+const DOC_TESTS: [(&str, &str); 3] = [
+    ("src/guide/client.md", "worker"),
+    ("src/guide/broker.md", "queues"),
+    ("src/guide/embedded.md", "sensor"),
 ];
+
+/// The tests that run the programs of `src/guide` through every way that a connection ends.
+const GUIDE_TESTS: &str = "tests/guide";
 
 #[test]
 fn printed_programs_are_the_binaries() {
@@ -38,32 +41,29 @@ fn printed_programs_are_the_binaries() {
             names.insert(format!("{name}.rs"));
         }
     }
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bin");
-    let binaries = fs::read_dir(folder).unwrap();
-    let binaries = binaries.map(|it| it.unwrap().file_name().into_string().unwrap());
-    assert_eq!(names, binaries.collect());
+    assert_eq!(names, files_in("src/bin"));
 }
 
 #[test]
-fn programs_of_the_docs_are_run_by_tests() {
-    let (of_lib, of_guide) = (read("src/lib.rs"), read("src/guide/mod.rs"));
-    let (of_lib, of_guide) = (included(&of_lib, ""), included(&of_guide, "guide/"));
-    let programs: BTreeSet<_> = of_lib
-        .chain(of_guide)
-        .filter(|path| Path::new(path).extension().is_some_and(|it| it == "rs"))
-        // What follows a program to make a doc test of it.
-        .filter(|path| !path.ends_with("/run.rs"))
-        .collect();
-    assert_eq!(programs, OF_THE_DOCS.map(|(program, _)| program.to_owned()).into());
-    for (program, test) in OF_THE_DOCS {
-        assert!(read(test).contains(&format!("/src/{program}\"")), "{test} does not run {program}");
+fn doc_tests_start_with_the_tested_programs() {
+    for (page, name) in DOC_TESTS {
+        let path = format!("examples/programs/src/guide/{name}.rs");
+        let printed = rust_blocks(&read(page)).next().unwrap();
+        let rest = printed.strip_prefix(&read(&path));
+        assert!(rest.is_some_and(|rest| rest.contains("fn main()")), "{name} differs from {page}");
+        let test = read(&format!("{GUIDE_TESTS}/{name}.rs"));
+        assert!(test.contains(&format!("/{path}\"")), "nothing runs {name}");
     }
+    let names = DOC_TESTS.map(|(_, name)| format!("{name}.rs"));
+    assert_eq!(files_in("src/guide"), names.into());
 }
 
 #[test]
 fn no_block_of_the_guide_is_marked_as_untested() {
-    for page in included(&read("src/guide/mod.rs"), "src/guide/") {
-        for fence in read(&page).lines().filter(|line| line.starts_with("```")) {
+    for page in included(&read("src/guide/mod.rs")) {
+        for fence in
+            read(&format!("src/guide/{page}")).lines().filter(|line| line.starts_with("```"))
+        {
             assert!(!fence.contains("ignore") && !fence.contains("no_run"), "{page}: {fence}");
         }
     }
@@ -87,13 +87,15 @@ fn rust_blocks(page: &str) -> impl Iterator<Item = String> {
     blocks.into_iter()
 }
 
-/// The files that a file includes in its docs, as paths below `src`.
-fn included(source: &str, folder: &str) -> impl Iterator<Item = String> {
-    source
-        .split("include_str!(\"")
-        .skip(1)
-        .filter_map(|rest| rest.split('"').next())
-        .map(move |path| format!("{folder}{path}"))
+/// The files that a file includes in its docs.
+fn included(source: &str) -> impl Iterator<Item = &str> {
+    source.split("include_str!(\"").skip(1).filter_map(|rest| rest.split('"').next())
+}
+
+/// The names of the files in a folder of this package.
+fn files_in(folder: &str) -> BTreeSet<String> {
+    let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
+    entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
 fn read(path: &str) -> String {
