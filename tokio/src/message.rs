@@ -147,6 +147,9 @@ impl Message {
     /// redelivers the message. This costs a round trip. It asks for a receipt even if
     /// [receipts are off](crate::Config::receipts). If the future is dropped, the ACK is still sent.
     ///
+    /// A [quorum queue](crate::guide#stopping) of RabbitMQ is an exception: during a burst of ACKs,
+    /// the receipt can arrive before the queue has the ACK.
+    ///
     /// If the message takes no acknowledgement, nothing is confirmed and the result is `Ok`. That is
     /// so in `auto` mode, with [`ack_on_take`](crate::Subscribe::ack_on_take), and on Spring's
     /// simple broker.

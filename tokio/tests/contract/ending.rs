@@ -50,6 +50,31 @@ pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
     Ok(())
 }
 
+/// RabbitMQ collects the ACKs of a burst while a quorum queue is busy. It passes them on at
+/// UNSUBSCRIBE, but not at DISCONNECT: <https://github.com/rabbitmq/rabbitmq-server/issues/10327>.
+pub(crate) async fn acks_before_unsubscribe_take_effect(f: &Fixture) -> Verdict {
+    for end in ["unsubscribe", "drop", "drain"] {
+        let queue = queue_of_type(f, &format!("{}-{end}", f.queue), "quorum").await;
+        let client = f.client().await;
+        fill(&client, &queue, 0..200).await;
+        let mut jobs = buffer(&client, &queue, 200).await;
+        for job in f.take(&mut jobs, 200).await? {
+            job.ack().await.unwrap();
+        }
+        match end {
+            "unsubscribe" => jobs.unsubscribe().await.unwrap(),
+            "drain" => {
+                jobs.drain();
+                assert!(jobs.next().await.is_none());
+            }
+            _ => drop(jobs),
+        }
+        client.disconnect().await;
+        f.audit(&queue).await.holds([]).await.map_err(|why| format!("after {end}: {why}"))?;
+    }
+    Ok(())
+}
+
 /// Each return counts as a delivery, and RabbitMQ deletes a message after 20.
 #[test]
 #[ignore = "needs STOMP_RABBITMQ"]

@@ -37,6 +37,8 @@ const NACK_REMOVES: &str = "NACK removes the message. ActiveMQ moves a persisten
     `/queue/ActiveMQ.DLQ`; Artemis deletes it.";
 const AUTO_LOSES: &str =
     "UNSUBSCRIBE in `auto` mode can destroy the messages in flight. Use `ack_on_take`.";
+const BUSY_QUORUM_QUEUE: &str = "A quorum queue can drop the last ACKs of a burst when the \
+    connection ends, even confirmed ones.";
 const BYTE_WINDOW: &str = "Artemis limits bytes, not messages, so the count is approximate.";
 const NOT_ATOMIC: &str = "The broker can apply the other frames of the transaction.";
 const STALE_COMMIT: &str = "`commit` returns `Error::Stale` and applies nothing.";
@@ -113,6 +115,7 @@ guarantees! {
     acknowledging::repeated_ack_is_harmless: "A repeated or covered `ack` is harmless";
     acknowledging::confirmed_ack_survives_a_lost_connection:
         "After `ack_confirmed`, a lost connection does not redeliver the message",
+        RabbitMq | Relay => YesIf(BUSY_QUORUM_QUEUE),
         Spring => Skip(NO_QUEUES);
     acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
         Spring => No(NO_QUEUES);
@@ -142,6 +145,9 @@ guarantees! {
 
     ending::untaken_messages_return: "Other consumers get the untaken messages after unsubscribing",
         Testing => No(KEEPS_UNTAKEN),
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    ending::acks_before_unsubscribe_take_effect:
+        "A burst of ACKs takes effect if the subscription ends before `disconnect`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::reused_id_gets_no_old_message: "A subscription that reuses an id gets no old message",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);

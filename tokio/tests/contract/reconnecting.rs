@@ -158,6 +158,8 @@ pub(crate) async fn prefetch_never_overflows(f: &Fixture) -> Verdict {
             done.push(number(&job));
         }
     }
+    // A quorum queue can drop the last ACKs of a session that is still subscribed.
+    jobs.unsubscribe().await.unwrap();
     client.disconnect().await;
     f.audit(&queue).await.holds([]).await
 }
