@@ -64,6 +64,37 @@ fn uri_comes_from_the_environment_unless_an_option_gives_it() {
     assert!(help.contains("STOMP_BROKER_AMQP_URI") && !help.contains("secret"), "{help}");
 }
 
+/// Each URI also has the form `amqp://user:password@host`, with `/` in the password.
+#[test]
+fn ambiguous_uri_is_dialled_but_not_logged() {
+    for server in ["localhost:1", "guest:guest@127.0.0.1:1"] {
+        let log = failure(Program::start(&["--amqp", &format!("amqp://{server}/secret@prod")]));
+        assert!(log.contains("cannot use RabbitMQ: ") && log.contains("as %40"), "{log}");
+        assert!(!log.contains("localhost:1") && !log.contains("127.0.0.1"), "{log}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn virtual_host_with_an_at_sign_works_without_a_user_and_is_never_quoted() {
+    let uri = uri();
+    let (server, _) = uri.rsplit_once('@').unwrap().1.split_once('/').unwrap();
+    let amqp = Amqp::new(&format!("amqp://{server}/secret@prod")).unwrap();
+    let broker = start_on(Config::default(), amqp.clone()).await;
+    let (message, body, _) = refusal(&broker, "/").await;
+    let health = health_becomes(broker.admin, 503).await;
+    for text in [amqp.check().await.unwrap_err().to_string(), message, body, health] {
+        assert!(text.contains("does not exist") && !text.contains("secret"), "{text}");
+    }
+
+    let create = r#"H = <<"secret@prod">>, rabbit_vhost:add(H, <<"test">>),
+        rabbit_auth_backend_internal:set_permissions(<<"guest">>, H, <<>>, <<>>, <<>>, <<"test">>)"#;
+    rabbitmqctl(&format!("eval '{create}.'")).await;
+    let checked = amqp.check().await;
+    rabbitmqctl("delete_vhost secret@prod").await;
+    checked.unwrap();
+}
+
 #[test]
 fn uri_file_works_as_people_save_it() {
     let folder = Folder::new();

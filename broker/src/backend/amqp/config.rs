@@ -13,9 +13,9 @@ use tokio::time::timeout;
 
 use super::failure::{Denial, is_access_refused};
 use super::health::Monitor;
-use super::login::{Connected, Endpoint};
+use super::login::{Connected, Endpoint, HIDDEN};
 use super::quorum::QuorumQueues;
-use super::uri::{self, MAX_VIRTUAL_HOST};
+use super::uri::MAX_VIRTUAL_HOST;
 use crate::tls::{TlsError, trust_pem};
 use crate::users::Login;
 
@@ -92,7 +92,7 @@ impl Amqp {
     /// unescaped `/`, `?` or `#` in its user or password. The error never quotes the URI.
     pub fn new(uri: &str) -> Result<Self, String> {
         Ok(Self {
-            endpoint: Endpoint::new(uri::parse(uri)?),
+            endpoint: Endpoint::new(uri)?,
             monitor: Arc::default(),
             host_header: HostHeader::default(),
             admission: Arc::new(Admission::new(AmqpLimits::default())),
@@ -186,6 +186,10 @@ impl Amqp {
         let connected = self.endpoint.connect(&self.endpoint.uri.vhost, None).await;
         let connected = connected.map_err(|error| {
             let is_amqp = matches!(error.kind(), ErrorKind::ProtocolError(_));
+            if is_amqp && self.endpoint.is_ambiguous {
+                // RabbitMQ's own text quotes the virtual host.
+                return self.unavailable(self.endpoint.denial(&error, &self.endpoint.uri.vhost));
+            }
             let is_closed = matches!(error.kind(), ErrorKind::IOError(cause) if cause.kind() == io::ErrorKind::ConnectionRefused);
             if is_amqp || is_closed || self.endpoint.tls.is_some() {
                 return self.unavailable(error);
@@ -217,7 +221,7 @@ impl Amqp {
             }
             connected = self.endpoint.connect(virtual_host, Some(login)).await;
         }
-        connected.map_err(|error| Denial::of(&error, virtual_host))
+        connected.map_err(|error| self.endpoint.denial(&error, virtual_host))
     }
 
     /// Applies the rules that RabbitMQ cannot, because it does not see the client.
@@ -241,6 +245,12 @@ impl Amqp {
     }
 
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {
+        if self.endpoint.is_ambiguous {
+            return io::Error::other(format!(
+                "cannot use RabbitMQ: {why}; the address is not shown, because the URI is ambiguous: \
+                 write '/' in a user or password as %2F, and '@' in a virtual host as %40"
+            ));
+        }
         let (host, port) = (&self.endpoint.uri.authority.host, self.endpoint.uri.authority.port);
         let host = if host.contains(':') { &format!("[{host}]") } else { host };
         io::Error::other(format!("cannot use RabbitMQ at {host}:{port}: {why}"))
@@ -250,9 +260,9 @@ impl Amqp {
 impl fmt::Debug for Amqp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `Debug` omits the full URI, which would reveal the password.
-        f.debug_struct("Amqp")
-            .field("host", &self.endpoint.uri.authority.host)
-            .finish_non_exhaustive()
+        let Endpoint { uri, is_ambiguous, .. } = &self.endpoint;
+        let host = if *is_ambiguous { HIDDEN } else { &uri.authority.host };
+        f.debug_struct("Amqp").field("host", &host).finish_non_exhaustive()
     }
 }
 
@@ -337,6 +347,13 @@ mod tests {
             assert_eq!(amqp.endpoint.uri.authority.host, host.trim_matches(['[', ']']));
             assert!(amqp.unavailable("").to_string().contains(&format!(" {host}:1:")));
         }
+    }
+
+    #[test]
+    fn debug_omits_a_host_that_may_be_part_of_the_password() {
+        let debug = |uri| format!("{:?}", Amqp::new(uri).unwrap());
+        assert!(debug("amqp://u:p@mq/team%40prod").contains("mq"));
+        assert!(!debug("amqp://u:p@secret/w@mq").contains("secret"));
     }
 
     #[test]

@@ -7,7 +7,6 @@ use lapin::{Channel, Error};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::failure::Denial;
 use super::login::{Connected, Endpoint};
 
 /// How long a result is reused. During an outage, this limits the attempts to connect.
@@ -36,7 +35,7 @@ impl Monitor {
         }
         let result = match timeout(TIMEOUT, state.probe(endpoint)).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(Denial::of(&error, &endpoint.uri.vhost).to_string()),
+            Ok(Err(error)) => Err(endpoint.denial(&error, &endpoint.uri.vhost).to_string()),
             Err(_) => Err("RabbitMQ does not answer".to_owned()),
         };
         state.last = Some((Instant::now(), result.clone()));

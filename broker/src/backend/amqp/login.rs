@@ -14,6 +14,8 @@ use lapin::{Connection, ConnectionProperties, Error};
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
 
+use super::failure::Denial;
+use super::uri;
 use crate::tls::{TlsError, trust_system};
 use crate::users::Login;
 
@@ -22,6 +24,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum AMQP frame size in bytes, which is RabbitMQ's default.
 const FRAME_MAX: u32 = 131_072;
+
+/// Replaces a name from an ambiguous URI.
+pub(super) const HIDDEN: &str = "<hidden>";
 
 const SEE_CA: &str = "pass the certificate of RabbitMQ's CA with --amqp-ca";
 
@@ -36,15 +41,25 @@ pub(super) struct Connected {
 #[derive(Clone)]
 pub(super) struct Endpoint {
     pub(super) uri: AMQPUri,
+    /// Whether the host, port and virtual host must not be printed, because they may be parts of a
+    /// password.
+    pub(super) is_ambiguous: bool,
     /// The trusted roots for `amqps`. The error matters only if no others are set before connecting.
     pub(super) tls: Option<Result<Arc<ClientConfig>, TlsError>>,
     pub(super) on_thread_start: fn(),
 }
 
 impl Endpoint {
-    pub(super) fn new(uri: AMQPUri) -> Self {
+    pub(super) fn new(text: &str) -> Result<Self, String> {
+        let uri = uri::parse(text)?;
         let tls = (uri.scheme == AMQPScheme::AMQPS).then(trust_system);
-        Self { uri, tls, on_thread_start: || () }
+        Ok(Self { uri, is_ambiguous: uri::is_ambiguous(text), tls, on_thread_start: || () })
+    }
+
+    /// Explains why connecting to a virtual host has failed.
+    pub(super) fn denial(&self, error: &Error, virtual_host: &str) -> Denial {
+        let is_hidden = self.is_ambiguous && virtual_host == self.uri.vhost;
+        Denial::of(error, if is_hidden { HIDDEN } else { virtual_host })
     }
 
     /// Connects to a virtual host with `login`, or else as the user of the URI.
@@ -57,7 +72,7 @@ impl Endpoint {
         virtual_host: &str,
         login: Option<Login>,
     ) -> Result<Connected, Error> {
-        let Self { mut uri, tls, on_thread_start } = self.clone();
+        let Self { mut uri, tls, on_thread_start, .. } = self.clone();
         let tls =
             tls.transpose().map_err(|error| io::Error::other(format!("{error}; {SEE_CA}")))?;
         virtual_host.clone_into(&mut uri.vhost);
@@ -205,7 +220,7 @@ mod tests {
         // This server accepts connections and never answers.
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let uri = format!("amqp://guest:guest@{}/%2f", silent.local_addr().unwrap());
-        let plain = Endpoint::new(uri.parse().unwrap());
+        let plain = Endpoint::new(&uri).unwrap();
         let root = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
         let encrypted = Endpoint { tls: Some(trust_pem(root.as_bytes())), ..plain.clone() };
         let mut endpoints = [plain, encrypted].into_iter().cycle();

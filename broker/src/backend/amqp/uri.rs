@@ -1,7 +1,5 @@
 //! Parses AMQP URIs. Errors never quote the input, because it contains a password.
 
-use core::net::IpAddr;
-
 use lapin::uri::{AMQPScheme, AMQPUri};
 use url::{Host, Url};
 
@@ -43,34 +41,43 @@ pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
     Ok(uri)
 }
 
-/// Returns the `/`, `?` or `#` that evidently belongs to the user or password.
+/// Returns whether the host, port and virtual host may really be parts of a user and password.
 ///
-/// In `scheme://authority/path@tail`, the host is in `authority` if the virtual host contains `@`,
-/// and in `tail` if the password contains `/`. The rule is that of stomp-tokio's `Address`,
-/// except that it accepts a URI without a password, and one that starts with an evident server.
-fn unescaped_delimiter(text: &str) -> Option<char> {
+/// `amqp://mq:5673/team@prod` is also the user `mq` with the password `5673/team` on the host `prod`.
+pub(super) fn is_ambiguous(text: &str) -> bool {
+    split_ambiguous(text).is_some()
+}
+
+/// Splits `scheme://authority/path@tail` into `authority`, the delimiter after it, and `tail`.
+///
+/// The host is in `authority` if the virtual host contains `@`, and in `tail` if the password
+/// contains the delimiter. Returns `None` for other URIs, and if neither reading has a password.
+fn split_ambiguous(text: &str) -> Option<(&str, char, &str)> {
     let (_, rest) = text.split_once("://")?;
     let (before, tail) = rest.rsplit_once('@')?;
     if !before.contains(':') {
-        // Neither reading has a password.
         return None;
     }
     let delimiter = before.chars().find(|character| "#/?".contains(*character))?;
     let (authority, _) = before.split_once(delimiter)?;
+    Some((authority, delimiter, tail))
+}
 
+/// Returns the `/`, `?` or `#` that evidently belongs to the user or password.
+///
+/// The rule is that of stomp-tokio's `Address`, except that it accepts `host:port` without a user.
+fn unescaped_delimiter(text: &str) -> Option<char> {
+    let (authority, delimiter, tail) = split_ambiguous(text)?;
     let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default().trim_end();
-    let has_port = tail_host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let tail_is_server = has_port || tail.starts_with('[') || tail.contains('/');
-    // In `user:12/x@host` the colon starts a password.
-    let starts_password = !authority.contains('@') && !is_server(authority);
+    let tail_is_server = has_port(tail_host) || tail.starts_with('[') || tail.contains('/');
+    // In `user:pass/word@host`, what follows the colon cannot be a port.
+    let starts_password =
+        authority.contains(':') && !authority.contains(['@', '[']) && !has_port(authority);
     (delimiter != '/' || tail_is_server || starts_password).then_some(delimiter)
 }
 
-/// Returns whether `authority` is evidently `host:port` rather than `user:password`.
-fn is_server(authority: &str) -> bool {
-    let Some((host, port)) = authority.rsplit_once(':') else { return false };
-    let is_address = host.starts_with('[') || host.parse::<IpAddr>().is_ok();
-    is_address || host == "localhost" || matches!(port, "5671" | "5672")
+fn has_port(server: &str) -> bool {
+    server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
 }
 
 #[cfg(test)]
@@ -138,15 +145,13 @@ mod tests {
 
     #[test]
     fn virtual_host_may_contain_an_at_sign() {
-        for server in
-            ["u:p@mq", "u:p@mq:1", "mq", "mq:5672", "localhost:1", "127.0.0.1:1", "[::1]:1"]
-        {
+        for server in ["u:p@mq", "u:p@mq:1", "mq", "mq:5673", "127.0.0.1:1", "[::1]", "[::1]:1"] {
             for query in ["", "?heartbeat=5"] {
                 let uri = parse(&format!("amqp://{server}/team@prod{query}")).unwrap();
                 assert_eq!(uri.vhost, "team@prod", "{server}");
             }
         }
-        assert!(parse("amqp://user:12/x@mq").unwrap_err().contains("%2F"));
+        assert_eq!(parse("amqp://mq/team:a@prod").unwrap().vhost, "team:a@prod");
     }
 
     #[test]
@@ -159,12 +164,28 @@ mod tests {
     }
 
     #[test]
-    fn unusual_port_before_an_at_sign_needs_a_user_or_an_escape() {
-        // This is also the user `mq` with the password `5673/team` on the host `prod`.
-        assert!(parse("amqp://mq:5673/team@prod").unwrap_err().contains("%40"));
-        for text in ["amqp://mq:5673/team%40prod", "amqp://guest:guest@mq:5673/team@prod"] {
-            let uri = parse(text).unwrap();
-            assert_eq!((uri.authority.port, &*uri.vhost), (5673, "team@prod"));
+    fn password_that_cannot_be_a_port_is_refused() {
+        for start in ["", "zq", "12zq", "65536"] {
+            let error = parse(&format!("amqp://user:{start}/x@mq")).unwrap_err();
+            assert!(error.contains("%2F"), "{start}: {error}");
+        }
+    }
+
+    #[test]
+    fn misread_credentials_are_always_marked_as_ambiguous() {
+        let mut misread = 0;
+        for seed in 0..20_000 {
+            let mut rng = Rng::with_seed(seed);
+            let (user, password) = (text(&mut rng, PIECES), text(&mut rng, PIECES));
+            let text = format!("amqp://{user}:{password}@rabbit");
+            if parse(&text).is_ok_and(|uri| uri.authority.host != "rabbit") {
+                assert!(is_ambiguous(&text), "{text}");
+                misread += 1;
+            }
+        }
+        assert!(misread > 100, "{misread}");
+        for text in ["amqp://mq:5673/team%40prod", "amqp://mq/team@prod", "amqp://u:p@s@mq/%2f"] {
+            assert!(!is_ambiguous(text), "{text}");
         }
     }
 
