@@ -235,6 +235,84 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
     }
 }
 
+/// Sends `frames` and DISCONNECT while quorum queues can commit nothing, as on a slow disk.
+#[cfg(unix)]
+async fn leave_during_a_stall(mut worker: Wire, frames: &str) {
+    rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
+    worker.say(&format!("{frames}DISCONNECT\nreceipt:r\n\n\0")).await;
+    rabbitmqctl("eval 'timer:sleep(500), sys:resume(ra_log_wal).'").await;
+    worker.ask("").await;
+}
+
+/// Sends numbered jobs to the quorum queue `a`, and returns a worker with an ACK for each job that
+/// it has prefetched.
+#[cfg(unix)]
+async fn quorum_worker(broker: &Running, jobs: usize, prefetch: usize) -> (Wire, Vec<String>) {
+    let mut worker = connected(broker).await;
+    let sends = (0..jobs).map(|job| format!("SEND\ndestination:/amq/queue/a\nn:{job}\n\n\0"));
+    worker.say(&sends.collect::<Vec<_>>().concat()).await;
+    let subscribe = "SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nack:client-individual\n";
+    worker.ask(&format!("{subscribe}prefetch-count:{prefetch}\nreceipt:r\n\n\0")).await;
+    let mut acks = Vec::new();
+    for _ in 0..prefetch {
+        acks.push(format!("ACK\nid:{}\n\n\0", header(&worker.hear().await, "ack").unwrap()));
+    }
+    (worker, acks)
+}
+
+/// Makes the broker recognise `a` as a quorum queue.
+#[cfg(unix)]
+async fn declare_through(broker: &Running) {
+    let mut peer = broker.client().await;
+    peer.subscribe(SubscribeRequest::new("/queue/a").header("x-queue-type", "quorum")).await;
+    peer.disconnect().await;
+}
+
+/// Returns the numbers of the next jobs in the queue `a`.
+#[cfg(unix)]
+async fn next_jobs(broker: &Running, count: usize) -> Vec<usize> {
+    let mut worker = connected(broker).await;
+    worker.ask("SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
+    let mut jobs = Vec::new();
+    for _ in 0..count {
+        jobs.push(header(&worker.hear().await, "n").unwrap().parse().unwrap());
+    }
+    worker.ask("DISCONNECT\nreceipt:r\n\n\0").await;
+    jobs
+}
+
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn unsubscribe_keeps_the_order_of_a_slow_quorum_queue() {
+    for jobs in [2, 3, 6] {
+        let broker = start().await;
+        declare_through(&broker).await;
+        let (worker, acks) = quorum_worker(&broker, jobs, 2).await;
+        leave_during_a_stall(worker, &format!("{}UNSUBSCRIBE\nid:0\n\n\0", acks[0])).await;
+        assert_eq!(next_jobs(&broker, jobs - 1).await, Vec::from_iter(1..jobs));
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn burst_of_acks_before_disconnect_reaches_a_slow_quorum_queue() {
+    for (is_recognised, jobs) in [(false, 100), (true, 100), (true, 200)] {
+        let broker = start().await;
+        if is_recognised {
+            declare_through(&broker).await;
+        } else {
+            declare(&[("x-queue-type", text("quorum"))]).await;
+        }
+        let (worker, acks) = quorum_worker(&broker, jobs, 100).await;
+        leave_during_a_stall(worker, &acks[..90].concat()).await;
+        let mut remaining = next_jobs(&broker, jobs - 90).await;
+        remaining.sort_unstable();
+        assert_eq!(remaining, Vec::from_iter(90..jobs));
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn prefetched_quorum_job_returns_when_the_older_one_is_acknowledged_after_unsubscribe() {

@@ -23,8 +23,12 @@ use super::quorum::{QueueName, QuorumQueues};
 use super::step::{ConsumerNumber, Leftovers, Publish, Start, Step};
 use crate::backend::interface::Outcome;
 
-/// How long to wait for the deliveries of a quorum queue that may be in flight, before `basic.cancel`.
+/// How long to wait for the deliveries of a quorum queue that may be in flight, before asking the queue.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// RabbitMQ's default `quorum_commands_soft_limit`. While a quorum queue has this many settlements
+/// to commit, the channel holds further ones back. `basic.cancel` sends them, but closing drops them.
+const QUORUM_SOFT_LIMIT: usize = 32;
 
 pub(super) struct Link<'a> {
     connected: &'a Connected,
@@ -40,6 +44,8 @@ pub(super) struct Link<'a> {
     /// The unsettled deliveries of ended subscriptions to quorum queues. Their unsent messages are
     /// requeued only when the older, unacknowledged ones are settled. See [`Link::leave`].
     unsubscribed: Vec<Leftovers>,
+    /// The number of deliveries that the session has settled.
+    settled: usize,
     /// The exclusive auto-delete queues: those of topic subscriptions and replies.
     own_queues: BTreeSet<ShortString>,
     /// Maps the planner's names of reply queues to the names that RabbitMQ assigned.
@@ -110,6 +116,7 @@ impl<'a> Link<'a> {
             prefetch_count: None,
             consumers: BTreeMap::new(),
             unsubscribed: Vec::new(),
+            settled: 0,
             own_queues: BTreeSet::new(),
             reply_queues: BTreeMap::new(),
         })
@@ -267,7 +274,7 @@ impl<'a> Link<'a> {
     async fn cancel(&mut self, tag: &ConsumerTag, leftovers: &mut Leftovers) -> Result<(), Error> {
         let Some(mut subscription) = self.consumers.remove(tag) else { return Ok(()) };
         if self.quorum_queues.contains(&subscription.queue) {
-            subscription.collect_in_flight(leftovers).await?;
+            subscription.collect_in_flight(&self.channel, leftovers).await?;
         }
         let queue = subscription.queue.clone();
         // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and in between
@@ -292,6 +299,8 @@ impl<'a> Link<'a> {
     /// reaches the limit. So the older, unacknowledged messages go first. If there are no others,
     /// closing the channel requeues them, which avoids waiting for deliveries in flight.
     pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
+        // Any queue may be a quorum queue that has not been recognised yet.
+        let may_hold_back = self.settled >= QUORUM_SOFT_LIMIT;
         let mut has_quorum = !self.unsubscribed.is_empty();
         leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|it| it.unsent));
         for subscription in self.consumers.values_mut() {
@@ -300,11 +309,12 @@ impl<'a> Link<'a> {
                 subscription.collect_arrived(&mut leftovers)?;
             }
         }
-        let requeues = has_quorum && (leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
+        let requeues = has_quorum
+            && (may_hold_back || leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
         let ending = self
             .consumers
             .iter()
-            .filter(|(_, it)| requeues || self.own_queues.contains(&it.queue.1));
+            .filter(|(_, it)| requeues || may_hold_back || self.own_queues.contains(&it.queue.1));
         for tag in ending.map(|(tag, _)| tag.clone()).collect::<Vec<_>>() {
             self.cancel(&tag, &mut leftovers).await?;
         }
@@ -314,8 +324,8 @@ impl<'a> Link<'a> {
             }
             self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
         }
-        // RabbitMQ answers this after processing all acknowledgements, so closing the connection
-        // loses none.
+        // RabbitMQ answers this after its channel has processed all acknowledgements, so closing the
+        // connection loses none.
         self.channel.close(200, "session is over".into()).await
     }
 
@@ -324,6 +334,7 @@ impl<'a> Link<'a> {
         outcome: Outcome,
         deliveries: Vec<Token>,
     ) -> Result<(), Error> {
+        self.settled = self.settled.saturating_add(deliveries.len());
         let mut released = Vec::new();
         self.unsubscribed.retain_mut(|leftovers| {
             for tag in deliveries.iter().filter_map(|token| token.0) {
@@ -369,16 +380,42 @@ impl Subscription {
     /// Waits for the deliveries that RabbitMQ sends after recent ACKs have freed prefetch capacity.
     /// After `basic.cancel`, it would requeue them ahead of the older ones held here.
     ///
-    /// Nothing is in flight once the prefetch window is full. AMQP does not report that a queue has
-    /// run empty, so that case ends by timeout.
-    async fn collect_in_flight(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {
+    /// Nothing is in flight once the prefetch window is full. If it stays open, the queue has run
+    /// empty or is slow, and AMQP does not report which.
+    async fn collect_in_flight(
+        &mut self,
+        channel: &Channel,
+        leftovers: &mut Leftovers,
+    ) -> Result<(), Error> {
         self.collect_arrived(leftovers)?;
         let held @ 1.. = leftovers.count_of(self.number) else { return Ok(()) };
         let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
         for _ in held..self.prefetch_count.into() {
-            let Ok(Some(delivery)) = timeout_at(deadline, self.consumer.next()).await else {
-                break;
+            match timeout_at(deadline, self.consumer.next()).await {
+                Ok(Some(delivery)) => leftovers.unsent.insert(delivery?.delivery_tag, self.number),
+                Ok(None) => break,
+                Err(_) => return self.wait_for_queue(channel, leftovers).await,
             };
+        }
+        Ok(())
+    }
+
+    /// Waits until the queue has processed the earlier ACKs, by starting and cancelling a second
+    /// consumer: the queue confirms that in order.
+    ///
+    /// This is only the fallback, because that consumer can take a message, whose return counts
+    /// towards the delivery limit.
+    async fn wait_for_queue(
+        &self,
+        channel: &Channel,
+        leftovers: &mut Leftovers,
+    ) -> Result<(), Error> {
+        let (queue, id) = (self.queue.1.clone(), format!("{}-probe", self.number).into());
+        channel.basic_qos(1, BasicQosOptions::default()).await?;
+        let options = BasicConsumeOptions::default();
+        let mut probe = channel.basic_consume(queue, id, options, FieldTable::default()).await?;
+        channel.basic_cancel(probe.tag(), BasicCancelOptions::default()).await?;
+        if let Some(Some(delivery)) = probe.next().now_or_never() {
             leftovers.unsent.insert(delivery?.delivery_tag, self.number);
         }
         Ok(())
