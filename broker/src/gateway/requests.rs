@@ -3,6 +3,7 @@
 use alloc::borrow::Cow;
 
 use bytes::BytesMut;
+use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::destination::{Action, ConsumerTag, PlanError, QueueFlags};
 use stomp_proto::frame::{Headers, name};
 use stomp_proto::server::{
@@ -10,7 +11,7 @@ use stomp_proto::server::{
     Responder, SendFrame, SubscribeFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
     UnsubscribeFrame,
 };
-use stomp_proto::{HeartBeat, Refused};
+use stomp_proto::{CloseReason, HeartBeat, ProtocolError, Refused};
 use tracing::{info, warn};
 
 use super::refusals::{failure, no_browsing, no_selectors, timed_out_while_waiting};
@@ -55,6 +56,10 @@ impl<C: Channel> Gateway<C> {
             }
             Event::Closed { reason, open } => {
                 info!(session = self.session, %reason, open = open.len(), "closed");
+                // Before CONNECTED, a smaller limit applies that has no option.
+                if self.is_accepted && is_body_too_large(&reason) {
+                    warn!(session = self.session, "a body is too large; see --max-message-size");
+                }
                 self.unacknowledged = tokens(open);
                 self.closing = Closing::of(&reason);
                 self.stage = Stage::Ended;
@@ -294,6 +299,11 @@ fn login<'a>(value: impl Fn(&str) -> Option<Cow<'a, str>>) -> Option<Login> {
 
 fn tokens<T>(entries: Vec<UnackedDelivery<T>>) -> Vec<T> {
     entries.into_iter().map(|entry| entry.value).collect()
+}
+
+fn is_body_too_large(reason: &CloseReason) -> bool {
+    let CloseReason::Protocol(ProtocolError::Decode(error)) = reason else { return false };
+    matches!(error.kind, DecodeErrorKind::BodyTooLong { .. })
 }
 
 /// Whether a SUBSCRIBE has a non-empty selector.

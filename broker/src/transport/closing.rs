@@ -12,6 +12,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 /// The `message` header of the ERROR sent at shutdown.
 pub(crate) const SHUTTING_DOWN: &str = "broker is shutting down";
 
+const SEE_MAX_SIZE: &str = "that is --max-message-size and 64 KiB for the headers";
+
 /// The code and reason of a Close frame. The TCP transport ignores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Closing {
@@ -109,7 +111,7 @@ impl Fault {
         let explanation = match error {
             // The full length of a fragmented message is unknown, so report only the limit.
             Error::Capacity(CapacityError::MessageTooLong { max_size, .. }) => {
-                format!("a WebSocket message may have up to {max_size} bytes\n")
+                format!("a WebSocket message may have up to {max_size} bytes\n{SEE_MAX_SIZE}\n")
             }
             error => format!("{error}\n"),
         };

@@ -188,5 +188,8 @@ async fn max_message_size_applies_to_both_transports_and_to_transactions() {
             assert_eq!(commands(&answers), ["CONNECTED", "RECEIPT", "ERROR"], "{answers:?}");
             assert_eq!(header(&answers[2], "message"), Some("body too large"));
         }
+        drop((wire, socket));
+        #[cfg(unix)]
+        assert_eq!(program.log_when_told_to_end().matches("see --max-message-size").count(), 2);
     }
 }
