@@ -24,6 +24,7 @@ mod framing;
 mod peer;
 mod queues;
 mod requests;
+mod senders;
 mod smuggling;
 mod tls;
 mod unread;
@@ -39,9 +40,6 @@ use libtest_mimic::{Arguments, Trial};
 
 /// The default number of concurrent cases. Most of them only wait for a timeout of the broker.
 const THREADS: usize = 32;
-/// The cases outside `crowds` whose connections count against the limit of open files.
-const WITH_40_PEERS: [&str; 3] =
-    ["waiting-senders", "ws-idle-after-large-messages", "ws-waiting-senders"];
 
 fn main() -> ExitCode {
     let all = [
@@ -63,13 +61,12 @@ fn main() -> ExitCode {
         .or(Some(THREADS));
     let mut in_memory: Vec<_> = all.into_iter().flatten().collect();
     in_memory.sort_by_key(|attack| Reverse(attack.waits));
-    let in_memory = in_memory.into_iter().map(|it| {
-        let crowd = if WITH_40_PEERS.contains(&it.name) { 40 } else { 0 };
-        trial(it, Queues::InMemory, crowd, arguments.nocapture)
+    let in_memory =
+        in_memory.into_iter().map(|it| trial(it, Queues::InMemory, 0, arguments.nocapture));
+    let crowds = [(crowds::ATTACKS, crowds::SIZE), (senders::ATTACKS, senders::SIZE)];
+    let crowds = crowds.into_iter().flat_map(|(attacks, size)| {
+        attacks.iter().map(move |it| trial(it, Queues::InMemory, size, arguments.nocapture))
     });
-    let crowds = crowds::ATTACKS
-        .iter()
-        .map(|it| trial(it, Queues::InMemory, crowds::SIZE, arguments.nocapture));
     let in_rabbitmq = amqp::ATTACKS.iter().map(|it| {
         trial(it, Queues::InRabbitMq, 0, arguments.nocapture)
             .with_ignored_flag(env::var_os("STOMP_BROKER_AMQP").is_none())

@@ -4,7 +4,6 @@ use core::fmt::Write;
 
 use crate::amqp::assert_given_back;
 use crate::attack::{Attack, Target};
-use crate::before_login::common;
 use crate::peer::{Flood, Peer, message};
 
 pub(crate) const ATTACKS: &[Attack] = &[
@@ -88,24 +87,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         waits: 11,
         rounds: 0,
         run: filled_queues,
-    },
-    Attack {
-        name: "waiting-senders",
-        does: "fills a queue with 68 MB, and then 40 sessions each send it 2 MB and begin another frame",
-        answer: "ERROR queue is full",
-        logged: r#"session closed by the application: "queue is full""#,
-        // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
-        ceiling: 192,
-        waits: 9,
-        rounds: 0,
-        run: |target| {
-            let frames = fill_queue(target);
-            let mut peers: Vec<_> = (0..40).map(|_| Peer::login(target.tcp)).collect();
-            for peer in &mut peers {
-                peer.say(&frames);
-            }
-            common(peers.iter_mut().map(Peer::ending))
-        },
     },
     Attack {
         name: "committed-queues",

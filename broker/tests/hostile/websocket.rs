@@ -69,27 +69,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         },
     },
     Attack {
-        name: "ws-idle-after-large-messages",
-        does: "sends 1 MiB on each of 40 WebSockets, and keeps them open",
-        answer: "a RECEIPT for each",
-        logged: "connection was lost",
-        ceiling: 40,
-        waits: 0,
-        rounds: 0,
-        run: |target| {
-            let head = "SEND\ndestination:/topic/none\nreceipt:r\ncontent-length:1048576";
-            let send = format!("{head}\n\n{}\0", "x".repeat(1 << 20));
-            let mut peers: Vec<_> = (0..40).map(|_| login(target)).collect();
-            for frame in [&*send, "BEGIN\ntransaction:t\nreceipt:r\n\n\0"] {
-                for peer in &mut peers {
-                    peer.say(message(TEXT, frame.as_bytes()));
-                    assert_eq!(next(peer).1, b"RECEIPT\nreceipt-id:r\n\n\0");
-                }
-            }
-            "a RECEIPT for each".into()
-        },
-    },
-    Attack {
         name: "ws-gigabyte-announced",
         does: "SEND of a gigabyte, in messages of 64 KiB",
         answer: "ERROR body too large, closed with 1009",
@@ -165,25 +144,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         run: pings_unread,
     },
     Attack {
-        name: "ws-waiting-senders",
-        does: "fills a queue with 68 MB, and then 40 WebSockets each send it 2 MB and 80 kB after that",
-        answer: "ERROR queue is full, closed with 1013",
-        logged: r#"session closed by the application: "queue is full""#,
-        // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
-        ceiling: 192,
-        waits: 9,
-        rounds: 0,
-        run: |target| {
-            let frames = crate::queues::fill_queue(target) + &"a:b\n".repeat(20_000);
-            let bytes = message(TEXT, frames.as_bytes());
-            let mut peers: Vec<_> = (0..40).map(|_| login(target)).collect();
-            for peer in &mut peers {
-                peer.say(&bytes);
-            }
-            common(peers.iter_mut().map(refused))
-        },
-    },
-    Attack {
         name: "ws-broken-frames",
         does: "frames without a mask, and of no kind that there is",
         answer: "ERROR WebSocket protocol error, closed with 1002; cut off",
@@ -217,7 +177,7 @@ pub(crate) const HANDSHAKE: &str = "GET /stomp HTTP/1.1\r\nHost: h\r\nConnection
     Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
 // RFC 6455, 5.2.
 const CONTINUATION: u8 = 0x0;
-const TEXT: u8 = 0x1;
+pub(crate) const TEXT: u8 = 0x1;
 const CLOSE: u8 = 0x8;
 const PING: u8 = 0x9;
 const PONG: u8 = 0xa;
@@ -240,7 +200,7 @@ fn open(target: &Target) -> Peer {
     peer
 }
 
-fn login(target: &Target) -> Peer {
+pub(crate) fn login(target: &Target) -> Peer {
     let mut peer = open(target);
     peer.say(message(TEXT, connect("1.2").as_bytes()));
     let (_, connected) = next(&mut peer);
@@ -269,7 +229,7 @@ fn head(kind: u8, fragment: Fragment, len: u64) -> Vec<u8> {
     head
 }
 
-fn message(kind: u8, bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn message(kind: u8, bytes: &[u8]) -> Vec<u8> {
     [&head(kind, Fragment::Last, bytes.len() as u64), bytes].concat()
 }
 
@@ -278,7 +238,7 @@ fn fragment(kind: u8, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// The next frame: its kind and what it holds.
-fn next(peer: &mut Peer) -> (u8, Vec<u8>) {
+pub(crate) fn next(peer: &mut Peer) -> (u8, Vec<u8>) {
     let head = peer.bytes(2);
     assert_eq!(head[0] & 0x80, 0x80, "a fragment");
     let len = match head[1] {
@@ -311,7 +271,7 @@ fn error(peer: &mut Peer) -> String {
 }
 
 /// An ERROR, and a close in order.
-fn refused(peer: &mut Peer) -> String {
+pub(crate) fn refused(peer: &mut Peer) -> String {
     format!("{}, {}", error(peer), closed(peer))
 }
 
