@@ -83,7 +83,8 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
 #[ignore = "needs RabbitMQ"]
 async fn alarm_delays_sends_without_reporting_them_as_failed() {
     let patient = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
-    let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(3))).await;
+    // The timeout also applies to the login, which can take seconds on a busy machine.
+    let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(8))).await;
     let (mut waits, mut gives_up) = (connected(&patient).await, connected(&hasty).await);
     rabbitmqctl("set_vm_memory_high_watermark 0").await;
     waits.say("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;

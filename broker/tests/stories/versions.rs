@@ -9,9 +9,8 @@ use stomp_proto::server::Dialect;
 use stomp_proto::{ClientConfig, HeartBeat, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-use crate::support::{Peer, start, start_with, talk};
+use crate::support::{Peer, QUIET, skip, start, start_with, talk};
 
 #[tokio::test]
 async fn clients_of_all_versions_share_a_queue() {
@@ -82,23 +81,29 @@ async fn dialect_selects_the_accepted_deviations() {
 
 #[tokio::test]
 async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
-    let heart_beat = HeartBeat { outgoing: 200, incoming: 200 };
-    let config = Config { heart_beat, ..Config::default() };
-    let broker = start_with(config, MemoryLimits::default()).await;
+    // The interval is long and time is skipped, so that a slow machine cannot miss a heart-beat.
+    let heart_beat = HeartBeat { outgoing: 60_000, incoming: 60_000 };
+    let broker = start_with(Config::default(), MemoryLimits::default()).await;
     let config = ClientConfig::new("localhost").heart_beat(heart_beat);
     let mut peer = Peer::connect(broker.tcp, config).await;
     let agreed = peer.client.heart_beat();
-    let interval = Some(Duration::from_millis(200));
+    let interval = Some(Duration::from_secs(60));
     assert_eq!((agreed.outgoing, agreed.incoming), (interval, interval));
     // More than twice the time after which either end gives the other one up.
-    peer.go_on(Duration::from_secs(2)).await;
+    for _ in 0..15 {
+        skip(Duration::from_secs(20)).await;
+        peer.go_on(QUIET).await;
+    }
     peer.send("/queue/a", "alive").await;
 
-    let silent = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:200,0\n\n\0";
-    let answers = timeout(Duration::from_secs(3), talk(&broker, &[(silent, 1)])).await.unwrap();
-    assert_eq!(answers.len(), 2, "{answers:?}");
-    let why = "nothing received for 900 ms; a heart-beat every 200 ms was agreed";
-    assert!(answers[1].ends_with(why), "{answers:?}");
+    let mut silent = broker.wire().await;
+    silent.say("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0").await;
+    silent.hear().await;
+    skip(Duration::from_secs(121)).await;
+    let error = silent.hear().await;
+    let why = "nothing received for 120500 ms; a heart-beat every 60000 ms was agreed";
+    assert!(error.ends_with(why), "{error}");
+    silent.ends().await;
 }
 
 #[tokio::test]
