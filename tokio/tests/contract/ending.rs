@@ -61,13 +61,14 @@ pub(crate) async fn acks_before_unsubscribe_take_effect(f: &Fixture) -> Verdict 
         for job in f.take(&mut jobs, 200).await? {
             job.ack().await.unwrap();
         }
-        match end {
-            "unsubscribe" => jobs.unsubscribe().await.unwrap(),
-            "drain" => {
-                jobs.drain();
-                assert!(jobs.next().await.is_none());
-            }
-            _ => drop(jobs),
+        if end == "drain" {
+            jobs.drain();
+            assert!(jobs.next().await.is_none());
+        }
+        if end == "unsubscribe" {
+            jobs.unsubscribe().await.unwrap();
+        } else {
+            drop(jobs);
         }
         client.disconnect().await;
         f.audit(&queue).await.holds([]).await.map_err(|why| format!("after {end}: {why}"))?;

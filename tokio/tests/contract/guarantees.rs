@@ -147,7 +147,7 @@ guarantees! {
         Testing => No(KEEPS_UNTAKEN),
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::acks_before_unsubscribe_take_effect:
-        "A burst of ACKs takes effect if the subscription ends before `disconnect`",
+        "A burst of ACKs takes effect if you drop or unsubscribe before `disconnect`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::reused_id_gets_no_old_message: "A subscription that reuses an id gets no old message",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
