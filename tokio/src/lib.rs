@@ -1,9 +1,16 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-// Each group of modules imports only from the groups above it.
+// The crate has three parts: `Driver`, the client and the test broker. Each group of modules imports
+// only from the groups above it.
 
-// Configuration, errors and state.
+// `Driver`, which runs one session over one connection, with its transports and the codec.
+#[cfg(feature = "codec")]
+pub mod codec;
+mod driver;
+pub mod transport;
+
+// The client's configuration, errors and state.
 mod address;
 mod backoff;
 mod config;
@@ -13,29 +20,13 @@ mod events;
 mod profile;
 mod status;
 
-// Drives one protocol session over one connection.
-mod session_driver;
-pub mod transport;
+// The client's connection task.
+mod task;
 
-// State that the handles share with the driver.
-mod command;
-mod inbox;
-mod signals;
-mod unacked;
-
-// The task that owns the connection.
-mod driver;
-
-// The handles that the application holds.
+// The client's handles, which the application holds.
 mod client;
-mod message;
-mod request;
-mod send;
-mod subscription;
-mod transaction;
 
-#[cfg(feature = "codec")]
-pub mod codec;
+// The test broker.
 #[cfg(feature = "testing")]
 pub mod testing;
 
@@ -47,23 +38,20 @@ pub mod guide {
 
 pub use address::{Address, AddressError};
 pub use backoff::Backoff;
-pub use client::Client;
+pub use client::{
+    Client, Message, Receipt, Request, Send, Subscribe, Subscription, Transaction, TransactionSend,
+};
 pub use config::{Config, Resend};
 pub use credentials::Credentials;
+pub use driver::Driver;
 pub use error::{ConnectError, EndReason, Error, Failure, SendError};
 pub use events::{ConnectionEvent, State, Status};
-pub use inbox::Overflow;
-pub use message::Message;
 pub use profile::{ErrorClass, Profile};
-pub use request::Request;
-pub use send::{Receipt, Send};
-pub use session_driver::Driver;
 pub use status::SubscriptionStatus;
 pub use stomp_proto as proto;
 pub use stomp_proto::codec::ContentLength;
 pub use stomp_proto::driver::{Activity, Next};
 pub use stomp_proto::{AckMode, CloseReason, HeartBeat, Version};
-pub use subscription::{Subscribe, Subscription};
+pub use task::message_queue::Overflow;
 #[cfg(feature = "tls-no-provider")]
 pub use tokio_rustls::rustls;
-pub use transaction::{Transaction, TransactionSend};

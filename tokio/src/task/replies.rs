@@ -6,9 +6,9 @@ use stomp_proto::{SharedStr, UsageError};
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::command::{Key, Outgoing};
+use super::call::{Key, Outgoing};
+use super::message_queue::Delivery;
 use crate::error::Error;
-use crate::inbox::Delivery;
 
 /// The key of the subscription to the reply queue. It is the lowest, so its SUBSCRIBE precedes every request.
 pub(super) const REPLY_QUEUE: Key = 0;

@@ -4,7 +4,7 @@ use bytes::Buf;
 use stomp_proto::client::{ReceiptId, SendRequest};
 use tokio::time::Instant;
 
-use crate::command::{Headers, Outgoing};
+use super::call::{Headers, Outgoing};
 use crate::profile::Server;
 
 /// The sans-IO client.

@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::{FirstReceipt, Live, Progress, SHRINK_DELAY, Session, TransportState};
-use crate::command::{Action, Call};
-use crate::driver::replies::REPLY_QUEUE;
-use crate::driver::trace;
-use crate::inbox::{Delivery, Reading};
+use crate::task::call::{Action, Call};
+use crate::task::message_queue::{Delivery, Reading};
+use crate::task::replies::REPLY_QUEUE;
+use crate::task::trace;
 
 impl Session {
     /// Takes events until there are none, or until an inbox is full and no call waits for the broker.

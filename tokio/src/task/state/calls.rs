@@ -10,22 +10,22 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{FirstReceipt, SHRINK_DELAY, Session, TransportState};
-use crate::command::{Action, Call, Command, Key, SubscribeOptions};
-use crate::driver::frames::{Protocol, Queued, queued_len};
-use crate::driver::replies::REPLY_QUEUE;
-use crate::driver::requests::Requests;
-use crate::driver::unsubscribes::no_objection;
 use crate::error::{CallError, EndReason, Error};
-use crate::inbox::{Bounds, Inbox};
 use crate::status::SubscriptionStatus;
-use crate::unacked::Unacked;
+use crate::task::call::{Action, Call, Command, Key, SubscribeOptions};
+use crate::task::frames::{Protocol, Queued, queued_len};
+use crate::task::message_queue::{Bounds, Inbox};
+use crate::task::replies::REPLY_QUEUE;
+use crate::task::requests::Requests;
+use crate::task::unacked::Unacked;
+use crate::task::unsubscribes::no_objection;
 
 /// A message that can expire is queued only while the outbox holds at most this many bytes, which
 /// the next write is likely to take. Once in the outbox, a frame cannot be withdrawn.
 const MAX_LEN_BEFORE_EXPIRING: usize = 16 << 10;
 
 /// The result of a call. The caller gets it when this is dropped.
-pub(in crate::driver) struct Answer {
+pub(in crate::task) struct Answer {
     reply: Option<oneshot::Sender<Result<(), CallError>>>,
     error: Option<CallError>,
     _queued: Option<oneshot::Sender<()>>,
@@ -42,7 +42,7 @@ enum Attempt {
 
 impl Session {
     /// Takes a command, in any state.
-    pub(in crate::driver) fn command(&mut self, command: Command, now: Instant) {
+    pub(in crate::task) fn command(&mut self, command: Command, now: Instant) {
         match command {
             Command::Stats(reply) => {
                 let stats = self.protocol.as_ref().map(Protocol::stats);
@@ -106,7 +106,7 @@ impl Session {
     }
 
     /// Queues the frame of a new call. Returns the call if its frame cannot be queued yet.
-    pub(in crate::driver) fn try_start(&mut self, call: Call, now: Instant) -> Option<Call> {
+    pub(in crate::task) fn try_start(&mut self, call: Call, now: Instant) -> Option<Call> {
         match self.try_queue(Some(&call), now) {
             Attempt::Blocked => return Some(call),
             Attempt::Pending(receipt, end) => self.ledger.add_pending(call, receipt, end),
@@ -116,7 +116,7 @@ impl Session {
     }
 
     /// Executes a new call that [needs no receipt](Action::returns_when_queued), unless it has to wait.
-    pub(in crate::driver) fn try_execute(
+    pub(in crate::task) fn try_execute(
         &mut self,
         call: &Call,
         now: Instant,

@@ -16,8 +16,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::mpsc::{UnboundedReceiver, error::TryRecvError};
 use tokio::time::Instant;
 
-use super::session::Session;
-use crate::command::Command;
+use super::call::Command;
+use super::state::Session;
 
 /// How many commands are taken before a write. The limit keeps busy senders from starving the reads,
 /// and lets the broker work on the first frames while the others are encoded.

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use futures_core::Stream;
 use stomp_proto::AckMode;
 
-use crate::command::{Action, Call, Command, SubscribeOptions, owned};
-use crate::driver::{Claim, Shared};
+use super::message::Message;
 use crate::error::{EndReason, Error};
-use crate::inbox::{Bounds, DEFAULT_CAPACITY, Delivery, Inbox, Overflow};
-use crate::message::Message;
-use crate::signals::HandOver;
 use crate::status::SubscriptionStatus;
-use crate::unacked::{Phase, Unacked};
+use crate::task::call::{Action, Call, Command, SubscribeOptions, owned};
+use crate::task::message_queue::{Bounds, DEFAULT_CAPACITY, Delivery, Inbox, Overflow};
+use crate::task::signals::HandOver;
+use crate::task::unacked::{Phase, Unacked};
+use crate::task::{Claim, Shared};
 
 /// A builder for a subscription, returned by [`Client::subscribe`](crate::Client::subscribe). Await
 /// it to subscribe.

@@ -10,10 +10,10 @@ use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 use tokio::time::Instant;
 
+use super::call::{Action, Call, Key};
 use super::outcome::{Ending, Kind, Outcome, Pending, decide};
 use super::sorted_queue::SortedQueue;
 use super::transactions::{Transactions, parse_receipt};
-use crate::command::{Action, Call, Key};
 use crate::config::Resend;
 use crate::error::CallError;
 use crate::profile::Server;

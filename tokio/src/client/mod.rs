@@ -1,4 +1,10 @@
-//! The handle of a client.
+//! The handles that the application holds. `Client` creates the others.
+
+mod message;
+mod request;
+mod send;
+mod subscription;
+mod transaction;
 
 use core::fmt;
 use core::future::Future;
@@ -11,17 +17,18 @@ use stomp_proto::Stats;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{broadcast, oneshot, watch};
 
+pub use self::message::Message;
+pub use self::request::Request;
+pub use self::send::{Receipt, Send};
+pub use self::subscription::{Subscribe, Subscription};
+pub use self::transaction::{Transaction, TransactionSend};
 use crate::address::Address;
-use crate::command::{Action, Command};
 use crate::config::Config;
-use crate::driver::{self, Claim, Shared};
 use crate::error::{ConnectError, Error};
 use crate::events::{ConnectionEvent, State};
-use crate::request::Request;
-use crate::send::Send;
-use crate::signals::LossCursor;
-use crate::subscription::Subscribe;
-use crate::transaction::Transaction;
+use crate::task::call::{Action, Command};
+use crate::task::signals::LossCursor;
+use crate::task::{self, Claim, Shared};
 
 /// An async STOMP client. Clones share one connection, which a background task drives.
 ///
@@ -56,7 +63,7 @@ impl Config {
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (first, connected) = oneshot::channel();
         // Dropping this future drops the only client handle, which ends the connection task.
-        let client = Client::new(driver::spawn(self, Some(first)));
+        let client = Client::new(task::spawn(self, Some(first)));
         connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
         Ok(client)
     }
@@ -96,7 +103,7 @@ impl Config {
     /// Panics if called outside a tokio runtime.
     #[must_use]
     pub fn connect_in_background(self) -> Client {
-        Client::new(driver::spawn(self, None))
+        Client::new(task::spawn(self, None))
     }
 }
 

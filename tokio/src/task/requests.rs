@@ -4,14 +4,14 @@ use stomp_proto::client::{ReceiptId, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::{AckMode, Command, Frame};
 use tracing::warn;
 
+use super::call::{Action, Call, Headers, Key, SubscribeOptions};
 use super::frames::{Protocol, Queued, send_request, with_headers};
-use super::inboxes::{Inboxes, Route, TEMP_QUEUE};
+use super::subscriptions::{Inboxes, Route, TEMP_QUEUE};
 use super::transactions::Transactions;
+use super::unacked::Scope;
 use super::unsubscribes::Untaken;
-use crate::command::{Action, Call, Headers, Key, SubscribeOptions};
 use crate::error::CallError;
 use crate::profile::{KEPT_MESSAGES_WARNING, Server};
-use crate::unacked::Scope;
 
 /// The parts of a session that a call needs.
 pub(super) struct Requests<'a> {

@@ -9,9 +9,9 @@ use stomp_proto::{AckMode, Stats};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::message_queue::{Delivery, Inbox};
+use super::unacked::{Ticket, Verdict};
 use crate::error::{CallError, Error};
-use crate::inbox::{Delivery, Inbox};
-use crate::unacked::{Ticket, Verdict};
 
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;

@@ -24,9 +24,9 @@ use stomp_proto::Frame;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::unacked::{Ticket, Unacked};
 use crate::error::EndReason;
 use crate::status::SubscriptionStatus;
-use crate::unacked::{Ticket, Unacked};
 
 pub(crate) const DEFAULT_CAPACITY: u16 = 64;
 const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;

@@ -14,12 +14,12 @@ use std::sync::Arc;
 use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
 use stomp_proto::{Refused, RequestError};
 
+use super::call::{Key, Outgoing, Settlement};
 use super::frames::{Protocol, Queued, send_request, with_headers};
+use super::unacked::{Status, Ticket, Verdict};
 use super::unsubscribes::{OpenGuard, OpenTransactions};
-use crate::command::{Key, Outgoing, Settlement};
 use crate::error::CallError;
 use crate::profile::Server;
-use crate::unacked::{Status, Ticket, Verdict};
 
 /// The transactions of a session, by key. Each stays here until its handle is dropped.
 #[derive(Default)]

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use stomp_proto::codec::EncodeError;
 use stomp_proto::{Command, Headers, Version};
 
-use crate::command::{Action, Settlement, owned};
-use crate::driver::Shared;
+use super::send::Send;
 use crate::error::Error;
 use crate::events::Status;
-use crate::inbox::Delivery;
-use crate::send::Send;
-use crate::unacked::Verdict;
+use crate::task::Shared;
+use crate::task::call::{Action, Settlement, owned};
+use crate::task::message_queue::Delivery;
+use crate::task::unacked::Verdict;
 
 /// A message received from a [`Subscription`](crate::Subscription), or the reply to a request.
 ///

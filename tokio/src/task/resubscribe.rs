@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tokio::time::Instant;
 
+use super::call::Key;
 use crate::backoff::Backoff;
-use crate::command::Key;
 
 pub(super) struct Resubscribes {
     backoff: Backoff,

@@ -8,12 +8,12 @@ use stomp_proto::{Frame, UsageError};
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::call::{Key, SubscribeOptions};
 use super::frames::Protocol;
+use super::message_queue::{Delivery, Inbox, Put, Reading};
+use super::unacked::{Phase, Scope, Ticket};
 use super::unsubscribes::{Unsubscribe, Unsubscribes, Untaken};
-use crate::command::{Key, SubscribeOptions};
 use crate::error::{CallError, EndReason};
-use crate::inbox::{Delivery, Inbox, Put, Reading};
-use crate::unacked::{Phase, Scope, Ticket};
 
 pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 /// How many bytes of replies are kept until the application subscribes to their temporary queue.

@@ -7,11 +7,11 @@ use core::pin::Pin;
 use bytes::Bytes;
 use stomp_proto::codec::ContentLength;
 
-use crate::command::{Action, Outgoing};
-use crate::driver::Claim;
+use super::message::Message;
 use crate::error::Error;
-use crate::message::Message;
-use crate::unacked::Verdict;
+use crate::task::Claim;
+use crate::task::call::{Action, Outgoing};
+use crate::task::unacked::Verdict;
 
 /// An open transaction, returned by [`Client::begin`](crate::Client::begin). Dropping it aborts it.
 ///

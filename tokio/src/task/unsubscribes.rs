@@ -10,8 +10,8 @@ use stomp_proto::client::{
 use stomp_proto::{Frame, LimitKind, RequestError};
 
 use super::frames::Protocol;
-use crate::inbox::Delivery;
-use crate::unacked::{Phase, Status, Unacked};
+use super::message_queue::Delivery;
+use super::unacked::{Phase, Status, Unacked};
 
 /// How many messages one UNSUBSCRIBE returns. Brokers limit a transaction to 1,024 frames.
 const MAX_RETURNED: usize = 1000;

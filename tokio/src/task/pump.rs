@@ -12,12 +12,12 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::connect::Connection;
 use super::engine::{Engine, Guard, lock};
 use super::frames::queued_len;
-use super::session::{Session, TransportState};
-use super::transport::Connection;
-use crate::inbox::Reading;
-use crate::signals::Signals;
+use super::message_queue::Reading;
+use super::signals::Signals;
+use super::state::{Session, TransportState};
 
 /// After this many turns other tasks run, even if the transport is always ready.
 const TURNS_PER_YIELD: u32 = 32;

@@ -1,44 +1,52 @@
 //! The task that drives a client: it connects, runs sessions, and waits between attempts.
 
-// | question                                              | file         |
-// |-------------------------------------------------------|--------------|
-// | When does the client try again, or give up?           | this one     |
-// | How does a handle make a call?                        | shared       |
-// | What does the task wait for?                          | pump         |
-// | When does a caller encode its own frame?              | engine       |
-// | What does a command or a frame of the broker do?      | session      |
-// | Which frame does a call become?                       | requests     |
-// | Which calls have no result, and in which order?       | ledger       |
-// | Is an ACK written, and when is a commit complete?     | transactions |
-// | What became of a request when its session ended?      | outcome      |
-// | Who gets a message, and when does reading stop?       | inboxes      |
-// | How does a subscription end, and free its id?         | unsubscribes |
-// | When is a refused subscription tried again?           | resubscribe  |
-// | Which request does a reply belong to?                 | replies      |
-// | What does the application learn about the connection? | reporter     |
-// | How is a request of the sans-IO client built?         | frames       |
-// | How are TCP, TLS and WebSocket opened?                | transport    |
-// | What does the log show of a frame?                    | trace        |
-// | How are the ledger's calls stored?                    | sorted_queue |
+// | question                                              | file          |
+// |-------------------------------------------------------|---------------|
+// | When does the client try again, or give up?           | this one      |
+// | How does a handle make a call?                        | shared        |
+// | What does the task wait for?                          | pump          |
+// | When does a caller encode its own frame?              | engine        |
+// | What does a call or a frame of the broker do?         | state         |
+// | Which frame does a call become?                       | requests      |
+// | Which calls have no result, and in which order?       | ledger        |
+// | Is an ACK written, and when is a commit complete?     | transactions  |
+// | What became of a request when its session ended?      | outcome       |
+// | Who gets a message, and when does reading stop?       | subscriptions |
+// | How does a subscription end, and free its id?         | unsubscribes  |
+// | When is a refused subscription tried again?           | resubscribe   |
+// | Which request does a reply belong to?                 | replies       |
+// | What does the application learn about the connection? | reporter      |
+// | How is a request of the sans-IO client built?         | frames        |
+// | How are TCP, TLS and WebSocket opened?                | connect       |
+// | What does the log show of a frame?                    | trace         |
+// | How are the ledger's calls stored?                    | sorted_queue  |
+// | What does a handle pass to the task?                  | call          |
+// | Where does a message wait for its reader?             | message_queue |
+// | Which messages are unacknowledged or stale?           | unacked       |
+// | How do the handles and the task wake each other?      | signals       |
 //
-// Each file imports only from files below it in this table.
+// Each file imports only from files below it in this table. The handles use the last four too.
 
+pub(crate) mod call;
+mod connect;
 mod engine;
 mod frames;
-mod inboxes;
 mod ledger;
+pub(crate) mod message_queue;
 mod outcome;
 mod pump;
 mod replies;
 mod reporter;
 mod requests;
 mod resubscribe;
-mod session;
 mod shared;
+pub(crate) mod signals;
 mod sorted_queue;
+mod state;
+mod subscriptions;
 mod trace;
 mod transactions;
-mod transport;
+pub(crate) mod unacked;
 mod unsubscribes;
 
 use core::future::poll_fn;
@@ -52,17 +60,17 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
+use self::connect::Candidates;
 use self::engine::Engine;
 use self::pump::Pump;
 use self::reporter::{First, Reporter};
-use self::session::{Progress, Session};
 pub(crate) use self::shared::{Claim, Shared};
-use self::transport::Candidates;
+use self::signals::Signals;
+use self::state::{Progress, Session};
 use crate::address::Address;
 use crate::config::Config;
 use crate::error::{ConnectError, explain};
 use crate::profile::{ErrorClass, Server};
-use crate::signals::Signals;
 use crate::transport::Transport;
 
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
@@ -189,7 +197,7 @@ async fn run_connection(
 ) -> Result<Progress, ConnectError> {
     let open = timeout(config.connect_timeout, async {
         let session = config.session(address).await?;
-        let transport = transport::open(address, candidates, config).await?;
+        let transport = connect::open(address, candidates, config).await?;
         Ok((session.subprotocol(transport.subprotocol()), transport))
     });
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;

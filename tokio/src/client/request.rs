@@ -11,10 +11,10 @@ use stomp_proto::codec::ContentLength;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::command::{Action, Command, Outgoing};
-use crate::driver::{Claim, Shared};
+use super::message::Message;
 use crate::error::Error;
-use crate::message::Message;
+use crate::task::call::{Action, Command, Outgoing};
+use crate::task::{Claim, Shared};
 
 /// A builder for a message that expects a reply, returned by
 /// [`Client::request`](crate::Client::request). Await it to send it and receive the reply.

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use stomp_proto::client::AckToken;
 use tracing::warn;
 
-use crate::signals::Signals;
+use super::signals::Signals;
 
 pub(crate) struct Unacked {
     pub(crate) destination: String,

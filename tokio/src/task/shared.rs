@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::call::{Action, Call, Command, Key};
 use super::engine::{Engine, in_burst};
-use crate::command::{Action, Call, Command, Key};
+use super::signals::Signals;
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
-use crate::signals::Signals;
 
 type Answer = oneshot::Receiver<Result<(), CallError>>;
 

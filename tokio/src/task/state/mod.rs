@@ -17,20 +17,20 @@ use tracing::warn;
 
 use self::calls::Answer;
 use super::frames::Protocol;
-use super::inboxes::Inboxes;
 use super::ledger::Ledger;
 use super::replies::{REPLY_QUEUE, Replies};
 use super::reporter::Reporter;
 use super::requests::InheritedPrefetch;
 use super::resubscribe::Resubscribes;
+use super::subscriptions::Inboxes;
 use super::transactions::Transactions;
-use crate::command::{Action, Call};
 use crate::config::Config;
 use crate::error::{CallError, Error};
-use crate::inbox::Reading;
 use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
-use crate::signals::Signals;
 use crate::status::SubscriptionStatus;
+use crate::task::call::{Action, Call};
+use crate::task::message_queue::Reading;
+use crate::task::signals::Signals;
 
 /// A warning is logged if the client's first receipt takes longer than this.
 const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,10 +11,10 @@ use stomp_proto::codec::{ContentLength, EncodeError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::command::{Action, Outgoing};
-use crate::driver::Shared;
 use crate::error::{CallError, SendError};
-use crate::signals::LossCursor;
+use crate::task::Shared;
+use crate::task::call::{Action, Outgoing};
+use crate::task::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
 ///
