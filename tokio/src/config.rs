@@ -15,7 +15,7 @@ use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::credentials::Credentials;
 use crate::error::ConnectError;
-use crate::profile::{ErrorClass, Profile, Server};
+use crate::profile::{ErrorClass, Peer, Profile};
 
 /// Configures and connects a [`Client`](crate::Client).
 ///
@@ -39,7 +39,7 @@ pub struct Config {
     credentials: Option<Source<Credentials>>,
     headers: Vec<(String, String)>,
     header_source: Option<Source<Vec<(String, String)>>>,
-    pub(crate) server: Server,
+    pub(crate) peer: Peer,
     receipts: Option<bool>,
     pub(crate) resubscribe_timeout: Duration,
     has_host: bool,
@@ -85,13 +85,13 @@ pub enum Resend {
 
 /// A callback that the client runs for each connection attempt.
 type Source<T> = Arc<dyn Fn() -> BoxFuture<Result<T, String>> + Send + Sync>;
-type Connector = Arc<dyn Fn(Address) -> BoxFuture<io::Result<Box<dyn Socket>>> + Send + Sync>;
+type Connector = Arc<dyn Fn(Address) -> BoxFuture<io::Result<Box<dyn AsyncSocket>>> + Send + Sync>;
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// A byte stream to a broker.
-pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait AsyncSocket: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> AsyncSocket for S {}
 
 impl Config {
     /// Creates a configuration that offers all STOMP versions, requests no heart-beats and reconnects
@@ -105,7 +105,7 @@ impl Config {
             connector: None,
             headers: Vec::new(),
             header_source: None,
-            server: Server::default(),
+            peer: Peer::default(),
             receipts: None,
             resubscribe_timeout: Duration::from_secs(300),
             has_host: true,
@@ -158,7 +158,7 @@ impl Config {
     /// A Spring application cannot be detected and needs [`Profile::Spring`]. An Artemis that hides its
     /// `server` header needs [`Profile::Artemis`].
     pub fn profile(mut self, profile: Profile) -> Self {
-        self.server.configure(profile);
+        self.peer.configure(profile);
         self
     }
 
@@ -190,7 +190,7 @@ impl Config {
     where
         F: Fn(&Frame) -> Option<ErrorClass> + Send + Sync + 'static,
     {
-        self.server.classifier = Some(Arc::new(classify));
+        self.peer.classifier = Some(Arc::new(classify));
         self
     }
 
@@ -320,7 +320,7 @@ impl Config {
     /// Sets how early the client sends its heart-beats, and how late the broker's may arrive. Default:
     /// [`HeartBeatTiming::default`], but with a timeout of three intervals on [ActiveMQ](Profile::ActiveMq).
     pub fn heart_beat_timing(mut self, timing: HeartBeatTiming) -> Self {
-        self.server.timing = Some(timing);
+        self.peer.timing = Some(timing);
         self
     }
 
@@ -397,13 +397,13 @@ impl Config {
     {
         self.connector = Some(Arc::new(move |address| {
             let stream = open(address);
-            Box::pin(async { Ok(Box::new(Box::pin(stream.await?)) as Box<dyn Socket>) })
+            Box::pin(async { Ok(Box::new(Box::pin(stream.await?)) as Box<dyn AsyncSocket>) })
         }));
         self
     }
 
     pub(crate) fn uses_receipts(&self) -> bool {
-        self.receipts.unwrap_or(self.server.endpoint().sends_receipts)
+        self.receipts.unwrap_or(self.peer.endpoint().sends_receipts)
     }
 
     /// Returns the HTTP headers for one WebSocket handshake.
@@ -433,7 +433,7 @@ impl Config {
             ClientConfig::without_host()
         };
         let mut config = self
-            .server
+            .peer
             .adapt(config)
             .versions(self.versions)
             .heart_beat(self.heart_beat)
@@ -457,7 +457,7 @@ impl fmt::Debug for Config {
         let names: Vec<_> = self.headers.iter().map(|(name, _)| name).collect();
         f.debug_struct("Config")
             .field("addresses", &self.addresses)
-            .field("profile", &self.server.configured_profile())
+            .field("profile", &self.peer.configured_profile())
             .field("receipts", &self.uses_receipts())
             .field("headers", &names)
             .field("versions", &self.versions)

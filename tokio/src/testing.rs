@@ -17,7 +17,7 @@ use stomp_proto::server::{Delivery, ErrorResponse};
 use tokio::io::DuplexStream;
 use tokio::time::{Instant, sleep_until};
 
-use self::state::{Activity, ConnectionId, Session, State};
+use self::state::{BrokerSession, BrokerState, ConnectionId, RunState};
 use crate::address::Address;
 use crate::config::Config;
 use crate::transport::ByteStream;
@@ -33,7 +33,7 @@ const BUFFER_LEN: usize = 16 << 10;
 ///
 /// See the [module documentation](self) for examples.
 #[derive(Clone, Default)]
-pub struct Broker(Arc<Mutex<State>>);
+pub struct Broker(Arc<Mutex<BrokerState>>);
 
 impl Broker {
     /// Creates an empty, lenient broker; prefer [`Broker::strict`].
@@ -62,7 +62,7 @@ impl Broker {
     /// their queue only when the session ends.
     #[must_use]
     pub fn strict() -> Self {
-        Self(Arc::new(Mutex::new(State::strict())))
+        Self(Arc::new(Mutex::new(BrokerState::strict())))
     }
 
     /// Returns a client configuration for this broker, with the defaults of [`Config::new`].
@@ -125,7 +125,7 @@ impl Broker {
     ///
     /// Unacknowledged messages return to their queues.
     pub fn cut(&self) {
-        self.lock().close_all(Session::handle_lost);
+        self.lock().close_all(BrokerSession::handle_lost);
     }
 
     /// Ends all sessions with the ERROR of a graceful shutdown.
@@ -141,23 +141,23 @@ impl Broker {
     /// Connections stay open and new ones can be opened, but the broker reads and writes nothing,
     /// not even heart-beats. A client can write 16 KiB before its connection blocks.
     pub fn pause(&self) {
-        self.lock().set_activity(Activity::Paused);
+        self.lock().set_run_state(RunState::Paused);
     }
 
     /// Ends all sessions as [`restart`](Self::restart) does, and refuses connections until
     /// [`start`](Self::start) is called. The queues keep their messages.
     pub fn stop(&self) {
-        self.lock().set_activity(Activity::Stopped);
+        self.lock().set_run_state(RunState::Stopped);
         self.restart();
     }
 
     /// Resumes a [paused](Self::pause) or [stopped](Self::stop) broker. Does nothing if it is running.
     #[doc(alias = "resume")]
     pub fn start(&self) {
-        self.lock().set_activity(Activity::Running);
+        self.lock().set_run_state(RunState::Running);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, BrokerState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

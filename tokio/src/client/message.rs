@@ -12,8 +12,8 @@ use super::send::Send;
 use crate::error::Error;
 use crate::events::Status;
 use crate::task::Shared;
-use crate::task::call::{Action, Settlement, owned};
-use crate::task::message_queue::Delivery;
+use crate::task::call::{Operation, Settlement, owned};
+use crate::task::message_queue::ReceivedMessage;
 use crate::task::unacked::Verdict;
 
 /// A message received from a [`Subscription`](crate::Subscription), or the reply to a request.
@@ -23,12 +23,12 @@ use crate::task::unacked::Verdict;
 /// [prefetch](crate::Subscribe::prefetch) until the session ends, and then the broker delivers it
 /// again. The client logs a warning if dropped messages use up the prefetch.
 pub struct Message {
-    delivery: Delivery,
+    delivery: ReceivedMessage,
     shared: Arc<Shared>,
 }
 
 impl Message {
-    pub(crate) fn new(delivery: Delivery, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(delivery: ReceivedMessage, shared: Arc<Shared>) -> Self {
         Self { delivery, shared }
     }
 
@@ -138,7 +138,7 @@ impl Message {
     ///   [`receipt_timeout`](crate::Config::receipt_timeout).
     /// * [`Error::Closed`] if the client has disconnected.
     pub async fn ack(&self) -> Result<(), Error> {
-        self.settle(&self.shared, Verdict::Ack, &[], Action::Settle).await
+        self.settle(&self.shared, Verdict::Ack, &[], Operation::Settle).await
     }
 
     /// Acknowledges the message like [`Message::ack`], and waits for the broker's receipt.
@@ -164,8 +164,8 @@ impl Message {
     /// * [`Error::Stale`] if the message is already acknowledged, because an ACK cannot be repeated.
     #[doc(alias = "double_ack")]
     pub async fn ack_confirmed(&self) -> Result<(), Error> {
-        let action = |ack| Action::Settle(Settlement { has_receipt: true, ..ack });
-        self.settle(&self.shared, Verdict::Ack, &[], action).await
+        let operation = |ack| Operation::Settle(Settlement { has_receipt: true, ..ack });
+        self.settle(&self.shared, Verdict::Ack, &[], operation).await
     }
 
     /// Reports to the broker that the message was not consumed. Otherwise it works like
@@ -198,7 +198,7 @@ impl Message {
     ///
     /// [`Error::Refused`] if a header is invalid. See [`Message::ack`] for the others.
     pub async fn nack_with(&self, headers: &[(&str, &str)]) -> Result<(), Error> {
-        self.settle(&self.shared, Verdict::Nack, headers, Action::Settle).await
+        self.settle(&self.shared, Verdict::Nack, headers, Operation::Settle).await
     }
 
     /// Acknowledges through `client`, which must be the one that received the message.
@@ -207,7 +207,7 @@ impl Message {
         client: &Arc<Shared>,
         verdict: Verdict,
         headers: &[(&str, &str)],
-        action: impl FnOnce(Settlement) -> Action,
+        operation: impl FnOnce(Settlement) -> Operation,
     ) -> Result<(), Error> {
         let Some(ticket) = self.delivery.ticket.clone() else { return Ok(()) };
         if !Arc::ptr_eq(client, &self.shared) {
@@ -215,7 +215,7 @@ impl Message {
         }
         let settlement =
             Settlement { verdict, headers: owned(headers), ticket, has_receipt: false };
-        client.call(action(settlement)).await
+        client.call(operation(settlement)).await
     }
 
     /// Queues the ACK without waiting. Afterwards the message behaves as in `auto` mode.
@@ -228,7 +228,7 @@ impl Message {
                 ticket,
                 has_receipt: false,
             };
-            self.shared.post(Action::Settle(ack));
+            self.shared.post(Operation::Settle(ack));
         }
     }
 }

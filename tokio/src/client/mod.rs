@@ -26,7 +26,7 @@ use crate::address::Address;
 use crate::config::Config;
 use crate::error::{ConnectError, Error};
 use crate::events::{ConnectionEvent, State};
-use crate::task::call::{Action, Command};
+use crate::task::call::{Instruction, Operation};
 use crate::task::signals::LossCursor;
 use crate::task::{self, Claim, Shared};
 
@@ -180,7 +180,7 @@ impl Client {
     pub async fn begin(&self) -> Result<Transaction, Error> {
         self.losses.arm(&self.shared.signals);
         let claim = Claim::new(&self.shared);
-        self.shared.call::<Error>(Action::Begin { transaction: claim.key }).await?;
+        self.shared.call::<Error>(Operation::Begin { transaction: claim.key }).await?;
         Ok(Transaction::new(claim))
     }
 
@@ -203,7 +203,7 @@ impl Client {
     /// Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
         let flush =
-            Action::Flush { known_losses: self.losses.known(&self.shared.signals), until: None };
+            Operation::Flush { known_losses: self.losses.known(&self.shared.signals), until: None };
         let result = self.shared.call(flush).await;
         if result == Err(Error::ConnectionLost) {
             self.losses.reported(&self.shared.signals);
@@ -242,7 +242,7 @@ impl Client {
     /// [`Error::Closed`] if the client has disconnected.
     pub async fn stats(&self) -> Result<Stats, Error> {
         let (reply, answer) = oneshot::channel();
-        self.shared.command(Command::Stats(reply));
+        self.shared.instruct(Instruction::Stats(reply));
         answer.await.map_err(|_| Error::Closed)
     }
 
@@ -259,8 +259,8 @@ impl Client {
     /// DISCONNECT. If the broker does not confirm it, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
         self.shared.signals.set_leaving();
-        self.shared.command(Command::Disconnect);
-        self.shared.commands.closed().await;
+        self.shared.instruct(Instruction::Disconnect);
+        self.shared.instructions.closed().await;
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::message::Message;
 use crate::error::Error;
-use crate::task::call::{Action, Command, Outgoing};
+use crate::task::call::{Instruction, Operation, OutgoingMessage};
 use crate::task::{Claim, Shared};
 
 /// A builder for a message that expects a reply, returned by
@@ -29,13 +29,13 @@ use crate::task::{Claim, Shared};
 #[must_use = "a request is sent when it is awaited"]
 pub struct Request<'a> {
     shared: &'a Arc<Shared>,
-    message: Box<Outgoing>,
+    message: Box<OutgoingMessage>,
     timeout: Duration,
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn new(shared: &'a Arc<Shared>, destination: String, body: Bytes) -> Self {
-        let mut message = Outgoing::new(destination, shared.uses_receipts);
+        let mut message = OutgoingMessage::new(destination, shared.uses_receipts);
         message.body = body;
         Self { shared, message, timeout: Duration::from_secs(30) }
     }
@@ -77,11 +77,11 @@ impl<'a> Request<'a> {
         let Self { shared, message, timeout } = self;
         let claim = Claim::new(shared);
         let expires = Instant::now().checked_add(timeout);
-        let action = Action::Send { message, expires, queued: None };
+        let operation = Operation::Send { message, expires, queued: None };
         // If sending fails, that error comes in place of the reply.
-        let (call, _) = shared.prepare(claim.key, action);
+        let (call, _) = shared.prepare(claim.key, operation);
         let (reply, replied) = oneshot::channel();
-        shared.command(Command::Request(call, reply));
+        shared.instruct(Instruction::Request(call, reply));
         let reply = tokio::time::timeout(timeout, replied).await.map_err(|_| Error::TimedOut)?;
         Ok(Message::new(reply.unwrap_or(Err(Error::Closed))?, Arc::clone(shared)))
     }

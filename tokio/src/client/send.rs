@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::error::{CallError, SendError};
 use crate::task::Shared;
-use crate::task::call::{Action, Outgoing};
+use crate::task::call::{Operation, OutgoingMessage};
 use crate::task::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
@@ -35,7 +35,7 @@ pub struct Send<'a> {
     /// Tracks the lost frames that `flush` must report. `None` for a reply to a message, because
     /// subscribing has already enabled that tracking.
     losses: Option<&'a LossCursor>,
-    message: Box<Outgoing>,
+    message: Box<OutgoingMessage>,
     lifetime: Option<Duration>,
     /// The reason the message must not be sent, if that is known already.
     refusal: Option<EncodeError>,
@@ -57,7 +57,7 @@ impl<'a> Send<'a> {
         Self {
             shared,
             losses,
-            message: Outgoing::new(destination, shared.uses_receipts),
+            message: OutgoingMessage::new(destination, shared.uses_receipts),
             lifetime: None,
             refusal: None,
         }
@@ -149,15 +149,15 @@ impl<'a> Send<'a> {
             let _ = reply.send(Err(CallError::Refused(error.into())));
             return Receipt(answer);
         }
-        Receipt(self.shared.start(self.into_action()).await)
+        Receipt(self.shared.start(self.into_operation()).await)
     }
 
-    fn into_action(self) -> Action {
+    fn into_operation(self) -> Operation {
         if let Some(losses) = self.losses.filter(|_| !self.message.has_receipt) {
             losses.arm(&self.shared.signals);
         }
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
-        Action::Send { message: self.message, expires, queued: None }
+        Operation::Send { message: self.message, expires, queued: None }
     }
 }
 
@@ -178,7 +178,7 @@ impl<'a> IntoFuture for Send<'a> {
         if let Some(error) = self.refusal {
             return Box::pin(async { Err(SendError::Refused(error.into())) });
         }
-        Box::pin(self.shared.call(self.into_action()))
+        Box::pin(self.shared.call(self.into_operation()))
     }
 }
 

@@ -13,8 +13,10 @@ use stomp_proto::AckMode;
 use super::message::Message;
 use crate::error::{EndReason, Error};
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Action, Call, Command, SubscribeOptions, owned};
-use crate::task::message_queue::{Bounds, DEFAULT_CAPACITY, Delivery, Inbox, Overflow};
+use crate::task::call::{Call, Instruction, Operation, SubscribeOptions, owned};
+use crate::task::message_queue::{
+    Bounds, DEFAULT_CAPACITY, MessageQueue, Overflow, ReceivedMessage,
+};
 use crate::task::signals::HandOver;
 use crate::task::unacked::{Phase, Unacked};
 use crate::task::{Claim, Shared};
@@ -39,7 +41,7 @@ pub struct Subscribe<'a> {
 /// the broker](crate::guide#stopping), and the unacknowledged messages that you still hold can become
 /// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
 pub struct Subscription {
-    inbox: Arc<Inbox>,
+    messages: Arc<MessageQueue>,
     claim: Claim,
     is_draining: bool,
     hand_over: HandOver,
@@ -216,11 +218,11 @@ impl<'a> Subscribe<'a> {
         let prefetch = if options.ack_mode == AckMode::Auto { None } else { options.prefetch };
         let (claim, signals) = (Claim::new(shared), Arc::clone(&shared.signals));
         let unacked = Unacked::new(options.destination.clone(), prefetch, signals);
-        let inbox = Arc::new(Inbox::new(bounds, acks_on_take, unacked));
-        let (call, answer) = shared.prepare(claim.key, Action::Subscribe(Arc::new(options)));
-        shared.command(Command::Subscribe(call, Arc::clone(&inbox)));
+        let messages = Arc::new(MessageQueue::new(bounds, acks_on_take, unacked));
+        let (call, answer) = shared.prepare(claim.key, Operation::Subscribe(Arc::new(options)));
+        shared.instruct(Instruction::Subscribe(call, Arc::clone(&messages)));
         let subscription =
-            Subscription { inbox, claim, is_draining: false, hand_over: HandOver::default() };
+            Subscription { messages, claim, is_draining: false, hand_over: HandOver::default() };
         answer.await.map_err(|_| Error::Closed)??;
         Ok(subscription)
     }
@@ -241,7 +243,7 @@ impl Subscription {
     ///
     /// This method is cancel-safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message> {
-        let delivery = self.inbox.take().await?;
+        let delivery = self.messages.take().await?;
         self.message(delivery)
     }
 
@@ -249,7 +251,7 @@ impl Subscription {
     /// still be buffered.
     #[must_use]
     pub fn end_reason(&self) -> Option<EndReason> {
-        self.inbox.end_reason()
+        self.messages.end_reason()
     }
 
     /// Returns whether the subscription is active, is being restored after a reconnect, or has ended.
@@ -258,7 +260,7 @@ impl Subscription {
     /// its subscriptions, so a health check should look at both.
     #[must_use]
     pub fn status(&self) -> SubscriptionStatus {
-        self.inbox.status()
+        self.messages.status()
     }
 
     /// Stops accepting messages. [`next`](Self::next) returns the buffered ones, and then `None`.
@@ -277,11 +279,11 @@ impl Subscription {
         if core::mem::replace(&mut self.is_draining, true) {
             return;
         }
-        self.inbox.unacked.enter(Phase::Draining);
+        self.messages.unacked.enter(Phase::Draining);
         let Claim { shared, key } = &self.claim;
-        let action = Action::Unsubscribe { subscription: *key, headers: Vec::new() };
-        let (call, _) = shared.prepare(shared.next_key(), action);
-        shared.command(Command::Drain(*key, Call { reply: None, ..call }));
+        let operation = Operation::Unsubscribe { subscription: *key, headers: Vec::new() };
+        let (call, _) = shared.prepare(shared.next_key(), operation);
+        shared.instruct(Instruction::Drain(*key, Call { reply: None, ..call }));
     }
 
     /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
@@ -306,20 +308,21 @@ impl Subscription {
     ///
     /// See [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
     pub async fn unsubscribe_with(self, headers: &[(&str, &str)]) -> Result<(), Error> {
-        let action = Action::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
-        self.claim.shared.call(action).await
+        let operation =
+            Operation::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
+        self.claim.shared.call(operation).await
     }
 
-    fn message(&mut self, delivery: Delivery) -> Option<Message> {
-        let Self { inbox, claim: Claim { shared, .. }, hand_over, .. } = self;
-        let needs_ack = inbox.acks_on_take && delivery.ticket.is_some();
+    fn message(&mut self, delivery: ReceivedMessage) -> Option<Message> {
+        let Self { messages, claim: Claim { shared, .. }, hand_over, .. } = self;
+        let needs_ack = messages.acks_on_take && delivery.ticket.is_some();
         let mut message = Message::new(delivery, Arc::clone(shared));
         if needs_ack {
             // The ACK would not be written, so the message would be processed twice.
             if shared.signals.is_leaving() {
-                inbox.unacked.enter(Phase::Abandoned);
-                inbox.end(EndReason::Closed);
-                inbox.remove(|_| true);
+                messages.unacked.enter(Phase::Abandoned);
+                messages.end(EndReason::Closed);
+                messages.remove(|_| true);
                 return None;
             }
             // Nothing may be awaited from here on, or a cancelled `next` would acknowledge a
@@ -334,7 +337,7 @@ impl Drop for Subscription {
     fn drop(&mut self) {
         // The connection task learns of the drop later, but `is_stale` has to be true from now on.
         if !self.is_draining {
-            self.inbox.unacked.enter(Phase::Abandoned);
+            self.messages.unacked.enter(Phase::Abandoned);
         }
     }
 }
@@ -343,7 +346,7 @@ impl Stream for Subscription {
     type Item = Message;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Message>> {
-        let delivery = ready!(self.inbox.poll_take(context));
+        let delivery = ready!(self.messages.poll_take(context));
         Poll::Ready(delivery.and_then(|delivery| self.message(delivery)))
     }
 }

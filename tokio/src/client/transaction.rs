@@ -10,7 +10,7 @@ use stomp_proto::codec::ContentLength;
 use super::message::Message;
 use crate::error::Error;
 use crate::task::Claim;
-use crate::task::call::{Action, Outgoing};
+use crate::task::call::{Operation, OutgoingMessage};
 use crate::task::unacked::Verdict;
 
 /// An open transaction, returned by [`Client::begin`](crate::Client::begin). Dropping it aborts it.
@@ -74,7 +74,7 @@ impl Transaction {
     ///
     /// These messages do not count against [`max_pending`](crate::Config::max_pending).
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
-        let message = Outgoing::new(destination.into(), self.claim.shared.uses_receipts);
+        let message = OutgoingMessage::new(destination.into(), self.claim.shared.uses_receipts);
         TransactionSend { transaction: self, message }
     }
 
@@ -133,7 +133,7 @@ impl Transaction {
     ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.
     pub async fn commit(self) -> Result<(), Error> {
-        let commit = Action::Commit { transaction: self.claim.key };
+        let commit = Operation::Commit { transaction: self.claim.key };
         self.claim.shared.call(commit).await
     }
 
@@ -148,7 +148,7 @@ impl Transaction {
     /// [`Error::ConnectionLost`], [`Error::TimedOut`], [`Error::Rejected`] or [`Error::Closed`] if
     /// the broker did not confirm ABORT. The transaction is still never committed.
     pub async fn abort(self) -> Result<(), Error> {
-        let abort = Action::Abort { transaction: self.claim.key };
+        let abort = Operation::Abort { transaction: self.claim.key };
         self.claim.shared.call(abort).await
     }
 
@@ -159,8 +159,9 @@ impl Transaction {
         headers: &[(&str, &str)],
     ) -> Result<(), Error> {
         let (transaction, is_held) = (self.claim.key, self.holds_acks);
-        let action = |settlement| Action::SettleInTransaction { settlement, transaction, is_held };
-        message.settle(&self.claim.shared, verdict, headers, action).await
+        let operation =
+            |settlement| Operation::SettleInTransaction { settlement, transaction, is_held };
+        message.settle(&self.claim.shared, verdict, headers, operation).await
     }
 }
 
@@ -175,7 +176,7 @@ impl fmt::Debug for Transaction {
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
-    message: Box<Outgoing>,
+    message: Box<OutgoingMessage>,
 }
 
 impl TransactionSend<'_> {
@@ -215,8 +216,8 @@ impl<'a> IntoFuture for TransactionSend<'a> {
 
     fn into_future(self) -> Self::IntoFuture {
         let Claim { shared, key } = &self.transaction.claim;
-        let action = Action::SendInTransaction { message: self.message, transaction: *key };
-        Box::pin(shared.call(action))
+        let operation = Operation::SendInTransaction { message: self.message, transaction: *key };
+        Box::pin(shared.call(operation))
     }
 }
 

@@ -85,7 +85,7 @@ type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 
 /// What the client knows about its server, from the configuration and from the latest CONNECTED.
 #[derive(Clone, Default)]
-pub(crate) struct Server {
+pub(crate) struct Peer {
     configured: Option<&'static Traits>,
     /// `None` until a CONNECTED has arrived, so an ERROR is then the response to CONNECT.
     detected: Option<&'static Traits>,
@@ -96,7 +96,7 @@ pub(crate) struct Server {
     pub(crate) is_websocket: bool,
 }
 
-impl Server {
+impl Peer {
     pub(crate) fn configure(&mut self, profile: Profile) {
         self.configured = TABLE.iter().find(|row| row.profile == profile);
         debug_assert!(self.configured.is_some(), "{profile:?} has no row");

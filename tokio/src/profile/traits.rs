@@ -14,7 +14,7 @@ pub(crate) struct Traits {
     /// The start of the `server` header of CONNECTED, if the server identifies itself.
     pub(super) name: Option<&'static str>,
 
-    // Traits of the endpoint that the client connects to. See `Server::endpoint`.
+    // Traits of the endpoint that the client connects to. See `Peer::endpoint`.
     /// Whether it may forward frames to a broker, whose CONNECTED it then passes on.
     pub(super) is_relay: bool,
     /// Whether it answers a `receipt` header.
@@ -34,7 +34,7 @@ pub(crate) struct Traits {
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
 
-    // Traits of the broker that holds the queues. See `Server::broker`.
+    // Traits of the broker that holds the queues. See `Peer::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
     pub(crate) idle_timeout: Option<Duration>,
     /// For how many whole heart-beat intervals it can be silent although it is healthy.

@@ -1,4 +1,4 @@
-//! The commands that handles send to the connection task.
+//! The instructions that handles send to the connection task.
 
 use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use stomp_proto::{AckMode, Stats};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::message_queue::{Delivery, Inbox};
+use super::message_queue::{MessageQueue, ReceivedMessage};
 use super::unacked::{Ticket, Verdict};
 use crate::error::{CallError, Error};
 
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
-pub(crate) type Headers = Vec<(String, String)>;
+pub(crate) type OwnedHeaders = Vec<(String, String)>;
 /// The function given to `Subscribe::headers_from`. `AssertUnwindSafe` keeps the auto traits of
 /// `Subscribe`, and is valid because only the connection task calls the function and a panic ends
 /// that task.
-type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> Headers + Send + Sync>>;
+type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> OwnedHeaders + Send + Sync>>;
 
-/// A message from a handle to the connection task. The task takes commands in every state, so their
-/// channel needs no bound.
-pub(crate) enum Command {
+/// A message from a handle to the connection task. The task takes instructions in every state, so
+/// their channel needs no bound.
+pub(crate) enum Instruction {
     Call(Call),
-    /// An [`Action::Subscribe`] and the inbox for its messages. The subscription has the key of the
-    /// call.
-    Subscribe(Call, Arc<Inbox>),
-    /// An [`Action::Send`] and the channel for its reply.
-    Request(Call, oneshot::Sender<Result<Delivery, Error>>),
+    /// An [`Operation::Subscribe`] and the queue for its messages. The subscription has the key of
+    /// the call.
+    Subscribe(Call, Arc<MessageQueue>),
+    /// An [`Operation::Send`] and the channel for its reply.
+    Request(Call, oneshot::Sender<Result<ReceivedMessage, Error>>),
     /// Drains the subscription with this key. The call unsubscribes, unless messages must be
     /// acknowledged first.
     Drain(Key, Call),
@@ -41,15 +41,15 @@ pub(crate) enum Command {
 
 pub(crate) struct Call {
     pub(crate) key: Key,
-    pub(crate) action: Action,
+    pub(crate) operation: Operation,
     pub(crate) deadline: Option<Instant>,
     /// The channel for the call's result, or `None` if the client made the call itself.
     pub(crate) reply: Option<oneshot::Sender<Result<(), CallError>>>,
 }
 
-pub(crate) enum Action {
+pub(crate) enum Operation {
     Send {
-        message: Box<Outgoing>,
+        message: Box<OutgoingMessage>,
         expires: Option<Instant>,
         /// A channel that closes when the message is queued or has failed.
         queued: Option<oneshot::Sender<()>>,
@@ -57,14 +57,14 @@ pub(crate) enum Action {
     Subscribe(Arc<SubscribeOptions>),
     Unsubscribe {
         subscription: Key,
-        headers: Headers,
+        headers: OwnedHeaders,
     },
     Settle(Settlement),
     Begin {
         transaction: Key,
     },
     SendInTransaction {
-        message: Box<Outgoing>,
+        message: Box<OutgoingMessage>,
         transaction: Key,
     },
     SettleInTransaction {
@@ -92,16 +92,16 @@ pub(crate) enum Action {
 #[derive(Clone)]
 pub(crate) struct Settlement {
     pub(crate) verdict: Verdict,
-    pub(crate) headers: Headers,
+    pub(crate) headers: OwnedHeaders,
     pub(crate) ticket: Arc<Ticket>,
     /// Whether the call waits for the broker's receipt. Never set in a transaction.
     pub(crate) has_receipt: bool,
 }
 
 /// The contents of a SEND.
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingMessage {
     pub(crate) destination: String,
-    pub(crate) headers: Headers,
+    pub(crate) headers: OwnedHeaders,
     pub(crate) body: Bytes,
     pub(crate) content_length: ContentLength,
     pub(crate) has_receipt: bool,
@@ -116,15 +116,15 @@ pub(crate) struct SubscribeOptions {
     pub(crate) prefetch: Option<u16>,
     /// Whether the client chose the prefetch, rather than the application.
     pub(crate) has_default_prefetch: bool,
-    pub(crate) headers: Headers,
+    pub(crate) headers: OwnedHeaders,
     pub(crate) header_source: Option<HeaderSource>,
     pub(crate) has_receipt: bool,
 }
 
 impl Call {
     /// Creates a call without a caller or a deadline.
-    pub(crate) fn internal(key: Key, action: Action) -> Self {
-        Self { key, action, deadline: None, reply: None }
+    pub(crate) fn internal(key: Key, operation: Operation) -> Self {
+        Self { key, operation, deadline: None, reply: None }
     }
 
     /// Returns whether a caller still waits for the result.
@@ -134,16 +134,16 @@ impl Call {
 
     /// Returns whether this is a SUBSCRIBE that the client sends by itself.
     pub(crate) fn is_resubscribe(&self) -> bool {
-        self.reply.is_none() && matches!(self.action, Action::Subscribe(_))
+        self.reply.is_none() && matches!(self.operation, Operation::Subscribe(_))
     }
 
     pub(crate) fn expires(&self) -> Option<Instant> {
-        if let Action::Send { expires, .. } = self.action { expires } else { None }
+        if let Operation::Send { expires, .. } = self.operation { expires } else { None }
     }
 }
 
-impl Action {
-    /// Returns whether the action is valid only in the current session.
+impl Operation {
+    /// Returns whether the operation is valid only in the current session.
     pub(crate) fn ends_with_session(&self) -> bool {
         match self {
             Self::Send { .. } | Self::Subscribe(_) | Self::Begin { .. } | Self::Flush { .. } => {
@@ -158,7 +158,7 @@ impl Action {
         }
     }
 
-    /// Returns whether the action is complete as soon as its frame is queued.
+    /// Returns whether the operation is complete as soon as its frame is queued.
     pub(crate) fn returns_when_queued(&self) -> bool {
         match self {
             Self::Send { message, .. } => !message.has_receipt,
@@ -175,8 +175,9 @@ impl Action {
     }
 }
 
-impl Outgoing {
-    /// The message is boxed, because its call is moved many times and sets the size of a command.
+impl OutgoingMessage {
+    /// The message is boxed, because its call is moved many times and sets the size of an
+    /// instruction.
     #[expect(clippy::unnecessary_box_returns, reason = "every caller stores the box")]
     pub(crate) fn new(destination: String, has_receipt: bool) -> Box<Self> {
         Box::new(Self {
@@ -189,6 +190,6 @@ impl Outgoing {
     }
 }
 
-pub(crate) fn owned(headers: &[(&str, &str)]) -> Headers {
+pub(crate) fn owned(headers: &[(&str, &str)]) -> OwnedHeaders {
     headers.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

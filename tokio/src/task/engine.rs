@@ -1,11 +1,11 @@
-//! The session and its command queue, under the lock that the connection task shares with callers
-//! in a burst.
+//! The client's state and its instruction queue, under the lock that the connection task shares
+//! with callers in a burst.
 //!
 //! A call normally travels through the queue, and returns after the task has tried to write its
 //! frame. So an ACK reaches the broker even if the worker then blocks the thread, at the price of a
 //! task switch and a system call per frame. In a *burst* of calls the caller encodes its frame
 //! itself and returns at once, and the task writes many frames together. Both ways run the same code
-//! of the session, so they have the same results.
+//! of `ClientState`, so they have the same results.
 
 use core::cell::Cell;
 use core::ops::{Deref, DerefMut};
@@ -16,12 +16,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::mpsc::{UnboundedReceiver, error::TryRecvError};
 use tokio::time::Instant;
 
-use super::call::Command;
-use super::state::Session;
+use super::call::Instruction;
+use super::state::ClientState;
 
-/// How many commands are taken before a write. The limit keeps busy senders from starving the reads,
-/// and lets the broker work on the first frames while the others are encoded.
-const COMMANDS_PER_TURN: usize = 256;
+/// How many instructions are taken before a write. The limit keeps busy senders from starving the
+/// reads, and lets the broker work on the first frames while the others are encoded.
+const INSTRUCTIONS_PER_TURN: usize = 256;
 /// The number of calls in quick succession that start a burst, whose frames share writes.
 const CALLS_BEFORE_BURST: u32 = 16;
 /// A pause of this length ends a burst of calls. Within a burst, callers wait for the connection
@@ -36,10 +36,10 @@ thread_local! {
 }
 
 pub(super) struct Engine {
-    pub(super) session: Session,
-    /// The command queue. It is dropped after the session, because `disconnect` returns when this
+    pub(super) state: ClientState,
+    /// The instruction queue. It is dropped after the state, because `disconnect` returns when this
     /// channel closes.
-    commands: UnboundedReceiver<Command>,
+    instructions: UnboundedReceiver<Instruction>,
     has_handles: bool,
     burst: Burst,
 }
@@ -65,21 +65,21 @@ pub(super) fn lock(engine: &Mutex<Engine>) -> Guard<'_> {
 /// Runs `execute` on the caller's thread if its call is part of a burst. Otherwise returns `None`.
 pub(super) fn in_burst<T>(
     engine: &Weak<Mutex<Engine>>,
-    execute: impl FnOnce(&mut Session, Instant) -> Option<T>,
+    execute: impl FnOnce(&mut ClientState, Instant) -> Option<T>,
 ) -> Option<T> {
     if HOLDS_LOCK.get() {
         return None;
     }
     let (engine, now) = (engine.upgrade()?, Instant::now());
     let engine = &mut *lock(&engine);
-    if !engine.burst.admits(now) || engine.has_commands() || engine.session.is_leaving() {
+    if !engine.burst.admits(now) || engine.has_instructions() || engine.state.is_leaving() {
         return None;
     }
     engine.burst.unwritten += 1;
     if engine.burst.unwritten == 1 {
-        engine.session.signals.request_write(now);
+        engine.state.signals.request_write(now);
     }
-    execute(&mut engine.session, now)
+    execute(&mut engine.state, now)
 }
 
 impl Burst {
@@ -99,7 +99,7 @@ impl Burst {
 }
 
 impl Engine {
-    pub(super) fn new(session: Session, commands: UnboundedReceiver<Command>) -> Self {
+    pub(super) fn new(state: ClientState, instructions: UnboundedReceiver<Instruction>) -> Self {
         let now = Instant::now();
         let burst = Burst {
             last_call: now,
@@ -108,49 +108,54 @@ impl Engine {
             calls_since_wait: 0,
             unwritten: 0,
         };
-        Self { session, commands, has_handles: true, burst }
+        Self { state, instructions, has_handles: true, burst }
     }
 
-    /// Takes the commands that have arrived, and does everything that needs no I/O.
+    /// Takes the instructions that have arrived, and does everything that needs no I/O.
     pub(super) fn turn(&mut self, now: Instant) {
         self.burst.unwritten = 0;
-        for _ in 0..COMMANDS_PER_TURN {
-            match self.commands.try_recv() {
+        for _ in 0..INSTRUCTIONS_PER_TURN {
+            match self.instructions.try_recv() {
                 Err(TryRecvError::Empty) => break,
                 _ if !self.has_handles => break,
-                command => self.take(command.ok(), now),
+                instruction => self.take(instruction.ok(), now),
             }
         }
-        self.session.advance(now);
+        self.state.advance(now);
     }
 
-    /// Waits for a command and takes it.
-    pub(super) fn poll_command(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    /// Waits for an instruction and takes it.
+    pub(super) fn poll_instruction(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if !self.has_handles {
             return Poll::Pending;
         }
-        self.commands.poll_recv(context).map(|command| self.take(command, Instant::now()))
+        self.instructions
+            .poll_recv(context)
+            .map(|instruction| self.take(instruction, Instant::now()))
     }
 
     /// Returns the size of the batch that a burst is filling, or 0 if a caller waits for the
     /// connection task.
     pub(super) fn open_batch(&self) -> u32 {
-        if self.has_commands() || !self.session.answers.is_empty() {
+        if self.has_instructions() || !self.state.answers.is_empty() {
             0
         } else {
             self.burst.unwritten
         }
     }
 
-    #[expect(clippy::len_zero, reason = "`is_empty` misses commands after one that is being sent")]
-    fn has_commands(&self) -> bool {
-        self.commands.len() > 0
+    #[expect(
+        clippy::len_zero,
+        reason = "`is_empty` misses instructions after one that is being sent"
+    )]
+    fn has_instructions(&self) -> bool {
+        self.instructions.len() > 0
     }
 
-    /// Handles a command. `None` means that the last handle was dropped.
-    fn take(&mut self, command: Option<Command>, now: Instant) {
-        self.has_handles = command.is_some();
-        self.session.command(command.unwrap_or(Command::Disconnect), now);
+    /// Handles an instruction. `None` means that the last handle was dropped.
+    fn take(&mut self, instruction: Option<Instruction>, now: Instant) {
+        self.has_handles = instruction.is_some();
+        self.state.execute(instruction.unwrap_or(Instruction::Disconnect), now);
     }
 }
 

@@ -4,11 +4,11 @@ use bytes::Buf;
 use stomp_proto::client::{ReceiptId, SendRequest};
 use tokio::time::Instant;
 
-use super::call::{Headers, Outgoing};
-use crate::profile::Server;
+use super::call::{OutgoingMessage, OwnedHeaders};
+use crate::profile::Peer;
 
 /// The sans-IO client.
-pub(super) type Protocol = stomp_proto::Client<Instant>;
+pub(super) type ProtoClient = stomp_proto::Client<Instant>;
 
 /// What a call has added to the outbox.
 pub(super) enum Queued {
@@ -26,13 +26,13 @@ impl From<Option<ReceiptId>> for Queued {
 }
 
 /// Returns how many bytes the session has queued since it began.
-pub(super) fn queued_len(protocol: &mut Protocol) -> u64 {
+pub(super) fn queued_len(protocol: &mut ProtoClient) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().remaining() as u64
 }
 
-pub(super) fn send_request<'a>(message: &'a Outgoing, server: &Server) -> SendRequest<'a> {
+pub(super) fn send_request<'a>(message: &'a OutgoingMessage, peer: &Peer) -> SendRequest<'a> {
     let mut request = SendRequest::new(&message.destination).body(message.body.clone());
-    if let Some(content_type) = server.content_type(&message.headers, &message.body) {
+    if let Some(content_type) = peer.content_type(&message.headers, &message.body) {
         request = request.header("content-type", content_type);
     }
     with_headers(request, &message.headers, SendRequest::header)
@@ -41,7 +41,7 @@ pub(super) fn send_request<'a>(message: &'a Outgoing, server: &Server) -> SendRe
 
 pub(super) fn with_headers<'a, R>(
     request: R,
-    headers: &'a Headers,
+    headers: &'a OwnedHeaders,
     add: impl Fn(R, &'a str, &'a str) -> R,
 ) -> R {
     headers.iter().fold(request, |request, (name, value)| add(request, name, value))

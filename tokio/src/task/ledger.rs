@@ -1,8 +1,8 @@
 //! The calls that have no result yet, in order. The ledger needs neither a socket nor a clock.
 //!
-//! A call passes through up to three stages. A message beyond `max_pending` is *held*. A call that
-//! only needs a session with capacity is *ready*. A call whose frame is queued and whose receipt has
-//! not arrived is *pending*.
+//! A call passes through up to three stages. A message beyond `max_pending` is *deferred*. A call
+//! that only needs a session with capacity is *ready*. A call whose frame is queued and whose
+//! receipt has not arrived is *pending*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,13 @@ use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 use tokio::time::Instant;
 
-use super::call::{Action, Call, Key};
-use super::outcome::{Ending, Kind, Outcome, Pending, decide};
+use super::call::{Call, Key, Operation};
+use super::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
 use super::sorted_queue::SortedQueue;
 use super::transactions::{Transactions, parse_receipt};
 use crate::config::Resend;
 use crate::error::CallError;
-use crate::profile::Server;
+use crate::profile::Peer;
 
 /// A message that was written in this many lost sessions is resent alone. It may be what ends them,
 /// and each of them would store the messages after it once more.
@@ -25,7 +25,7 @@ const LOSSES_BEFORE_ISOLATION: u8 = 2;
 #[derive(Default)]
 pub(super) struct Ledger {
     entries: SortedQueue<Key, Entry>,
-    held: BTreeSet<Key>,
+    deferred: BTreeSet<Key>,
     ready: BTreeSet<Key>,
     pending: SortedQueue<ReceiptId, Key>,
     /// When each call times out. All calls have the same timeout, so these arrive in order.
@@ -41,7 +41,7 @@ pub(super) struct Ledger {
     /// The messages that are [resent alone](LOSSES_BEFORE_ISOLATION).
     isolated: BTreeSet<Key>,
     /// The subscriptions whose resubscribe was pending in a session that [may have ended with a
-    /// refusal](Server::can_hide_refusal), and that have not been confirmed since.
+    /// refusal](Peer::can_hide_refusal), and that have not been confirmed since.
     lost_resubscribes: BTreeSet<Key>,
     /// The message that became pending last.
     last_send: Option<Key>,
@@ -98,7 +98,7 @@ impl Ledger {
     }
 
     pub(super) fn has_unqueued(&self) -> bool {
-        !self.ready.is_empty() || !self.held.is_empty()
+        !self.ready.is_empty() || !self.deferred.is_empty()
     }
 
     pub(super) fn has_unflushed(&self) -> bool {
@@ -106,17 +106,17 @@ impl Ledger {
     }
 
     /// Returns whether a new call would be the next one to be queued.
-    pub(super) fn is_next(&self, action: &Action) -> bool {
-        match action {
-            Action::Flush { .. } => false,
-            Action::Send { .. } if self.free_slots == 0 => false,
+    pub(super) fn is_next(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::Flush { .. } => false,
+            Operation::Send { .. } if self.free_slots == 0 => false,
             _ => self.ready.is_empty(),
         }
     }
 
     /// Returns whether a call is a message that has to wait for the result of the previous one.
     pub(super) fn must_wait(&self, call: &Call) -> bool {
-        if self.isolated.is_empty() || !matches!(call.action, Action::Send { .. }) {
+        if self.isolated.is_empty() || !matches!(call.operation, Operation::Send { .. }) {
             return false;
         }
         let previous = self.last_send.and_then(|key| self.entries.get(key));
@@ -145,9 +145,9 @@ impl Ledger {
 impl Ledger {
     /// Adds a call whose frame is not queued.
     pub(super) fn add(&mut self, call: Call) {
-        match call.action {
-            Action::Flush { .. } => self.flushes += 1,
-            Action::Send { .. } if self.free_slots == 0 => drop(self.held.insert(call.key)),
+        match call.operation {
+            Operation::Flush { .. } => self.flushes += 1,
+            Operation::Send { .. } if self.free_slots == 0 => drop(self.deferred.insert(call.key)),
             _ => drop(self.ready.insert(call.key)),
         }
         self.insert(Entry::new(call));
@@ -156,7 +156,7 @@ impl Ledger {
     /// Adds a call whose frame is queued up to the position `end`.
     pub(super) fn add_pending(&mut self, call: Call, receipt: ReceiptId, end: u64) {
         self.pending.insert(receipt, call.key);
-        if matches!(call.action, Action::Send { .. }) {
+        if matches!(call.operation, Operation::Send { .. }) {
             self.last_send = Some(call.key);
         }
         let mut entry = Entry::new(call);
@@ -166,7 +166,7 @@ impl Ledger {
 
     fn insert(&mut self, entry: Entry) {
         debug_assert!(!self.contains(entry.call.key), "two unfinished calls have the same key");
-        if matches!(entry.call.action, Action::Send { .. }) {
+        if matches!(entry.call.operation, Operation::Send { .. }) {
             self.free_slots = self.free_slots.saturating_sub(1);
         }
         self.resubscribes += usize::from(entry.call.is_resubscribe());
@@ -181,7 +181,7 @@ impl Ledger {
     pub(super) fn set_pending(&mut self, key: Key, receipt: ReceiptId, end: u64) {
         let Some(entry) = expected(self.entries.get_mut(key)) else { return };
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
-        if matches!(entry.call.action, Action::Send { .. }) {
+        if matches!(entry.call.operation, Operation::Send { .. }) {
             self.last_send = Some(key);
         }
         self.ready.remove(&key);
@@ -207,17 +207,17 @@ impl Ledger {
     pub(super) fn confirm(
         &mut self,
         receipt: ReceiptId,
-        is_complete: impl FnOnce(&Action) -> bool,
+        is_complete: impl FnOnce(&Operation) -> bool,
     ) -> Option<Call> {
         let key = self.pending.remove(receipt)?;
         let entry = expected(self.entries.remove(key))?;
         self.marks.confirmed = self.marks.confirmed.max(expected(entry.frame)?.end);
-        if !is_complete(&entry.call.action) {
+        if !is_complete(&entry.call.operation) {
             self.pending.insert(receipt, key);
             self.entries.insert(key, entry);
             return None;
         }
-        if matches!(entry.call.action, Action::Subscribe(_)) {
+        if matches!(entry.call.operation, Operation::Subscribe(_)) {
             self.confirms_subscribe = true;
             self.lost_resubscribes.remove(&key);
         }
@@ -232,13 +232,13 @@ impl Ledger {
             self.marks.untracked = self.marks.untracked.max(end);
         }
         self.ready.remove(&key);
-        let was_held = self.held.remove(&key);
-        self.release(&call, was_held);
+        let was_deferred = self.deferred.remove(&key);
+        self.release(&call, was_deferred);
         Some(call)
     }
 
     /// Frees the timers and the `max_pending` slot of a removed call.
-    fn release(&mut self, call: &Call, was_held: bool) {
+    fn release(&mut self, call: &Call, was_deferred: bool) {
         if let Some(deadline) = call.deadline {
             self.deadlines.remove((deadline, call.key));
         }
@@ -246,10 +246,10 @@ impl Ledger {
             self.expiries.remove(&expiry);
         }
         self.resubscribes -= usize::from(call.is_resubscribe());
-        self.flushes -= usize::from(matches!(call.action, Action::Flush { .. }));
+        self.flushes -= usize::from(matches!(call.operation, Operation::Flush { .. }));
         self.isolated.remove(&call.key);
-        if matches!(call.action, Action::Send { .. }) && !was_held {
-            match self.held.pop_first() {
+        if matches!(call.operation, Operation::Send { .. }) && !was_deferred {
+            match self.deferred.pop_first() {
                 Some(next) => drop(self.ready.insert(next)),
                 None => self.free_slots += 1,
             }
@@ -259,9 +259,9 @@ impl Ledger {
     /// Cancels a call. A message within `max_pending` and an acknowledgement are still sent.
     pub(super) fn cancel(&mut self, key: Key) {
         self.lost_resubscribes.remove(&key);
-        match self.entries.get(key).map(|entry| &entry.call.action) {
-            Some(Action::Send { .. }) if !self.held.contains(&key) => {}
-            Some(Action::Settle(_) | Action::SettleInTransaction { .. }) | None => {}
+        match self.entries.get(key).map(|entry| &entry.call.operation) {
+            Some(Operation::Send { .. }) if !self.deferred.contains(&key) => {}
+            Some(Operation::Settle(_) | Operation::SettleInTransaction { .. }) | None => {}
             Some(_) => drop(self.remove(key)),
         }
     }
@@ -291,7 +291,9 @@ impl Ledger {
         }
         let (key, _) = self.entries.iter().find(|(_, it)| !it.call.is_resubscribe())?;
         let entry = expected(self.entries.get_mut(key))?;
-        let Action::Flush { known_losses, until } = &mut entry.call.action else { return None };
+        let Operation::Flush { known_losses, until } = &mut entry.call.operation else {
+            return None;
+        };
         let result = if losses > *known_losses { Err(CallError::LOST) } else { Ok(()) };
         if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
             return None;
@@ -308,17 +310,17 @@ impl Ledger {
         &mut self,
         error: Option<&Frame>,
         unconfirmed: impl Iterator<Item = Unconfirmed>,
-        server: &Server,
+        peer: &Peer,
         transactions: &Transactions,
     ) -> Vec<(Call, CallError)> {
         let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
         // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
         // request was written.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
-        let outcomes = self.outcomes(error, sent, server, transactions);
+        let outcomes = self.outcomes(error, sent, peer, transactions);
         (self.pending, self.marks) = Default::default();
 
-        let lost = self.ready().filter(|call| call.action.ends_with_session());
+        let lost = self.ready().filter(|call| call.operation.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
         for (key, mut outcome) in outcomes {
             let Some(entry) = expected(self.entries.get_mut(key)) else { continue };
@@ -330,26 +332,28 @@ impl Ledger {
                 }
                 // One such loss is probably the network's, but a second one counts as a refusal.
                 let may_be_refused =
-                    error.is_none() && entry.call.is_resubscribe() && server.can_hide_refusal();
+                    error.is_none() && entry.call.is_resubscribe() && peer.can_hide_refusal();
                 if may_be_refused && !self.lost_resubscribes.insert(key) {
-                    outcome = Outcome::RetryAsSuspect;
+                    outcome = RequestOutcome::RetryAsSuspect;
                 }
             }
             match outcome {
-                Outcome::Rejected => {
+                RequestOutcome::Rejected => {
                     failed
                         .push((key, expected(error).map_or(CallError::LOST, CallError::rejected)));
                 }
-                Outcome::Unknown => failed.push((key, entry.unless_written(CallError::LOST))),
-                Outcome::RetryAsSuspect if entry.call.is_resubscribe() => {
+                RequestOutcome::Unknown => {
+                    failed.push((key, entry.unless_written(CallError::LOST)))
+                }
+                RequestOutcome::RetryAsSuspect if entry.call.is_resubscribe() => {
                     failed.push((key, CallError::LOST));
                 }
-                Outcome::Retry | Outcome::RetryAsSuspect => {
-                    entry.suspicions += u8::from(outcome == Outcome::RetryAsSuspect);
+                RequestOutcome::Retry | RequestOutcome::RetryAsSuspect => {
+                    entry.suspicions += u8::from(outcome == RequestOutcome::RetryAsSuspect);
                     // Restore the message's timer, which may have fired while it was pending.
                     self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
-                    let is_send = matches!(entry.call.action, Action::Send { .. });
+                    let is_send = matches!(entry.call.operation, Operation::Send { .. });
                     if is_send && entry.losses >= LOSSES_BEFORE_ISOLATION {
                         self.isolated.insert(key);
                     }
@@ -371,9 +375,9 @@ impl Ledger {
         &self,
         error: Option<&Frame>,
         sent: impl Fn(ReceiptId) -> Sent,
-        server: &Server,
+        peer: &Peer,
         transactions: &Transactions,
-    ) -> BTreeMap<Key, Outcome> {
+    ) -> BTreeMap<Key, RequestOutcome> {
         let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
         let (mut keys, mut requests) = (Vec::new(), Vec::new());
         for (receipt, &key) in self.pending.iter() {
@@ -384,20 +388,28 @@ impl Ledger {
                 requests.push(Pending { kind, destination, receipt, sent, suspicions });
             };
             let receipt = receipt.to_string();
-            match &entry.call.action {
-                Action::Send { message, .. } => add(Kind::Send, &*message.destination, receipt),
-                Action::Subscribe(options) => add(Kind::Subscribe, &options.destination, receipt),
+            match &entry.call.operation {
+                Operation::Send { message, .. } => {
+                    add(RequestKind::Send, &*message.destination, receipt)
+                }
+                Operation::Subscribe(options) => {
+                    add(RequestKind::Subscribe, &options.destination, receipt)
+                }
                 // An ERROR about one of the transaction's messages rejects the commit.
-                &Action::Commit { transaction } => {
+                &Operation::Commit { transaction } => {
                     let is_named = parse_receipt(&named).is_some_and(|it| it.0 == transaction);
                     let receipt = if is_named { named.to_string() } else { receipt };
                     let mut destinations = transactions.destinations(transaction);
-                    add(Kind::SessionBound, destinations.next().unwrap_or_default(), receipt);
+                    add(
+                        RequestKind::SessionBound,
+                        destinations.next().unwrap_or_default(),
+                        receipt,
+                    );
                     for destination in destinations {
-                        add(Kind::SessionBound, destination, String::new());
+                        add(RequestKind::SessionBound, destination, String::new());
                     }
                 }
-                _ => add(Kind::SessionBound, "", receipt),
+                _ => add(RequestKind::SessionBound, "", receipt),
             }
         }
         // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
@@ -408,14 +420,14 @@ impl Ledger {
             resubscribe.and_then(|it| it.frame).map_or(self.marks.untracked, |it| it.untracked);
         let ending = Ending {
             error,
-            server,
+            peer,
             has_other_frames: untracked > self.marks.confirmed,
             confirms_subscribe: self.confirms_subscribe,
             resend: self.resend,
         };
         let mut outcomes = BTreeMap::new();
         for (key, outcome) in keys.into_iter().zip(decide(&requests, ending)) {
-            if outcomes.get(&key) != Some(&Outcome::Rejected) {
+            if outcomes.get(&key) != Some(&RequestOutcome::Rejected) {
                 outcomes.insert(key, outcome);
             }
         }
@@ -427,9 +439,9 @@ impl Ledger {
 impl Drop for Ledger {
     fn drop(&mut self) {
         for entry in core::mem::take(&mut self.entries).into_values() {
-            let error = match entry.call.action {
+            let error = match entry.call.operation {
                 _ if entry.frame.is_some() => CallError::LOST,
-                Action::Send { .. } => entry.unless_written(CallError::Closed),
+                Operation::Send { .. } => entry.unless_written(CallError::Closed),
                 _ => CallError::Closed,
             };
             if let Some(reply) = entry.call.reply {
@@ -446,7 +458,7 @@ impl Entry {
 
     fn set_pending(&mut self, frame: PendingFrame) {
         self.frame = Some(frame);
-        if let Action::Send { queued, .. } = &mut self.call.action {
+        if let Operation::Send { queued, .. } = &mut self.call.operation {
             *queued = None;
         }
     }

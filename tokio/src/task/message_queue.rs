@@ -2,15 +2,15 @@
 //!
 //! A tokio channel would not do: the task has to know whether the reader is waiting, and has to
 //! *park* messages beyond the capacity while it keeps reading for others. Who is waiting decides
-//! how much a full inbox accepts:
+//! how much a full queue accepts:
 //!
-//! | waiting for the broker  | reading pauses                                                |
-//! |-------------------------|---------------------------------------------------------------|
-//! | nobody                  | at the capacity; see [`Inbox::is_full`]                       |
-//! | another reader          | at half of `max_parked_len`; see [`Inbox::reading_for_others`] |
-//! | a call                  | never                                                         |
+//! | waiting for the broker | reading pauses                                                        |
+//! |------------------------|-----------------------------------------------------------------------|
+//! | nobody                 | at the capacity; see [`MessageQueue::is_full`]                        |
+//! | another reader         | at half of `max_parked_len`; see [`MessageQueue::reading_for_others`] |
+//! | a call                 | never                                                                 |
 //!
-//! An inbox that exceeds `max_parked_len` although it could not pause gives up its stale messages.
+//! A queue that exceeds `max_parked_len` although it could not pause gives up its stale messages.
 //! If that is not enough, its subscription ends.
 
 use core::future::Future;
@@ -34,9 +34,9 @@ const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
 const WAITING_ACK_LEN: usize = 512;
 /// A reader that takes no message for this long counts as stopped rather than slow.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A reader yields after this many messages, and an empty inbox keeps capacity for as many.
+/// A reader yields after this many messages, and an empty queue keeps capacity for as many.
 const BATCH: usize = 128;
-/// A full inbox is refilled once this many small messages are taken, which is about one read.
+/// A full queue is refilled once this many small messages are taken, which is about one read.
 const REFILL_BATCH: usize = 32;
 const SMALL_BODY_LEN: usize = 512;
 
@@ -65,44 +65,44 @@ pub(crate) struct Bounds {
     pub(crate) max_parked_len: usize,
 }
 
-pub(crate) struct Delivery {
+pub(crate) struct ReceivedMessage {
     pub(crate) frame: Frame,
     /// The message's acknowledgement state, or `None` if it needs no acknowledgement.
     pub(crate) ticket: Option<Arc<Ticket>>,
 }
 
-pub(crate) struct Inbox {
+pub(crate) struct MessageQueue {
     pub(crate) unacked: Arc<Unacked>,
     pub(crate) acks_on_take: bool,
     bounds: Bounds,
     /// How many messages are buffered before further ones are parked.
     capacity: usize,
-    state: Mutex<State>,
+    state: Mutex<QueueState>,
 }
 
-struct State {
-    deliveries: VecDeque<Delivery>,
+struct QueueState {
+    deliveries: VecDeque<ReceivedMessage>,
     parked_len: usize,
     /// When parking began, or when the reader last took a message if that is later. `None` once the
     /// reader has caught up.
     progress: Option<Instant>,
     taken_since_yield: usize,
-    /// The reader, while it waits. Change it with [`Inbox::replace_reader`].
+    /// The reader, while it waits. Change it with [`MessageQueue::replace_reader`].
     reader: Option<Waker>,
     status: SubscriptionStatus,
     /// Whether the loss of stale messages was logged in the current session.
     has_warned: bool,
 }
 
-/// The result of [`Inbox::put`].
+/// The result of [`MessageQueue::put`].
 pub(crate) enum Put {
     WithinCapacity,
     /// The message is stored, and reading may have to pause.
     AtCapacity,
     /// The message is stored, but the subscription has to end.
     Overflow(EndReason),
-    /// The inbox no longer accepts messages.
-    Refused(Delivery),
+    /// The queue no longer accepts messages.
+    Refused(ReceivedMessage),
 }
 
 /// Whether the connection task takes the next frame, provided that no call is waiting for the
@@ -119,7 +119,7 @@ impl Default for Bounds {
     }
 }
 
-impl Delivery {
+impl ReceivedMessage {
     /// Returns the approximate size in bytes of a compact copy of the message.
     pub(crate) fn len(&self) -> usize {
         let headers = self.frame.headers().iter();
@@ -132,14 +132,14 @@ impl Delivery {
     }
 }
 
-impl State {
+impl QueueState {
     fn has_ended(&self) -> bool {
         matches!(self.status, SubscriptionStatus::Ended(_))
     }
 }
 
 // Methods for the connection task.
-impl Inbox {
+impl MessageQueue {
     pub(crate) fn new(bounds: Bounds, acks_on_take: bool, unacked: Unacked) -> Self {
         let capacity = match (bounds.overflow, bounds.capacity) {
             (Some(Overflow::Buffer), _) => usize::MAX,
@@ -147,7 +147,7 @@ impl Inbox {
             // So the current messages within a respected prefetch can be parked only after stale ones.
             (_, None) => unacked.prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
         };
-        let state = State {
+        let state = QueueState {
             deliveries: VecDeque::new(),
             parked_len: 0,
             progress: None,
@@ -161,12 +161,12 @@ impl Inbox {
     }
 
     /// Stores a message. `is_idle` means that no call is waiting for the broker.
-    pub(crate) fn put(&self, mut delivery: Delivery, is_idle: bool) -> Put {
+    pub(crate) fn put(&self, mut delivery: ReceivedMessage, is_idle: bool) -> Put {
         let mut state = self.lock();
         if state.has_ended() {
             return Put::Refused(delivery);
         }
-        // A message for an inbox that was already near its limit shows that its pause has timed out.
+        // A message for a queue that was already near its limit shows that its pause has timed out.
         let can_pause = is_idle && (self.pauses_indefinitely() || !self.is_near_limit(&state));
         if state.deliveries.len() >= self.capacity {
             state.progress.get_or_insert_with(Instant::now);
@@ -200,7 +200,7 @@ impl Inbox {
 
     /// Returns the memory of the ACKs of `ack_on_take` beyond the prefetch. Its reader does not wait
     /// for the outbox, so they pile up if a broker ignores the prefetch and does not read.
-    fn waiting_acks_len(&self, state: &State) -> usize {
+    fn waiting_acks_len(&self, state: &QueueState) -> usize {
         if !self.acks_on_take || self.bounds.overflow == Some(Overflow::Buffer) {
             return 0;
         }
@@ -210,9 +210,9 @@ impl Inbox {
 
     /// Discards the fewest stale messages that unpark `excess` bytes. If all of them would not be
     /// enough, discards none and returns `false`.
-    fn give_up_stale(&self, state: &mut State, excess: usize) -> bool {
-        let session = state.deliveries.back().and_then(Delivery::session);
-        let is_stale = |old: &&Delivery| old.session().is_some() && old.session() < session;
+    fn give_up_stale(&self, state: &mut QueueState, excess: usize) -> bool {
+        let session = state.deliveries.back().and_then(ReceivedMessage::session);
+        let is_stale = |old: &&ReceivedMessage| old.session().is_some() && old.session() < session;
         let old = state.deliveries.iter().take_while(is_stale);
         let (mut count, mut freed) = (0, 0);
         // Each message that leaves makes space for the first parked one.
@@ -231,7 +231,7 @@ impl Inbox {
         true
     }
 
-    /// Returns whether reading pauses for this inbox while nobody else waits for the broker.
+    /// Returns whether reading pauses for this queue while nobody else waits for the broker.
     pub(crate) fn is_full(&self) -> bool {
         let state = self.lock();
         if state.has_ended() || state.deliveries.len() < self.capacity {
@@ -242,7 +242,7 @@ impl Inbox {
         !reads_ahead || self.is_near_limit(&state)
     }
 
-    /// Returns whether this inbox lets the client read for the reader of another one.
+    /// Returns whether this queue lets the client read for the reader of another one.
     pub(crate) fn reading_for_others(&self, now: Instant) -> Reading {
         let state = self.lock();
         let until = state.progress.unwrap_or(now) + READER_TIMEOUT;
@@ -257,7 +257,7 @@ impl Inbox {
         }
     }
 
-    fn is_near_limit(&self, state: &State) -> bool {
+    fn is_near_limit(&self, state: &QueueState) -> bool {
         state.parked_len > self.bounds.max_parked_len / 2
     }
 
@@ -302,11 +302,15 @@ impl Inbox {
     }
 
     /// Removes the buffered messages that `is_unwanted` selects.
-    pub(crate) fn remove(&self, is_unwanted: impl Fn(&Delivery) -> bool) -> VecDeque<Delivery> {
+    pub(crate) fn remove(
+        &self,
+        is_unwanted: impl Fn(&ReceivedMessage) -> bool,
+    ) -> VecDeque<ReceivedMessage> {
         let mut state = self.lock();
         let (removed, kept) = state.deliveries.drain(..).partition(is_unwanted);
         state.deliveries = kept;
-        state.parked_len = state.deliveries.iter().skip(self.capacity).map(Delivery::len).sum();
+        state.parked_len =
+            state.deliveries.iter().skip(self.capacity).map(ReceivedMessage::len).sum();
         if state.parked_len == 0 {
             state.progress = None;
         }
@@ -315,7 +319,7 @@ impl Inbox {
 }
 
 // Methods for the reader.
-impl Inbox {
+impl MessageQueue {
     pub(crate) fn status(&self) -> SubscriptionStatus {
         self.lock().status.clone()
     }
@@ -329,12 +333,12 @@ impl Inbox {
 
     /// Waits for the next message. If the future is dropped, the reader no longer counts as
     /// waiting.
-    pub(crate) async fn take(&self) -> Option<Delivery> {
-        struct Reader<'a>(Option<&'a Inbox>);
+    pub(crate) async fn take(&self) -> Option<ReceivedMessage> {
+        struct Reader<'a>(Option<&'a MessageQueue>);
         impl Drop for Reader<'_> {
             fn drop(&mut self) {
-                if let Some(inbox) = self.0 {
-                    inbox.replace_reader(&mut inbox.lock(), None);
+                if let Some(messages) = self.0 {
+                    messages.replace_reader(&mut messages.lock(), None);
                 }
             }
         }
@@ -345,7 +349,7 @@ impl Inbox {
     }
 
     /// Takes the next message, and wakes the connection task if it may have to resume reading.
-    pub(crate) fn poll_take(&self, context: &mut Context<'_>) -> Poll<Option<Delivery>> {
+    pub(crate) fn poll_take(&self, context: &mut Context<'_>) -> Poll<Option<ReceivedMessage>> {
         let signals = &self.unacked.signals;
         let mut state = self.lock();
         // A reader with a backlog never has to wait. Make it yield, or it could starve the
@@ -388,7 +392,7 @@ impl Inbox {
     ///
     /// Waking it for each small message would cost more than the message. Waiting for a batch of
     /// large ones would leave the socket unread for longer, which RabbitMQ does not tolerate.
-    fn take_resumes_reading(&self, state: &State) -> bool {
+    fn take_resumes_reading(&self, state: &QueueState) -> bool {
         let Some(next) = state.deliveries.front() else { return false };
         let batch = self.capacity.div_ceil(2).min(REFILL_BATCH);
         state.parked_len > 0
@@ -397,14 +401,14 @@ impl Inbox {
     }
 
     /// Sets or clears the waiting reader, and keeps the client's count of such readers.
-    fn replace_reader(&self, state: &mut State, reader: Option<Waker>) -> Option<Waker> {
+    fn replace_reader(&self, state: &mut QueueState, reader: Option<Waker>) -> Option<Waker> {
         if state.reader.is_some() != reader.is_some() {
             self.unacked.signals.count_reader(reader.is_some());
         }
         core::mem::replace(&mut state.reader, reader)
     }
 
-    fn wake_reader(&self, mut state: MutexGuard<'_, State>) {
+    fn wake_reader(&self, mut state: MutexGuard<'_, QueueState>) {
         let reader = self.replace_reader(&mut state, None);
         drop(state);
         if let Some(reader) = reader {
@@ -412,7 +416,7 @@ impl Inbox {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

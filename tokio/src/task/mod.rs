@@ -66,11 +66,11 @@ use self::pump::Pump;
 use self::reporter::{First, Reporter};
 pub(crate) use self::shared::{Claim, Shared};
 use self::signals::Signals;
-use self::state::{Progress, Session};
+use self::state::{ClientState, Progress};
 use crate::address::Address;
 use crate::config::Config;
 use crate::error::{ConnectError, explain};
-use crate::profile::{ErrorClass, Server};
+use crate::profile::{ErrorClass, Peer};
 use crate::transport::Transport;
 
 /// The timeout for writing TLS's `close_notify` or WebSocket's Close frame.
@@ -88,13 +88,13 @@ pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
 }
 
 fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
-    let (commands, receiver) = mpsc::unbounded_channel();
+    let (instructions, receiver) = mpsc::unbounded_channel();
     let (reporter, signals) = (Reporter::new(first), Arc::new(Signals::new()));
     let (events, state) = (reporter.events.clone(), reporter.state.subscribe());
-    let session = Session::new(config, reporter, Arc::clone(&signals));
-    let engine = Arc::new(Mutex::new(Engine::new(session, receiver)));
+    let client_state = ClientState::new(config, reporter, Arc::clone(&signals));
+    let engine = Arc::new(Mutex::new(Engine::new(client_state, receiver)));
     let shared = Shared {
-        commands,
+        instructions,
         events,
         state,
         signals: Arc::clone(&signals),
@@ -113,7 +113,7 @@ async fn run(mut pump: Pump, config: Config) {
     let mut short_sessions = 0;
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
-        pump.lock().session.reporter.address = address.to_string();
+        pump.lock().state.reporter.address = address.to_string();
         let result = attempt(&mut pump, &config, address, &mut Candidates::default()).await;
         if pump.is_leaving() {
             return;
@@ -134,8 +134,8 @@ async fn run(mut pump: Pump, config: Config) {
             Ok(Progress::Delivery | Progress::None) => {}
             Err(error) => {
                 let keeps_waiting =
-                    config.waits_for_broker && !gives_up && is_transient(&error, &config.server);
-                let reporter = &mut pump.lock().session.reporter;
+                    config.waits_for_broker && !gives_up && is_transient(&error, &config.peer);
+                let reporter = &mut pump.lock().state.reporter;
                 if let Some(first) = reporter.first.take_if(|_| has_tried_all && !keeps_waiting) {
                     return drop(first.send(Err(error)));
                 }
@@ -179,7 +179,7 @@ async fn attempt(
         }
         // Repeating a refused login at each node could lock the account.
         let is_refused = matches!(error, ConnectError::Refused(CloseReason::Error { .. }))
-            && !is_transient(&error, &config.server);
+            && !is_transient(&error, &config.peer);
         if is_refused || candidates.untried() == Some(0) || pump.is_leaving() {
             return Err(error);
         }
@@ -203,20 +203,20 @@ async fn run_connection(
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
     let (session, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
     let start = Instant::now();
-    pump.lock().session.server.is_websocket = address.websocket.is_some();
-    pump.lock().session.begin(session, start).map_err(ConnectError::Config)?;
+    pump.lock().state.peer.is_websocket = address.websocket.is_some();
+    pump.lock().state.begin(session, start).map_err(ConnectError::Config)?;
 
     let (reason, io) = pump.run(&mut transport).await;
-    let progress = pump.lock().session.live.as_ref().map(|live| live.progress);
+    let progress = pump.lock().state.live.as_ref().map(|live| live.progress);
     let result = match (progress, reason, io) {
         (Some(progress), reason, io) => {
             let has_lasted = start.elapsed() >= config.backoff.longest
                 || (progress == Progress::Delivery && start.elapsed() >= SHORT_SESSION);
             // Update the state first, so that a caller who gets an error finds its cause there.
             if reason != CloseReason::Disconnected {
-                pump.lock().session.reporter.session_failed(&reason, io);
+                pump.lock().state.reporter.session_failed(&reason, io);
             }
-            let has_rejection = pump.lock().session.end(&reason, Instant::now());
+            let has_rejection = pump.lock().state.end(&reason, Instant::now());
             Ok(if has_lasted || has_rejection { Progress::Certain } else { progress })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
@@ -233,14 +233,14 @@ async fn run_connection(
 }
 
 /// Returns whether a later attempt may succeed with the same configuration.
-fn is_transient(error: &ConnectError, server: &Server) -> bool {
+fn is_transient(error: &ConnectError, peer: &Peer) -> bool {
     match error {
         ConnectError::Io(error) => !matches!(
             error.kind(),
             ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied
         ),
         ConnectError::Refused(CloseReason::Error { frame, .. }) => {
-            matches!(server.classify(frame), ErrorClass::Outage | ErrorClass::TemporaryRefusal)
+            matches!(peer.classify(frame), ErrorClass::Outage | ErrorClass::TemporaryRefusal)
         }
         ConnectError::Refused(CloseReason::Protocol(_)) | ConnectError::Config(_) => false,
         _ => true,

@@ -7,7 +7,7 @@ use stomp_proto::Frame;
 use stomp_proto::client::Sent;
 
 use crate::config::Resend;
-use crate::profile::{ErrorClass, Server, quoted_name, refuses_subscribe};
+use crate::profile::{ErrorClass, Peer, quoted_name, refuses_subscribe};
 
 /// A message that was the oldest pending request in this many lost sessions is assumed to be what
 /// ends them.
@@ -15,7 +15,7 @@ const MAX_SUSPICIONS: u8 = 10;
 
 /// A request whose receipt has not arrived.
 pub(super) struct Pending<'a> {
-    pub(super) kind: Kind,
+    pub(super) kind: RequestKind,
     pub(super) destination: &'a str,
     pub(super) receipt: String,
     pub(super) sent: Sent,
@@ -24,7 +24,7 @@ pub(super) struct Pending<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     Send,
     Subscribe,
     /// A request that has no meaning in another session, such as COMMIT or UNSUBSCRIBE.
@@ -35,7 +35,7 @@ pub(super) enum Kind {
 #[derive(Clone, Copy)]
 pub(super) struct Ending<'a> {
     pub(super) error: Option<&'a Frame>,
-    pub(super) server: &'a Server,
+    pub(super) peer: &'a Peer,
     /// Whether the ERROR can be about a frame that is not a pending request, such as an ACK.
     pub(super) has_other_frames: bool,
     /// Whether the broker has ever confirmed a SUBSCRIBE.
@@ -44,7 +44,7 @@ pub(super) struct Ending<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum RequestOutcome {
     /// The next session sends the request.
     Retry,
     /// The next session sends the request, although it may have ended the last session.
@@ -67,21 +67,27 @@ enum Cause {
 }
 
 /// Returns the outcome of each request. `requests` must be in the order in which they were queued.
-pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Outcome> {
+pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<RequestOutcome> {
     let cause = cause(requests, ending);
     let outcome = |(index, request): (usize, &Pending<'_>)| {
         let retry_up_to = |max| {
-            if request.suspicions < max { Outcome::RetryAsSuspect } else { Outcome::Unknown }
+            if request.suspicions < max {
+                RequestOutcome::RetryAsSuspect
+            } else {
+                RequestOutcome::Unknown
+            }
         };
         match (request.kind, cause) {
-            (_, Cause::Certainly(it) | Cause::Probably(it)) if it == index => Outcome::Rejected,
-            (Kind::SessionBound, _) => Outcome::Unknown,
-            _ if request.sent == Sent::NotWritten => Outcome::Retry,
-            (Kind::Send, _) if ending.resend == Resend::Never => Outcome::Unknown,
-            (Kind::Send, Cause::Probably(_) | Cause::AnyRequest) => Outcome::Unknown,
+            (_, Cause::Certainly(it) | Cause::Probably(it)) if it == index => {
+                RequestOutcome::Rejected
+            }
+            (RequestKind::SessionBound, _) => RequestOutcome::Unknown,
+            _ if request.sent == Sent::NotWritten => RequestOutcome::Retry,
+            (RequestKind::Send, _) if ending.resend == Resend::Never => RequestOutcome::Unknown,
+            (RequestKind::Send, Cause::Probably(_) | Cause::AnyRequest) => RequestOutcome::Unknown,
             (_, Cause::Probably(_) | Cause::AnyRequest | Cause::Unclear) => retry_up_to(1),
-            (Kind::Send, _) if index == 0 => retry_up_to(MAX_SUSPICIONS - 1),
-            _ => Outcome::Retry,
+            (RequestKind::Send, _) if index == 0 => retry_up_to(MAX_SUSPICIONS - 1),
+            _ => RequestOutcome::Retry,
         }
     };
     requests.iter().enumerate().map(outcome).collect()
@@ -89,7 +95,7 @@ pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Outcom
 
 fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     let Some(error) = ending.error else { return Cause::NoRequest };
-    let class = ending.server.classify(error);
+    let class = ending.peer.classify(error);
     if class == ErrorClass::Outage {
         return Cause::NoRequest;
     }
@@ -103,7 +109,7 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     }
     // Artemis answers subscriptions in order, so it has refused the oldest unconfirmed one.
     if refuses_subscribe(error) {
-        return match written().find(|(_, request)| request.kind == Kind::Subscribe) {
+        return match written().find(|(_, request)| request.kind == RequestKind::Subscribe) {
             None => Cause::NoRequest,
             Some(_) if ending.has_other_frames => Cause::Unclear,
             Some((index, _)) => Cause::Certainly(index),
@@ -121,7 +127,7 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     if class == ErrorClass::Unrecognized {
         // An outage is unlikely to hit the same SUBSCRIBE twice, and a wrongly rejected SUBSCRIBE
         // has no lasting effect on the broker.
-        let repeated = only(&|it| it.kind == Kind::Subscribe && it.suspicions > 0);
+        let repeated = only(&|it| it.kind == RequestKind::Subscribe && it.suspicions > 0);
         return repeated.filter(|index| *index == 0).map_or(Cause::Unclear, Cause::Probably);
     }
     if ending.has_other_frames {
@@ -131,7 +137,8 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         return Cause::Certainly(index);
     }
     // A broker answers SUBSCRIBE before it reads the next frame, whereas the receipt of a SEND can be late.
-    let is_subscribe = |it: &Pending<'_>| it.kind == Kind::Subscribe && it.sent == Sent::Written;
+    let is_subscribe =
+        |it: &Pending<'_>| it.kind == RequestKind::Subscribe && it.sent == Sent::Written;
     if ending.confirms_subscribe && requests.first().is_some_and(is_subscribe) {
         return Cause::Certainly(0);
     }
@@ -142,14 +149,14 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
 mod tests {
     use stomp_proto::Command;
 
-    use super::Outcome::{Rejected, Retry, RetryAsSuspect as Suspect, Unknown};
+    use super::RequestOutcome::{Rejected, Retry, RetryAsSuspect as Suspect, Unknown};
     use super::*;
 
     /// Each case lists the requests, how the session ended, the ERROR's body and the outcomes.
     ///
     /// A request is its kind and its queue, then `-` if it was not written, and `!` for each suspicion. Its
     /// receipt is the name of its queue.
-    const TABLE: &[(&str, &str, Option<&str>, &[Outcome])] = &[
+    const TABLE: &[(&str, &str, Option<&str>, &[RequestOutcome])] = &[
         ("send:a send:b-", "", None, &[Unknown, Retry]),
         ("send:a send:b", "resend", None, &[Suspect, Retry]),
         ("send:a!!!!!!!! send:b", "resend", None, &[Suspect, Retry]),
@@ -192,9 +199,9 @@ mod tests {
         let name = rest.trim_end_matches(['-', '!']);
         Pending {
             kind: match kind {
-                "send" => Kind::Send,
-                "sub" => Kind::Subscribe,
-                _ => Kind::SessionBound,
+                "send" => RequestKind::Send,
+                "sub" => RequestKind::Subscribe,
+                _ => RequestKind::SessionBound,
             },
             destination: format!("/queue/{name}").leak(),
             receipt: name.to_owned(),
@@ -211,12 +218,12 @@ mod tests {
                 let error = Frame::builder(Command::Error).body(body);
                 if has("names-b") { error.header("receipt-id", "b") } else { error }.build()
             });
-            let mut server = Server::default();
+            let mut peer = Peer::default();
             if has("identified") {
-                server.configure(crate::Profile::RabbitMq);
+                peer.configure(crate::Profile::RabbitMq);
             }
             let ending = Ending {
-                server: &server,
+                peer: &peer,
                 error: error.as_ref(),
                 has_other_frames: has("others"),
                 confirms_subscribe: has("confirms"),

@@ -1,4 +1,4 @@
-//! The loops of the connection task. They wait and do I/O, and leave all decisions to the session.
+//! The loops of the connection task. They wait and do I/O, and leave all decisions to `ClientState`.
 
 use core::future::{Future, poll_fn};
 use core::pin::{Pin, pin};
@@ -17,7 +17,7 @@ use super::engine::{Engine, Guard, lock};
 use super::frames::queued_len;
 use super::message_queue::Reading;
 use super::signals::Signals;
-use super::state::{Session, TransportState};
+use super::state::{ClientState, TransportState};
 
 /// After this many turns other tasks run, even if the transport is always ready.
 const TURNS_PER_YIELD: u32 = 32;
@@ -37,7 +37,7 @@ struct Wire<'a> {
 }
 
 /// What the connection task does after a turn.
-enum Next {
+enum AfterTurn {
     Continue,
     Yield,
     Wait(Option<Instant>),
@@ -54,10 +54,10 @@ impl Pump {
     }
 
     pub(super) fn is_leaving(&self) -> bool {
-        self.lock().session.is_leaving()
+        self.lock().state.is_leaving()
     }
 
-    /// Serves commands between two connections until `future` is ready. Returns `None` if the
+    /// Serves instructions between two connections until `future` is ready. Returns `None` if the
     /// application disconnects first.
     pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
@@ -84,10 +84,10 @@ impl Pump {
         let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         loop {
             match poll_fn(|context| Poll::Ready(wire.turn(context))).await {
-                Next::Close(reason) => return (reason, wire.link.take_error()),
-                Next::Yield => yield_now().await,
-                Next::Continue => self.answer_calls(),
-                Next::Wait(deadline) => {
+                AfterTurn::Close(reason) => return (reason, wire.link.take_error()),
+                AfterTurn::Yield => yield_now().await,
+                AfterTurn::Continue => self.answer_calls(),
+                AfterTurn::Wait(deadline) => {
                     self.answer_calls();
                     self.wait(deadline).await;
                 }
@@ -108,7 +108,7 @@ impl Pump {
 
     /// Wakes the callers after the lock is released, because their next call may need it.
     fn answer_calls(&self) {
-        let answers = core::mem::take(&mut self.lock().session.answers);
+        let answers = core::mem::take(&mut self.lock().state.answers);
         drop(answers);
     }
 
@@ -121,12 +121,12 @@ impl Pump {
         }
     }
 
-    /// Waits for a command, a reader, a deadline, or anything else that holds the connection task's
-    /// waker.
+    /// Waits for an instruction, a reader, a deadline, or anything else that holds the connection
+    /// task's waker.
     async fn wait(&mut self, deadline: Option<Instant>) {
         let (deadline, is_paused) = {
-            let session = &self.lock().session;
-            (deadline.into_iter().chain(session.deadline()).min(), session.reading != Reading::On)
+            let state = &self.lock().state;
+            (deadline.into_iter().chain(state.deadline()).min(), state.reading != Reading::On)
         };
         self.signals.set_due(deadline);
         if let Some(deadline) = deadline.filter(|deadline| *deadline != self.timer.deadline()) {
@@ -139,7 +139,7 @@ impl Pump {
         // cannot do that: it polls no branch while tokio's cooperative budget is spent.
         poll_fn(|context| {
             let is_ready = work.as_mut().poll(context).is_ready()
-                || lock(&self.engine).poll_command(context).is_ready()
+                || lock(&self.engine).poll_instruction(context).is_ready()
                 || (is_paused && readers.as_mut().poll(context).is_ready())
                 || (deadline.is_some() && self.timer.as_mut().poll(context).is_ready());
             if is_ready || has_waited {
@@ -160,39 +160,41 @@ impl Drop for Pump {
 }
 
 impl Wire<'_> {
-    /// Takes commands and events, then reads and writes.
-    fn turn(&mut self, context: &mut Context<'_>) -> Next {
+    /// Takes instructions and events, then reads and writes.
+    fn turn(&mut self, context: &mut Context<'_>) -> AfterTurn {
         let is_disconnecting =
-            |session: &Session| session.live.as_ref().is_some_and(|it| it.is_disconnect_queued);
+            |state: &ClientState| state.live.as_ref().is_some_and(|it| it.is_disconnect_queued);
         let (mut engine, now) = (lock(&self.engine), Instant::now());
-        let was_disconnecting = is_disconnecting(&engine.session);
+        let was_disconnecting = is_disconnecting(&engine.state);
         engine.turn(now);
-        let session = &mut engine.session;
+        let state = &mut engine.state;
         // After its last event a client has nothing to write, and need not wait for the broker to close.
-        if let Some(reason) = &session.close_reason {
-            return Next::Close(reason.clone());
+        if let Some(reason) = &state.close_reason {
+            return AfterTurn::Close(reason.clone());
         }
         // Tokio caches readiness. An EOF that it has not seen yet would be mistaken for the
         // broker's answer to DISCONNECT.
-        if is_disconnecting(session) && !was_disconnecting {
-            return Next::Yield;
+        if is_disconnecting(state) && !was_disconnecting {
+            return AfterTurn::Yield;
         }
-        let Some(protocol) = &mut session.protocol else { return Next::Close(CloseReason::Lost) };
-        if session.live.is_some() {
-            self.link.transport_mut().keep_alive(context, protocol, &session.server);
+        let Some(protocol) = &mut state.protocol else {
+            return AfterTurn::Close(CloseReason::Lost);
+        };
+        if state.live.is_some() {
+            self.link.transport_mut().keep_alive(context, protocol, &state.peer);
         }
         let step = self.link.step(context, protocol, now);
         let flushed = self.link.flushed();
-        let state = if self.link.is_ending() {
+        let transport = if self.link.is_ending() {
             TransportState::Ending
         } else if flushed < queued_len(protocol) {
             TransportState::Blocked
         } else {
             TransportState::Writable
         };
-        match (step, session.written(flushed, state)) {
-            (Step::Wait { deadline }, false) => Next::Wait(deadline),
-            _ => Next::Continue,
+        match (step, state.written(flushed, transport)) {
+            (Step::Wait { deadline }, false) => AfterTurn::Wait(deadline),
+            _ => AfterTurn::Continue,
         }
     }
 }
@@ -203,9 +205,9 @@ impl Drop for Wire<'_> {
         if std::thread::panicking() {
             return;
         }
-        let session = &mut lock(&self.engine).session;
-        let Some(protocol) = &mut session.protocol else { return };
-        if session.close_reason.is_none() && !protocol.outbox().is_empty() {
+        let state = &mut lock(&self.engine).state;
+        let Some(protocol) = &mut state.protocol else { return };
+        if state.close_reason.is_none() && !protocol.outbox().is_empty() {
             let context = &mut Context::from_waker(Waker::noop());
             let _: Step<_> = self.link.step(context, protocol, Instant::now());
         }

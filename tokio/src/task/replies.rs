@@ -6,8 +6,8 @@ use stomp_proto::{SharedStr, UsageError};
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use super::call::{Key, Outgoing};
-use super::message_queue::Delivery;
+use super::call::{Key, OutgoingMessage};
+use super::message_queue::ReceivedMessage;
 use crate::error::Error;
 
 /// The key of the subscription to the reply queue. It is the lowest, so its SUBSCRIBE precedes every request.
@@ -18,7 +18,7 @@ pub(super) struct Replies {
     /// The start of each `correlation-id`. It is random, because a durable queue can hold replies
     /// to an earlier process.
     prefix: String,
-    waiting: BTreeMap<Key, oneshot::Sender<Result<Delivery, Error>>>,
+    waiting: BTreeMap<Key, oneshot::Sender<Result<ReceivedMessage, Error>>>,
 }
 
 impl Replies {
@@ -33,7 +33,11 @@ impl Replies {
     }
 
     /// Adds `reply-to` and `correlation-id` to a request.
-    pub(super) fn add_headers(&self, key: Key, message: &mut Outgoing) -> Result<(), UsageError> {
+    pub(super) fn add_headers(
+        &self,
+        key: Key,
+        message: &mut OutgoingMessage,
+    ) -> Result<(), UsageError> {
         let id = format!("{}{key}", self.prefix);
         for (name, value) in [("reply-to", self.queue.clone()), ("correlation-id", id)] {
             if message.headers.iter().any(|header| header.0 == name) {
@@ -44,7 +48,7 @@ impl Replies {
         Ok(())
     }
 
-    pub(super) fn add(&mut self, key: Key, reply: oneshot::Sender<Result<Delivery, Error>>) {
+    pub(super) fn add(&mut self, key: Key, reply: oneshot::Sender<Result<ReceivedMessage, Error>>) {
         self.waiting.insert(key, reply);
     }
 
@@ -52,7 +56,7 @@ impl Replies {
         self.waiting.remove(&key);
     }
 
-    pub(super) fn deliver(&mut self, delivery: Delivery) {
+    pub(super) fn deliver(&mut self, delivery: ReceivedMessage) {
         let id = delivery.frame.header("correlation-id");
         let key = id.and_then(|id| id.strip_prefix(&self.prefix)?.parse().ok());
         let Some(key) = key else {
@@ -62,7 +66,7 @@ impl Replies {
     }
 
     /// Passes a reply or an error to the request with this key, if it is still waiting.
-    pub(super) fn answer(&mut self, key: Key, result: Result<Delivery, Error>) {
+    pub(super) fn answer(&mut self, key: Key, result: Result<ReceivedMessage, Error>) {
         if let Some(reply) = self.waiting.remove(&key) {
             drop(reply.send(result));
         }

@@ -4,23 +4,23 @@ use stomp_proto::client::{ReceiptId, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::{AckMode, Command, Frame};
 use tracing::warn;
 
-use super::call::{Action, Call, Headers, Key, SubscribeOptions};
-use super::frames::{Protocol, Queued, send_request, with_headers};
-use super::subscriptions::{Inboxes, Route, TEMP_QUEUE};
+use super::call::{Call, Key, Operation, OwnedHeaders, SubscribeOptions};
+use super::frames::{ProtoClient, Queued, send_request, with_headers};
+use super::subscriptions::{Route, Subscriptions, TEMP_QUEUE};
 use super::transactions::Transactions;
 use super::unacked::Scope;
 use super::unsubscribes::Untaken;
 use crate::error::CallError;
-use crate::profile::{KEPT_MESSAGES_WARNING, Server};
+use crate::profile::{KEPT_MESSAGES_WARNING, Peer};
 
 /// The parts of a session that a call needs.
 pub(super) struct Requests<'a> {
-    pub(super) protocol: &'a mut Protocol,
-    pub(super) inboxes: &'a mut Inboxes,
+    pub(super) protocol: &'a mut ProtoClient,
+    pub(super) subscriptions: &'a mut Subscriptions,
     pub(super) transactions: &'a mut Transactions,
     pub(super) prefetch: &'a mut InheritedPrefetch,
     pub(super) has_warned_of_kept_messages: &'a mut bool,
-    pub(super) server: &'a Server,
+    pub(super) peer: &'a Peer,
     pub(super) uses_receipts: bool,
     /// The number of the session.
     pub(super) session: u64,
@@ -41,38 +41,38 @@ impl Requests<'_> {
     /// [`CallError::LOST`].
     pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, CallError> {
         let Self { protocol, transactions, .. } = self;
-        match &call.action {
-            Action::Send { message, .. } if message.has_receipt => {
+        match &call.operation {
+            Operation::Send { message, .. } if message.has_receipt => {
                 let receipt = protocol.next_receipt();
-                protocol.send(&send_request(message, self.server).receipt(receipt))?;
+                protocol.send(&send_request(message, self.peer).receipt(receipt))?;
                 Ok(Queued::Pending(receipt))
             }
-            Action::Send { message, .. } => {
-                protocol.send(&send_request(message, self.server))?;
+            Operation::Send { message, .. } => {
+                protocol.send(&send_request(message, self.peer))?;
                 Ok(Queued::Frame)
             }
-            Action::Subscribe(options) => self.subscribe(call.key, options),
-            Action::Unsubscribe { subscription, headers } => {
+            Operation::Subscribe(options) => self.subscribe(call.key, options),
+            Operation::Unsubscribe { subscription, headers } => {
                 self.unsubscribe(*subscription, headers)
             }
-            Action::Settle(settlement) | Action::SettleInTransaction { settlement, .. }
+            Operation::Settle(settlement) | Operation::SettleInTransaction { settlement, .. }
                 if settlement.ticket.session != self.session =>
             {
                 Err(CallError::LOST)
             }
-            Action::Settle(settlement) => transactions.settle(protocol, settlement),
-            Action::Begin { transaction } => {
+            Operation::Settle(settlement) => transactions.settle(protocol, settlement),
+            Operation::Begin { transaction } => {
                 // The client's own transactions must not use up the broker's limit.
-                if transactions.open.count() >= self.server.broker().max_transactions {
-                    self.inboxes.unsubscribes.finish_returns(protocol);
+                if transactions.open.count() >= self.peer.broker().max_transactions {
+                    self.subscriptions.unsubscribes.finish_returns(protocol);
                 }
                 transactions.begin(protocol, *transaction)
             }
-            Action::SendInTransaction { message, transaction } => {
-                transactions.send(protocol, *transaction, message, self.server)
+            Operation::SendInTransaction { message, transaction } => {
+                transactions.send(protocol, *transaction, message, self.peer)
             }
-            Action::SettleInTransaction { settlement, transaction, is_held } => {
-                let is_kept = self.server.broker().keeps_transacted_messages
+            Operation::SettleInTransaction { settlement, transaction, is_held } => {
+                let is_kept = self.peer.broker().keeps_transacted_messages
                     && !settlement.ticket.ack_is_cumulative();
                 if is_kept && !*self.has_warned_of_kept_messages {
                     *self.has_warned_of_kept_messages = true;
@@ -80,32 +80,32 @@ impl Requests<'_> {
                 }
                 transactions.settle_in(protocol, *transaction, settlement, *is_held)
             }
-            Action::Commit { transaction } => {
-                transactions.commit(protocol, *transaction, self.uses_receipts, self.server)
+            Operation::Commit { transaction } => {
+                transactions.commit(protocol, *transaction, self.uses_receipts, self.peer)
             }
-            Action::Abort { transaction } => {
+            Operation::Abort { transaction } => {
                 transactions.abort(protocol, *transaction, self.uses_receipts)
             }
-            Action::Flush { .. } => Ok(Queued::Nothing),
+            Operation::Flush { .. } => Ok(Queued::Nothing),
         }
     }
 
     fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, CallError> {
         let SubscribeOptions { destination, ack_mode, has_receipt, .. } = options;
-        let broker = self.server.broker();
+        let broker = self.peer.broker();
         if broker.opens_temp_queues && destination.starts_with(TEMP_QUEUE) {
-            self.inboxes.listen(key, destination)?;
+            self.subscriptions.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
-        let (mut id, mut headers) = (self.inboxes.id_for(key)?, own_headers(options));
-        if broker.delivers_after_unsubscribe && self.inboxes.unsubscribes.has_ended(&id) {
+        let (mut id, mut headers) = (self.subscriptions.id_for(key)?, own_headers(options));
+        if broker.delivers_after_unsubscribe && self.subscriptions.unsubscribes.has_ended(&id) {
             id = format!("{id}~{key}");
         }
         let inherited = broker.inherited_prefetch_header;
         let is_default = options.has_default_prefetch
             && inherited.is_some_and(|name| value_of(&headers, name).is_none());
         if let Some(count) = options.prefetch {
-            for (name, value) in self.server.prefetch_headers(count, *ack_mode) {
+            for (name, value) in self.peer.prefetch_headers(count, *ack_mode) {
                 add_if_missing(&mut headers, name, value);
             }
         }
@@ -139,25 +139,22 @@ impl Requests<'_> {
             outlives_subscription: broker.accepts_late_acks,
         };
         // A cumulative NACK would also cover the messages that the application has taken.
-        let can_return = if ack_mode == AckMode::ClientIndividual {
-            self.server.returns_untaken()
-        } else {
-            None
-        };
+        let can_return =
+            if ack_mode == AckMode::ClientIndividual { self.peer.returns_untaken() } else { None };
         let untaken =
             Untaken::new(can_return, self.transactions.open.clone(), broker.max_transactions);
-        self.inboxes.subscribed(key, handle, id, receipt, scope, untaken);
+        self.subscriptions.subscribed(key, handle, id, receipt, scope, untaken);
         Ok(receipt.into())
     }
 
-    fn unsubscribe(&mut self, key: Key, headers: &Headers) -> Result<Queued, CallError> {
-        let entry = self.inboxes.get(key).ok_or(CallError::LOST)?;
+    fn unsubscribe(&mut self, key: Key, headers: &OwnedHeaders) -> Result<Queued, CallError> {
+        let entry = self.subscriptions.get(key).ok_or(CallError::LOST)?;
         let (route, id, has_receipt) = (entry.route, entry.id.clone(), entry.options.has_receipt);
-        let durable = self.server.broker().inactive_durable_header;
+        let durable = self.peer.broker().inactive_durable_header;
         let needs_two_frames = headers.iter().any(|(name, _)| Some(name.as_str()) == durable);
         let receipt = match route {
             Route::Live(handle) if needs_two_frames => {
-                self.inboxes.unsubscribe(key, self.protocol, handle.into())?;
+                self.subscriptions.unsubscribe(key, self.protocol, handle.into())?;
                 self.delete_durable(key, headers, has_receipt)?
             }
             Route::Ending if needs_two_frames => self.delete_durable(key, headers, has_receipt)?,
@@ -168,7 +165,7 @@ impl Requests<'_> {
                     request = request.receipt(receipt);
                 }
                 let request = with_headers(request, headers, UnsubscribeRequest::header);
-                self.inboxes.unsubscribe(key, self.protocol, request)?;
+                self.subscriptions.unsubscribe(key, self.protocol, request)?;
                 receipt
             }
             // Without an UNSUBSCRIBE frame, the broker would never see the caller's headers.
@@ -176,7 +173,7 @@ impl Requests<'_> {
             Route::None | Route::Ending | Route::TempQueue => return Ok(Queued::Nothing),
         };
         if let (Some(id), Some(receipt)) = (id, receipt) {
-            self.inboxes.unsubscribes.reserve(id, receipt);
+            self.subscriptions.unsubscribes.reserve(id, receipt);
         }
         Ok(receipt.into())
     }
@@ -185,11 +182,11 @@ impl Requests<'_> {
     fn delete_durable(
         &mut self,
         key: Key,
-        headers: &Headers,
+        headers: &OwnedHeaders,
         has_receipt: bool,
     ) -> Result<Option<ReceiptId>, CallError> {
         // The sans-IO client reserves numeric ids for the subscriptions that it tracks.
-        let id = format!("ended-{}", self.inboxes.id_for(key)?);
+        let id = format!("ended-{}", self.subscriptions.id_for(key)?);
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
         let mut frame = Frame::builder(Command::Unsubscribe).header("id", &id);
         if let Some(receipt) = receipt {
@@ -204,7 +201,7 @@ impl Requests<'_> {
 }
 
 /// Returns the headers that the application has set. Computed ones take precedence over fixed ones.
-fn own_headers(options: &SubscribeOptions) -> Headers {
+fn own_headers(options: &SubscribeOptions) -> OwnedHeaders {
     let computed = options.header_source.as_ref().map(|source| source.0()).unwrap_or_default();
     let mut headers = options.headers.clone();
     headers.retain(|(name, _)| value_of(&computed, name).is_none());
@@ -212,11 +209,11 @@ fn own_headers(options: &SubscribeOptions) -> Headers {
     headers
 }
 
-fn value_of<'a>(headers: &'a Headers, name: &str) -> Option<&'a String> {
+fn value_of<'a>(headers: &'a OwnedHeaders, name: &str) -> Option<&'a String> {
     headers.iter().find(|(other, _)| other == name).map(|(_, value)| value)
 }
 
-fn add_if_missing(headers: &mut Headers, name: &str, value: String) {
+fn add_if_missing(headers: &mut OwnedHeaders, name: &str, value: String) {
     if value_of(headers, name).is_none() {
         headers.push((name.to_owned(), value));
     }

@@ -7,18 +7,18 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::call::{Action, Call, Command, Key};
+use super::call::{Call, Instruction, Key, Operation};
 use super::engine::{Engine, in_burst};
 use super::signals::Signals;
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
 
-type Answer = oneshot::Receiver<Result<(), CallError>>;
+type AnswerReceiver = oneshot::Receiver<Result<(), CallError>>;
 
 /// What all handles of a client share. Dropping it closes the channel, and the connection task
 /// disconnects.
 pub(crate) struct Shared {
-    pub(crate) commands: mpsc::UnboundedSender<Command>,
+    pub(crate) instructions: mpsc::UnboundedSender<Instruction>,
     pub(crate) events: broadcast::Sender<ConnectionEvent>,
     pub(crate) state: watch::Receiver<State>,
     pub(crate) signals: Arc<Signals>,
@@ -42,10 +42,10 @@ struct CancelGuard<'a> {
 }
 
 impl Shared {
-    /// Sends a command. If the connection task has ended, the command is dropped, which its caller
-    /// sees as `Closed`.
-    pub(crate) fn command(&self, command: Command) {
-        drop(self.commands.send(command));
+    /// Sends an instruction. If the connection task has ended, the instruction is dropped, which
+    /// its caller sees as `Closed`.
+    pub(crate) fn instruct(&self, instruction: Instruction) {
+        drop(self.instructions.send(instruction));
     }
 
     pub(crate) fn next_key(&self) -> Key {
@@ -53,32 +53,32 @@ impl Shared {
     }
 
     /// Creates a call whose timeout starts now.
-    pub(crate) fn prepare(&self, key: Key, action: Action) -> (Call, Answer) {
+    pub(crate) fn prepare(&self, key: Key, operation: Operation) -> (Call, AnswerReceiver) {
         let (reply, answer) = oneshot::channel();
         let deadline = self.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        (Call { key, action, deadline, reply: Some(reply) }, answer)
+        (Call { key, operation, deadline, reply: Some(reply) }, answer)
     }
 
     /// Sends a call to the connection task. Nothing may be awaited before this, or a later call
     /// could overtake it.
     fn submit(&self, call: Call) -> CancelGuard<'_> {
         let key = Some(call.key);
-        self.command(Command::Call(call));
+        self.instruct(Instruction::Call(call));
         CancelGuard { shared: self, key }
     }
 
-    /// Starts an [`Action::Send`], and waits until its message is queued or has failed.
-    pub(crate) async fn start(&self, action: Action) -> Answer {
-        let (call, answer) = self.prepare(self.next_key(), action);
+    /// Starts an [`Operation::Send`], and waits until its message is queued or has failed.
+    pub(crate) async fn start(&self, operation: Operation) -> AnswerReceiver {
+        let (call, answer) = self.prepare(self.next_key(), operation);
         let mut waiting = Some(call);
-        in_burst(&self.engine, |session, now| {
-            waiting = session.try_start(waiting.take()?, now);
-            session.answers.clear();
+        in_burst(&self.engine, |state, now| {
+            waiting = state.try_start(waiting.take()?, now);
+            state.answers.clear();
             Some(())
         });
         let Some(mut call) = waiting else { return answer };
         let (sender, is_queued) = oneshot::channel();
-        if let Action::Send { queued, .. } = &mut call.action {
+        if let Operation::Send { queued, .. } = &mut call.operation {
             *queued = Some(sender);
         }
         let guard = self.submit(call);
@@ -87,25 +87,25 @@ impl Shared {
         answer
     }
 
-    /// Submits an action to the connection task and ignores its result.
-    pub(crate) fn post(&self, action: Action) {
+    /// Submits an operation to the connection task and ignores its result.
+    pub(crate) fn post(&self, operation: Operation) {
         self.signals.request_write(Instant::now());
-        self.command(Command::Call(Call::internal(self.next_key(), action)));
+        self.instruct(Instruction::Call(Call::internal(self.next_key(), operation)));
     }
 
-    /// Submits an action to the connection task and waits for its result.
-    pub(crate) async fn call<E: From<CallError>>(&self, action: Action) -> Result<(), E> {
+    /// Submits an operation to the connection task and waits for its result.
+    pub(crate) async fn call<E: From<CallError>>(&self, operation: Operation) -> Result<(), E> {
         let (guard, answer) = {
-            let call = Call::internal(self.next_key(), action);
-            if call.action.returns_when_queued() {
+            let call = Call::internal(self.next_key(), operation);
+            if call.operation.returns_when_queued() {
                 if let Some(result) = in_burst(&self.engine, |it, now| it.try_execute(&call, now)) {
                     return Ok(result?);
                 }
             }
-            let (call, answer) = self.prepare(call.key, call.action);
+            let (call, answer) = self.prepare(call.key, call.operation);
             (self.submit(call), answer)
         };
-        let result = if self.commands.is_closed() {
+        let result = if self.instructions.is_closed() {
             // On a closed client every call fails at once, so only tokio's cooperative budget makes
             // a loop of calls yield.
             answer.await
@@ -127,7 +127,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.shared.command(Command::Release(self.key));
+        self.shared.instruct(Instruction::Release(self.key));
     }
 }
 
@@ -140,7 +140,7 @@ impl CancelGuard<'_> {
 impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
         if let Some(key) = self.key {
-            self.shared.command(Command::Release(key));
+            self.shared.instruct(Instruction::Release(key));
         }
     }
 }

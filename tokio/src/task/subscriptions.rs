@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::call::{Key, SubscribeOptions};
-use super::frames::Protocol;
-use super::message_queue::{Delivery, Inbox, Put, Reading};
+use super::frames::ProtoClient;
+use super::message_queue::{MessageQueue, Put, Reading, ReceivedMessage};
 use super::unacked::{Phase, Scope, Ticket};
 use super::unsubscribes::{Unsubscribe, Unsubscribes, Untaken};
 use crate::error::{CallError, EndReason};
@@ -20,24 +20,24 @@ pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 const MAX_EARLY_LEN: usize = 1 << 20;
 
 #[derive(Default)]
-pub(super) struct Inboxes {
+pub(super) struct Subscriptions {
     entries: BTreeMap<Key, Entry>,
     by_handle: BTreeMap<SubscriptionHandle, Key>,
     /// The subscriptions by their [ids](Entry::ids), and by the name of their temporary queue.
     by_id: BTreeMap<String, Key>,
-    /// The inboxes that may be [full](Inbox::is_full), and those that may
-    /// [hold back other readers](Inbox::reading_for_others). Only a new message adds one.
+    /// The message queues that may be [full](MessageQueue::is_full), and those that may
+    /// [hold back other readers](MessageQueue::reading_for_others). Only a new message adds one.
     maybe_full: BTreeSet<Key>,
     maybe_near_limit: BTreeSet<Key>,
     pub(super) unsubscribes: Unsubscribes,
-    early_replies: VecDeque<Delivery>,
+    early_replies: VecDeque<ReceivedMessage>,
     early_len: usize,
     last_id: u64,
 }
 
 pub(super) struct Entry {
     pub(super) options: Arc<SubscribeOptions>,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) messages: Arc<MessageQueue>,
     pub(super) route: Route,
     /// The `id` of the subscription's first SUBSCRIBE. Later sessions reuse it, because it can name
     /// a durable queue.
@@ -70,8 +70,13 @@ impl Entry {
 }
 
 // Subscribing and unsubscribing.
-impl Inboxes {
-    pub(super) fn add(&mut self, key: Key, options: Arc<SubscribeOptions>, inbox: Arc<Inbox>) {
+impl Subscriptions {
+    pub(super) fn add(
+        &mut self,
+        key: Key,
+        options: Arc<SubscribeOptions>,
+        messages: Arc<MessageQueue>,
+    ) {
         // A dropped subscription that is still active must give up its id to the new one.
         if let Some(&old) = options.id.as_ref().and_then(|id| self.by_id.get(id)) {
             if self.get(old).is_some_and(|entry| entry.is_dropped) {
@@ -80,7 +85,7 @@ impl Inboxes {
         }
         let entry = Entry {
             options,
-            inbox,
+            messages,
             route: Route::None,
             id: None,
             receipt: None,
@@ -100,7 +105,7 @@ impl Inboxes {
 
     pub(super) fn shrink(&self) {
         for entry in self.entries.values() {
-            entry.inbox.shrink();
+            entry.messages.shrink();
         }
     }
 
@@ -147,7 +152,7 @@ impl Inboxes {
         entry.id = Some(id);
         entry.receipt = receipt;
         entry.untaken = untaken;
-        entry.inbox.unacked.set_scope(scope);
+        entry.messages.unacked.set_scope(scope);
         self.by_handle.insert(handle, key);
         self.by_id.extend(entry.ids().map(|id| (id.clone(), key)));
     }
@@ -174,14 +179,14 @@ impl Inboxes {
     pub(super) fn unsubscribe(
         &mut self,
         key: Key,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         request: UnsubscribeRequest<'_>,
     ) -> Result<(), CallError> {
         let entry = self.entries.get_mut(&key).ok_or(CallError::LOST)?;
-        entry.inbox.unacked.enter(Phase::Abandoned);
-        entry.untaken.extend(entry.inbox.remove(|delivery| delivery.ticket.is_some()));
+        entry.messages.unacked.enter(Phase::Abandoned);
+        entry.untaken.extend(entry.messages.remove(|delivery| delivery.ticket.is_some()));
         entry.untaken.unsubscribe(protocol, request)?;
-        entry.inbox.unacked.enter(Phase::Unsubscribed);
+        entry.messages.unacked.enter(Phase::Unsubscribed);
         if let Route::Live(handle) = core::mem::replace(&mut entry.route, Route::Ending) {
             self.by_handle.remove(&handle);
         }
@@ -192,9 +197,9 @@ impl Inboxes {
     pub(super) fn release(&mut self, key: Key) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.is_dropped = true;
-        entry.inbox.end(EndReason::Closed);
-        entry.untaken.extend(entry.inbox.remove(|_| true));
-        if !entry.inbox.unacked.linger(key) {
+        entry.messages.end(EndReason::Closed);
+        entry.untaken.extend(entry.messages.remove(|_| true));
+        if !entry.messages.unacked.linger(key) {
             self.end(key, EndReason::Closed);
         }
     }
@@ -202,7 +207,7 @@ impl Inboxes {
     pub(super) fn end(&mut self, key: Key, reason: EndReason) {
         self.maybe_full.remove(&key);
         self.maybe_near_limit.remove(&key);
-        let Some(Entry { options, inbox, route, id, untaken, .. }) = self.entries.remove(&key)
+        let Some(Entry { options, messages, route, id, untaken, .. }) = self.entries.remove(&key)
         else {
             return;
         };
@@ -219,7 +224,7 @@ impl Inboxes {
             self.unsubscribes.add(Unsubscribe {
                 handle,
                 id,
-                unacked: Arc::clone(&inbox.unacked),
+                unacked: Arc::clone(&messages.unacked),
                 untaken,
                 has_receipt: options.has_receipt,
                 may_be_reused: options.id.is_some(),
@@ -228,8 +233,8 @@ impl Inboxes {
         if !matches!(reason, EndReason::Closed | EndReason::Drained) {
             warn!(destination = options.destination, %reason, "subscription ended");
         }
-        inbox.unacked.enter(Phase::Abandoned);
-        inbox.end(reason);
+        messages.unacked.enter(Phase::Abandoned);
+        messages.end(reason);
     }
 
     /// Detaches all subscriptions from a session that has ended. Returns their handles in it.
@@ -238,8 +243,8 @@ impl Inboxes {
             entry.route = Route::None;
             entry.receipt = None;
             entry.untaken = Untaken::default();
-            entry.inbox.end_session();
-            entry.inbox.end_reason().is_none()
+            entry.messages.end_session();
+            entry.messages.end_reason().is_none()
         });
         self.by_id.clear();
         for (key, entry) in &self.entries {
@@ -253,7 +258,7 @@ impl Inboxes {
 }
 
 // Routing messages to their subscriptions.
-impl Inboxes {
+impl Subscriptions {
     /// Finds the subscription of a message and records the message as unacknowledged. For a
     /// subscription's first message in a session, also returns the receipt id of its SUBSCRIBE.
     pub(super) fn route(
@@ -270,7 +275,7 @@ impl Inboxes {
             return None;
         };
         let entry = self.entries.get_mut(&key)?;
-        let ticket = message.token().map(|token| entry.inbox.unacked.add(session, &token));
+        let ticket = message.token().map(|token| entry.messages.unacked.add(session, &token));
         Some((key, ticket, entry.receipt.take()))
     }
 
@@ -282,9 +287,9 @@ impl Inboxes {
     }
 
     /// Stores a message. `is_idle` means that no call is waiting for the broker.
-    pub(super) fn deliver(&mut self, key: Key, delivery: Delivery, is_idle: bool) {
+    pub(super) fn deliver(&mut self, key: Key, delivery: ReceivedMessage, is_idle: bool) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
-        match entry.inbox.put(delivery, is_idle) {
+        match entry.messages.put(delivery, is_idle) {
             Put::WithinCapacity => {}
             Put::AtCapacity => {
                 self.maybe_full.insert(key);
@@ -306,20 +311,20 @@ impl Inboxes {
             self.early_len -= oldest.len();
             warn!("dropped a reply, because its temporary queue has no subscription");
         }
-        let reply = Delivery { frame: frame.to_compact(), ticket: None };
+        let reply = ReceivedMessage { frame: frame.to_compact(), ticket: None };
         self.early_len += reply.len();
         self.early_replies.push_back(reply);
     }
 
-    /// Returns whether to keep reading. This runs for every frame, so it stops at the first inbox
-    /// that objects, and forgets those that do not.
+    /// Returns whether to keep reading. This runs for every frame, so it stops at the first message
+    /// queue that objects, and forgets those that do not.
     pub(super) fn reading(&mut self, has_waiting_reader: bool, now: Instant) -> Reading {
         let candidates =
             if has_waiting_reader { &mut self.maybe_near_limit } else { &mut self.maybe_full };
         while let Some(key) = candidates.first() {
             let reading = match self.entries.get(key) {
-                Some(entry) if has_waiting_reader => entry.inbox.reading_for_others(now),
-                Some(entry) if entry.inbox.is_full() => Reading::Paused { until: None },
+                Some(entry) if has_waiting_reader => entry.messages.reading_for_others(now),
+                Some(entry) if entry.messages.is_full() => Reading::Paused { until: None },
                 _ => Reading::On,
             };
             if reading != Reading::On {
@@ -332,11 +337,11 @@ impl Inboxes {
 }
 
 /// Ends the subscriptions when the client closes or its runtime shuts down.
-impl Drop for Inboxes {
+impl Drop for Subscriptions {
     fn drop(&mut self) {
         for entry in self.entries.values() {
-            entry.inbox.unacked.enter(Phase::Unsubscribed);
-            entry.inbox.end(EndReason::Closed);
+            entry.messages.unacked.enter(Phase::Unsubscribed);
+            entry.messages.end(EndReason::Closed);
         }
     }
 }

@@ -14,22 +14,22 @@ use std::sync::Arc;
 use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
 use stomp_proto::{Refused, RequestError};
 
-use super::call::{Key, Outgoing, Settlement};
-use super::frames::{Protocol, Queued, send_request, with_headers};
-use super::unacked::{Status, Ticket, Verdict};
+use super::call::{Key, OutgoingMessage, Settlement};
+use super::frames::{ProtoClient, Queued, send_request, with_headers};
+use super::unacked::{Ticket, TicketStatus, Verdict};
 use super::unsubscribes::{OpenGuard, OpenTransactions};
 use crate::error::CallError;
-use crate::profile::Server;
+use crate::profile::Peer;
 
 /// The transactions of a session, by key. Each stays here until its handle is dropped.
 #[derive(Default)]
 pub(super) struct Transactions {
-    by_key: BTreeMap<Key, Transaction>,
+    by_key: BTreeMap<Key, TransactionState>,
     pub(super) open: OpenTransactions,
 }
 
 #[derive(Default)]
-struct Transaction {
+struct TransactionState {
     /// The sans-IO client's transaction, or `None` once COMMIT or ABORT is queued.
     handle: Option<client::Transaction>,
     /// `Some` as long as `handle` is.
@@ -55,25 +55,29 @@ struct Transaction {
 }
 
 impl Transactions {
-    pub(super) fn begin(&mut self, protocol: &mut Protocol, key: Key) -> Result<Queued, CallError> {
+    pub(super) fn begin(
+        &mut self,
+        protocol: &mut ProtoClient,
+        key: Key,
+    ) -> Result<Queued, CallError> {
         let handle = Some(protocol.begin()?);
         let guard = Some(self.open.add());
-        self.by_key.insert(key, Transaction { handle, guard, ..Transaction::default() });
+        self.by_key.insert(key, TransactionState { handle, guard, ..TransactionState::default() });
         Ok(Queued::Frame)
     }
 
     pub(super) fn send(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         key: Key,
-        message: &Outgoing,
-        server: &Server,
+        message: &OutgoingMessage,
+        peer: &Peer,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
         }
-        let request = send_request(message, server).transaction(transaction.handle()?);
+        let request = send_request(message, peer).transaction(transaction.handle()?);
         if !message.has_receipt {
             protocol.send(&request)?;
             return Ok(Queued::Frame);
@@ -91,11 +95,11 @@ impl Transactions {
     /// Executes an acknowledgement outside of any transaction.
     pub(super) fn settle(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         settlement: &Settlement,
     ) -> Result<Queued, CallError> {
         match settlement.ticket.status(None) {
-            Status::Unsettled => {
+            TicketStatus::Unsettled => {
                 // If the outbox fills up, the next call continues.
                 let Settlement { ticket, verdict, .. } = settlement;
                 ticket.settle_earlier(*verdict, |token| {
@@ -111,7 +115,7 @@ impl Transactions {
                 }
                 Ok(receipt.into())
             }
-            Status::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
+            TicketStatus::InTransaction(key, _) if settlement.verdict == Verdict::Nack => {
                 if self.get(key)?.is_committed() {
                     return Err(CallError::Stale);
                 }
@@ -121,35 +125,38 @@ impl Transactions {
                 self.settle(protocol, settlement)
             }
             // Without a frame there is nothing that the broker could confirm.
-            Status::Settled(_) if settlement.has_receipt => Err(CallError::Stale),
-            Status::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
-            Status::Settled(_)
-            | Status::InTransaction(..)
-            | Status::Unsubscribed
-            | Status::Forgotten => Err(CallError::Stale),
+            TicketStatus::Settled(_) if settlement.has_receipt => Err(CallError::Stale),
+            TicketStatus::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
+            TicketStatus::Settled(_)
+            | TicketStatus::InTransaction(..)
+            | TicketStatus::Unsubscribed
+            | TicketStatus::Forgotten => Err(CallError::Stale),
         }
     }
 
     /// Aborts an open transaction whose handle the application still has.
-    fn force_abort(&mut self, protocol: &mut Protocol, key: Key) -> Result<(), RequestError> {
+    fn force_abort(&mut self, protocol: &mut ProtoClient, key: Key) -> Result<(), RequestError> {
         self.release(protocol, key).ok_or(RequestError::Ended)?;
-        self.by_key.insert(key, Transaction { is_aborted: true, ..Transaction::default() });
+        self.by_key
+            .insert(key, TransactionState { is_aborted: true, ..TransactionState::default() });
         Ok(())
     }
 
     pub(super) fn settle_in(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         key: Key,
         settlement: &Settlement,
         is_held: bool,
     ) -> Result<Queued, CallError> {
         let (transaction, verdict) = (self.get(key)?, settlement.verdict);
         let status = settlement.ticket.status(Some(key));
-        if status == Status::Settled(verdict) || status == Status::InTransaction(key, verdict) {
+        if status == TicketStatus::Settled(verdict)
+            || status == TicketStatus::InTransaction(key, verdict)
+        {
             return Ok(Queued::Nothing);
         }
-        if status != Status::Unsettled {
+        if status != TicketStatus::Unsettled {
             return Err(CallError::Stale);
         }
         if transaction.is_aborted {
@@ -176,10 +183,10 @@ impl Transactions {
     /// Queues the held acknowledgements and COMMIT. If the outbox fills up, the next call continues.
     pub(super) fn commit(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         key: Key,
         uses_receipts: bool,
-        server: &Server,
+        peer: &Peer,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         let has_receipts = uses_receipts || transaction.sends > 0;
@@ -189,16 +196,16 @@ impl Transactions {
         // Check the acknowledgements before COMMIT, because the broker would publish the SENDs even
         // if one of them failed.
         let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
-            Status::InTransaction(owner, _) => owner == key,
-            Status::Unsubscribed => {
-                transaction.held.is_empty() && !server.broker().unsubscribe_voids_open_acks
+            TicketStatus::InTransaction(owner, _) => owner == key,
+            TicketStatus::Unsubscribed => {
+                transaction.held.is_empty() && !peer.broker().unsubscribe_voids_open_acks
             }
-            Status::Unsettled | Status::Settled(_) | Status::Forgotten => false,
+            TicketStatus::Unsettled | TicketStatus::Settled(_) | TicketStatus::Forgotten => false,
         };
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(CallError::Stale);
         }
-        if !server.broker().applies_acks_at_once {
+        if !peer.broker().applies_acks_at_once {
             transaction.write_held(protocol)?;
         }
         let receipt = has_receipts.then(|| protocol.next_receipt());
@@ -210,7 +217,7 @@ impl Transactions {
         if !has_receipts {
             transaction.write_second_round(protocol, key, has_receipts)?;
         }
-        if server.broker().commit_forgets_open_acks {
+        if peer.broker().commit_forgets_open_acks {
             for other in self.by_key.values_mut() {
                 other.forgotten_acks = other.written_acks;
             }
@@ -221,7 +228,7 @@ impl Transactions {
     /// Queues ABORT, after which the transaction's messages are unacknowledged again.
     pub(super) fn abort(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         key: Key,
         uses_receipts: bool,
     ) -> Result<Queued, CallError> {
@@ -236,7 +243,7 @@ impl Transactions {
     }
 
     /// Forgets a transaction. If it is still open, queues ABORT and returns `Some`.
-    pub(super) fn release(&mut self, protocol: &mut Protocol, key: Key) -> Option<()> {
+    pub(super) fn release(&mut self, protocol: &mut ProtoClient, key: Key) -> Option<()> {
         let transaction = self.by_key.remove(&key)?;
         for (index, (ticket, _)) in transaction.acks.iter().enumerate() {
             ticket.delist(index < transaction.forgotten_acks);
@@ -269,12 +276,12 @@ impl Transactions {
         self.by_key.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
     }
 
-    fn get(&mut self, key: Key) -> Result<&mut Transaction, CallError> {
+    fn get(&mut self, key: Key) -> Result<&mut TransactionState, CallError> {
         self.by_key.get_mut(&key).ok_or(CallError::LOST)
     }
 }
 
-impl Transaction {
+impl TransactionState {
     fn handle(&self) -> Result<&client::Transaction, CallError> {
         self.handle.as_ref().ok_or(CallError::LOST)
     }
@@ -302,7 +309,7 @@ impl Transaction {
         Ok(())
     }
 
-    fn write_held(&mut self, protocol: &mut Protocol) -> Result<(), CallError> {
+    fn write_held(&mut self, protocol: &mut ProtoClient) -> Result<(), CallError> {
         while let Some((token, settlement)) = self.held.front() {
             write(protocol, token, settlement, Some(self.handle()?), None)?;
             self.held.pop_front();
@@ -314,7 +321,7 @@ impl Transaction {
     /// ERROR for an earlier one would come first.
     fn write_second_round(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         key: Key,
         has_receipts: bool,
     ) -> Result<Queued, CallError> {
@@ -322,7 +329,7 @@ impl Transaction {
         while let Some((token, settlement)) = self.held.front() {
             let Settlement { ticket, verdict, .. } = settlement;
             // `Stale` would mean that nothing was applied, but the messages are published.
-            if ticket.status(Some(key)) != Status::InTransaction(key, *verdict) {
+            if ticket.status(Some(key)) != TicketStatus::InTransaction(key, *verdict) {
                 return Err(CallError::LOST);
             }
             if has_receipts && self.held.len() == 1 {
@@ -344,7 +351,7 @@ pub(super) fn parse_receipt(receipt: &str) -> Option<(Key, u64)> {
 }
 
 fn write(
-    protocol: &mut Protocol,
+    protocol: &mut ProtoClient,
     token: &AckToken,
     settlement: &Settlement,
     transaction: Option<&client::Transaction>,

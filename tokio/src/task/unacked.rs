@@ -91,7 +91,7 @@ pub(crate) enum Verdict {
 
 /// The state of a message of the current session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Status {
+pub(crate) enum TicketStatus {
     Unsettled,
     /// The transaction with this key settles the message, unless it is aborted.
     InTransaction(u64, Verdict),
@@ -227,20 +227,20 @@ impl Ticket {
     }
 
     /// Returns the state of the message as seen from within `transaction`, or from outside of any.
-    pub(crate) fn status(&self, transaction: Option<u64>) -> Status {
+    pub(crate) fn status(&self, transaction: Option<u64>) -> TicketStatus {
         let table = self.unacked.lock();
         if table.forgotten.contains(&self.number) {
-            return Status::Forgotten;
+            return TicketStatus::Forgotten;
         }
         if !table.is_unsettled(self.number) {
             let is_nacked = table.nacked.contains(&self.number);
-            return Status::Settled(if is_nacked { Verdict::Nack } else { Verdict::Ack });
+            return TicketStatus::Settled(if is_nacked { Verdict::Nack } else { Verdict::Ack });
         }
         if table.phase == Phase::Unsubscribed && !table.scope.outlives_subscription {
-            return Status::Unsubscribed;
+            return TicketStatus::Unsubscribed;
         }
         if let Some(&(transaction, verdict)) = table.reserved.get(&self.number) {
-            return Status::InTransaction(transaction, verdict);
+            return TicketStatus::InTransaction(transaction, verdict);
         }
         let will_cover = |it: &Enlisted| {
             Some(it.transaction) == transaction
@@ -252,7 +252,9 @@ impl Ticket {
             .enlisted
             .range(self.number..=last)
             .find(|(number, it)| **number == self.number || will_cover(it))
-            .map_or(Status::Unsettled, |(_, it)| Status::InTransaction(it.transaction, it.verdict))
+            .map_or(TicketStatus::Unsettled, |(_, it)| {
+                TicketStatus::InTransaction(it.transaction, it.verdict)
+            })
     }
 
     /// Returns whether an ACK would fail even in the session of the message.

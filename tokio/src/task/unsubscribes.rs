@@ -9,9 +9,9 @@ use stomp_proto::client::{
 };
 use stomp_proto::{Frame, LimitKind, RequestError};
 
-use super::frames::Protocol;
-use super::message_queue::Delivery;
-use super::unacked::{Phase, Status, Unacked};
+use super::frames::ProtoClient;
+use super::message_queue::ReceivedMessage;
+use super::unacked::{Phase, TicketStatus, Unacked};
 
 /// How many messages one UNSUBSCRIBE returns. Brokers limit a transaction to 1,024 frames.
 const MAX_RETURNED: usize = 1000;
@@ -64,11 +64,11 @@ impl Untaken {
         Self { can_return, open, max_open, ..Self::default() }
     }
 
-    pub(super) fn extend(&mut self, deliveries: impl IntoIterator<Item = Delivery>) {
+    pub(super) fn extend(&mut self, deliveries: impl IntoIterator<Item = ReceivedMessage>) {
         let Some(can_return) = self.can_return else { return };
-        for Delivery { frame, ticket } in deliveries {
+        for ReceivedMessage { frame, ticket } in deliveries {
             let Some(ticket) = ticket else { continue };
-            let is_current = ticket.status(None) == Status::Unsettled;
+            let is_current = ticket.status(None) == TicketStatus::Unsettled;
             if self.count < MAX_RETURNED && is_current && can_return(&frame) {
                 self.tokens.insert(ticket.number, ticket.token.clone());
                 self.count += 1;
@@ -79,7 +79,7 @@ impl Untaken {
     /// Queues UNSUBSCRIBE and returns the messages. If the outbox fills up, the next call continues.
     pub(super) fn unsubscribe(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         request: UnsubscribeRequest<'_>,
     ) -> Result<(), RequestError> {
         if self.transaction.is_none() && self.open.count() >= self.max_open {
@@ -139,7 +139,7 @@ impl Unsubscribes {
     /// Queues the first UNSUBSCRIBE, unless `must_wait` objects. Returns whether it did.
     pub(super) fn queue_next(
         &mut self,
-        protocol: &mut Protocol,
+        protocol: &mut ProtoClient,
         must_wait: impl FnOnce(&Unsubscribe) -> bool,
     ) -> bool {
         let Some(next) = self.unqueued.front_mut() else { return false };
@@ -172,7 +172,7 @@ impl Unsubscribes {
 
     /// Completes the returns of messages that a full outbox has interrupted, which ends their
     /// transactions. Stops if the outbox fills up again.
-    pub(super) fn finish_returns(&mut self, protocol: &mut Protocol) {
+    pub(super) fn finish_returns(&mut self, protocol: &mut ProtoClient) {
         while self.unqueued.iter().any(|unsubscribe| unsubscribe.untaken.transaction.is_some()) {
             if !self.queue_next(protocol, no_objection) {
                 return;

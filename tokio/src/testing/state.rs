@@ -13,13 +13,13 @@ use tokio::time::Instant;
 use super::routing;
 
 pub(super) type ConnectionId = u64;
-pub(super) type Session = Server<Instant, Unacked>;
+pub(super) type BrokerSession = Server<Instant, Unacked>;
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct BrokerState {
     is_strict: bool,
     config: ServerConfig,
-    activity: Activity,
+    run_state: RunState,
     connections: BTreeMap<ConnectionId, Connection>,
     last_connection: ConnectionId,
     pub(super) queues: BTreeMap<String, Queue>,
@@ -30,7 +30,7 @@ pub(super) struct State {
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) enum Activity {
+pub(super) enum RunState {
     #[default]
     Running,
     Paused,
@@ -38,7 +38,7 @@ pub(super) enum Activity {
 }
 
 struct Connection {
-    session: Session,
+    session: BrokerSession,
     /// Wakes the task that serves the connection.
     waker: Waker,
     /// Whether the test has ended the connection, which takes effect even while the broker is
@@ -68,7 +68,7 @@ pub(super) struct Unacked {
     message: Delivery,
 }
 
-impl State {
+impl BrokerState {
     pub(super) fn strict() -> Self {
         let dialect = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
         let limits = Limits {
@@ -83,7 +83,7 @@ impl State {
 
     /// Adds a connection, unless the broker is stopped.
     pub(super) fn connect(&mut self) -> Option<ConnectionId> {
-        if self.activity == Activity::Stopped {
+        if self.run_state == RunState::Stopped {
             return None;
         }
         self.last_connection += 1;
@@ -105,14 +105,14 @@ impl State {
         self.connections.remove(&id);
     }
 
-    pub(super) fn set_activity(&mut self, activity: Activity) {
-        self.activity = activity;
+    pub(super) fn set_run_state(&mut self, run_state: RunState) {
+        self.run_state = run_state;
         for connection in self.connections.values() {
             connection.waker.wake_by_ref();
         }
     }
 
-    pub(super) fn close_all(&mut self, close: impl Fn(&mut Session)) {
+    pub(super) fn close_all(&mut self, close: impl Fn(&mut BrokerSession)) {
         for connection in self.connections.values_mut() {
             close(&mut connection.session);
             connection.is_closing = true;
@@ -120,7 +120,7 @@ impl State {
         }
     }
 
-    fn session(&mut self, id: ConnectionId) -> Option<&mut Session> {
+    fn session(&mut self, id: ConnectionId) -> Option<&mut BrokerSession> {
         self.connections.get_mut(&id).map(|connection| &mut connection.session)
     }
 
@@ -130,10 +130,10 @@ impl State {
         &mut self,
         id: ConnectionId,
         cx: &Context<'_>,
-    ) -> Poll<Option<&mut Session>> {
+    ) -> Poll<Option<&mut BrokerSession>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Poll::Ready(None) };
         connection.waker.clone_from(cx.waker());
-        if self.activity == Activity::Paused && !connection.is_closing {
+        if self.run_state == RunState::Paused && !connection.is_closing {
             return Poll::Pending;
         }
         while let Some(event) = self.session(id).and_then(|it| it.poll_event(Instant::now())) {
@@ -300,7 +300,7 @@ impl State {
     /// Delivers messages round-robin until no consumer can take one.
     pub(super) fn dispatch(&mut self) {
         let mut skipped = 0;
-        while self.activity == Activity::Running && skipped < self.consumers.len() {
+        while self.run_state == RunState::Running && skipped < self.consumers.len() {
             skipped = if self.deliver_to_first().is_some() { 0 } else { skipped + 1 };
             self.consumers.rotate_left(1);
         }

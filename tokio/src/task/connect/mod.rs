@@ -20,9 +20,9 @@ pub(super) use self::tcp::Candidates;
 use self::ticker::Ticker;
 use super::trace;
 use crate::address::Address;
-use crate::config::{Config, Socket};
+use crate::config::{AsyncSocket, Config};
 use crate::error::{ConnectError, explain};
-use crate::profile::Server;
+use crate::profile::Peer;
 use crate::transport::{ByteStream, Received, Transport};
 
 /// An open connection to a broker.
@@ -36,7 +36,7 @@ pub(super) struct Connection {
 }
 
 enum Framing {
-    Bytes(ByteStream<Box<dyn Socket>>),
+    Bytes(ByteStream<Box<dyn AsyncSocket>>),
     #[cfg(feature = "websocket")]
     WebSocket(Box<websocket::MonitoredWebSocket>),
 }
@@ -65,7 +65,7 @@ async fn open_socket(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
-) -> io::Result<Box<dyn Socket>> {
+) -> io::Result<Box<dyn AsyncSocket>> {
     let socket = match &config.connector {
         Some(open) => open(address.clone()).await?,
         None => Box::new(candidates.connect(&address.host, address.port).await?),
@@ -93,17 +93,17 @@ impl Connection {
         &mut self,
         cx: &mut Context<'_>,
         protocol: &mut Client<Instant>,
-        server: &Server,
+        peer: &Peer,
     ) {
         let agreed = protocol.heart_beat();
-        let idle_timeout = server.broker().idle_timeout.filter(|_| agreed.outgoing.is_none());
+        let idle_timeout = peer.broker().idle_timeout.filter(|_| agreed.outgoing.is_none());
         if idle_timeout.is_some_and(|timeout| self.heart_beats.is_due(cx, timeout / 3)) {
             // Queueing a heart-beat fails only when the session is ending.
             let _: Result<(), _> = protocol.send_heart_beat();
         }
         #[cfg(feature = "websocket")]
         if let Framing::WebSocket(socket) = &mut self.framing {
-            socket.limit_messages(server);
+            socket.limit_messages(peer);
             socket.ping_if_due(cx, agreed);
         }
     }

@@ -9,14 +9,14 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
-use crate::config::{Config, Socket};
+use crate::config::{AsyncSocket, Config};
 use crate::error::explain;
 
 pub(super) async fn encrypt(
-    socket: Box<dyn Socket>,
+    socket: Box<dyn AsyncSocket>,
     name: &str,
     config: &Config,
-) -> io::Result<Box<dyn Socket>> {
+) -> io::Result<Box<dyn AsyncSocket>> {
     static PLATFORM: OnceCell<Arc<ClientConfig>> = OnceCell::const_new();
     let read_platform = || async { tokio::task::spawn_blocking(platform).await? };
     let tls = match &config.tls {

@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::handshake::machine::TryParse;
 use tokio_tungstenite::tungstenite::http::{HeaderName, header};
 
-use crate::config::{Config, Socket};
+use crate::config::{AsyncSocket, Config};
 use crate::error::explain;
 use crate::transport::websocket::to_io;
 
@@ -30,7 +30,7 @@ const MIN_TOKEN_LEN: usize = 8;
 
 /// Returns the selected version, and the bytes that arrived after the HTTP response.
 pub(super) async fn upgrade(
-    socket: &mut Box<dyn Socket>,
+    socket: &mut Box<dyn AsyncSocket>,
     url: &str,
     headers: &[(String, String)],
     config: &Config,
@@ -112,7 +112,7 @@ fn check(response: &Response, key: &str, config: &Config) -> io::Result<Option<V
 
 /// Returns the first line of a plain-text body, whose start is in `body`.
 async fn first_line_of_body(
-    socket: &mut Box<dyn Socket>,
+    socket: &mut Box<dyn AsyncSocket>,
     response: &Response,
     mut body: Vec<u8>,
 ) -> Option<String> {

@@ -16,8 +16,8 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{self, Message};
 
 use super::ticker::Ticker;
-use crate::config::{Config, Socket};
-use crate::profile::Server;
+use crate::config::{AsyncSocket, Config};
+use crate::profile::Peer;
 use crate::transport::{Received, Transport, WebSocket};
 
 const READ_BUFFER_LEN: usize = 16 << 10;
@@ -47,7 +47,11 @@ enum Ping {
 
 impl MonitoredWebSocket {
     /// `unread` holds the bytes that arrived after the HTTP response.
-    pub(super) async fn new(socket: Box<dyn Socket>, unread: Vec<u8>, config: &Config) -> Self {
+    pub(super) async fn new(
+        socket: Box<dyn AsyncSocket>,
+        unread: Vec<u8>,
+        config: &Config,
+    ) -> Self {
         // A WebSocket message must have space for a frame, its NUL and a line ending.
         let max =
             config.limits.max_head_len.saturating_add(config.limits.max_body_len).saturating_add(3);
@@ -58,7 +62,7 @@ impl MonitoredWebSocket {
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
         let (interval, timing) = (
             Duration::from_millis(config.heart_beat.incoming.into()),
-            config.server.heart_beat_timing(),
+            config.peer.heart_beat_timing(),
         );
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
@@ -71,12 +75,12 @@ impl MonitoredWebSocket {
             pings: Ticker::default(),
             ping: Ping::Idle,
         };
-        this.limit_messages(&config.server);
+        this.limit_messages(&config.peer);
         this
     }
 
-    pub(super) fn limit_messages(&mut self, server: &Server) {
-        if let Some(len) = self.max_message_len.or(server.endpoint().websocket_max_message_len) {
+    pub(super) fn limit_messages(&mut self, peer: &Peer) {
+        if let Some(len) = self.max_message_len.or(peer.endpoint().websocket_max_message_len) {
             self.inner.set_max_message_len(len);
         }
     }
@@ -155,7 +159,7 @@ impl Transport for MonitoredWebSocket {
 
 /// A socket that records signs of life, which tungstenite hides until a message is complete.
 struct Observed {
-    socket: Box<dyn Socket>,
+    socket: Box<dyn AsyncSocket>,
     has_read: bool,
     is_blocked: bool,
     /// A full socket accepted bytes again. The peer is alive, even if our ping still waits for a long upload.

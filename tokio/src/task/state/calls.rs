@@ -1,4 +1,4 @@
-//! Executes the application's commands, and gives each call its result.
+//! Executes the application's instructions, and gives each call its result.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{FirstReceipt, SHRINK_DELAY, Session, TransportState};
+use super::{ClientState, FirstReceipt, SHRINK_DELAY, TransportState};
 use crate::error::{CallError, EndReason, Error};
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Action, Call, Command, Key, SubscribeOptions};
-use crate::task::frames::{Protocol, Queued, queued_len};
-use crate::task::message_queue::{Bounds, Inbox};
+use crate::task::call::{Call, Instruction, Key, Operation, SubscribeOptions};
+use crate::task::frames::{ProtoClient, Queued, queued_len};
+use crate::task::message_queue::{Bounds, MessageQueue};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::requests::Requests;
 use crate::task::unacked::Unacked;
@@ -25,7 +25,7 @@ use crate::task::unsubscribes::no_objection;
 const MAX_LEN_BEFORE_EXPIRING: usize = 16 << 10;
 
 /// The result of a call. The caller gets it when this is dropped.
-pub(in crate::task) struct Answer {
+pub(in crate::task) struct CallAnswer {
     reply: Option<oneshot::Sender<Result<(), CallError>>>,
     error: Option<CallError>,
     _queued: Option<oneshot::Sender<()>>,
@@ -40,42 +40,42 @@ enum Attempt {
     Done(Result<(), CallError>),
 }
 
-impl Session {
-    /// Takes a command, in any state.
-    pub(in crate::task) fn command(&mut self, command: Command, now: Instant) {
-        match command {
-            Command::Stats(reply) => {
-                let stats = self.protocol.as_ref().map(Protocol::stats);
+impl ClientState {
+    /// Takes an instruction, in any state.
+    pub(in crate::task) fn execute(&mut self, instruction: Instruction, now: Instant) {
+        match instruction {
+            Instruction::Stats(reply) => {
+                let stats = self.protocol.as_ref().map(ProtoClient::stats);
                 let _: Result<(), _> = reply.send(stats.unwrap_or_default());
             }
-            Command::Release(key) => self.release(key, now),
+            Instruction::Release(key) => self.release(key, now),
             // Dropping a call answers it with `Closed`.
             _ if self.is_leaving() => {}
-            Command::Disconnect => self.leaving = Some(now),
-            Command::Call(call) => self.accept(call, now),
-            Command::Subscribe(call, inbox) => {
-                let Action::Subscribe(options) = &call.action else { return };
+            Instruction::Disconnect => self.leaving = Some(now),
+            Instruction::Call(call) => self.accept(call, now),
+            Instruction::Subscribe(call, messages) => {
+                let Operation::Subscribe(options) = &call.operation else { return };
                 // If the caller has already cancelled the call, subscribing would only consume
                 // messages that nobody reads.
                 if call.is_awaited() {
-                    self.inboxes.add(call.key, Arc::clone(options), inbox);
+                    self.subscriptions.add(call.key, Arc::clone(options), messages);
                     self.ledger.add(call);
                 }
             }
-            Command::Request(mut call, reply) => {
-                let Action::Send { message, .. } = &mut call.action else { return };
+            Instruction::Request(mut call, reply) => {
+                let Operation::Send { message, .. } = &mut call.operation else { return };
                 if let Err(error) = self.replies.add_headers(call.key, message) {
                     return drop(reply.send(Err(Error::Refused(error.into()))));
                 }
-                if self.inboxes.get(REPLY_QUEUE).is_none() {
+                if self.subscriptions.get(REPLY_QUEUE).is_none() {
                     self.subscribe_to_replies(now);
                 }
                 self.replies.add(call.key, reply);
                 self.accept(call, now);
             }
-            Command::Drain(key, unsubscribe) => match self.inboxes.get(key) {
+            Instruction::Drain(key, unsubscribe) => match self.subscriptions.get(key) {
                 Some(entry) if entry.options.ack_mode != AckMode::Auto && self.live.is_some() => {
-                    entry.inbox.end(EndReason::Drained);
+                    entry.messages.end(EndReason::Drained);
                 }
                 Some(_) => self.accept(unsubscribe, now),
                 None => {}
@@ -87,9 +87,9 @@ impl Session {
         let (destination, has_receipt) = (self.replies.queue.clone(), self.uses_receipts);
         let unacked = Unacked::new(destination.clone(), None, Arc::clone(&self.signals));
         let options = SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() };
-        // The inbox stays empty, because each reply goes to its request.
-        let inbox = Inbox::new(Bounds::default(), false, unacked);
-        self.inboxes.add(REPLY_QUEUE, Arc::new(options), Arc::new(inbox));
+        // The message queue stays empty, because each reply goes to its request.
+        let messages = MessageQueue::new(Bounds::default(), false, unacked);
+        self.subscriptions.add(REPLY_QUEUE, Arc::new(options), Arc::new(messages));
         if self.live.is_some() {
             self.resubscribes.plan(REPLY_QUEUE);
             self.resubscribe(now);
@@ -97,7 +97,7 @@ impl Session {
     }
 
     fn accept(&mut self, call: Call, now: Instant) {
-        if self.live.is_none() && call.action.ends_with_session() {
+        if self.live.is_none() && call.operation.ends_with_session() {
             return self.finish(call, Err(CallError::LOST));
         }
         if let Some(call) = self.try_start(call, now) {
@@ -115,7 +115,8 @@ impl Session {
         None
     }
 
-    /// Executes a new call that [needs no receipt](Action::returns_when_queued), unless it has to wait.
+    /// Executes a new call that [needs no receipt](Operation::returns_when_queued), unless it has
+    /// to wait.
     pub(in crate::task) fn try_execute(
         &mut self,
         call: &Call,
@@ -132,7 +133,7 @@ impl Session {
     fn release(&mut self, key: Key, now: Instant) {
         self.queue_ready(now);
         self.ledger.cancel(key);
-        self.inboxes.release(key);
+        self.subscriptions.release(key);
         self.resubscribes.forget(key);
         self.replies.remove(key);
         if let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) {
@@ -149,7 +150,7 @@ impl Session {
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
-            if let Action::Subscribe(options) = &call.action {
+            if let Operation::Subscribe(options) = &call.operation {
                 let id = options.id.clone();
                 // An ended subscription may be needed to stay within `max_subscriptions`.
                 self.unsubscribe_ended();
@@ -173,7 +174,7 @@ impl Session {
     /// Tries to queue the frame of a `new` call, or else of the first ready one.
     fn try_queue(&mut self, new: Option<&Call>, now: Instant) -> Attempt {
         let call = match new {
-            Some(call) => self.ledger.is_next(&call.action).then_some(call),
+            Some(call) => self.ledger.is_next(&call.operation).then_some(call),
             None => self.ledger.ready().next(),
         };
         let (Some(protocol), Some(live), Some(call)) = (&mut self.protocol, &mut self.live, call)
@@ -190,11 +191,11 @@ impl Session {
         self.shrink_at.get_or_insert_with(|| now + SHRINK_DELAY);
         let mut requests = Requests {
             protocol,
-            inboxes: &mut self.inboxes,
+            subscriptions: &mut self.subscriptions,
             transactions: &mut live.transactions,
             prefetch: &mut live.prefetch,
             has_warned_of_kept_messages: &mut self.has_warned_of_kept_messages,
-            server: &self.server,
+            peer: &self.peer,
             uses_receipts: self.uses_receipts,
             session: self.count,
         };
@@ -227,7 +228,7 @@ impl Session {
                 // If all pending receipts belong to calls that have timed out, only a new session
                 // frees them.
                 if self.ledger.pending().next().is_none()
-                    && !self.inboxes.unsubscribes.awaits_receipt()
+                    && !self.subscriptions.unsubscribes.awaits_receipt()
                 {
                     warn!(%limit, "reconnecting, because the broker has left too many receipts pending");
                     protocol.handle_lost();
@@ -241,12 +242,12 @@ impl Session {
     /// Queues UNSUBSCRIBE for the subscriptions that have ended, each after its acknowledgements.
     fn unsubscribe_ended(&mut self) {
         for key in self.signals.take_settled() {
-            self.inboxes.release(key);
+            self.subscriptions.release(key);
         }
         let Some(protocol) = &mut self.protocol else { return };
-        while self.inboxes.unsubscribes.queue_next(protocol, |unsubscribe| {
-            self.ledger.ready().any(|call| match &call.action {
-                Action::Settle(settlement) => settlement.ticket.belongs_to(&unsubscribe.unacked),
+        while self.subscriptions.unsubscribes.queue_next(protocol, |unsubscribe| {
+            self.ledger.ready().any(|call| match &call.operation {
+                Operation::Settle(settlement) => settlement.ticket.belongs_to(&unsubscribe.unacked),
                 _ => false,
             })
         }) {
@@ -258,7 +259,7 @@ impl Session {
     /// earlier subscription under it until it has confirmed that one's UNSUBSCRIBE.
     fn free_id(&mut self, id: &str, now: Instant) -> bool {
         let (Some(protocol), Some(_)) = (&mut self.protocol, &self.live) else { return false };
-        let unsubscribes = &mut self.inboxes.unsubscribes;
+        let unsubscribes = &mut self.subscriptions.unsubscribes;
         // All earlier calls are queued, and a later acknowledgement would wait for this SUBSCRIBE.
         if unsubscribes.prioritize(id) && unsubscribes.queue_next(protocol, no_objection) {
             self.ledger.queued_untracked(queued_len(protocol));
@@ -281,38 +282,38 @@ impl Session {
     }
 
     /// Applies the result of a call to its subscription or request.
-    pub(super) fn conclude(&mut self, call: Call, result: Result<(), CallError>) -> Answer {
-        let Call { key, action, reply, .. } = call;
+    pub(super) fn conclude(&mut self, call: Call, result: Result<(), CallError>) -> CallAnswer {
+        let Call { key, operation, reply, .. } = call;
         let mut started = None;
-        match action {
-            Action::Send { queued, .. } => {
+        match operation {
+            Operation::Send { queued, .. } => {
                 started = queued;
                 if let Err(error) = &result {
                     self.replies.answer(key, Err(error.clone().into()));
                 }
             }
-            Action::Subscribe(_) => {
+            Operation::Subscribe(_) => {
                 self.resubscribes.forget(key);
                 match &result {
                     Ok(()) => {
-                        if let Some(entry) = self.inboxes.get(key) {
-                            entry.inbox.set_status(SubscriptionStatus::Active);
+                        if let Some(entry) = self.subscriptions.get(key) {
+                            entry.messages.set_status(SubscriptionStatus::Active);
                         }
                     }
                     // The caller gets the error instead of a subscription.
-                    Err(_) if reply.is_some() => self.inboxes.end(key, EndReason::Closed),
+                    Err(_) if reply.is_some() => self.subscriptions.end(key, EndReason::Closed),
                     Err(error) => self.fail_subscription(key, error.clone()),
                 }
             }
-            Action::Unsubscribe { subscription, .. } => {
+            Operation::Unsubscribe { subscription, .. } => {
                 // Cancel the subscription's resubscribe, if one is unfinished.
                 self.ledger.remove(subscription);
                 self.resubscribes.forget(subscription);
-                self.inboxes.end(subscription, EndReason::Drained);
+                self.subscriptions.end(subscription, EndReason::Drained);
             }
             _ => {}
         }
-        Answer { reply, error: result.err(), _queued: started }
+        CallAnswer { reply, error: result.err(), _queued: started }
     }
 
     fn fail_subscription(&mut self, key: Key, error: CallError) {
@@ -325,11 +326,11 @@ impl Session {
             }
             _ => EndReason::NotRenewed,
         };
-        self.inboxes.end(key, reason);
+        self.subscriptions.end(key, reason);
     }
 }
 
-impl Drop for Answer {
+impl Drop for CallAnswer {
     fn drop(&mut self) {
         if let Some(reply) = self.reply.take() {
             // The caller may have stopped waiting.

@@ -6,20 +6,21 @@ use stomp_proto::client::{Connected, Event, Message, ReceiptId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{FirstReceipt, Live, Progress, SHRINK_DELAY, Session, TransportState};
-use crate::task::call::{Action, Call};
-use crate::task::message_queue::{Delivery, Reading};
+use super::{ClientState, FirstReceipt, Live, Progress, SHRINK_DELAY, TransportState};
+use crate::task::call::{Call, Operation};
+use crate::task::message_queue::{Reading, ReceivedMessage};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::trace;
 
-impl Session {
-    /// Takes events until there are none, or until an inbox is full and no call waits for the broker.
+impl ClientState {
+    /// Takes events until there are none, or until a message queue is full and no call waits for
+    /// the broker.
     pub(super) fn take_events(&mut self, now: Instant) {
         while self.close_reason.is_none() {
             let is_idle = self.ledger.is_idle() && self.replies.is_empty() && !self.is_leaving();
             let is_open = self.live.is_some() && self.transport != TransportState::Ending;
             self.reading = if is_idle && is_open {
-                self.inboxes.reading(self.signals.has_waiting_reader(), now)
+                self.subscriptions.reading(self.signals.has_waiting_reader(), now)
             } else {
                 Reading::On
             };
@@ -37,13 +38,13 @@ impl Session {
             }
             match event {
                 Some(Event::Connected(connected)) => {
-                    self.server.identify(connected.as_frame(), protocol);
+                    self.peer.identify(connected.as_frame(), protocol);
                     self.connected(&connected, now);
                 }
                 Some(Event::Message(message)) => self.deliver(message, is_idle),
                 Some(Event::Receipt(receipt)) => {
                     self.first_receipt = FirstReceipt::Arrived;
-                    self.inboxes.unsubscribes.confirm(receipt);
+                    self.subscriptions.unsubscribes.confirm(receipt);
                     self.confirm(receipt);
                 }
                 Some(Event::UnknownReceipt(id)) => {
@@ -66,7 +67,7 @@ impl Session {
         self.live = Some(Live::default());
         self.count += 1;
         self.resubscribes.start_session(now);
-        for key in self.inboxes.keys() {
+        for key in self.subscriptions.keys() {
             // A subscription that was never confirmed needs no resubscribe, because its original
             // call is sent again.
             if !self.ledger.contains(key) {
@@ -76,16 +77,16 @@ impl Session {
         // A message can follow CONNECTED in the same read, so the routes must exist by then.
         self.resubscribe(now);
         self.queue_ready(now);
-        self.reporter.session_started(connected, self.server.profile(), self.count);
+        self.reporter.session_started(connected, self.peer.profile(), self.count);
     }
 
     /// Starts the resubscribes that are due. Calls are ordered by key, so these precede the
     /// application's later calls.
     pub(super) fn resubscribe(&mut self, now: Instant) {
         while let Some(key) = self.resubscribes.next_due(now) {
-            match self.inboxes.get(key) {
-                Some(entry) if entry.inbox.end_reason().is_none() && !self.is_leaving() => {
-                    let subscribe = Action::Subscribe(Arc::clone(&entry.options));
+            match self.subscriptions.get(key) {
+                Some(entry) if entry.messages.end_reason().is_none() && !self.is_leaving() => {
+                    let subscribe = Operation::Subscribe(Arc::clone(&entry.options));
                     self.ledger.add(Call::internal(key, subscribe));
                 }
                 _ => self.resubscribes.forget(key),
@@ -95,8 +96,8 @@ impl Session {
 
     fn confirm(&mut self, receipt: ReceiptId) {
         let Some(live) = &mut self.live else { return };
-        let call = self.ledger.confirm(receipt, |action| match action {
-            Action::Commit { transaction } => {
+        let call = self.ledger.confirm(receipt, |operation| match operation {
+            Operation::Commit { transaction } => {
                 live.transactions.confirm_commit(*transaction, receipt)
             }
             _ => true,
@@ -105,7 +106,7 @@ impl Session {
             if !call.is_resubscribe() {
                 live.progress = Progress::Certain;
             }
-            if let Action::Commit { transaction } = call.action {
+            if let Operation::Commit { transaction } = call.operation {
                 if live.transactions.needs_second_round(transaction) {
                     return self.ledger.add(call);
                 }
@@ -119,7 +120,7 @@ impl Session {
         if let Some(live) = &mut self.live {
             live.progress = live.progress.max(Progress::Delivery);
         }
-        let Some((key, ticket, receipt)) = self.inboxes.route(&message, self.count) else {
+        let Some((key, ticket, receipt)) = self.subscriptions.route(&message, self.count) else {
             return;
         };
         // A message proves that its SUBSCRIBE took effect, even if no receipt ever arrives.
@@ -127,11 +128,11 @@ impl Session {
             self.confirm(receipt);
             self.cancel_receipt_warning();
         }
-        let delivery = Delivery { frame: message.into_frame(), ticket };
+        let delivery = ReceivedMessage { frame: message.into_frame(), ticket };
         if key == REPLY_QUEUE {
             self.replies.deliver(delivery);
         } else {
-            self.inboxes.deliver(key, delivery, is_idle);
+            self.subscriptions.deliver(key, delivery, is_idle);
         }
     }
 }

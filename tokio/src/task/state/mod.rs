@@ -1,6 +1,6 @@
 //! The state of a client across its sessions. Nothing here waits or does I/O.
 //!
-//! This file starts and ends sessions. `calls` executes the application's commands, and `events`
+//! This file starts and ends sessions. `calls` executes the application's instructions, and `events`
 //! handles the broker's frames.
 
 mod calls;
@@ -15,20 +15,20 @@ use stomp_proto::{ClientConfig, CloseReason, RequestError};
 use tokio::time::Instant;
 use tracing::warn;
 
-use self::calls::Answer;
-use super::frames::Protocol;
+use self::calls::CallAnswer;
+use super::frames::ProtoClient;
 use super::ledger::Ledger;
 use super::replies::{REPLY_QUEUE, Replies};
 use super::reporter::Reporter;
 use super::requests::InheritedPrefetch;
 use super::resubscribe::Resubscribes;
-use super::subscriptions::Inboxes;
+use super::subscriptions::Subscriptions;
 use super::transactions::Transactions;
 use crate::config::Config;
 use crate::error::{CallError, Error};
-use crate::profile::{ErrorClass, SLOW_RECEIPT_HINT, Server};
+use crate::profile::{ErrorClass, Peer, SLOW_RECEIPT_HINT};
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Action, Call};
+use crate::task::call::{Call, Operation};
 use crate::task::message_queue::Reading;
 use crate::task::signals::Signals;
 
@@ -38,15 +38,15 @@ const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffers that a burst has enlarged are freed within this time after it.
 const SHRINK_DELAY: Duration = Duration::from_secs(30);
 
-pub(super) struct Session {
+pub(super) struct ClientState {
     /// The reporter is dropped first, so that a caller who gets `Closed` finds it in the state too.
     pub(super) reporter: Reporter,
     /// The sans-IO client, or `None` before the first connection.
-    pub(super) protocol: Option<Protocol>,
-    pub(super) server: Server,
+    pub(super) protocol: Option<ProtoClient>,
+    pub(super) peer: Peer,
     pub(super) signals: Arc<Signals>,
     /// Results that their callers get after the next write.
-    pub(super) answers: Vec<Answer>,
+    pub(super) answers: Vec<CallAnswer>,
     /// The state of the established session, from CONNECTED until `end`.
     pub(super) live: Option<Live>,
     /// The reason the current connection ended, once it has.
@@ -54,7 +54,7 @@ pub(super) struct Session {
     pub(super) reading: Reading,
     transport: TransportState,
     ledger: Ledger,
-    inboxes: Inboxes,
+    subscriptions: Subscriptions,
     replies: Replies,
     resubscribes: Resubscribes,
     /// The subscriptions of the last session. The sans-IO client would resubscribe them with their
@@ -102,8 +102,8 @@ pub(super) enum TransportState {
     Writable,
     /// The transport did not accept all of the output.
     Blocked,
-    /// The connection is ending, so the frames that have arrived must be handled now, even if an
-    /// inbox is full.
+    /// The connection is ending, so the frames that have arrived must be handled now, even if a
+    /// message queue is full.
     Ending,
 }
 
@@ -126,14 +126,14 @@ impl FirstReceipt {
     }
 }
 
-impl Session {
+impl ClientState {
     pub(super) fn new(config: &Config, reporter: Reporter, signals: Arc<Signals>) -> Self {
         let for_disconnect = config.limits.disconnect_timeout;
         let total = config.limits.max_disconnect_timeout.max(for_disconnect);
         Self {
             reporter,
             protocol: None,
-            server: config.server.clone(),
+            peer: config.peer.clone(),
             signals,
             answers: Vec::new(),
             live: None,
@@ -141,7 +141,7 @@ impl Session {
             reading: Reading::On,
             transport: TransportState::Writable,
             ledger: Ledger::new(config.max_pending, config.resend),
-            inboxes: Inboxes::default(),
+            subscriptions: Subscriptions::default(),
             replies: Replies::new(config.reply_queue.clone()),
             resubscribes: Resubscribes::new(config.backoff.clone(), config.resubscribe_timeout),
             old_handles: Vec::new(),
@@ -168,7 +168,7 @@ impl Session {
                     .rev()
                     .try_for_each(|handle| protocol.unsubscribe(handle))?;
             }
-            None => self.protocol = Some(Protocol::new(config, now)?),
+            None => self.protocol = Some(ProtoClient::new(config, now)?),
         }
         (self.close_reason, self.transport) = (None, TransportState::Writable);
         Ok(())
@@ -185,7 +185,7 @@ impl Session {
     }
 
     /// Returns the earliest timer of the client: the time at which to call `advance` even without
-    /// new input or commands.
+    /// new input or instructions.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let pause = if let Reading::Paused { until } = self.reading { until } else { None };
         let warning =
@@ -203,7 +203,7 @@ impl Session {
     pub(super) fn advance(&mut self, now: Instant) {
         if self.shrink_at.take_if(|time| *time <= now).is_some() {
             // The sans-IO client frees its own buffers when it is polled and finds nothing new.
-            self.inboxes.shrink();
+            self.subscriptions.shrink();
         }
         // Queue frames first: an ACK that fits into the outbox does not wait for the broker, so it
         // must not prevent reading from pausing.
@@ -250,17 +250,13 @@ impl Session {
         let frame =
             if let CloseReason::Error { frame, .. } = reason { Some(&**frame) } else { None };
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
-        self.old_handles = self.inboxes.end_session();
+        self.old_handles = self.subscriptions.end_session();
         self.resubscribes.end_session();
-        let failed = self.ledger.end_session(
-            frame,
-            protocol.unconfirmed(),
-            &self.server,
-            &live.transactions,
-        );
+        let failed =
+            self.ledger.end_session(frame, protocol.unconfirmed(), &self.peer, &live.transactions);
         self.cancel_receipt_warning();
 
-        let is_permanent = frame.is_some_and(|it| self.server.classify(it) == ErrorClass::Refusal);
+        let is_permanent = frame.is_some_and(|it| self.peer.classify(it) == ErrorClass::Refusal);
         let mut has_rejection = false;
         for (call, error) in failed {
             let is_rejected = matches!(error, CallError::Rejected { .. });
@@ -269,16 +265,16 @@ impl Session {
             // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
             // could overtake it. The next request retries it instead.
             if may_retry && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
-                if let Some((entry, frame)) = self.inboxes.get(call.key).zip(frame) {
+                if let Some((entry, frame)) = self.subscriptions.get(call.key).zip(frame) {
                     let destination = &entry.options.destination;
                     warn!(destination, %reason, "cannot resubscribe; trying again later");
-                    entry.inbox.set_status(SubscriptionStatus::retrying(frame));
+                    entry.messages.set_status(SubscriptionStatus::retrying(frame));
                 }
                 continue;
             }
             // The caller's error has only the `message` header, which can be as vague as
             // "precondition_failed".
-            if let Action::Subscribe(options) = &call.action {
+            if let Operation::Subscribe(options) = &call.operation {
                 if is_rejected && !call.is_resubscribe() {
                     warn!(
                         destination = options.destination,
@@ -295,7 +291,7 @@ impl Session {
     }
 
     fn awaits_receipt(&self) -> bool {
-        self.ledger.pending().next().is_some() || self.inboxes.unsubscribes.awaits_receipt()
+        self.ledger.pending().next().is_some() || self.subscriptions.unsubscribes.awaits_receipt()
     }
 
     fn cancel_receipt_warning(&mut self) {
