@@ -271,7 +271,7 @@ impl<I: Instant> Client<I> {
     /// ```
     pub fn set_heart_beat_timing(&mut self, timing: HeartBeatTiming) {
         let intervals = self.connection.heart_beat_intervals();
-        self.connection.clock.set_timing(timing, intervals);
+        self.connection.timers.set_timing(timing, intervals);
     }
 
     /// Returns up to 128 bytes of the input that was not recognised as STOMP, for diagnostics.

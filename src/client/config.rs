@@ -6,7 +6,7 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::codec::{Limits, MalformedHeader};
-use crate::session::keep_alive::LONGEST_TIMEOUT;
+use crate::session::timers::LONGEST_TIMEOUT;
 use crate::session::{HeartBeat, HeartBeatTiming, Tolerance};
 use crate::version::{Version, VersionSet};
 

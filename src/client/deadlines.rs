@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use super::receipts::OutboxRange;
 use crate::session::connection::Connection;
-use crate::session::keep_alive::{KeepAlive, Timer};
+use crate::session::timers::{Timer, Timers};
 use crate::session::{Instant, ReceiptId};
 
 /// The minimum time that a busy driver gets to catch up with the socket.
@@ -61,8 +61,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
         let is_reading = connection.wants_read();
         // The timer restarts while reading is paused. With a zero timeout the driver would spin.
         let retry_after = self.timeout.max(GRACE_PERIOD);
-        if connection.clock.check_input(Timer::Receipt, retry_after, is_reading) {
-            self.expire(|due| connection.clock.has_passed(due));
+        if connection.timers.check_input(Timer::Receipt, retry_after, is_reading) {
+            self.expire(|due| connection.timers.has_passed(due));
             self.update(connection);
             connection.require_poll();
         }
@@ -73,10 +73,10 @@ impl<I: Instant> ReceiptDeadlines<I> {
     pub(super) fn poll_event(&mut self, connection: &mut Connection<I>) -> Option<ReceiptId> {
         let received = connection.inbox.decoder.received();
         if let Some(Expiry { seen_at, grace_ends, bytes_received }) = self.expiry {
-            if received > bytes_received && connection.clock.has_passed(grace_ends) {
+            if received > bytes_received && connection.timers.has_passed(grace_ends) {
                 self.expire(|due| due <= seen_at);
                 self.expiry = None;
-                connection.clock.stop(Timer::Receipt);
+                connection.timers.stop(Timer::Receipt);
             }
         }
         self.update(connection);
@@ -110,18 +110,18 @@ impl<I: Instant> ReceiptDeadlines<I> {
 
     /// Gives new requests their deadline, and sets the receipt timer to the oldest one.
     fn update(&mut self, connection: &mut Connection<I>) {
-        let clock = &mut connection.clock;
+        let timers = &mut connection.timers;
         for (_, due) in self.waiting.values_mut().rev().take_while(|it| it.1.is_none()) {
-            *due = clock.after(self.timeout);
+            *due = timers.after(self.timeout);
         }
         let Some(&(_, Some(due))) = self.waiting.values().next() else {
             self.expiry = None;
-            return clock.stop(Timer::Receipt);
+            return timers.stop(Timer::Receipt);
         };
-        clock.postpone(Timer::Receipt, due);
+        timers.postpone(Timer::Receipt, due);
         self.expiry.take_if(|it| it.seen_at < due);
-        if self.expiry.is_none() && clock.has_passed(due) {
-            self.expiry = Expiry::now(clock, connection.inbox.decoder.received());
+        if self.expiry.is_none() && timers.has_passed(due) {
+            self.expiry = Expiry::now(timers, connection.inbox.decoder.received());
         }
     }
 
@@ -137,8 +137,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
 
 impl<I: Instant> Expiry<I> {
     /// Returns `None` if the clock would overflow.
-    fn now(clock: &KeepAlive<I>, bytes_received: u64) -> Option<Self> {
-        let (seen_at, grace_ends) = (clock.after(Duration::ZERO)?, clock.after(GRACE_PERIOD)?);
+    fn now(timers: &Timers<I>, bytes_received: u64) -> Option<Self> {
+        let (seen_at, grace_ends) = (timers.after(Duration::ZERO)?, timers.after(GRACE_PERIOD)?);
         Some(Self { seen_at, grace_ends, bytes_received })
     }
 }

@@ -111,7 +111,7 @@ impl<I: Instant> HarmlessErrors<I> {
         self.last = Some(LastError {
             frame: error.to_compact(),
             frames_received: connection.stats().frames_received,
-            until: connection.clock.after(connection.limits().close_timeout),
+            until: connection.timers.after(connection.limits().close_timeout),
         });
         Some(Notice::SubscriptionNotFound { explanation: SharedStr::new(&explanation(error)) })
     }
@@ -119,7 +119,7 @@ impl<I: Instant> HarmlessErrors<I> {
     /// Takes the last harmless ERROR if it is recent and no frame followed it.
     pub(super) fn take_recent(&mut self, connection: &Connection<I>) -> Option<Frame> {
         let LastError { frame, frames_received, until } = self.last.take()?;
-        let is_recent = until.is_none_or(|until| !connection.clock.has_passed(until));
+        let is_recent = until.is_none_or(|until| !connection.timers.has_passed(until));
         (is_recent && frames_received == connection.stats().frames_received).then_some(frame)
     }
 }

@@ -11,7 +11,7 @@ use super::link::{Link, Step};
 use super::throttle::Throttle;
 use super::transport::Transport;
 use crate::session::connection::Hooks;
-use crate::session::keep_alive::later;
+use crate::session::timers::later;
 use crate::session::{CloseReason, Instant, Session};
 
 /// While events or work are ready, I/O is postponed for at most this long, so that the output of

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use bytes::Buf;
 
-use crate::session::keep_alive::later;
+use crate::session::timers::later;
 use crate::session::transit::transfer_timeout;
 use crate::session::{Instant, Outbox};
 

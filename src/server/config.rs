@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::codec::Limits;
 use crate::session::connection::WriteTimeout;
-use crate::session::keep_alive::LONGEST_TIMEOUT;
+use crate::session::timers::LONGEST_TIMEOUT;
 use crate::session::{HeartBeatTiming, Tolerance};
 use crate::version::{EmptyAcceptVersion, Version, VersionSet};
 

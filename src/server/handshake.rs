@@ -57,7 +57,7 @@ impl<I: Instant, T> Server<I, T> {
             _ => {}
         }
         let heart_beat = self.offered_heart_beat(version, &frame)?;
-        self.connection.clock.stop(Timer::Answer);
+        self.connection.timers.stop(Timer::Answer);
         self.state = State::Answering(Handshake { version, heart_beat });
         let heart_beat = heart_beat.unwrap_or_default();
         let escapes = dialect.connect_escapes;

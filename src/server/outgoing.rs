@@ -300,7 +300,7 @@ impl<I: Instant, T> Server<I, T> {
                 Err(RequestError::Ended)
             }
             // The client has left, and the session only waits for the last answers.
-            State::Connected(_) if self.connection.clock.is_set(Timer::Answer) => {
+            State::Connected(_) if self.connection.timers.is_set(Timer::Answer) => {
                 Err(RequestError::Ended)
             }
             State::Connected(version) => Ok(version),

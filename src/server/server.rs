@@ -186,7 +186,7 @@ impl<I: Instant, T> Server<I, T> {
         // If the session was only waiting for the application's last answers, the client had
         // already closed its side. The close reason is then `Eof`, not `Lost`.
         let was_waiting =
-            self.state != State::AwaitConnect && self.connection.clock.is_set(Timer::Answer);
+            self.state != State::AwaitConnect && self.connection.timers.is_set(Timer::Answer);
         let reason =
             if was_waiting && reason == CloseReason::Lost { CloseReason::Eof } else { reason };
         match (reason, self.state) {
@@ -218,8 +218,8 @@ impl<I: Instant, T> Server<I, T> {
             return false;
         }
         let limit = self.connection.limits().close_timeout;
-        self.connection.clock.start(Timer::Answer, limit);
-        !self.connection.clock.is_overdue(Timer::Answer)
+        self.connection.timers.start(Timer::Answer, limit);
+        !self.connection.timers.is_overdue(Timer::Answer)
     }
 
     /// Returns the `receipt` of the invalid or incomplete frame in the inbox.

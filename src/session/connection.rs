@@ -13,8 +13,8 @@ use super::error::{CloseReason, LimitExceeded, LimitKind, ProtocolError};
 use super::foreign::{self, Recognised};
 use super::heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
 use super::inbox::Inbox;
-use super::keep_alive::{Instant, KeepAlive, LONGEST_TIMEOUT, Timer};
 use super::outbox::Outbox;
+use super::timers::{Instant, LONGEST_TIMEOUT, Timer, Timers};
 use super::transit::{Transit, transfer_timeout};
 use super::{Io, Stats};
 use crate::codec::DecodeErrorKind::UnknownCommand;
@@ -27,7 +27,7 @@ use crate::version::Version;
 pub(crate) struct Connection<I> {
     pub(crate) inbox: Inbox,
     pub(crate) outbox: Outbox,
-    pub(crate) clock: KeepAlive<I>,
+    pub(crate) timers: Timers<I>,
     peer: Role,
     phase: Phase,
     transport: Transport,
@@ -133,13 +133,13 @@ impl<I: Instant> Connection<I> {
         ] {
             *timeout = (*timeout).min(LONGEST_TIMEOUT);
         }
-        let mut clock = KeepAlive::new(timing, now);
-        clock.start(Timer::Answer, limits.connect_timeout);
+        let mut timers = Timers::new(timing, now);
+        timers.start(Timer::Answer, limits.connect_timeout);
         Self {
             close_time_left: Some(limits.close_timeout),
             inbox: Inbox::new(config),
             outbox: Outbox::new(),
-            clock,
+            timers,
             peer,
             phase: Phase::Handshake,
             transport: Transport::Open,
@@ -163,8 +163,8 @@ impl<I: Instant> Connection<I> {
         self.phase = Phase::Connected;
         self.inbox.decoder.set_version(version);
         self.heart_beat = ours.negotiate(theirs);
-        self.clock.stop(Timer::Answer);
-        self.clock.agree(self.heart_beat.intervals());
+        self.timers.stop(Timer::Answer);
+        self.timers.agree(self.heart_beat.intervals());
         self.stop_dead_directions();
     }
 
@@ -178,7 +178,7 @@ impl<I: Instant> Connection<I> {
 
     /// How long the peer may be silent, and the interval of its heart-beats.
     pub(crate) fn silence_timeout(&self) -> Option<(Duration, Duration)> {
-        self.clock.silent_after().zip(self.heart_beat_intervals().incoming)
+        self.timers.silent_after().zip(self.heart_beat_intervals().incoming)
     }
 
     /// Counts an ERROR that was received or queued.
@@ -226,7 +226,7 @@ impl<I: Instant> Connection<I> {
     /// Reading stops when `Timer::Answer` expires. Otherwise a peer could postpone the timeout
     /// indefinitely by sending more frames.
     pub(crate) fn wants_read(&self) -> bool {
-        self.can_read() && !self.inbox.is_full() && !self.clock.is_overdue(Timer::Answer)
+        self.can_read() && !self.inbox.is_full() && !self.timers.is_overdue(Timer::Answer)
     }
 
     /// Finds the next complete frame, for [`take_frame`](Self::take_frame). After the last frame,
@@ -253,12 +253,12 @@ impl<I: Instant> Connection<I> {
     /// Returns the close reason if the peer has missed a deadline.
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {
-        if self.clock.is_overdue(Timer::Answer) || self.clock.is_overdue(Timer::Progress) {
+        if self.timers.is_overdue(Timer::Answer) || self.timers.is_overdue(Timer::Progress) {
             // After a failed write the peer may never have received the frame that it should
             // answer, so the connection counts as lost rather than timed out.
             return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
         }
-        if self.clock.is_overdue(Timer::Silence) { Some(CloseReason::PeerSilent) } else { None }
+        if self.timers.is_overdue(Timer::Silence) { Some(CloseReason::PeerSilent) } else { None }
     }
 
     /// Returns the close reason if the peer's stream has ended.
@@ -266,7 +266,7 @@ impl<I: Instant> Connection<I> {
         match self.transport {
             Transport::Open | Transport::ReadOnly => None,
             Transport::WriteOnly => Some(CloseReason::Eof),
-            Transport::Lost if self.clock.is_overdue(Timer::Write) => Some(CloseReason::TimedOut),
+            Transport::Lost if self.timers.is_overdue(Timer::Write) => Some(CloseReason::TimedOut),
             Transport::Lost => Some(CloseReason::Lost),
         }
     }
@@ -357,21 +357,21 @@ impl<I: Instant> Connection<I> {
         if has_written {
             self.transit.advance(now, self.known_written, self.limits().disconnect_timeout);
             self.last_write_len = self.outbox.written().wrapping_sub(self.known_written);
-            self.last_write_at = self.clock.now();
+            self.last_write_at = self.timers.now();
             self.known_written = self.outbox.written();
-            self.clock.stop(Timer::Write);
-            self.clock.restart(Timer::Close, self.limits().close_timeout);
+            self.timers.stop(Timer::Write);
+            self.timers.restart(Timer::Close, self.limits().close_timeout);
         }
         let has_read = new_len > 0 || self.activity == Activity::Receiving;
-        self.clock.advance(now, has_read, has_written);
+        self.timers.advance(now, has_read, has_written);
         if has_written || has_read {
             self.activity = Activity::Working;
-            if self.clock.is_set(Timer::Progress)
+            if self.timers.is_set(Timer::Progress)
                 && (has_written || new_len == 0 || !self.inbox.ends_with_beats(new_len))
             {
                 self.restart_disconnect_timeout();
             }
-        } else if self.activity == Activity::Drained && self.clock.has_moved {
+        } else if self.activity == Activity::Drained && self.timers.has_moved {
             self.activity = Activity::Idle;
         }
         if self.end.is_some() || self.transport != Transport::Open {
@@ -393,7 +393,7 @@ impl<I: Instant> Connection<I> {
 
     /// Applies the server's write timeout.
     pub(crate) fn watch_writes(&mut self, timeout: WriteTimeout) {
-        if self.clock.is_overdue(Timer::Write) {
+        if self.timers.is_overdue(Timer::Write) {
             return;
         }
         if let WriteTimeout::Strict(_) = timeout {
@@ -405,17 +405,17 @@ impl<I: Instant> Connection<I> {
             WriteTimeout::Strict(limit) if !self.outbox.is_empty() => {
                 transfer_timeout(limit, self.last_write_len)
             }
-            _ => return self.clock.stop(Timer::Write),
+            _ => return self.timers.stop(Timer::Write),
         };
-        self.clock.start(Timer::Write, limit);
-        if self.clock.check(Timer::Write) {
+        self.timers.start(Timer::Write, limit);
+        if self.timers.check(Timer::Write) {
             self.handle_lost();
         }
     }
 
     #[inline]
     fn queue_due_beat(&mut self) {
-        let must_beat = match self.clock.take_due_beat() {
+        let must_beat = match self.timers.take_due_beat() {
             None => false,
             // Output that waits will serve as the heart-beat once it is written.
             Some(HeartBeatPolicy::WhenIdle) => self.outbox.is_empty(),
@@ -442,7 +442,7 @@ impl<I: Instant> Connection<I> {
                 return Io::Finished;
             }
         }
-        let deadline = self.clock.begin_wait(read);
+        let deadline = self.timers.begin_wait(read);
         if core::mem::take(&mut self.has_taken_frame) && self.end.is_none() {
             // `Closed` is still to come, but no input will wake a driver that polls one event per
             // turn.
@@ -453,19 +453,19 @@ impl<I: Instant> Connection<I> {
         Io::Wait {
             read,
             write,
-            deadline: if must_poll { Some(self.clock.now()) } else { deadline },
+            deadline: if must_poll { Some(self.timers.now()) } else { deadline },
         }
     }
 
     fn check_deadlines(&mut self) {
         let is_reading = self.wants_read();
-        if let Some(limit) = self.clock.silent_after() {
-            self.must_poll |= self.clock.check_input(Timer::Silence, limit, is_reading);
+        if let Some(limit) = self.timers.silent_after() {
+            self.must_poll |= self.timers.check_input(Timer::Silence, limit, is_reading);
         }
         let limit = self.limits().disconnect_timeout;
-        self.must_poll |= self.clock.check_input(Timer::Progress, limit, is_reading);
-        self.must_poll |= self.clock.check(Timer::Answer);
-        if self.clock.check(Timer::Close) {
+        self.must_poll |= self.timers.check_input(Timer::Progress, limit, is_reading);
+        self.must_poll |= self.timers.check(Timer::Answer);
+        if self.timers.check(Timer::Close) {
             self.handle_lost();
         }
     }

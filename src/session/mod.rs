@@ -6,8 +6,8 @@ mod foreign;
 mod heart_beat;
 mod identity;
 mod inbox;
-pub(crate) mod keep_alive;
 mod outbox;
+pub(crate) mod timers;
 pub(crate) mod transit;
 
 use core::fmt;
@@ -21,10 +21,10 @@ pub use error::{
 pub use foreign::ForeignProtocol;
 pub use heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
 pub(crate) use identity::{Identity, Owner};
-pub use keep_alive::Instant;
-pub(crate) use keep_alive::Timer;
 pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};
+pub use timers::Instant;
+pub(crate) use timers::Timer;
 
 /// The interface between a driver and a [`Client`](crate::Client) or a [`Server`](crate::Server).
 ///

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use super::keep_alive::{Instant, LONGEST_TIMEOUT, later};
+use super::timers::{Instant, LONGEST_TIMEOUT, later};
 
 /// A peer that is alive is assumed to read at least this many bytes within a timeout.
 const BLOCK_LEN: u32 = 64 << 10;

@@ -6,7 +6,7 @@ use super::{Connection, End, HalfClose, Phase, Transport};
 use crate::codec::DecodeErrorKind::UnknownCommand;
 use crate::codec::{DecodeError, Limits};
 use crate::frame::Role;
-use crate::session::keep_alive::later;
+use crate::session::timers::later;
 use crate::session::transit::transfer_timeout;
 use crate::session::{CloseReason, Instant, ProtocolError, Timer};
 
@@ -19,9 +19,9 @@ impl<I: Instant> Connection<I> {
         self.advance(now);
         self.phase = Phase::Disconnecting;
         let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
-        self.clock.stop_heart_beats();
-        self.clock.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
-        self.clock.start(Timer::Progress, disconnect_timeout);
+        self.timers.stop_heart_beats();
+        self.timers.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
+        self.timers.start(Timer::Progress, disconnect_timeout);
         self.restart_disconnect_timeout();
     }
 
@@ -29,23 +29,23 @@ impl<I: Instant> Connection<I> {
     #[cold]
     pub(super) fn restart_disconnect_timeout(&mut self) {
         let timeout = self.limits().disconnect_timeout;
-        self.transit.advance(self.clock.now(), self.known_written, timeout);
+        self.transit.advance(self.timers.now(), self.known_written, timeout);
         let in_transit = self.transit.len(self.known_written);
-        self.clock.restart(Timer::Progress, transfer_timeout(timeout, in_transit));
+        self.timers.restart(Timer::Progress, transfer_timeout(timeout, in_transit));
     }
 
     /// Records a receipt, which proves that the first `len` bytes of output have arrived.
     #[inline]
     pub(crate) fn confirm_output(&mut self, len: u64) {
         self.transit.confirm(len);
-        if self.phase == Phase::Disconnecting && !self.clock.is_overdue(Timer::Progress) {
+        if self.phase == Phase::Disconnecting && !self.timers.is_overdue(Timer::Progress) {
             self.restart_disconnect_timeout();
         }
     }
 
     /// Stops waiting for input, because the client has sent DISCONNECT.
     pub(crate) fn ignore_input(&mut self) {
-        self.clock.ignore_silence();
+        self.timers.ignore_silence();
         self.close_time_left = None;
     }
 
@@ -69,10 +69,10 @@ impl<I: Instant> Connection<I> {
 
     pub(super) fn stop_dead_directions(&mut self) {
         if self.transport != Transport::Open {
-            self.clock.ignore_silence();
+            self.timers.ignore_silence();
         }
         if !self.can_write() {
-            self.clock.stop_heart_beats();
+            self.timers.stop_heart_beats();
             self.outbox.discard();
         }
     }
@@ -88,20 +88,20 @@ impl<I: Instant> Connection<I> {
             // After a failed write, the peer's last frames may wait in the socket while the
             // application works through earlier ones. That delay is not the peer's.
             if self.inbox.has_backlog() {
-                self.close_time_left = Some(self.clock.suspend(Timer::Close, time_left));
+                self.close_time_left = Some(self.timers.suspend(Timer::Close, time_left));
             } else {
-                self.clock.start(Timer::Close, time_left);
+                self.timers.start(Timer::Close, time_left);
             }
             return;
         }
         if self.can_read() || !self.outbox.is_empty() || self.is_close_pending() {
-            self.clock.start(Timer::Close, self.limits().close_timeout);
+            self.timers.start(Timer::Close, self.limits().close_timeout);
             // A client has already allowed for its output while it waited for DISCONNECT's receipt.
             if self.peer == Role::Client && self.can_write() {
                 self.wait_for_last_write();
             }
         } else {
-            self.clock.stop(Timer::Close);
+            self.timers.stop(Timer::Close);
         }
     }
 
@@ -111,8 +111,8 @@ impl<I: Instant> Connection<I> {
         let Limits { close_timeout, max_disconnect_timeout, .. } = *self.limits();
         let timeout = transfer_timeout(close_timeout, self.last_write_len);
         if let Some(time) = later(self.last_write_at, timeout.min(max_disconnect_timeout)) {
-            if !self.clock.has_passed(time) {
-                self.clock.postpone(Timer::Close, time);
+            if !self.timers.has_passed(time) {
+                self.timers.postpone(Timer::Close, time);
             }
         }
     }
@@ -133,7 +133,7 @@ impl<I: Instant> Connection<I> {
             _ => Box::default(),
         };
         self.inbox.discard();
-        self.clock.stop_all();
+        self.timers.stop_all();
         self.end = Some(End {
             is_clean: reason == CloseReason::Disconnected,
             reason: Some(reason),

@@ -49,13 +49,13 @@ impl<I: Instant> Hooks for Connection<I> {
         }
         // After a client's EOF, a server still waits for the application's pending responses, and
         // paused events may wait for work.
-        let is_awaited = self.clock.is_set(Timer::Answer) || (is_paused && !self.is_closed());
+        let is_awaited = self.timers.is_set(Timer::Answer) || (is_paused && !self.is_closed());
         !self.is_ending() || (self.transport == Transport::WriteOnly && is_awaited)
     }
 
     fn low_water_mark(&self) -> usize {
         // The last responses to a client that has half-closed have a time limit.
-        if self.clock.is_set(Timer::Answer) {
+        if self.timers.is_set(Timer::Answer) {
             return usize::MAX;
         }
         LOW_WATER_MARK.min(self.limits().max_outbox_len / 2)

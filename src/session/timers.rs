@@ -101,7 +101,7 @@ pub(crate) enum Timer {
     Silence,
 }
 
-const TIMERS: usize = Timer::Silence as usize + 1;
+const TIMER_COUNT: usize = Timer::Silence as usize + 1;
 
 /// The state of a timer.
 #[derive(Clone, Copy, Debug)]
@@ -135,27 +135,27 @@ enum Beats<I> {
 
 /// The current time, the timers and the heart-beat schedule of one connection.
 #[derive(Debug)]
-pub(crate) struct KeepAlive<I> {
+pub(crate) struct Timers<I> {
     /// The latest time that the driver has passed in. It only moves forward.
     now: I,
     /// Whether the last poll advanced `now`.
     pub(super) has_moved: bool,
     beats: Beats<I>,
     /// The state of each timer, indexed by [`Timer`].
-    timers: [TimerState<I>; TIMERS],
+    states: [TimerState<I>; TIMER_COUNT],
     /// The peer's deadline that the driver is waiting for. `None` if the wait ended early.
     awaited: Option<I>,
     /// Whether the driver was asked to read while it waited for the peer's deadline.
     was_reading: bool,
 }
 
-impl<I: Instant> KeepAlive<I> {
+impl<I: Instant> Timers<I> {
     pub(super) fn new(timing: HeartBeatTiming, now: I) -> Self {
         Self {
             now,
             has_moved: false,
             beats: Beats::Offered(timing),
-            timers: [TimerState::Stopped; TIMERS],
+            states: [TimerState::Stopped; TIMER_COUNT],
             awaited: None,
             was_reading: true,
         }
@@ -243,7 +243,7 @@ impl<I: Instant> KeepAlive<I> {
     pub(super) fn stop_all(&mut self) {
         self.stop_heart_beats();
         self.ignore_silence();
-        self.timers = [TimerState::Stopped; TIMERS];
+        self.states = [TimerState::Stopped; TIMER_COUNT];
     }
 
     #[inline]
@@ -299,7 +299,7 @@ impl<I: Instant> KeepAlive<I> {
 
     /// Returns the driver's next deadline, and records that the driver is now waiting for it.
     pub(super) fn begin_wait(&mut self, read: bool) -> Option<I> {
-        let deadlines = self.timers.iter().filter_map(|state| match state {
+        let deadlines = self.states.iter().filter_map(|state| match state {
             TimerState::Running { due, .. } => Some(*due),
             TimerState::Stopped | TimerState::Overdue => None,
         });
@@ -380,12 +380,12 @@ impl<I: Instant> KeepAlive<I> {
 
     #[inline]
     fn get(&self, timer: Timer) -> TimerState<I> {
-        self.timers.get(timer as usize).copied().unwrap_or(TimerState::Stopped)
+        self.states.get(timer as usize).copied().unwrap_or(TimerState::Stopped)
     }
 
     #[inline]
     fn put(&mut self, timer: Timer, state: TimerState<I>) {
-        if let Some(entry) = self.timers.get_mut(timer as usize) {
+        if let Some(entry) = self.states.get_mut(timer as usize) {
             *entry = state;
         }
     }
