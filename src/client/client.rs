@@ -13,7 +13,7 @@ use super::handshake::Offer;
 use super::notice::{HarmlessErrors, Notice, Notices};
 use super::receipts::{Receipts, Unconfirmed};
 use super::resubscriptions::Resubscriptions;
-use super::state::{Reply, SessionId, State};
+use super::state::{Reply, SessionId, SessionState};
 use super::subscriptions::Subscriptions;
 use crate::codec::{DecoderConfig, MalformedHeader};
 use crate::frame::{Frame, Headers, Role};
@@ -42,7 +42,7 @@ use crate::version::Version;
 /// the check on small targets.
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(crate) connection: Connection<I>,
-    pub(super) state: State,
+    pub(super) state: SessionState,
     pub(super) offer: Offer,
     pub(super) tolerances: Tolerances,
     /// Keeps the session id unique on targets without atomics, where it is a heap address.
@@ -85,7 +85,7 @@ impl<I: Instant> Client<I> {
         let owner = identity.owner();
         Ok(Self {
             connection,
-            state: State::Connecting,
+            state: SessionState::Connecting,
             offer,
             tolerances: config.tolerances,
             _identity: identity,
@@ -131,7 +131,7 @@ impl<I: Instant> Client<I> {
         let (connection, offer) = Self::open(&config, now)?;
         let unconfirmed = self.unconfirmed().collect();
         (self.connection, self.offer, self.tolerances) = (connection, offer, config.tolerances);
-        self.state = State::Connecting;
+        self.state = SessionState::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
         self.receipt_deadlines = config.receipt_timeout.map(ReceiptDeadlines::new);
@@ -319,7 +319,7 @@ impl<I: Instant> Session for Client<I> {
     }
 
     fn handle_eof(&mut self) {
-        if let State::Disconnecting(_, disconnect) = &mut self.state {
+        if let SessionState::Disconnecting(_, disconnect) = &mut self.state {
             let is_written = disconnect.frame.end <= self.connection.outbox.written();
             if is_written && self.connection.can_read() {
                 disconnect.reply.get_or_insert(Reply::Eof);

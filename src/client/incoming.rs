@@ -6,7 +6,7 @@ use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message};
 use super::notice::Notice;
-use super::state::{Reply, State};
+use super::state::{Reply, SessionState};
 use super::validation::MessageMeta;
 use crate::codec::Layout;
 use crate::frame::{Command, Frame, Header, HeaderEncoding, SharedStr, name};
@@ -119,7 +119,7 @@ impl<I: Instant> Client<I> {
         // Frames that are already buffered after CONNECTED must be decoded in this version.
         self.connection.connected(version, self.offer.heart_beat, theirs);
         let heart_beat = self.connection.heart_beat_intervals();
-        self.state = State::Connected(version);
+        self.state = SessionState::Connected(version);
         let not_renewed = self.resubscriptions.resubscribe(
             &mut self.subscriptions,
             &mut self.connection,
@@ -148,7 +148,7 @@ impl<I: Instant> Client<I> {
         }
         // The broker cannot confirm a frame that is not completely written.
         let written = self.connection.outbox.written();
-        if let State::Disconnecting(_, disconnect) = &mut self.state {
+        if let SessionState::Disconnecting(_, disconnect) = &mut self.state {
             if disconnect.frame.end <= written
                 && self.receipts.issued(&id) == Some(disconnect.receipt)
             {

@@ -8,7 +8,7 @@ use super::receipts::{OutboxRange, parse_generated_id};
 use super::request::{SendReceipt, SendRequest, SubscribeRequest, UnsubscribeRequest};
 use super::resubscriptions::RECEIPT_PREFIX;
 use super::settlement::{AckRequest, EndTransaction, Transaction};
-use super::state::{Disconnect, State};
+use super::state::{Disconnect, SessionState};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
 use crate::frame::{AckMode, Command, Frame, name};
@@ -286,7 +286,7 @@ impl<I: Instant> Client<I> {
         })?;
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
         let disconnect = Disconnect { receipt, frame, reply: None };
-        self.state = State::Disconnecting(version, disconnect);
+        self.state = SessionState::Disconnecting(version, disconnect);
         self.connection.disconnecting(now);
         Ok(())
     }
@@ -361,8 +361,10 @@ impl<I: Instant> Client<I> {
             return Err(RequestError::Ended);
         }
         match self.state {
-            State::Connected(version) => Ok(version),
-            State::Connecting | State::Disconnecting(..) => Err(RequestError::NotConnected),
+            SessionState::Connected(version) => Ok(version),
+            SessionState::Connecting | SessionState::Disconnecting(..) => {
+                Err(RequestError::NotConnected)
+            }
         }
     }
 

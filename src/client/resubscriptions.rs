@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::subscriptions::{Subscription, SubscriptionHandle, Subscriptions};
+use super::subscriptions::{ActiveSubscription, SubscriptionHandle, Subscriptions};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, name};
 use crate::session::connection::Connection;
@@ -25,7 +25,7 @@ pub(super) struct Resubscriptions {
     pending: BTreeMap<u64, Resubscription>,
     /// Subscriptions with an unconfirmed UNSUBSCRIBE, oldest first. The receipt id is `None` if
     /// that was in an earlier session.
-    unsubscribing: Vec<(Option<ReceiptId>, Subscription)>,
+    unsubscribing: Vec<(Option<ReceiptId>, ActiveSubscription)>,
     /// Whether the broker has ever confirmed a SUBSCRIBE. If not, a missing RECEIPT proves nothing.
     confirms_subscribe: bool,
 }
@@ -124,7 +124,7 @@ impl Resubscriptions {
     /// Remembers a subscription until its UNSUBSCRIBE is confirmed. Keeps only the newest `max`.
     pub(super) fn unsubscribe_queued(
         &mut self,
-        subscription: &Subscription,
+        subscription: &ActiveSubscription,
         receipt: Option<ReceiptId>,
         max: usize,
     ) {
@@ -146,7 +146,7 @@ impl Resubscriptions {
     pub(super) fn repeatable_unsubscribe(
         &self,
         handle: SubscriptionHandle,
-    ) -> Option<&Subscription> {
+    ) -> Option<&ActiveSubscription> {
         self.unsubscribing
             .iter()
             .find_map(|(asked, it)| (asked.is_none() && it.handle == handle).then_some(it))

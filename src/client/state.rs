@@ -15,7 +15,7 @@ use crate::version::Version;
 ///
 /// Closing does not change the state. Use `Connection::is_closed` to test for it.
 #[derive(Debug)]
-pub(super) enum State {
+pub(super) enum SessionState {
     Connecting,
     Connected(Version),
     Disconnecting(Version, Disconnect),
@@ -37,7 +37,7 @@ pub(super) enum Reply {
     Eof,
 }
 
-impl State {
+impl SessionState {
     pub(super) fn is_connecting(&self) -> bool {
         matches!(self, Self::Connecting)
     }

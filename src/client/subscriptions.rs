@@ -33,7 +33,7 @@ impl fmt::Debug for SubscriptionHandle {
 
 /// An active subscription, with everything needed to resubscribe.
 #[derive(Clone, Debug)]
-pub(super) struct Subscription {
+pub(super) struct ActiveSubscription {
     pub(super) handle: SubscriptionHandle,
     /// The `id` header.
     pub(super) id: Box<str>,
@@ -42,7 +42,7 @@ pub(super) struct Subscription {
     pub(super) headers: Box<[(Box<str>, Box<str>)]>,
 }
 
-impl Subscription {
+impl ActiveSubscription {
     /// Whether this is one of ActiveMQ's queue browsers, which `browser:true` creates.
     fn is_browser(&self) -> bool {
         let header = self.headers.iter().find(|(name, _)| **name == *BROWSER);
@@ -98,7 +98,7 @@ pub(super) struct Route {
 pub(super) struct Subscriptions {
     owner: Owner,
     /// The active subscriptions, sorted by handle.
-    active: Vec<Subscription>,
+    active: Vec<ActiveSubscription>,
     /// Finds an active subscription by its id.
     by_id: BTreeMap<Box<[u8]>, Route>,
     /// The ended subscriptions, oldest first. Their messages may still arrive and be acknowledged.
@@ -135,7 +135,7 @@ impl Subscriptions {
         &self,
         request: &SubscribeRequest<'_>,
         max: usize,
-    ) -> Result<Subscription, RequestError> {
+    ) -> Result<ActiveSubscription, RequestError> {
         LimitExceeded::check(LimitKind::Subscriptions, self.len() + 1, max)?;
         let (number, id) = match request.id {
             Some(id) if self.is_active(id.as_bytes()) => {
@@ -145,7 +145,7 @@ impl Subscriptions {
             None => self.next_id(),
         };
         let headers = request.headers();
-        Ok(Subscription {
+        Ok(ActiveSubscription {
             handle: SubscriptionHandle {
                 number: NonZeroU64::MIN.saturating_add(number.saturating_sub(1)),
                 owner: self.owner,
@@ -170,7 +170,7 @@ impl Subscriptions {
     }
 
     /// Adds a subscription whose SUBSCRIBE was queued.
-    pub(super) fn add(&mut self, subscription: Subscription) -> SubscriptionHandle {
+    pub(super) fn add(&mut self, subscription: ActiveSubscription) -> SubscriptionHandle {
         let handle = subscription.handle;
         let was_auto = |it: &EndedSubscription| !it.expects_ack && it.id == subscription.id;
         let route = Route {
@@ -190,7 +190,10 @@ impl Subscriptions {
     }
 
     /// Looks up an active subscription.
-    pub(super) fn get(&self, handle: SubscriptionHandle) -> Result<&Subscription, UsageError> {
+    pub(super) fn get(
+        &self,
+        handle: SubscriptionHandle,
+    ) -> Result<&ActiveSubscription, UsageError> {
         if handle.owner != self.owner {
             return Err(UsageError::Stale);
         }
@@ -199,7 +202,7 @@ impl Subscriptions {
     }
 
     /// Returns the active subscriptions, oldest first.
-    pub(super) fn active(&self) -> impl Iterator<Item = &Subscription> {
+    pub(super) fn active(&self) -> impl Iterator<Item = &ActiveSubscription> {
         self.active.iter()
     }
 
@@ -220,9 +223,9 @@ impl Subscriptions {
     }
 
     /// Ends a subscription, and remembers it among the last `max` ended ones.
-    pub(super) fn end(&mut self, subscription: Subscription, max: usize) {
+    pub(super) fn end(&mut self, subscription: ActiveSubscription, max: usize) {
         let is_browser = subscription.is_browser();
-        let Subscription { handle, id, destination, ack_mode, .. } = subscription;
+        let ActiveSubscription { handle, id, destination, ack_mode, .. } = subscription;
         self.remove(handle);
         self.ended.push_back(EndedSubscription {
             id,

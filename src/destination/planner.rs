@@ -339,20 +339,20 @@ mod tests {
     ];
 
     #[derive(Clone, Debug)]
-    enum Step {
+    enum Operation {
         Frame(Command, Vec<(&'static str, &'static str)>),
         Cancelled(&'static str),
         Forget(&'static str),
     }
 
-    fn step() -> impl Strategy<Value = Step> {
+    fn operation() -> impl Strategy<Value = Operation> {
         let command = select(&[Command::Subscribe, Command::Send, Command::Unsubscribe][..]);
         let headers = proptest::collection::vec(select(&HEADERS[..]), 0..6);
         let tag = select(&["T_0", "T_1", "T_", "Q_/queue/a", "T_/temp-queue/r", "", "x"][..]);
         prop_oneof![
-            8 => (command, headers).prop_map(|(command, headers)| Step::Frame(command, headers)),
-            1 => tag.clone().prop_map(Step::Cancelled),
-            1 => tag.prop_map(Step::Forget),
+            8 => (command, headers).prop_map(|(command, headers)| Operation::Frame(command, headers)),
+            1 => tag.clone().prop_map(Operation::Cancelled),
+            1 => tag.prop_map(Operation::Forget),
         ]
     }
 
@@ -499,18 +499,18 @@ mod tests {
         #[test]
         fn plans_are_valid_and_refusals_change_nothing(
             scheme in select(&[Scheme::Original, Scheme::Current][..]),
-            steps in proptest::collection::vec(step(), 0..40),
+            operations in proptest::collection::vec(operation(), 0..40),
         ) {
             let mut planner = planner(scheme);
             let mut names = 0;
-            for step in steps {
+            for operation in operations {
                 let before = planner.clone();
                 let name = |_: Unnamed<'_>| {
                     names += 1;
                     format!("generated-{names}")
                 };
-                let refused = match step {
-                    Step::Frame(Command::Subscribe, headers) => {
+                let refused = match operation {
+                    Operation::Frame(Command::Subscribe, headers) => {
                         let frame = frame(Command::Subscribe, &headers);
                         let plan = planner.subscribe(frame.headers(), name);
                         if let Ok(plan) = &plan {
@@ -518,7 +518,7 @@ mod tests {
                         }
                         plan.is_err()
                     }
-                    Step::Frame(Command::Unsubscribe, headers) => {
+                    Operation::Frame(Command::Unsubscribe, headers) => {
                         let frame = frame(Command::Unsubscribe, &headers);
                         let plan = planner.unsubscribe(frame.headers());
                         if let Ok(plan) = &plan {
@@ -526,7 +526,7 @@ mod tests {
                         }
                         plan.is_err()
                     }
-                    Step::Frame(_, headers) => {
+                    Operation::Frame(_, headers) => {
                         let frame = frame(Command::Send, &headers);
                         let plan = planner.send(frame.headers(), name);
                         if let Ok(plan) = &plan {
@@ -535,8 +535,8 @@ mod tests {
                         }
                         plan.is_err()
                     }
-                    Step::Cancelled(tag) => planner.cancelled(tag).is_none(),
-                    Step::Forget(tag) => planner.forget(tag).is_none(),
+                    Operation::Cancelled(tag) => planner.cancelled(tag).is_none(),
+                    Operation::Forget(tag) => planner.forget(tag).is_none(),
                 };
                 if refused {
                     prop_assert_eq!(format!("{before:?}"), format!("{planner:?}"));

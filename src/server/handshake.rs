@@ -7,7 +7,7 @@ use super::deliveries::Remembered;
 use super::event::{ConnectFrame, Event};
 use super::response::{ConnectResponder, ConnectResponse};
 use super::server::Server;
-use super::state::{Handshake, State};
+use super::state::{Handshake, SessionState};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name, text};
 use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Tolerance, UsageError};
@@ -16,7 +16,7 @@ use crate::version::{Version, VersionSet};
 impl<I: Instant, T> Server<I, T> {
     /// Rejects a first frame other than CONNECT as soon as its command is known.
     pub(super) fn early_error(&mut self) -> Option<ProtocolError> {
-        if self.state != State::AwaitConnect {
+        if self.state != SessionState::AwaitConnect {
             return None;
         }
         match self.connection.inbox.decoder.command()? {
@@ -58,7 +58,7 @@ impl<I: Instant, T> Server<I, T> {
         }
         let heart_beat = self.offered_heart_beat(version, &frame)?;
         self.connection.timers.stop(Timer::Answer);
-        self.state = State::Answering(Handshake { version, heart_beat });
+        self.state = SessionState::Answering(Handshake { version, heart_beat });
         let heart_beat = heart_beat.unwrap_or_default();
         let escapes = dialect.connect_escapes;
         let frame = ConnectFrame { frame, version, heart_beat, escapes };
@@ -79,7 +79,7 @@ impl<I: Instant, T> Server<I, T> {
         response: &ConnectResponse,
     ) -> Result<(), Refused<ConnectResponder, UsageError>> {
         match self.state {
-            State::Answering(handshake) if self.is_answerable(responder.owner) => {
+            SessionState::Answering(handshake) if self.is_answerable(responder.owner) => {
                 self.try_accept(handshake, response).map_err(|error| Refused::new(error, responder))
             }
             _ => Ok(()),
@@ -119,7 +119,7 @@ impl<I: Instant, T> Server<I, T> {
         let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
         self.connection.connected(version, response.heart_beat, theirs);
         self.deliveries.remembered = Remembered::new(&self.dialect, version);
-        self.state = State::Connected(version);
+        self.state = SessionState::Connected(version);
         if !self.connection.can_read() {
             self.connection.require_poll();
         }

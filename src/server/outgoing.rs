@@ -11,7 +11,7 @@ use super::delivery::Delivery;
 use super::error_frame::ErrorFrame;
 use super::response::{ErrorResponse, OnConfirm, Responder};
 use super::server::Server;
-use super::state::State;
+use super::state::SessionState;
 use super::subscriptions::{Stage, SubscriptionId};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, SharedStr, name};
@@ -300,12 +300,14 @@ impl<I: Instant, T> Server<I, T> {
                 Err(RequestError::Ended)
             }
             // The client has left, and the session only waits for the last answers.
-            State::Connected(_) if self.connection.timers.is_set(Timer::Answer) => {
+            SessionState::Connected(_) if self.connection.timers.is_set(Timer::Answer) => {
                 Err(RequestError::Ended)
             }
-            State::Connected(version) => Ok(version),
-            State::Disconnecting(_) => Err(RequestError::Ended),
-            State::AwaitConnect | State::Answering(_) => Err(RequestError::NotConnected),
+            SessionState::Connected(version) => Ok(version),
+            SessionState::Disconnecting(_) => Err(RequestError::Ended),
+            SessionState::AwaitConnect | SessionState::Answering(_) => {
+                Err(RequestError::NotConnected)
+            }
         }
     }
 }

@@ -13,7 +13,7 @@ use super::event::{
 };
 use super::response::{OnConfirm, Responder};
 use super::server::Server;
-use super::state::State;
+use super::state::SessionState;
 use super::subscriptions::{SubscriptionId, WireId};
 use super::transactions::HeldFrame;
 use crate::codec::HeadWriter;
@@ -72,7 +72,7 @@ impl<T> Accepted<T> {
 
 /// The result of handling a request. `Ok(None)` means that the session confirms the request itself,
 /// without an event.
-type Outcome<T> = Result<Option<Accepted<T>>, ProtocolError>;
+type RequestResult<T> = Result<Option<Accepted<T>>, ProtocolError>;
 
 impl<I: Instant, T> Server<I, T> {
     /// Handles any frame except the initial CONNECT. Returns `None` if the frame needs no event or
@@ -80,9 +80,9 @@ impl<I: Instant, T> Server<I, T> {
     #[inline]
     pub(super) fn handle(&mut self, frame: &Frame) -> Option<(Accepted<T>, Responder)> {
         let outcome = match self.state {
-            State::Connected(version) => self.request(frame, version),
-            State::AwaitConnect => Err(ProtocolError::NotConnected(frame.command())),
-            State::Answering(_) | State::Disconnecting(_) => {
+            SessionState::Connected(version) => self.request(frame, version),
+            SessionState::AwaitConnect => Err(ProtocolError::NotConnected(frame.command())),
+            SessionState::Answering(_) | SessionState::Disconnecting(_) => {
                 Err(ProtocolError::UnexpectedFrame(frame.command()))
             }
         };
@@ -105,7 +105,7 @@ impl<I: Instant, T> Server<I, T> {
         None
     }
 
-    fn request(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+    fn request(&mut self, frame: &Frame, version: Version) -> RequestResult<T> {
         match frame.command() {
             Command::Send => self.send(frame),
             Command::Subscribe => self.subscribe(frame, version),
@@ -129,7 +129,7 @@ impl<I: Instant, T> Server<I, T> {
                         self.deliveries.abort(hold);
                     }
                 }
-                self.state = State::Disconnecting(version);
+                self.state = SessionState::Disconnecting(version);
                 self.connection.ignore_input();
                 Ok(Some(Accepted::Disconnect))
             }
@@ -143,7 +143,7 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    fn send(&mut self, frame: &Frame) -> Outcome<T> {
+    fn send(&mut self, frame: &Frame) -> RequestResult<T> {
         check_destination(frame)?;
         let Some(transaction) = header(frame, name::TRANSACTION) else {
             return Ok(Some(Accepted::Send));
@@ -153,7 +153,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(None)
     }
 
-    fn subscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+    fn subscribe(&mut self, frame: &Frame, version: Version) -> RequestResult<T> {
         let dialect = self.dialect;
         check_destination(frame)?;
         let destination = SharedStr::new(&required(frame, name::DESTINATION)?);
@@ -188,7 +188,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(Some(Accepted::Subscribe(subscription, ack_mode)))
     }
 
-    fn unsubscribe(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+    fn unsubscribe(&mut self, frame: &Frame, version: Version) -> RequestResult<T> {
         let all = &mut self.subscriptions;
         let (active, has_ended) = match (header(frame, name::ID), version) {
             (Some(id), _) => (all.by_id(&id), all.remembers_id(&id)),
@@ -214,7 +214,7 @@ impl<I: Instant, T> Server<I, T> {
         Ok(Some(Accepted::Unsubscribe(subscription)))
     }
 
-    fn acknowledge(&mut self, frame: &Frame, version: Version) -> Outcome<T> {
+    fn acknowledge(&mut self, frame: &Frame, version: Version) -> RequestResult<T> {
         let command = frame.command();
         let needs_1_1 = command == Command::Nack && version == Version::V1_0;
         if needs_1_1 && !self.dialect.nack_on_1_0.accepts() {
@@ -287,7 +287,7 @@ impl<I: Instant, T> Server<I, T> {
         }
     }
 
-    fn commit(&mut self, frame: &Frame) -> Outcome<T> {
+    fn commit(&mut self, frame: &Frame) -> RequestResult<T> {
         let transaction = required(frame, name::TRANSACTION)?;
         let frames = self.transactions.end(&transaction)?;
         let mut operations = Vec::with_capacity(frames.len());

@@ -9,7 +9,7 @@ use super::config::{AckScope, Dialect, FrameEnd, ServerConfig};
 use super::deliveries::{Deliveries, Hold};
 use super::error_frame::{ErrorFrame, is_wrong_case, unread_receipt};
 use super::event::Event;
-use super::state::State;
+use super::state::SessionState;
 use super::subscriptions::{SubscriptionId, Subscriptions};
 use super::transactions::Transactions;
 use crate::codec::DecodeErrorKind::Truncated;
@@ -69,7 +69,7 @@ pub struct Server<
     /// The identity that ties responders and subscription ids to this session.
     pub(super) identity: Identity,
     pub(crate) connection: Connection<I>,
-    pub(super) state: State,
+    pub(super) state: SessionState,
     pub(super) subscriptions: Subscriptions,
     pub(super) deliveries: Deliveries<T>,
     pub(super) transactions: Transactions,
@@ -117,7 +117,7 @@ impl<I: Instant, T> Server<I, T> {
             pending_receipts: 0,
             identity,
             connection,
-            state: State::AwaitConnect,
+            state: SessionState::AwaitConnect,
             subscriptions,
             deliveries: Deliveries::new(message_id_prefix.into()),
             transactions: Transactions::new(),
@@ -185,8 +185,8 @@ impl<I: Instant, T> Server<I, T> {
     fn end(&mut self, reason: CloseReason) {
         // If the session was only waiting for the application's last answers, the client had
         // already closed its side. The close reason is then `Eof`, not `Lost`.
-        let was_waiting =
-            self.state != State::AwaitConnect && self.connection.timers.is_set(Timer::Answer);
+        let was_waiting = self.state != SessionState::AwaitConnect
+            && self.connection.timers.is_set(Timer::Answer);
         let reason =
             if was_waiting && reason == CloseReason::Lost { CloseReason::Eof } else { reason };
         match (reason, self.state) {
@@ -199,7 +199,7 @@ impl<I: Instant, T> Server<I, T> {
                 };
                 self.reject(error, receipt.as_ref());
             }
-            (CloseReason::Eof, State::Disconnecting(_)) => {
+            (CloseReason::Eof, SessionState::Disconnecting(_)) => {
                 self.connection.close(CloseReason::Disconnected);
             }
             (reason, _) => {
@@ -214,7 +214,7 @@ impl<I: Instant, T> Server<I, T> {
     /// Gives the application `close_timeout` to answer a client that has half-closed the
     /// connection. Returns `false` if no answer is pending or the time is up.
     fn wait_for_answers(&mut self) -> bool {
-        if self.pending_receipts == 0 && !matches!(self.state, State::Answering(_)) {
+        if self.pending_receipts == 0 && !matches!(self.state, SessionState::Answering(_)) {
             return false;
         }
         let limit = self.connection.limits().close_timeout;
@@ -231,7 +231,7 @@ impl<I: Instant, T> Server<I, T> {
     /// Returns the ERROR that explains a timeout to the client.
     fn timeout_error(&self, reason: &CloseReason) -> Option<ErrorFrame> {
         match reason {
-            CloseReason::TimedOut if self.state == State::AwaitConnect => {
+            CloseReason::TimedOut if self.state == SessionState::AwaitConnect => {
                 Some(ErrorFrame::connect_timeout(self.connection.limits().connect_timeout))
             }
             CloseReason::PeerSilent => {
@@ -276,7 +276,7 @@ impl<I: Instant, T> Session for Server<I, T> {
             if !self.aborted.is_empty() {
                 return self.next_aborted();
             }
-            if matches!(self.state, State::Answering(_) | State::Disconnecting(_)) {
+            if matches!(self.state, SessionState::Answering(_) | SessionState::Disconnecting(_)) {
                 // Input after CONNECT waits for the answer. Input after DISCONNECT is ignored.
                 let reason = self.connection.input_end()?;
                 if reason == CloseReason::Eof && self.wait_for_answers() {
@@ -297,7 +297,7 @@ impl<I: Instant, T> Session for Server<I, T> {
                     let frame = self.connection.take_frame(layout);
                     if matches!(
                         (self.state, frame.command()),
-                        (State::AwaitConnect, Command::Connect | Command::Stomp)
+                        (SessionState::AwaitConnect, Command::Connect | Command::Stomp)
                     ) {
                         match self.connect(frame) {
                             Ok(event) => return Some(event),
@@ -331,7 +331,7 @@ impl<I: Instant, T> Session for Server<I, T> {
         self.connection.advance(now);
         self.connection.watch_writes(self.write_timeout);
         let is_answering =
-            matches!(self.state, State::Answering(_)) && !self.connection.is_closed();
+            matches!(self.state, SessionState::Answering(_)) && !self.connection.is_closed();
         match self.connection.next_io() {
             // Do not read from a client that the application has not accepted yet.
             Io::Wait { write, deadline, .. } if is_answering => {

@@ -14,7 +14,7 @@ use crate::version::Version;
 ///
 /// Closing does not change the state. Use `Connection::is_closed` to test for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum SessionState {
     /// The first frame has to be CONNECT or STOMP.
     AwaitConnect,
     /// Reading is paused until the application answers CONNECT.
@@ -32,7 +32,7 @@ pub(super) struct Handshake {
     pub(super) heart_beat: Option<HeartBeat>,
 }
 
-impl State {
+impl SessionState {
     pub(super) fn version(self) -> Option<Version> {
         match self {
             Self::AwaitConnect => None,

@@ -42,7 +42,7 @@ impl fmt::Debug for SubscriptionId {
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     owner: Owner,
-    slots: Slots<Subscription>,
+    slots: Slots<SubscriptionRecord>,
     by_id: BTreeMap<SharedStr, Index>,
     /// The subscriptions sorted by destination, then by age. Used only on 1.0, where UNSUBSCRIBE
     /// may name the destination.
@@ -56,7 +56,7 @@ pub(super) struct Subscriptions {
 }
 
 #[derive(Debug)]
-pub(super) struct Subscription {
+pub(super) struct SubscriptionRecord {
     handle: SubscriptionId,
     pub(super) name: Name,
     /// The hash of `name`.
@@ -169,16 +169,23 @@ impl Subscriptions {
             self.by_destination.insert(position, index);
         }
         let (stage, fingerprint) = (Stage::Requested, Fingerprint::of(&name.text()));
-        self.slots.insert(Subscription { handle, name, fingerprint, destination, ack_mode, stage });
+        self.slots.insert(SubscriptionRecord {
+            handle,
+            name,
+            fingerprint,
+            destination,
+            ack_mode,
+            stage,
+        });
         handle
     }
 
     #[inline]
-    pub(super) fn get(&self, handle: SubscriptionId) -> Option<&Subscription> {
+    pub(super) fn get(&self, handle: SubscriptionId) -> Option<&SubscriptionRecord> {
         self.slots.get(handle.index).filter(|it| it.handle == handle)
     }
 
-    fn get_mut(&mut self, handle: SubscriptionId) -> Option<&mut Subscription> {
+    fn get_mut(&mut self, handle: SubscriptionId) -> Option<&mut SubscriptionRecord> {
         self.slots.get_mut(handle.index).filter(|it| it.handle == handle)
     }
 
@@ -201,7 +208,7 @@ impl Subscriptions {
     }
 
     /// Returns the subscription that an entry of `by_id` or `by_destination` refers to.
-    fn indexed(&self, index: Index) -> Option<&Subscription> {
+    fn indexed(&self, index: Index) -> Option<&SubscriptionRecord> {
         let subscription = self.slots.get(index);
         debug_assert!(
             subscription

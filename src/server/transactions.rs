@@ -12,7 +12,7 @@ use crate::session::{LimitExceeded, LimitKind, ProtocolError};
 /// Invariant: `bytes` is the sum over all frames in `open`.
 #[derive(Debug)]
 pub(super) struct Transactions {
-    open: BTreeMap<SharedStr, Transaction>,
+    open: BTreeMap<SharedStr, OpenTransaction>,
     /// The number of transactions begun so far.
     begun: u64,
     /// Bytes of the frames in all transactions.
@@ -20,7 +20,7 @@ pub(super) struct Transactions {
 }
 
 #[derive(Debug)]
-struct Transaction {
+struct OpenTransaction {
     number: u64,
     frames: Vec<HeldFrame>,
 }
@@ -54,7 +54,7 @@ impl Transactions {
         LimitExceeded::check(LimitKind::Transactions, self.open.len() + 1, limits.max_transactions)
             .map_err(ProtocolError::LimitExceeded)?;
         self.begun += 1;
-        self.open.insert(name, Transaction { number: self.begun, frames: Vec::new() });
+        self.open.insert(name, OpenTransaction { number: self.begun, frames: Vec::new() });
         Ok(())
     }
 

@@ -30,7 +30,7 @@ pub(crate) struct Connection<I> {
     pub(crate) timers: Timers<I>,
     peer: Role,
     phase: Phase,
-    transport: Transport,
+    directions: Directions,
     /// The negotiated heart-beat intervals.
     heart_beat: HeartBeat,
     /// The outbox's count of written bytes at the last poll, to detect new writes.
@@ -46,7 +46,7 @@ pub(crate) struct Connection<I> {
     frames_received: u64,
     frames_queued: u64,
     errors: u64,
-    activity: Activity,
+    idleness: Idleness,
     /// Whether the next `poll_io` must return an expired deadline, because an event is ready.
     must_poll: bool,
     /// Whether the last `poll_event` decoded a frame, in which case more may be buffered.
@@ -82,20 +82,20 @@ enum HalfClose {
     Done,
 }
 
-/// Which directions still work.
+/// The directions of the transport that still work.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Transport {
-    Open,
+enum Directions {
+    Both,
     /// The peer has ended its stream.
     WriteOnly,
     /// A write has failed.
     ReadOnly,
-    Lost,
+    Neither,
 }
 
 /// Tracks whether the session is idle, so that it can free its buffers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Activity {
+enum Idleness {
     /// The transport has received bytes that are not in the inbox yet.
     Receiving,
     Working,
@@ -142,7 +142,7 @@ impl<I: Instant> Connection<I> {
             timers,
             peer,
             phase: Phase::Handshake,
-            transport: Transport::Open,
+            directions: Directions::Both,
             heart_beat: HeartBeat::NONE,
             known_written: 0,
             last_write_len: 0,
@@ -151,7 +151,7 @@ impl<I: Instant> Connection<I> {
             frames_received: 0,
             frames_queued: 0,
             errors: 0,
-            activity: Activity::Working,
+            idleness: Idleness::Working,
             must_poll: false,
             has_taken_frame: false,
             end: None,
@@ -212,7 +212,7 @@ impl<I: Instant> Connection<I> {
     }
 
     pub(crate) fn handle_partial_input(&mut self) {
-        self.activity = Activity::Receiving;
+        self.idleness = Idleness::Receiving;
     }
 
     pub(crate) fn buffers(&mut self) -> (&mut BytesMut, &mut Outbox) {
@@ -220,7 +220,7 @@ impl<I: Instant> Connection<I> {
     }
 
     pub(crate) fn can_read(&self) -> bool {
-        matches!(self.transport, Transport::Open | Transport::ReadOnly)
+        matches!(self.directions, Directions::Both | Directions::ReadOnly)
     }
 
     /// Reading stops when `Timer::Answer` expires. Otherwise a peer could postpone the timeout
@@ -263,11 +263,13 @@ impl<I: Instant> Connection<I> {
 
     /// Returns the close reason if the peer's stream has ended.
     pub(crate) fn input_end(&self) -> Option<CloseReason> {
-        match self.transport {
-            Transport::Open | Transport::ReadOnly => None,
-            Transport::WriteOnly => Some(CloseReason::Eof),
-            Transport::Lost if self.timers.is_overdue(Timer::Write) => Some(CloseReason::TimedOut),
-            Transport::Lost => Some(CloseReason::Lost),
+        match self.directions {
+            Directions::Both | Directions::ReadOnly => None,
+            Directions::WriteOnly => Some(CloseReason::Eof),
+            Directions::Neither if self.timers.is_overdue(Timer::Write) => {
+                Some(CloseReason::TimedOut)
+            }
+            Directions::Neither => Some(CloseReason::Lost),
         }
     }
 
@@ -298,8 +300,8 @@ impl<I: Instant> Connection<I> {
     /// busy session reuses, and returns `true`.
     #[inline]
     pub(crate) fn release_idle_memory(&mut self) -> bool {
-        if self.activity != Activity::Idle {
-            self.activity = Activity::Drained;
+        if self.idleness != Idleness::Idle {
+            self.idleness = Idleness::Drained;
             return false;
         }
         self.inbox.shrink();
@@ -311,7 +313,7 @@ impl<I: Instant> Connection<I> {
 // Queueing output.
 impl<I: Instant> Connection<I> {
     pub(crate) fn can_write(&self) -> bool {
-        matches!(self.transport, Transport::Open | Transport::WriteOnly)
+        matches!(self.directions, Directions::Both | Directions::WriteOnly)
     }
 
     /// Whether the outbox is over its limit, so that the peer has to read first.
@@ -362,19 +364,19 @@ impl<I: Instant> Connection<I> {
             self.timers.stop(Timer::Write);
             self.timers.restart(Timer::Close, self.limits().close_timeout);
         }
-        let has_read = new_len > 0 || self.activity == Activity::Receiving;
+        let has_read = new_len > 0 || self.idleness == Idleness::Receiving;
         self.timers.advance(now, has_read, has_written);
         if has_written || has_read {
-            self.activity = Activity::Working;
+            self.idleness = Idleness::Working;
             if self.timers.is_set(Timer::Progress)
                 && (has_written || new_len == 0 || !self.inbox.ends_with_beats(new_len))
             {
                 self.restart_disconnect_timeout();
             }
-        } else if self.activity == Activity::Drained && self.timers.has_moved {
-            self.activity = Activity::Idle;
+        } else if self.idleness == Idleness::Drained && self.timers.has_moved {
+            self.idleness = Idleness::Idle;
         }
-        if self.end.is_some() || self.transport != Transport::Open {
+        if self.end.is_some() || self.directions != Directions::Both {
             self.linger();
         }
     }
@@ -437,7 +439,9 @@ impl<I: Instant> Connection<I> {
                 end.half_close = HalfClose::Done;
                 return Io::CloseWrite;
             }
-            if end.reason.is_none() && self.transport != Transport::Open && !self.is_close_pending()
+            if end.reason.is_none()
+                && self.directions != Directions::Both
+                && !self.is_close_pending()
             {
                 return Io::Finished;
             }

@@ -49,13 +49,13 @@ const REMEMBERED: usize = 4096;
 pub(super) struct ChosenIdIndex {
     by_ack_id: BTreeMap<SharedStr, Index>,
     /// One entry per `message-id`, even if many subscriptions received the message.
-    messages: BTreeMap<SharedStr, Message>,
+    messages: BTreeMap<SharedStr, MessageRecord>,
     /// Deliveries, keyed by message key and delivery tag.
     by_age: BTreeMap<(u64, u64), Index>,
     /// Deliveries, keyed by message key, hash of the subscription's id, and subscription number.
     by_subscription: BTreeMap<(u64, Fingerprint, u64), Index>,
     /// Counts aborted ACKs and NACKs. An abort makes deliveries available again, so it invalidates
-    /// every `Message::held_below`.
+    /// every `MessageRecord::held_below`.
     pub(super) aborts: u64,
     /// The `ack` ids of recently settled deliveries.
     pub(super) ack_ids: Recent<REMEMBERED>,
@@ -67,7 +67,7 @@ pub(super) struct ChosenIdIndex {
 }
 
 #[derive(Debug)]
-struct Message {
+struct MessageRecord {
     /// A short substitute for the `message-id`: the tag of its first delivery.
     key: u64,
     deliveries: usize,
@@ -84,7 +84,7 @@ impl ChosenIdIndex {
             debug_assert!(replaced.is_none(), "`deliver` refuses an ack id that is in use");
         }
         if let Some(id) = &ids.message_id {
-            let message = self.messages.entry(id.clone()).or_insert(Message {
+            let message = self.messages.entry(id.clone()).or_insert(MessageRecord {
                 key: tag,
                 deliveries: 0,
                 held_below: 0,
@@ -133,14 +133,14 @@ impl ChosenIdIndex {
 
     /// Returns a message's deliveries, oldest first.
     pub(super) fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
-        let all = |it: &Message| self.by_age.range((it.key, 0)..=(it.key, u64::MAX));
+        let all = |it: &MessageRecord| self.by_age.range((it.key, 0)..=(it.key, u64::MAX));
         self.messages.get(id).into_iter().flat_map(all).map(|(_, index)| *index)
     }
 
     /// Returns a message's deliveries, skipping the oldest ones if transactions are known to hold
     /// them.
     pub(super) fn maybe_available(&self, id: &str) -> impl Iterator<Item = Index> {
-        let rest = |it: &Message| {
+        let rest = |it: &MessageRecord| {
             let first = if it.aborts == self.aborts { it.held_below } else { 0 };
             self.by_age.range((it.key, first)..=(it.key, u64::MAX))
         };
@@ -159,7 +159,7 @@ impl ChosenIdIndex {
         id: &str,
         of: Fingerprint,
     ) -> impl Iterator<Item = Index> {
-        let all = move |it: &Message| {
+        let all = move |it: &MessageRecord| {
             self.by_subscription.range((it.key, of, 0)..=(it.key, of, u64::MAX))
         };
         self.messages.get(id).into_iter().flat_map(all).rev().map(|(_, index)| *index)

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use super::{Connection, End, HalfClose, Phase, Transport};
+use super::{Connection, Directions, End, HalfClose, Phase};
 use crate::codec::DecodeErrorKind::UnknownCommand;
 use crate::codec::{DecodeError, Limits};
 use crate::frame::Role;
@@ -50,25 +50,33 @@ impl<I: Instant> Connection<I> {
     }
 
     pub(crate) fn handle_eof(&mut self) {
-        self.set_transport(if self.can_write() { Transport::WriteOnly } else { Transport::Lost });
+        self.set_directions(if self.can_write() {
+            Directions::WriteOnly
+        } else {
+            Directions::Neither
+        });
     }
 
     pub(crate) fn handle_write_failed(&mut self) {
-        self.set_transport(if self.can_read() { Transport::ReadOnly } else { Transport::Lost });
+        self.set_directions(if self.can_read() {
+            Directions::ReadOnly
+        } else {
+            Directions::Neither
+        });
     }
 
     pub(crate) fn handle_lost(&mut self) {
-        self.set_transport(Transport::Lost);
+        self.set_directions(Directions::Neither);
     }
 
-    fn set_transport(&mut self, transport: Transport) {
-        self.must_poll |= transport != self.transport;
-        self.transport = transport;
+    fn set_directions(&mut self, directions: Directions) {
+        self.must_poll |= directions != self.directions;
+        self.directions = directions;
         self.stop_dead_directions();
     }
 
     pub(super) fn stop_dead_directions(&mut self) {
-        if self.transport != Transport::Open {
+        if self.directions != Directions::Both {
             self.timers.ignore_silence();
         }
         if !self.can_write() {
@@ -82,8 +90,8 @@ impl<I: Instant> Connection<I> {
     pub(super) fn linger(&mut self) {
         if self.end.is_some() {
             self.inbox.discard();
-        } else if let (Transport::ReadOnly, Some(time_left)) =
-            (self.transport, self.close_time_left)
+        } else if let (Directions::ReadOnly, Some(time_left)) =
+            (self.directions, self.close_time_left)
         {
             // After a failed write, the peer's last frames may wait in the socket while the
             // application works through earlier ones. That delay is not the peer's.

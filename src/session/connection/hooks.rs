@@ -1,6 +1,6 @@
 //! What the drivers of this crate need from a session, beyond its public methods.
 
-use super::{Connection, HalfClose, Phase, Transport};
+use super::{Connection, Directions, HalfClose, Phase};
 use crate::session::{CloseReason, Instant, Timer};
 
 /// The low-water mark, unless the outbox limit is less than twice as much.
@@ -50,7 +50,7 @@ impl<I: Instant> Hooks for Connection<I> {
         // After a client's EOF, a server still waits for the application's pending responses, and
         // paused events may wait for work.
         let is_awaited = self.timers.is_set(Timer::Answer) || (is_paused && !self.is_closed());
-        !self.is_ending() || (self.transport == Transport::WriteOnly && is_awaited)
+        !self.is_ending() || (self.directions == Directions::WriteOnly && is_awaited)
     }
 
     fn low_water_mark(&self) -> usize {
@@ -74,15 +74,15 @@ impl<I: Instant> Hooks for Connection<I> {
     }
 
     fn is_ending(&self) -> bool {
-        self.is_closed() || self.transport != Transport::Open || self.has_timed_out()
+        self.is_closed() || self.directions != Directions::Both || self.has_timed_out()
     }
 
     fn ending(&self) -> Option<CloseReason> {
-        match self.transport {
+        match self.directions {
             _ if self.is_closed() => None,
-            Transport::Open => self.timeout(),
-            Transport::ReadOnly => Some(CloseReason::Lost),
-            Transport::WriteOnly | Transport::Lost => self.input_end(),
+            Directions::Both => self.timeout(),
+            Directions::ReadOnly => Some(CloseReason::Lost),
+            Directions::WriteOnly | Directions::Neither => self.input_end(),
         }
     }
 
