@@ -32,7 +32,7 @@ pub fn run(input: &[u8]) {
         server: Server::new(config, Duration::ZERO),
         versions,
         network: Network::default(),
-        owed: Vec::new(),
+        pending: Vec::new(),
         subscriptions: Vec::new(),
         open: BTreeSet::new(),
         delivered: 0,
@@ -84,7 +84,7 @@ struct Broker {
     server: Server<Duration, u64>,
     versions: VersionSet,
     network: Network,
-    owed: Vec<Responder>,
+    pending: Vec<Responder>,
     subscriptions: Vec<SubscriptionId>,
     /// Delivered and not settled.
     open: BTreeSet<u64>,
@@ -171,8 +171,8 @@ impl Broker {
                 Err(refused) => assert_eq!(refused.value, self.delivered),
             }
         }
-        if !self.owed.is_empty() && choices.below(2) == 1 {
-            let responder = self.owed.remove(choices.below(self.owed.len()));
+        if !self.pending.is_empty() && choices.below(2) == 1 {
+            let responder = self.pending.remove(choices.below(self.pending.len()));
             self.server.confirm(responder);
         }
         if !self.subscriptions.is_empty() && choices.below(16) == 15 {
@@ -190,10 +190,10 @@ impl Broker {
             11 => {
                 // Only 1.2 can represent this header.
                 if let Err(refused) = self.server.confirm_with(responder, &[("a", "b\r")]) {
-                    self.owed.push(refused.value);
+                    self.pending.push(refused.value);
                 }
             }
-            12..15 => self.owed.push(responder),
+            12..15 => self.pending.push(responder),
             _ => {
                 self.server.confirm(responder);
             }
