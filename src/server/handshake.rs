@@ -10,7 +10,7 @@ use super::server::Server;
 use super::state::{Handshake, SessionState};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name, text};
-use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Timer, Tolerance, UsageError};
+use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Tolerance, UsageError};
 use crate::version::{Version, VersionSet};
 
 impl<I: Instant, T> Server<I, T> {
@@ -57,7 +57,7 @@ impl<I: Instant, T> Server<I, T> {
             _ => {}
         }
         let heart_beat = self.offered_heart_beat(version, &frame)?;
-        self.connection.timers.stop(Timer::Answer);
+        self.connection.connect_received();
         self.state = SessionState::Answering(Handshake { version, heart_beat });
         let heart_beat = heart_beat.unwrap_or_default();
         let escapes = dialect.connect_escapes;

@@ -17,7 +17,7 @@ use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, SharedStr, name};
 use crate::session::{
     CloseReason, Instant, LimitExceeded, LimitKind, Owner, Refused, RequestError, SHARE_FROM,
-    Timer, UsageError,
+    UsageError,
 };
 use crate::version::Version;
 
@@ -295,19 +295,27 @@ impl<I: Instant, T> Server<I, T> {
     /// Returns the negotiated version if the session accepts deliveries.
     pub(super) fn deliverable(&self) -> Result<Version, RequestError> {
         match self.state {
-            // After the transport is lost, a message must not count as consumed, not even with `auto`.
-            _ if self.connection.is_closed() || !self.connection.can_write() => {
-                Err(RequestError::Ended)
+            SessionState::Connected(version)
+                if self.is_writable() && !self.connection.has_client_left() =>
+            {
+                Ok(version)
             }
-            // The client has left, and the session only waits for the last answers.
-            SessionState::Connected(_) if self.connection.timers.is_set(Timer::Answer) => {
-                Err(RequestError::Ended)
+            _ => Err(self.why_undeliverable()),
+        }
+    }
+
+    /// After the transport is lost, a message must not count as consumed, not even with `auto`.
+    fn is_writable(&self) -> bool {
+        !self.connection.is_closed() && self.connection.can_write()
+    }
+
+    #[cold]
+    fn why_undeliverable(&self) -> RequestError {
+        match self.state {
+            SessionState::AwaitConnect | SessionState::Answering(_) if self.is_writable() => {
+                RequestError::NotConnected
             }
-            SessionState::Connected(version) => Ok(version),
-            SessionState::Disconnecting(_) => Err(RequestError::Ended),
-            SessionState::AwaitConnect | SessionState::Answering(_) => {
-                Err(RequestError::NotConnected)
-            }
+            _ => RequestError::Ended,
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::session::connection::{Connection, WriteTimeout};
 use crate::session::sealed::Sealed;
 use crate::session::{
     CloseReason, HeartBeatIntervals, Identity, Instant, Io, Outbox, ProtocolError, Session, Stats,
-    Timer, inherent_session_methods,
+    inherent_session_methods,
 };
 use crate::version::{Version, VersionSet};
 
@@ -183,12 +183,11 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Ends the session after EOF, a transport or decoding error, or a timeout.
     fn end(&mut self, reason: CloseReason) {
-        // If the session was only waiting for the application's last answers, the client had
-        // already closed its side. The close reason is then `Eof`, not `Lost`.
-        let was_waiting = self.state != SessionState::AwaitConnect
-            && self.connection.timers.is_set(Timer::Answer);
-        let reason =
-            if was_waiting && reason == CloseReason::Lost { CloseReason::Eof } else { reason };
+        // A client that has left closed its side before the transport failed.
+        let reason = match reason {
+            CloseReason::Lost if self.connection.has_client_left() => CloseReason::Eof,
+            reason => reason,
+        };
         match (reason, self.state) {
             (CloseReason::Protocol(error), _) => {
                 let receipt = match &error {
@@ -217,9 +216,7 @@ impl<I: Instant, T> Server<I, T> {
         if self.pending_receipts == 0 && !matches!(self.state, SessionState::Answering(_)) {
             return false;
         }
-        let limit = self.connection.limits().close_timeout;
-        self.connection.timers.start(Timer::Answer, limit);
-        !self.connection.timers.is_overdue(Timer::Answer)
+        self.connection.wait_for_last_responses()
     }
 
     /// Returns the `receipt` of the invalid or incomplete frame in the inbox.

@@ -31,6 +31,8 @@ pub(crate) struct Connection<I> {
     peer: Role,
     phase: Phase,
     directions: Directions,
+    /// See [`has_client_left`](Self::has_client_left).
+    has_client_left: bool,
     /// The negotiated heart-beat intervals.
     heart_beat: HeartBeat,
     /// The outbox's count of written bytes at the last poll, to detect new writes.
@@ -134,7 +136,7 @@ impl<I: Instant> Connection<I> {
             *timeout = (*timeout).min(LONGEST_TIMEOUT);
         }
         let mut timers = Timers::new(timing, now);
-        timers.start(Timer::Answer, limits.connect_timeout);
+        timers.start(Timer::Total, limits.connect_timeout);
         Self {
             close_time_left: Some(limits.close_timeout),
             inbox: Inbox::new(config),
@@ -143,6 +145,7 @@ impl<I: Instant> Connection<I> {
             peer,
             phase: Phase::Handshake,
             directions: Directions::Both,
+            has_client_left: false,
             heart_beat: HeartBeat::NONE,
             known_written: 0,
             last_write_len: 0,
@@ -158,12 +161,19 @@ impl<I: Instant> Connection<I> {
         }
     }
 
+    /// Stops `connect_timeout` once a server has CONNECT. The login check has no time limit.
+    pub(crate) fn connect_received(&mut self) {
+        self.timers.stop(Timer::Total);
+    }
+
     /// Ends the handshake: the next frames follow `version`, and heart-beats start with the next call.
     pub(crate) fn connected(&mut self, version: Version, ours: HeartBeat, theirs: HeartBeat) {
         self.phase = Phase::Connected;
         self.inbox.decoder.set_version(version);
         self.heart_beat = ours.negotiate(theirs);
-        self.timers.stop(Timer::Answer);
+        // A client that left during its login check may have sent more frames. They come first.
+        self.has_client_left = false;
+        self.timers.stop(Timer::Total);
         self.timers.agree(self.heart_beat.intervals());
         self.stop_dead_directions();
     }
@@ -223,10 +233,10 @@ impl<I: Instant> Connection<I> {
         matches!(self.directions, Directions::Both | Directions::ReadOnly)
     }
 
-    /// Reading stops when `Timer::Answer` expires. Otherwise a peer could postpone the timeout
+    /// Reading stops when `Timer::Total` expires. Otherwise a peer could postpone the timeout
     /// indefinitely by sending more frames.
     pub(crate) fn wants_read(&self) -> bool {
-        self.can_read() && !self.inbox.is_full() && !self.timers.is_overdue(Timer::Answer)
+        self.can_read() && !self.inbox.is_full() && !self.timers.is_overdue(Timer::Total)
     }
 
     /// Finds the next complete frame, for [`take_frame`](Self::take_frame). After the last frame,
@@ -253,7 +263,7 @@ impl<I: Instant> Connection<I> {
     /// Returns the close reason if the peer has missed a deadline.
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {
-        if self.timers.is_overdue(Timer::Answer) || self.timers.is_overdue(Timer::Progress) {
+        if self.timers.is_overdue(Timer::Total) || self.timers.is_overdue(Timer::Progress) {
             // After a failed write the peer may never have received the frame that it should
             // answer, so the connection counts as lost rather than timed out.
             return Some(if self.can_write() { CloseReason::TimedOut } else { CloseReason::Lost });
@@ -468,7 +478,7 @@ impl<I: Instant> Connection<I> {
         }
         let limit = self.limits().disconnect_timeout;
         self.must_poll |= self.timers.check_input(Timer::Progress, limit, is_reading);
-        self.must_poll |= self.timers.check(Timer::Answer);
+        self.must_poll |= self.timers.check(Timer::Total);
         if self.timers.check(Timer::Close) {
             self.handle_lost();
         }

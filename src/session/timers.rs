@@ -86,9 +86,15 @@ fn time_until<I: Instant>(now: I, due: I, max: Duration) -> Duration {
 /// What a session waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
-    /// A total limit that never restarts: for the handshake, for DISCONNECT, or for the
-    /// application's responses after a client's EOF.
-    Answer,
+    /// The total time of a wait that progress does not extend. These waits never overlap, so they
+    /// share a timer, and only `Connection` knows which one it is in:
+    ///
+    /// | wait                             | from                      | limit                    |
+    /// |----------------------------------|---------------------------|--------------------------|
+    /// | CONNECT or CONNECTED             | `new`                     | `connect_timeout`        |
+    /// | the answer to DISCONNECT         | `disconnecting`           | `max_disconnect_timeout` |
+    /// | the application's last responses | `wait_for_last_responses` | `close_timeout`          |
+    Total,
     /// A client waits for progress towards the answer to DISCONNECT.
     Progress,
     /// A client waits for its oldest pending receipt.

@@ -20,7 +20,7 @@ impl<I: Instant> Connection<I> {
         self.phase = Phase::Disconnecting;
         let Limits { disconnect_timeout, max_disconnect_timeout, .. } = *self.limits();
         self.timers.stop_heart_beats();
-        self.timers.start(Timer::Answer, max_disconnect_timeout.max(disconnect_timeout));
+        self.timers.start(Timer::Total, max_disconnect_timeout.max(disconnect_timeout));
         self.timers.start(Timer::Progress, disconnect_timeout);
         self.restart_disconnect_timeout();
     }
@@ -47,6 +47,21 @@ impl<I: Instant> Connection<I> {
     pub(crate) fn ignore_input(&mut self) {
         self.timers.ignore_silence();
         self.close_time_left = None;
+    }
+
+    /// Gives a server's application `close_timeout` to answer a client whose input has ended.
+    /// Returns `false` once the time is up.
+    pub(crate) fn wait_for_last_responses(&mut self) -> bool {
+        self.has_client_left = true;
+        self.timers.start(Timer::Total, self.limits().close_timeout);
+        !self.timers.is_overdue(Timer::Total)
+    }
+
+    /// Whether the client has half-closed the connection, and the session stays open only for the
+    /// application's last responses. It is always `false` in a client's session.
+    #[inline]
+    pub(crate) fn has_client_left(&self) -> bool {
+        self.has_client_left
     }
 
     pub(crate) fn handle_eof(&mut self) {
@@ -142,6 +157,7 @@ impl<I: Instant> Connection<I> {
         };
         self.inbox.discard();
         self.timers.stop_all();
+        self.has_client_left = false;
         self.end = Some(End {
             is_clean: reason == CloseReason::Disconnected,
             reason: Some(reason),

@@ -1,7 +1,7 @@
 //! What the drivers of this crate need from a session, beyond its public methods.
 
 use super::{Connection, Directions, HalfClose, Phase};
-use crate::session::{CloseReason, Instant, Timer};
+use crate::session::{CloseReason, Instant};
 
 /// The low-water mark, unless the outbox limit is less than twice as much.
 const LOW_WATER_MARK: usize = 64 << 10;
@@ -49,13 +49,13 @@ impl<I: Instant> Hooks for Connection<I> {
         }
         // After a client's EOF, a server still waits for the application's pending responses, and
         // paused events may wait for work.
-        let is_awaited = self.timers.is_set(Timer::Answer) || (is_paused && !self.is_closed());
+        let is_awaited = self.has_client_left() || (is_paused && !self.is_closed());
         !self.is_ending() || (self.directions == Directions::WriteOnly && is_awaited)
     }
 
     fn low_water_mark(&self) -> usize {
         // The last responses to a client that has half-closed have a time limit.
-        if self.timers.is_set(Timer::Answer) {
+        if self.has_client_left() {
             return usize::MAX;
         }
         LOW_WATER_MARK.min(self.limits().max_outbox_len / 2)
