@@ -28,53 +28,6 @@ impl MessageMeta {
         tolerances: Tolerances,
     ) -> Result<Self, ProtocolError> {
         let positions = Positions::of(headers);
-        // Only 1.0 lets a broker leave `subscription` out.
-        let has_no_subscription = positions.subscription == MISSING;
-        if positions.destination == MISSING
-            || positions.message_id == MISSING
-            || (has_no_subscription && version > Version::V1_0)
-        {
-            return Self::of_incomplete(positions, headers, version, subscriptions, tolerances);
-        }
-        let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
-        let route = if let Some(id) = bytes(positions.subscription) {
-            subscriptions.by_id(&id)
-        } else {
-            let destination = bytes(positions.destination);
-            debug_assert!(destination.is_some(), "a message without one takes the slow path");
-            let destination = destination.unwrap_or_default();
-            let same = subscriptions.by_destination(|it| *it.as_bytes() == *destination);
-            same.or_else(|| subscriptions.by_destination(|it| may_match(it, &destination)))
-        };
-        let route = route.unwrap_or_default();
-        if route.is_browser && ends_browsing(headers, positions, version, tolerances) {
-            return Ok(Self::of_browser_end(positions, route, version, Deviations::NONE));
-        }
-        let mut deviations = Deviations::NONE;
-        let mut ack_version = route.expects_ack.then_some(version);
-        if ack_version == Some(Version::V1_2) && positions.ack == MISSING {
-            // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
-            // earlier subscription with the same id may not need it.
-            if !route.may_be_auto {
-                if !tolerances.accepts(Deviation::MissingAck) {
-                    return Err(missing(name::ACK));
-                }
-                deviations.add(Deviation::MissingAck);
-            }
-            ack_version = None;
-        }
-        Ok(Self { positions, subscription: route.subscription, ack_version, deviations })
-    }
-
-    /// Validates a MESSAGE that lacks a required header. This is the slow path.
-    #[cold]
-    fn of_incomplete(
-        positions: Positions,
-        headers: Headers<'_>,
-        version: Version,
-        subscriptions: &Subscriptions,
-        tolerances: Tolerances,
-    ) -> Result<Self, ProtocolError> {
         let mut deviations = Deviations::NONE;
         let mut first_missing = None;
         for (deviation, position, name) in [
@@ -82,43 +35,53 @@ impl MessageMeta {
             (Deviation::MissingMessageId, positions.message_id, name::MESSAGE_ID),
             (Deviation::MissingSubscription, positions.subscription, name::SUBSCRIPTION),
         ] {
+            // Only 1.0 lets a broker leave `subscription` out.
             let is_required =
                 deviation != Deviation::MissingSubscription || version > Version::V1_0;
-            if position != MISSING || !is_required {
-                continue;
+            if position == MISSING && is_required {
+                if !tolerances.accepts(deviation) {
+                    return Err(missing(name));
+                }
+                deviations.add(deviation);
+                first_missing = first_missing.or(Some(name));
             }
-            deviations.add(deviation);
-            if !tolerances.accepts(deviation) {
+        }
+
+        let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
+        let route = if let Some(id) = bytes(positions.subscription) {
+            subscriptions.by_id(&id)
+        } else if let Some(destination) = bytes(positions.destination) {
+            match subscriptions.by_destination(|it| *it.as_bytes() == *destination) {
+                None if first_missing.is_none() => {
+                    subscriptions.by_destination(|it| may_match(it, &destination))
+                }
+                route => route,
+            }
+        } else {
+            None
+        };
+        // An incomplete message is accepted only if its subscription is certain.
+        if let Some(name) = first_missing {
+            if route.is_none_or(|route| route.is_ambiguous) {
                 return Err(missing(name));
             }
-            first_missing = first_missing.or(Some(name));
         }
-        debug_assert!(first_missing.is_some(), "a complete message takes the fast path");
-        let bytes = |position: u32| headers.at(position as usize).map(Header::value_bytes);
-        let id = bytes(positions.subscription);
-        let route = match (&id, bytes(positions.destination)) {
-            (Some(id), _) => subscriptions.by_id(id),
-            (None, Some(destination)) => {
-                subscriptions.by_destination(|it| *it.as_bytes() == *destination)
-            }
-            (None, None) => None,
-        };
-        let Some(route) = route.filter(|it| !it.is_ambiguous) else {
-            return Err(missing(first_missing.unwrap_or(name::SUBSCRIPTION)));
-        };
+        let route = route.unwrap_or_default();
         if route.is_browser && ends_browsing(headers, positions, version, tolerances) {
             return Ok(Self::of_browser_end(positions, route, version, deviations));
         }
-        let missing_for_ack =
-            route.expects_ack.then(|| positions.missing_for_ack(version)).flatten();
-        let needs_no_ack = || match version {
+
+        let needs_no_ack = match version {
+            // STOMP 1.2, "MESSAGE": `ack` is required if the client acknowledges. A message of an
+            // earlier subscription with the same id may not need it.
             Version::V1_2 => route.may_be_auto,
             // A message that arrives after its subscription has ended needs no ACK.
             Version::V1_0 | Version::V1_1 => route.subscription.is_none(),
         };
-        let ack_version = match missing_for_ack {
-            None => route.expects_ack.then_some(version),
-            Some(_) if needs_no_ack() => None,
+        let ack_version = match positions.missing_for_ack(version) {
+            _ if !route.expects_ack => None,
+            None => Some(version),
+            Some(_) if needs_no_ack => None,
             Some(_) if tolerances.accepts(Deviation::MissingAck) => {
                 deviations.add(Deviation::MissingAck);
                 None
@@ -190,15 +153,14 @@ impl Positions {
     }
 
     /// Returns the name of a missing header that the ACK would need.
+    #[inline]
     fn missing_for_ack(self, version: Version) -> Option<&'static str> {
-        let needed = match version {
-            Version::V1_0 => &[(self.message_id, name::MESSAGE_ID)][..],
-            Version::V1_1 => {
-                &[(self.message_id, name::MESSAGE_ID), (self.subscription, name::SUBSCRIPTION)]
-            }
-            Version::V1_2 => &[(self.ack, name::ACK)],
-        };
-        needed.iter().find(|(position, _)| *position == MISSING).map(|(_, name)| *name)
+        match version {
+            Version::V1_0 | Version::V1_1 if self.message_id == MISSING => Some(name::MESSAGE_ID),
+            Version::V1_1 if self.subscription == MISSING => Some(name::SUBSCRIPTION),
+            Version::V1_2 if self.ack == MISSING => Some(name::ACK),
+            _ => None,
+        }
     }
 }
 
