@@ -1,4 +1,4 @@
-//! Sessions over `stomps://`, and certificate verification.
+//! Connecting on real sockets: `stomps://`, certificate verification, and unreachable hosts.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
@@ -14,7 +14,7 @@ use stomp_tokio::rustls::crypto::ring;
 use stomp_tokio::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use stomp_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use stomp_tokio::{Config, ConnectError};
-use support::{Broker, in_time};
+use support::{Broker, Peer, in_time};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
@@ -135,6 +135,20 @@ async fn a_port_without_tls_is_an_error() {
         let url = format!("stomps://localhost:{}", broker.address().port());
         let config = Config::new(url.parse().unwrap()).tls(tls);
         assert!(config.connect().await.is_err());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn closed_port_or_unknown_host_is_an_io_error() {
+    in_time(async {
+        let closed = Peer::bind().await.url();
+        // A label this long is invalid, so the lookup fails without asking a name server.
+        let unknown = format!("stomp://{}.invalid", "a".repeat(70));
+        for url in [closed, unknown] {
+            let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
+            assert!(matches!(error, ConnectError::Io(_)), "{error}");
+        }
     })
     .await;
 }

@@ -404,3 +404,18 @@ async fn transaction_that_a_cumulative_ack_overrides_is_aborted_before_another_c
     assert_eq!(overridden.commit().await, Err(Error::Stale));
     assert_eq!(written(&mut connection).await, "BEGIN ACK:a ACK:b ABORT BEGIN COMMIT");
 }
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_ends_a_subscription_and_fails_a_repeated_ack() {
+    let client = Broker::strict().config().connect().await.unwrap();
+    let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual).await.unwrap();
+    client.send("/queue/a").await.unwrap();
+    let job = soon(jobs.next()).await.unwrap();
+    assert_eq!(job.destination(), "/queue/a");
+    job.ack().await.unwrap();
+    let stats = client.stats().await.unwrap();
+    assert_eq!((stats.frames_received, stats.frames_queued), (4, 4));
+    client.disconnect().await;
+    assert_eq!(job.ack().await, Err(Error::Closed));
+    assert!(soon(jobs.next()).await.is_none());
+}

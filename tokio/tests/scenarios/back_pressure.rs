@@ -5,7 +5,7 @@ use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
-use crate::peer::{Peer, config, give_up, secs, settle, soon, start};
+use crate::peer::{Peer, config, give_up, secs, settle, soon, start, start_as};
 
 const JOBS: usize = 500;
 
@@ -282,5 +282,32 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
         }
         settle().await;
         assert_eq!(client.stats().await.unwrap().frames_received, before + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn heart_beats_continue_while_reading_is_paused() {
+    let config = config().heart_beat(HeartBeat { outgoing: 200, incoming: 0 });
+    let (client, _peer, mut connection) = start_as(config, "heart-beat:0,200\n").await;
+    let mut full = connection.grant(client.subscribe("/queue/a").capacity(2)).await;
+    for number in 0..10 {
+        connection.deliver("1", &number.to_string()).await;
+    }
+    assert!(connection.unread().await.starts_with("\n\n\n"));
+    for number in 0..10 {
+        assert_eq!(soon(full.next()).await.unwrap().body(), &number.to_string());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn buffering_subscription_blocks_no_call() {
+    let (_broker, client) = backlog().await;
+    let jobs = client.subscribe("/queue/jobs").capacity(1).overflow(Overflow::Buffer);
+    let mut jobs = jobs.await.unwrap();
+    for number in JOBS..JOBS + 200 {
+        soon(client.send("/queue/jobs").body(job(number))).await.unwrap();
+    }
+    for number in 0..JOBS + 200 {
+        assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
     }
 }

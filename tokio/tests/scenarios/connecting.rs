@@ -10,7 +10,10 @@ use std::sync::{Arc, Mutex};
 use stomp_tokio::proto::HeartBeatTiming;
 use stomp_tokio::proto::client::Leniency;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{Backoff, Config, ConnectError, HeartBeat, SendError, State, Status};
+use stomp_tokio::{
+    Backoff, Config, ConnectError, ConnectionEvent, Credentials, HeartBeat, SendError, State,
+    Status,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::peer::{Peer, config, header, secs, settle, soon, start};
@@ -67,6 +70,7 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
         Peer::behind(Config::recommended("stomp://al:hush@a".parse().unwrap()));
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
     let error = tokio::join!(soon(config.connect()), answer).0.unwrap_err();
+    assert!(matches!(error, ConnectError::Refused(_)), "{error}");
     assert!(error.to_string().contains("Access refused") && error.source().is_some(), "{error}");
     assert!(!format!("{error} {error:?}").contains("hush"));
 }
@@ -181,4 +185,42 @@ async fn rejected_messages_do_not_lengthen_the_back_off() {
         let result = soon(client.send("/queue/forbidden")).await;
         assert!(matches!(result, Err(SendError::Rejected { .. })));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_broker_fails_connect_at_the_timeout() {
+    let (config, _peer) = Peer::behind(config().connect_timeout(secs(3)));
+    let start = Instant::now();
+    assert!(matches!(config.connect().await, Err(ConnectError::TimedOut)));
+    assert_eq!(start.elapsed(), secs(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn credentials_are_asked_for_at_each_attempt() {
+    let count = AtomicU32::new(0);
+    let config = config().credentials(move || {
+        let number = count.fetch_add(1, Ordering::Relaxed);
+        ready(Ok(Credentials::new("user", format!("token-{number}"))))
+    });
+    assert!(!format!("{config:?}").contains("token"));
+    let (_client, mut peer, connection) = start(config).await;
+    assert_eq!(header(&connection.connect, "passcode"), Some("token-0"));
+    drop(connection);
+    assert_eq!(header(&peer.accept().await.connect, "passcode"), Some("token-1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn giving_up_is_reported_and_fails_waiting_calls() {
+    let backoff = Backoff { max_attempts: Some(2), ..Backoff::default() };
+    let (client, peer, connection) = start(config().backoff(backoff)).await;
+    let (mut events, mut more_events) = (client.events(), client.events());
+    drop((peer, connection));
+    assert!(matches!(soon(more_events.recv()).await, Ok(ConnectionEvent::Disconnected { .. })));
+    assert_eq!(soon(client.send("/a")).await, Err(SendError::Closed));
+    assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::Disconnected { .. })));
+    for _ in 0..2 {
+        assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::ConnectFailed { .. })));
+    }
+    assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::Closed)));
+    assert!(soon(client.begin()).await.is_err());
 }

@@ -206,3 +206,29 @@ async fn a_resubscription_that_artemis_refuses_is_retried() {
     assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
     assert_eq!(jobs.end_reason(), None);
 }
+
+/// RabbitMQ's ERROR has no `receipt-id`.
+#[tokio::test(start_paused = true)]
+async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
+    let (client, mut peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
+    let receipt = client.send("/nowhere").start().await;
+    connection.frame().await;
+    connection.write("ERROR\nmessage:no\n\nsuch place\0").await;
+    let (message, explanation) = ("no".to_owned(), "such place".to_owned());
+    assert_eq!(soon(receipt).await, Err(SendError::Rejected { message, explanation }));
+
+    let mut connection = peer.accept().await;
+    let (one, other) = (client.send("/a").start().await, client.send("/b").start().await);
+    let (subscribed, ()) = tokio::join!(soon(client.subscribe("/nowhere")), async {
+        for _ in 0..3 {
+            connection.frame().await;
+        }
+        connection.write("ERROR\nmessage:no\n\n\0").await;
+    });
+    assert_eq!((soon(one).await, soon(other).await), (UNKNOWN, UNKNOWN));
+    assert_eq!(subscribed.unwrap_err(), Error::Rejected { message: "no".to_owned() });
+
+    let mut connection = peer.accept().await;
+    let (result, frame) = tokio::join!(soon(client.send("/c")), connection.confirm());
+    assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/c")), "nothing is resent");
+}

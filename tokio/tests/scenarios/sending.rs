@@ -1,6 +1,7 @@
 //! The order of messages, and the results that their senders get.
 
 use core::future::IntoFuture;
+use std::collections::BTreeSet;
 
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -256,4 +257,48 @@ async fn resent_message_that_times_out_does_not_block_the_next_one() {
         connection.confirm().await;
     });
     assert_eq!(new, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_sends_beyond_max_pending_all_arrive() {
+    let broker = Broker::new();
+    let client = broker.config().max_pending(10).connect().await.unwrap();
+    let mut jobs = client.subscribe("/queue/a").await.unwrap();
+    let senders = try_join_all((0..500).map(|number: u32| {
+        let client = client.clone();
+        tokio::spawn(async move { client.send("/queue/a").body(number.to_string()).await.unwrap() })
+    }));
+    let mut bodies = BTreeSet::new();
+    while bodies.len() < 500 {
+        bodies.insert(soon(jobs.next()).await.unwrap().body().clone());
+    }
+    soon(senders).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipt_header_of_the_application_is_refused() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let result = soon(client.send("/a").header("receipt", "mine")).await;
+    assert!(matches!(result, Err(SendError::Refused(_))), "{result:?}");
+    assert_eq!(connection.frame().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipt_timeout_fails_only_its_message() {
+    let (client, _peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
+    assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
+    connection.frame().await;
+    assert_eq!(tokio::join!(soon(client.send("/b")), connection.confirm()).0, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropping_the_last_handle_writes_what_was_sent_and_disconnects() {
+    let (client, _peer, mut connection) = start(config()).await;
+    client.send("/a").body("last").no_receipt().await.unwrap();
+    drop(client);
+    assert!(connection.frame().await.ends_with("\n\nlast"));
+    assert!(connection.confirm().await.starts_with("DISCONNECT\nreceipt:"));
+    let start = Instant::now();
+    assert_eq!(connection.unread().await, "");
+    assert_eq!(start.elapsed(), secs(0), "the stream has ended");
 }

@@ -426,3 +426,13 @@ async fn reused_id_gets_no_message_that_activemq_delivers_after_the_receipt() {
     let _connection = peer.accept_as(ACTIVEMQ).await;
     assert!(matches!(subscribe().await, Err(Error::Refused(_))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn dropped_subscription_unsubscribes() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let subscribe = client.subscribe("/a").header("selector", "a > 1");
+    let (jobs, frame) = tokio::join!(soon(subscribe), connection.confirm());
+    assert_eq!(header(&frame, "selector"), Some("a > 1"));
+    drop(jobs.unwrap());
+    assert_eq!(connection.frame().await, "UNSUBSCRIBE\nid:1\n\n");
+}

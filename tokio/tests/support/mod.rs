@@ -83,8 +83,6 @@ pub(crate) struct Peer {
 /// A connection to it.
 pub(crate) struct Connection {
     socket: TcpStream,
-    /// The CONNECT.
-    pub(crate) connect: String,
 }
 
 impl Peer {
@@ -99,23 +97,14 @@ impl Peer {
     /// A connection of which nothing was read.
     pub(crate) async fn accept_socket(&self) -> Connection {
         let (socket, _) = self.listener.accept().await.unwrap();
-        Connection { socket, connect: String::new() }
+        Connection { socket }
     }
 
     /// A connection whose CONNECT was answered.
     pub(crate) async fn accept(&self) -> Connection {
-        self.accept_with("").await
-    }
-
-    /// The same with heart-beats from the client.
-    pub(crate) async fn accept_beating(&self) -> Connection {
-        self.accept_with("heart-beat:0,50\n").await
-    }
-
-    async fn accept_with(&self, headers: &str) -> Connection {
         let mut connection = self.accept_socket().await;
-        connection.connect = connection.frame().await;
-        connection.write(&format!("CONNECTED\nversion:1.2\n{headers}\n\0")).await;
+        connection.frame().await;
+        connection.write("CONNECTED\nversion:1.2\n\n\0").await;
         connection
     }
 }
@@ -123,10 +112,6 @@ impl Peer {
 impl Connection {
     pub(crate) async fn write(&mut self, text: &str) {
         self.socket.write_all(text.as_bytes()).await.unwrap();
-    }
-
-    pub(crate) async fn byte(&mut self) -> u8 {
-        self.socket.read_u8().await.unwrap()
     }
 
     /// The next frame without its NUL and without heart-beats before it; empty at the end of the stream.
