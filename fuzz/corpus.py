@@ -92,7 +92,7 @@ def unescaped(text: str) -> bytes:
 
 
 def escaped(data: bytes) -> str:
-    """Writes bytes as one line, with only the escapes that tests/corpus.rs reads."""
+    """Writes bytes as one line, with only the escapes that tests/conformance/corpus.rs reads."""
     return "".join(chr(byte) if byte in PLAIN else f"\\x{byte:02x}" for byte in data)
 
 

@@ -10,6 +10,7 @@ mod escapes;
 mod framing;
 mod header_lines;
 mod limits;
+mod linear;
 mod prelude;
 mod properties;
 mod streams;

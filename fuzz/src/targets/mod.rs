@@ -1,4 +1,4 @@
-//! The checks of each fuzz target. `tests/corpus.rs` builds this folder too.
+//! The checks of each fuzz target. `tests/conformance/corpus.rs` builds this folder too.
 
 pub mod builder;
 pub mod client;

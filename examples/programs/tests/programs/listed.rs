@@ -22,7 +22,7 @@ const DOC_TESTS: [(&str, &str); 3] = [
 ];
 
 /// The tests that run the programs of `src/guide` through every way that a connection ends.
-const GUIDE_TESTS: &str = "tests/guide";
+const GUIDE_TESTS: &str = "tests/usage/guide";
 
 #[test]
 fn printed_programs_are_the_binaries() {

@@ -1,0 +1,25 @@
+//! Plays the transcripts of `tests/data/transcripts` against the client, the server and both, in every
+//! chunking. `tests/data/README.md` documents the format.
+
+mod client;
+mod player;
+mod server;
+mod transcript;
+
+use transcript::Transcript;
+
+#[test]
+fn sessions_match_every_transcript() {
+    Transcript::all().iter().for_each(player::play);
+}
+
+/// The player notices a change of any expectation.
+#[test]
+fn a_changed_transcript_fails() {
+    let changes: Vec<_> = Transcript::all().iter().flat_map(Transcript::changes).collect();
+    assert!(changes.len() > 500, "{}", changes.len());
+    for (what, changed) in changes {
+        let played = std::panic::catch_unwind(|| player::play(&changed));
+        assert!(played.is_err(), "{}: the player did not notice {what}", changed.0["id"]);
+    }
+}

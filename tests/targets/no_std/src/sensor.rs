@@ -1,0 +1,42 @@
+//! The sensor of the guide, driven from C.
+
+include!("../../../../examples/programs/src/guide/sensor.rs");
+
+/// What C calls for bytes: it gives or takes at most `len`, and says how many; more: the stream ended.
+type Carry = extern "C" fn(bytes: *mut u8, len: usize) -> usize;
+
+struct Calls {
+    read: Carry,
+    write: Carry,
+    close_write: extern "C" fn(),
+}
+
+impl Wire for Calls {
+    fn read(&mut self, bytes: &mut [u8]) -> Option<usize> {
+        let read = (self.read)(bytes.as_mut_ptr(), bytes.len());
+        Some(read).filter(|read| *read <= bytes.len())
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> usize {
+        (self.write)(bytes.as_ptr().cast_mut(), bytes.len()).min(bytes.len())
+    }
+
+    fn close_write(&mut self) {
+        (self.close_write)();
+    }
+}
+
+/// Sends one value and waits for its end; whether it was confirmed.
+#[unsafe(no_mangle)]
+pub extern "C" fn send_value(
+    clock: extern "C" fn() -> u64,
+    read: Carry,
+    write: Carry,
+    close_write: extern "C" fn(),
+) -> bool {
+    let Ok(mut sensor) = Sensor::new(Millis(clock())) else { return false };
+    sensor.measure(42);
+    let mut calls = Calls { read, write, close_write };
+    while sensor.turn(Millis(clock()), &mut calls).is_some() && sensor.confirmed == 0 {}
+    sensor.confirmed > 0
+}

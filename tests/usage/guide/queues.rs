@@ -1,0 +1,161 @@
+//! The broker with its queues: what it keeps of its clients, however they leave.
+
+include!("../../../examples/programs/src/guide/queues.rs");
+
+const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\npasscode:hush\n\n\0";
+const SEND: &str = "SEND\ndestination:/queue/a\n\nhi\0";
+const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
+const DISCONNECT: &str = "DISCONNECT\nreceipt:d\n\n\0";
+
+/// What the client has sent before it leaves, and how many messages wait when it is gone.
+const SAID: [(&[&str], usize); 8] = [
+    (&[], 0),
+    (&["CONNECT\nacc"], 0),
+    (&["CONNECT\naccept-version:1.2\nhost:h\npasscode:?\n\n\0"], 0),
+    (&[CONNECT], 0),
+    (&[CONNECT, SEND], 1),
+    (&[CONNECT, SEND, SUBSCRIBE], 1),
+    (&[CONNECT, SEND, SUBSCRIBE, "SEND\ndestination:/queue/a\n\nhal"], 1),
+    (&[CONNECT, SEND, SUBSCRIBE, DISCONNECT], 1),
+];
+
+#[test]
+fn queues_lose_nothing_when_a_client_ends_its_stream() {
+    for (said, waiting) in SAID {
+        let mut broker = after(said);
+        broker.sessions[0].handle_eof();
+        assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
+        assert_waiting(&broker, waiting, said);
+    }
+}
+
+#[test]
+fn queues_lose_nothing_when_a_connection_is_lost() {
+    for (said, waiting) in SAID {
+        let mut broker = after(said);
+        broker.sessions[0].handle_lost();
+        assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
+        assert_waiting(&broker, waiting, said);
+    }
+}
+
+#[test]
+fn queues_lose_nothing_when_the_end_comes_with_the_last_frame() {
+    for (said, waiting) in SAID {
+        let Some((last, before)) = said.split_last() else { continue };
+        for lose in [Server::handle_eof, Server::handle_lost] {
+            let mut broker = after(before);
+            broker.sessions[0].receive(last.as_bytes());
+            lose(&mut broker.sessions[0]);
+            assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
+            assert_waiting(&broker, waiting, said);
+        }
+    }
+}
+
+/// A session that has ended by itself does not wait for ever for its client.
+#[test]
+fn session_ends_when_its_client_never_reads_nor_leaves() {
+    let malformed = "BOGUS\n\n\0";
+    for said in
+        [&[][..], SAID[2].0, SAID[7].0, &[malformed], &[CONNECT, SEND, SUBSCRIBE, malformed]]
+    {
+        for reads in [true, false] {
+            let mut broker = new();
+            for bytes in said {
+                broker.sessions[0].receive(bytes.as_bytes());
+                act(&mut broker, Duration::ZERO, reads);
+            }
+            let mut now = Duration::ZERO;
+            let is_over = (0..100).any(|_| {
+                act(&mut broker, now, reads);
+                match broker.sessions[0].poll_io(now) {
+                    Io::Wait { deadline, .. } => {
+                        now = deadline.expect("a deadline").max(now);
+                        false
+                    }
+                    Io::CloseWrite => false,
+                    Io::Finished => true,
+                }
+            });
+            assert!(is_over, "{said:?}");
+            assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{said:?}");
+        }
+    }
+}
+
+/// Messages that a stalled consumer cannot take go to another one.
+#[test]
+fn messages_wait_when_their_consumer_never_reads() {
+    const COUNT: usize = 100;
+    let now = Duration::ZERO;
+    let config = ServerConfig::new()
+        .limits(stomp_proto::Limits { max_outbox_len: 1000, ..stomp_proto::Limits::SERVER });
+    let mut broker = Broker::default();
+    broker.sessions.extend([Server::new(config, now), Server::new(ServerConfig::default(), now)]);
+    broker.sessions[0].receive([CONNECT, SUBSCRIBE].concat().as_bytes());
+    act(&mut broker, now, false);
+    broker.turn(1, now, CONNECT);
+    for number in 0..COUNT {
+        broker.turn(1, now, &format!("SEND\ndestination:/queue/a\n\n{number}\0"));
+    }
+    let waiting = broker.queues["/queue/a"].waiting.len();
+    assert!((1..COUNT).contains(&waiting), "{waiting}");
+
+    broker.sessions[0].handle_lost();
+    assert_eq!(finish(&mut broker), now);
+    assert_waiting(&broker, COUNT, &[]);
+    let written = broker.turn(1, now, SUBSCRIBE);
+    let bodies: Vec<_> = written.split_terminator('\0').map(|it| it.rsplit('\n').next()).collect();
+    let numbers: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
+    assert_eq!(bodies, numbers.iter().map(|it| Some(&**it)).collect::<Vec<_>>());
+}
+
+fn after(said: &[&str]) -> Broker {
+    let mut broker = new();
+    for bytes in said {
+        broker.turn(0, Duration::ZERO, bytes);
+    }
+    broker
+}
+
+fn new() -> Broker {
+    let mut broker = Broker::default();
+    broker.sessions.push(Server::new(ServerConfig::default(), Duration::ZERO));
+    broker
+}
+
+/// Acts on the events of the first session.
+fn act(broker: &mut Broker, now: Duration, reads: bool) {
+    if reads {
+        broker.turn(0, now, "");
+        return;
+    }
+    while let Some(event) = broker.sessions[0].poll_event(now) {
+        broker.handle(0, event);
+    }
+}
+
+/// Drives the first session until it is finished, and returns the time.
+fn finish(broker: &mut Broker) -> Duration {
+    let mut now = Duration::ZERO;
+    for _ in 0..100 {
+        broker.turn(0, now, "");
+        match broker.sessions[0].poll_io(now) {
+            Io::Wait { deadline, .. } => now = deadline.expect("a deadline").max(now),
+            Io::CloseWrite => {}
+            Io::Finished => {
+                assert_eq!(broker.sessions[0].poll_io(now), Io::Finished);
+                return now;
+            }
+        }
+    }
+    panic!("the session does not end");
+}
+
+/// Asserts that no subscriber remains, and how many messages are queued.
+fn assert_waiting(broker: &Broker, waiting: usize, said: &[&str]) {
+    assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{said:?}");
+    let found: usize = broker.queues.values().map(|queue| queue.waiting.len()).sum();
+    assert_eq!(found, waiting, "{said:?}");
+}

@@ -1,0 +1,151 @@
+//! The worker of the guide, a client: it ends, whatever its broker does.
+
+use stomp_proto::codec::{DecodeError, DecodeErrorKind};
+use stomp_proto::{HeartBeat, ProtocolError};
+
+include!("../../../examples/programs/src/guide/worker.rs");
+
+const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
+const ORDER: &str =
+    "MESSAGE\nsubscription:1\nmessage-id:m7\nack:a7\ndestination:/queue/orders\n\ntea?\0";
+const DONE: &str = "RECEIPT\nreceipt-id:1\n\n\0";
+
+/// What the broker has sent before it ends the connection.
+const SENT: [&[&str]; 6] = [
+    &[],
+    &["CONNECTED\nver"],
+    &[CONNECTED],
+    &[CONNECTED, ORDER],
+    &[CONNECTED, ORDER, "RECEIPT\nrec"],
+    &[CONNECTED, ORDER, DONE],
+];
+
+#[test]
+fn worker_ends_when_the_broker_ends_its_stream() {
+    for sent in SENT {
+        let (mut client, mut worker) = after(sent);
+        client.handle_eof();
+        assert_eq!(finish(&mut client, &mut worker, Duration::ZERO), Duration::ZERO, "{sent:?}");
+        assert_eof(worker.end, sent);
+    }
+}
+
+#[test]
+fn worker_ends_when_the_connection_is_lost() {
+    for sent in SENT {
+        let (mut client, mut worker) = after(sent);
+        client.handle_lost();
+        assert_eq!(finish(&mut client, &mut worker, Duration::ZERO), Duration::ZERO, "{sent:?}");
+        assert_eq!(worker.end, Some(CloseReason::Lost), "{sent:?}");
+    }
+}
+
+/// The last frame and the end of the stream can come in one read.
+#[test]
+fn worker_ends_when_the_end_comes_with_the_last_frame() {
+    for sent in SENT {
+        let Some((last, before)) = sent.split_last() else { continue };
+        for lose in [Client::handle_eof, Client::handle_lost] {
+            let (mut client, mut worker) = after(before);
+            client.receive(last.as_bytes());
+            lose(&mut client);
+            finish(&mut client, &mut worker, Duration::ZERO);
+            match worker.end {
+                Some(CloseReason::Lost) => {}
+                end => assert_eof(end, sent),
+            }
+        }
+    }
+}
+
+#[test]
+fn worker_ends_when_the_broker_never_answers() {
+    for sent in SENT {
+        let (mut client, mut worker) = after(sent);
+        finish(&mut client, &mut worker, Duration::ZERO);
+        let end = if sent.concat().starts_with(CONNECTED) {
+            CloseReason::PeerSilent
+        } else {
+            CloseReason::TimedOut
+        };
+        assert_eq!(worker.end, Some(end), "{sent:?}");
+    }
+}
+
+/// Nothing is written from the outbox.
+#[test]
+fn worker_ends_when_the_broker_never_reads() {
+    for sent in SENT {
+        let (mut client, mut worker) = new();
+        for bytes in sent {
+            client.receive(bytes.as_bytes());
+            act(&mut client, &mut worker, Duration::ZERO);
+        }
+        let mut now = Duration::ZERO;
+        let is_over = (0..1000).any(|_| {
+            act(&mut client, &mut worker, now);
+            match client.poll_io(now) {
+                Io::Wait { write, deadline, .. } => {
+                    assert!(write || worker.end.is_some(), "{sent:?}");
+                    now = deadline.expect("a deadline").max(now);
+                    false
+                }
+                Io::CloseWrite => false,
+                Io::Finished => true,
+            }
+        });
+        assert!(is_over && worker.end.is_some(), "{sent:?}");
+        assert_eq!(client.poll_io(now), Io::Finished, "{sent:?}");
+    }
+}
+
+/// A worker whose broker has sent this.
+fn after(sent: &[&str]) -> (Client<Duration>, Worker) {
+    let (mut client, mut worker) = new();
+    for bytes in sent {
+        assert!(turn(&mut client, &mut worker, Duration::ZERO, bytes).is_ok(), "{sent:?}");
+    }
+    (client, worker)
+}
+
+fn new() -> (Client<Duration>, Worker) {
+    let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };
+    let config = ClientConfig::new("broker.example").heart_beat(heart_beat);
+    (Client::new(config, Duration::ZERO).unwrap(), Worker::default())
+}
+
+/// Acts on the events, and writes nothing.
+fn act(client: &mut Client<Duration>, worker: &mut Worker, now: Duration) {
+    while let Some(event) = client.poll_event(now) {
+        assert!(worker.handle(event, client, now).is_ok());
+    }
+}
+
+/// The end of the stream is an error only in the middle of a frame.
+fn assert_eof(end: Option<CloseReason>, sent: &[&str]) {
+    let is_cut_off = sent.last().is_some_and(|last| !last.ends_with('\0'));
+    match end {
+        // Only the answer to DISCONNECT is missing.
+        Some(CloseReason::Disconnected) => assert_eq!(sent.last(), Some(&DONE)),
+        Some(CloseReason::Protocol(ProtocolError::Decode(DecodeError { kind, .. }))) => {
+            assert!(is_cut_off && kind == DecodeErrorKind::Truncated, "{sent:?}: {kind:?}");
+        }
+        end => assert!(!is_cut_off && end == Some(CloseReason::Eof), "{sent:?}: {end:?}"),
+    }
+}
+
+/// Goes on until the session is finished, and returns the time then.
+fn finish(client: &mut Client<Duration>, worker: &mut Worker, mut now: Duration) -> Duration {
+    for _ in 0..1000 {
+        assert!(turn(client, worker, now, "").is_ok());
+        match client.poll_io(now) {
+            Io::Wait { deadline, .. } => now = deadline.expect("a deadline").max(now),
+            Io::CloseWrite => {}
+            Io::Finished => {
+                assert_eq!(client.poll_io(now), Io::Finished);
+                return now;
+            }
+        }
+    }
+    panic!("the session does not end");
+}

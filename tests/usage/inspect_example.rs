@@ -1,0 +1,712 @@
+//! The command line of the example `inspect`: what it prints and how it ends.
+
+#[path = "../../examples/inspect/main.rs"]
+#[expect(dead_code, reason = "its `main` would need a process of its own")]
+mod inspect;
+
+use core::cell::Cell;
+use std::io::{self, ErrorKind, Write};
+#[cfg(target_os = "linux")]
+use std::process::{Command, Stdio};
+use std::{env, fs};
+
+use inspect::Verdict::{self, Broken, Valid};
+
+const NO_TITLE: &str = "expected `connection NAME tcp` or `connection NAME ws`";
+const NO_READ: &str =
+    "expected milliseconds, c2s or s2c, and the bytes, separated by single spaces";
+const NO_ESCAPE: &str =
+    "a backslash needs n, r, t, a backslash, a quote, or x and two digits after it";
+
+/// A session on 1.1: a client in a hurry, beats, a malformed header that the broker relays, a body
+/// in two reads, and a client that ends with an escape of no version.
+const SESSION: &str = r"# STOMP transcript: session
+# ms, direction, bytes
+connection 1 tcp
+0 c2s CONNECT\naccept-version:1.0,1.1\npasscode:s\\ecret\nhost:h\n\n\x00SUB
+0 c2s SCRIBE\nid:0\ndestination:/queue/a\\cb\nesc:\x1b[2J\n\n\x00
+3 s2c CONNECTED\nversion:1.1\n\n\x00\n
+1003 s2c \n
+1004 c2s \n
+2004 s2c \r\n
+2210 s2c MESSAGE\ndestination:/queue/a\\cb\nmessage-id:7\nsubscription:0\nk:a\\tb\n\nh\xc3\xa9\nllo
+2211 s2c \x00
+2215 c2s SEND\ndestination:/q\ncontent-length:4\n\nb\x00\xff\\\x00\n\n
+2218 s2c
+2300 c2s ACK\nmessage-id:7\\\n
+2300 c2s
+";
+
+/// Two connections, the first of which ends inside a frame of the client.
+const TWO_CONNECTIONS: &str = r"# STOMP transcript: two
+connection probe/10 tcp
+5 c2s CONNECT\n\n\x00SEND\nk: v\n\n\x00SEND\n
+9 s2c CONNECTED\n\n\x00
+12 c2s
+connection probe/12 ws
+5 c2s STOMP\naccept-version:1.2\n\n\x00
+6 s2c ERROR\n\nno\x00
+";
+
+#[test]
+fn plain_output_is_in_time_order() {
+    let shown = r"
+connection 1 (tcp)
+     0 ms → CONNECT
+              accept-version: 1.0,1.1
+              passcode: …
+              host: h
+     0 ms → SUBSCRIBE
+              id: 0
+              destination: /queue/a:b
+              esc: \u{1b}[2J
+     3 ms ← CONNECTED
+              version: 1.1
+     3 ms ← 3 EOLs until 2004 ms
+  1004 ms → 1 EOL
+  2211 ms ← MESSAGE
+              destination: /queue/a:b
+              message-id: 7
+              subscription: 0
+              malformed header: k:a\\tb
+              [7 bytes] hé\nllo
+  2215 ms → SEND
+              destination: /q
+              content-length: 4
+              [4 bytes] b\0\xff\\
+  2215 ms → 2 EOLs
+  2300 ms → error: header line 1 (message-id) has an undefined escape at byte 13 (stream offset 169), in line 14 of the input
+";
+    assert_eq!(inspect(&["-"], SESSION), ended(Broken, shown.trim_start_matches('\n')));
+}
+
+#[test]
+fn plain_output_has_a_heading_per_connection() {
+    let shown = r"
+connection probe/10 (tcp)
+     5 ms → CONNECT
+     5 ms → SEND
+              k: v
+     9 ms ← CONNECTED
+    12 ms → error: stream ended inside a frame, before byte 1 of its header line 1 (stream offset 27), in line 5 of the input
+
+connection probe/12 (ws)
+     5 ms → STOMP
+              accept-version: 1.2
+     6 ms ← ERROR
+              [2 bytes] no
+";
+    assert_eq!(inspect(&["-"], TWO_CONNECTIONS), ended(Broken, shown.trim_start_matches('\n')));
+    let (_, json) = inspect(&["--json", "-"], TWO_CONNECTIONS).unwrap();
+    let headings: Vec<_> = json.lines().step_by(5).collect();
+    assert_eq!(headings, [r#"{"connection":"probe/10"}"#, r#"{"connection":"probe/12"}"#]);
+}
+
+#[test]
+fn plain_output_omits_unknown_times_and_truncates_bodies() {
+    let long = "é\t".repeat(40);
+    let shown = format!("→ SEND\n    [120 bytes] {}…\n→ 1 EOL\n", r"é\t".repeat(32));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), ended(Valid, &shown));
+    let shown = format!("→ SEND\n    [64 bytes] {}\n", "x".repeat(64));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{}\0", "x".repeat(64))), ended(Valid, &shown));
+}
+
+#[test]
+fn plain_output_hides_credentials() {
+    let connect =
+        b"CONNECT\npasscode:hush\nPasscode:hush\nAuthorization:hush\npasscode:hush\xff\n\n\0";
+    let shown = "← CONNECT
+    passcode: …
+    Passcode: …
+    Authorization: …
+    malformed header: …
+";
+    assert_eq!(inspect(&["--from", "server", "-"], connect), ended(Valid, shown));
+}
+
+#[test]
+fn json_has_one_line_per_frame_eol_run_or_error() {
+    let sent = r#""command":"SEND","headers":[["destination","/q"]],"body":"hi","body_len":2"#;
+    let kept = r#""command":"SEND","headers":[],"body":"","body_len":0,"malformed":["no colon"]"#;
+    let (malformed, rejected) = ("SEND\nno colon\n\n\0", r#""error":"MissingColon","offset":13"#);
+    for (option, bytes, from, fields) in [
+        ("--", "SEND\ndestination:/q\n\nhi\0", "client", sent),
+        ("--from=server", "\n\r\n\n", "server", r#""eols":3"#),
+        ("--version=1.2", "SEND\nk:\\t\n\n\0", "client", r#""error":"InvalidEscape","offset":7"#),
+        ("--", "SEND\n\nhi", "client", r#""error":"Truncated","offset":8"#),
+        ("--", malformed, "client", rejected),
+        ("--from=client", malformed, "client", rejected),
+        ("--from=server", malformed, "server", kept),
+    ] {
+        let verdict = if fields.contains("error") { Broken } else { Valid };
+        assert_json(&[option, "-"], bytes, verdict, &[&format!(r#"{{"from":"{from}",{fields}}}"#)]);
+    }
+    let error = r#"{"from":"client","error":"TooManyEols","offset":64}"#;
+    assert_json(&["-"], "\n".repeat(65), Broken, &[r#"{"from":"client","eols":64}"#, error]);
+}
+
+/// What people get for these reads of one connection, with single blanks and in one line.
+fn timeline(reads: &[&str]) -> String {
+    let file = format!("connection 1 tcp\n{}\n", reads.join("\n"));
+    let (_, shown) = inspect(&["-"], file).unwrap_or_else(|failure| (Broken, failure));
+    shown.lines().skip(1).flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn json_includes_times_malformed_lines_and_credentials() {
+    assert_json(
+        &["-"],
+        SESSION,
+        Broken,
+        &[
+            r#"{"connection":"1"}"#,
+            r#"{"from":"client","command":"CONNECT","headers":[["accept-version","1.0,1.1"],["passcode","s\\ecret"],["host","h"]],"body":"","body_len":0,"at_ms":0}"#,
+            r#"{"from":"client","command":"SUBSCRIBE","headers":[["id","0"],["destination","/queue/a:b"],["esc","\u001b[2J"]],"body":"","body_len":0,"at_ms":0}"#,
+            r#"{"from":"server","command":"CONNECTED","headers":[["version","1.1"]],"body":"","body_len":0,"at_ms":3}"#,
+            r#"{"from":"server","eols":3,"at_ms":3}"#,
+            r#"{"from":"client","eols":1,"at_ms":1004}"#,
+            r#"{"from":"server","command":"MESSAGE","headers":[["destination","/queue/a:b"],["message-id","7"],["subscription","0"]],"body":"h\\xc3\\xa9\\nllo","body_len":7,"malformed":["k:a\\\\tb"],"at_ms":2211}"#,
+            r#"{"from":"client","command":"SEND","headers":[["destination","/q"],["content-length","4"]],"body":"b\\x00\\xff\\\\","body_len":4,"at_ms":2215}"#,
+            r#"{"from":"client","eols":2,"at_ms":2215}"#,
+            r#"{"from":"client","error":"InvalidEscape","offset":169,"at_ms":2300}"#,
+        ],
+    );
+}
+
+#[test]
+fn frame_from_either_side_ends_a_run_of_eols() {
+    let reads = [
+        r"1 s2c CONNECTED\n\n\x00\n",
+        r"2 c2s CONNECT\n\n\x00",
+        r"3 s2c \n",
+        r"4 s2c RECEIPT\n\n\x00",
+        r"5 s2c \n",
+    ];
+    let shown =
+        "1 ms ← CONNECTED 1 ms ← 1 EOL 2 ms → CONNECT 3 ms ← 1 EOL 4 ms ← RECEIPT 5 ms ← 1 EOL";
+    assert_eq!(timeline(&reads), shown);
+}
+
+#[test]
+fn an_error_stops_its_direction_alone() {
+    let shown = "1 ms → error: peer speaks HTTP, not STOMP, in line 2 of the input 3 ms ← ERROR";
+    assert_eq!(timeline(&[r"1 c2s GET / HTTP/1.1\n", r"2 c2s \n", r"3 s2c ERROR\n\n\x00"]), shown);
+    let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
+    assert_json(&["-"], "GET / HTTP/1.1\n", Broken, &[error]);
+}
+
+#[test]
+fn a_client_that_is_never_connected_has_no_version() {
+    let read = r"1 c2s CONNECT\naccept-version:1.2\n\n\x00SEND\nk: a\\c\n\n\x00";
+    let (verdict, shown) = inspect(&["--json", "-"], format!("connection 1 tcp\n{read}")).unwrap();
+    assert!(verdict == Valid && shown.contains(r#"[["k"," a\\c"]]"#), "{shown}");
+}
+
+#[test]
+fn the_version_is_the_given_one_or_else_that_of_the_stream() {
+    let connect = "CONNECT\naccept-version:1.2\n\n\0";
+    for (option, first, value) in [
+        ("--version=pre", "", r" a\\n"),
+        ("--version=1.0", "", r"a\\n"),
+        ("--version=1.1", "", r" a\n"),
+        ("--version=1.2", "", r" a\n"),
+        ("--version=pre", connect, r" a\\n"),
+        ("--version=1.0", connect, r"a\\n"),
+        ("--", "", r" a\\r"),
+        ("--", "CONNECT\n\n\0", r"a\\r"),
+        ("--", "CONNECT\naccept-version:1.2,1.0,9.9\n\n\0", r" a\r"),
+        ("--", "STOMP\naccept-version:1.0,1.2\n\n\0", r" a\r"),
+        ("--", "CONNECT\naccept-version:2.0\n\n\0", r" a\\r"),
+        ("--", "CONNECTED\n\n\0", r"a\\r"),
+        ("--", "CONNECTED\nversion:1.2\n\n\0", r" a\r"),
+        ("--", "CONNECTED\nversion:2.0\n\n\0", r" a\\r"),
+    ] {
+        let bytes = format!("{first}SEND\nk: a\\{}\n\n\0", value.chars().last().unwrap());
+        let (_, shown) = inspect(&["--json", option, "-"], bytes).unwrap();
+        assert!(shown.contains(&format!(r#"[["k","{value}"]]"#)), "{option} {first:?} {shown}");
+    }
+}
+
+/// A client reads more header lines than a server, and so does who looks at what it was sent.
+#[test]
+fn from_option_selects_the_limits() {
+    let lines = "a:1\n".repeat(129);
+    let message = |command: &str| format!("{command}\n{lines}\n\0");
+    let (verdict, shown) = inspect(&["--json", "-"], message("MESSAGE")).unwrap();
+    assert!(verdict == Valid && !shown.contains("error"), "{shown}");
+    let broken = r#"{"from":"client","error":"TooManyHeaders","offset":517}"#;
+    assert_json(&["-"], message("SEND"), Broken, &[broken]);
+}
+
+#[test]
+fn sender_is_inferred_from_the_first_command_by_default() {
+    for (bytes, sender) in [
+        ("CONNECT\n\n\0", "client"),
+        ("CONNECTED\n\n\0", "server"),
+        ("\n\r\nMESSAGE\n\n\0", "server"),
+        ("RECEIPT\n\n\0", "server"),
+        ("ERROR\n\n\0", "server"),
+        ("SEND\n\nERROR\0", "client"),
+        ("\n", "client"),
+    ] {
+        let (_, shown) = inspect(&["--json", "-"], bytes).unwrap();
+        assert!(shown.starts_with(&format!(r#"{{"from":"{sender}""#)), "{bytes:?} {shown}");
+    }
+    let beat = r#"{"from":"client","eols":1}"#;
+    assert_json(&["--from", "client", "-"], "\n", Valid, &[beat]);
+    assert_json(&["-"], "", Valid, &[]);
+}
+
+#[test]
+fn plain_output_escapes_misleading_characters() {
+    let misleading = "a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
+    let shown = r"a\u{202e}b\u{2028}c\u{2069}d\u{200b}e\u{feff}f\u{85}g\u{61c}h\u{e0041}";
+    let bytes = format!("SEND\n{misleading}:{misleading}\n\n{misleading}\0");
+    let len = misleading.len();
+    let shown = format!("→ SEND\n    {shown}: {shown}\n    [{len} bytes] {shown}\n");
+    assert_eq!(inspect(&["-"], bytes), ended(Valid, &shown));
+
+    let (_, shown) = inspect(
+        &["-"],
+        "# STOMP transcript\nconnection \u{202e}1 \u{2066}tcp\n1 c2s SEND\\nk:\\xff\\n\\n\\x00\n",
+    )
+    .unwrap();
+    assert_eq!(
+        shown,
+        "connection \\u{202e}1 (\\u{2066}tcp)\n     1 ms → error: header line 1 is not UTF-8 at byte 3 (stream offset 7), in line 3 of the input\n"
+    );
+}
+
+#[test]
+fn json_escapes_misleading_characters() {
+    let bytes = "SEND\n\u{202e}:\u{2028}\u{e0041}\u{85}é\n\n\u{202e}\0";
+    let line = r#"{"from":"client","command":"SEND","headers":[["\u202e","\u2028\udb40\udc41\u0085é"]],"body":"\\xe2\\x80\\xae","body_len":3}"#;
+    assert_json(&["-"], bytes, Valid, &[line]);
+    let headers: serde_json::Value = serde_json::from_str(line).unwrap();
+    assert_eq!(headers["headers"][0][1], "\u{2028}\u{e0041}\u{85}é");
+}
+
+#[test]
+fn files_of_another_kind_get_a_hint() {
+    let assert_hint = |start: &[u8], kind: &str, command: &str| {
+        let said = format!("standard input is {kind} {command} | inspect -");
+        assert_eq!(inspect(&["-"], start), Err(said));
+    };
+    let assert_packets = |start: &[u8], kind| {
+        let kind = format!("a {kind} file: packets, not a stream; take the stream out of it with");
+        assert_hint(start, &kind, "tshark -r FILE -q -z follow,tcp,raw,0");
+    };
+    for bytes in [u32::to_le_bytes, u32::to_be_bytes] {
+        for magic in [0xa1b2_c3d4, 0xa1b2_3c4d, 0xa1b2_cd34] {
+            assert_packets(&[magic, 2].map(bytes).concat(), "pcap");
+        }
+        assert_packets(&[0x0a0d_0d0a, 28, 0x1a2b_3c4d, 1].map(bytes).concat(), "pcapng");
+    }
+    assert_packets(b"snoop\0\0\0", "snoop");
+    assert_hint(b"\x1f\x8b\x08", "compressed by gzip:", "try gzip -dc FILE");
+    assert_hint(b"\x28\xb5\x2f\xfd", "compressed by zstd:", "try zstd -dc FILE");
+    assert_hint(b"\xfd7zXZ\0", "compressed by xz:", "try xz -dc FILE");
+    assert_hint(b"BZh9", "compressed by bzip2:", "try bzip2 -dc FILE");
+    assert_hint(b"PK\x03\x04", "a zip file:", "try unzip -p FILE");
+    let kind = "text in UTF-16, and STOMP is UTF-8:";
+    assert_hint(b"\xff\xfeS\0", kind, "try iconv -f UTF-16 -t UTF-8 FILE");
+    let kind = "text with a byte order mark, which STOMP has none of:";
+    assert_hint(b"\xef\xbb\xbfSEND\n", kind, "try tail -c +4 FILE");
+    // Line ends in front of a frame are STOMP, though a pcapng file starts with them.
+    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), ended(Valid, "→ 2 EOLs\n→ SEND\n"));
+}
+
+#[test]
+fn a_line_of_any_length_is_one_read() {
+    let connected =
+        r#"{"from":"server","command":"CONNECTED","headers":[],"body":"","body_len":0,"at_ms":1}"#;
+    // Escapes and the line end stand astride the pieces that the line is read in.
+    for shift in 0..5 {
+        let start = "x".repeat(16_384 - 40 + shift);
+        let body = format!("{start}{}", r"\xe9\n\\".repeat(8_000));
+        for end in ["\n", "\r\n", ""] {
+            let file = format!(
+                "# STOMP transcript\nconnection 1 tcp\n1 s2c CONNECTED\\n\\n\\x00\n\
+                 5 s2c ERROR\\n\\n{body}\\x00{end}"
+            );
+            let line = format!(
+                r#"{{"from":"server","command":"ERROR","headers":[],"body":"{}","body_len":{},"at_ms":5}}"#,
+                body.replace('\\', r"\\"),
+                start.len() + 3 * 8_000,
+            );
+            assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#, connected, &line]);
+        }
+    }
+    let comment = "x".repeat(100_000);
+    let file = format!("# STOMP transcript {comment}\nconnection 1 tcp\n# {comment}\n");
+    assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#]);
+    let file = format!("# STOMP transcript\nconnection {comment} tcp\n");
+    let said = format!("line 2 of the transcript is malformed: {NO_TITLE}");
+    assert_eq!(inspect(&["-"], file), Err(said));
+}
+
+#[test]
+fn a_version_that_comes_too_late_is_not_waited_for() {
+    let sends = format!("2 c2s SEND\\nk:a\\\\nb\\n\\n{}\\x00\n", "x".repeat(4_000));
+    let [early, late] = [200, 300].map(|count| {
+        let file = format!(
+            "# STOMP transcript\nconnection 1 tcp\n{}3 s2c CONNECTED\\nversion:1.2\\n\\n\\x00\n",
+            sends.repeat(count).replacen("SEND", "CONNECT\\naccept-version:1.2\\n\\n\\x00SEND", 1)
+        );
+        inspect(&["-"], file).unwrap().1
+    });
+    assert_eq!((early.matches(r"k: a\nb").count(), early.matches(r"k: a\\nb").count()), (200, 0));
+    assert_eq!((late.matches(r"k: a\nb").count(), late.matches(r"k: a\\nb").count()), (0, 300));
+}
+
+#[test]
+fn what_precedes_a_malformed_line_is_printed() {
+    let file = "# STOMP transcript\nconnection 1 tcp\n1 c2s SEND\\n\\n\\x00\\n\nnonsense\n";
+    let mut out = Vec::new();
+    let failure = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
+    assert_eq!(failure.to_string(), format!("line 4 of the transcript is malformed: {NO_READ}"));
+    let shown = "connection 1 (tcp)\n     1 ms → SEND\n     1 ms → 1 EOL\n";
+    assert_eq!(String::from_utf8(out).unwrap(), shown);
+}
+
+#[test]
+fn what_was_read_is_printed_before_more_is_read() {
+    /// Gives one frame, and fails when it is asked for more before that was printed.
+    struct Slow<'a>(&'a Cell<usize>, &'a [u8]);
+    impl io::Read for Slow<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            if self.1.is_empty() && self.0.get() == 0 {
+                return Err(io::Error::other("nothing was printed"));
+            }
+            self.1.read(buffer)
+        }
+    }
+    struct Counted<'a>(&'a Cell<usize>);
+    impl Write for Counted<'_> {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.set(self.0.get() + bytes.len());
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let printed = Cell::new(0);
+    let mut slow = Slow(&printed, b"SEND\ndestination:/queue/a\n\nhello\0");
+    let verdict = inspect::run(["-"], &mut slow, &mut Counted(&printed)).unwrap();
+    assert_eq!(verdict, Valid);
+}
+
+/// The test runs itself as the process whose memory is looked at.
+#[cfg(target_os = "linux")]
+#[test]
+fn memory_does_not_grow_with_the_input() {
+    const NAME: &str = "inspect_example::memory_does_not_grow_with_the_input";
+    const ARGS: &str = "INSPECT_ARGS";
+    /// In KiB. Buffering the input would exceed it.
+    const BOUND: u64 = 24 << 10;
+    let input_len: usize = stomp_test::quick_or_full(25 << 20, 64 << 20);
+    if let Ok(args) = env::var(ARGS) {
+        inspect::run(args.split(' '), &mut io::stdin().lock(), &mut io::sink()).unwrap();
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let peak = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
+        writeln!(io::stderr(), "{peak}").unwrap();
+        return;
+    }
+    let frame = format!("SEND\ndestination:/queue/a\n\n{}\0\n", "x".repeat(4_000));
+    let connected = "# STOMP transcript\nconnection 1 tcp\n0 s2c CONNECTED\\n\\n\\x00\n";
+    let escaped = frame.as_bytes().escape_ascii().to_string();
+    for (args, start, more) in [
+        ("-", "CONNECT\n\n\0", &frame),
+        ("--json /dev/stdin", "CONNECT\n\n\0", &frame),
+        ("/dev/stdin", connected, &format!("1 c2s {escaped}\n2 s2c \\n\n")),
+        ("-", "# STOMP transcript\nconnection 1 tcp\n", &format!("1 c2s {escaped}\n")),
+        ("-", "# STOMP transcript\nconnection 1 tcp\n1 c2s \\n", &escaped),
+    ] {
+        let mut child = Command::new(env::current_exe().unwrap())
+            .args([NAME, "--exact", "--nocapture"])
+            .env(ARGS, args)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut stdin = child.stdin.take().unwrap();
+        stdin.write_all(start.as_bytes()).unwrap();
+        for _ in 0..input_len / more.len() {
+            stdin.write_all(more.as_bytes()).unwrap();
+        }
+        drop(stdin);
+        let output = child.wait_with_output().unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        let peak = said.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+        let peak: u64 = peak.trim().strip_suffix(" kB").unwrap().parse().unwrap();
+        assert!(peak < BOUND, "{peak} KiB for {args} and {start:?}");
+    }
+}
+
+#[test]
+fn files_are_read() {
+    let file =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/captures/raw-auth-ok-activemq_auth_42211.txt");
+    let (verdict, shown) = inspect(&[file], "not looked at").unwrap();
+    assert_eq!(verdict, Valid);
+    assert!(shown.contains("← CONNECTED\n"), "{shown}");
+}
+
+#[test]
+fn help_is_printed_at_once() {
+    for args in [&["--help"][..], &["-h"], &["--json", "--help", "file"]] {
+        let (verdict, shown) = inspect(args, "").unwrap();
+        assert_eq!(verdict, Valid);
+        assert!(shown.contains("Usage: inspect [--json]"), "{shown}");
+    }
+}
+
+#[test]
+fn wrong_usage_is_reported_in_one_line() {
+    let both = "--from and --version are not for transcripts, which tell both";
+    for (args, said) in [
+        (&[][..], "no FILE given, see --help"),
+        (&["a", "b"], "unexpected argument \"b\""),
+        (&["--yaml", "a"], "invalid option '--yaml'"),
+        (&["--json=yes", "a"], "unexpected argument for option '--json': \"yes\""),
+        (&["a", "--version"], "missing argument for option '--version'"),
+        (&["--version", "1.3", "a"], "cannot parse argument \"1.3\": not 1.0, 1.1, 1.2 or pre"),
+        (&["--from", "broker", "a"], "cannot parse argument \"broker\": not client or server"),
+        (&["--from", "client", "-"], both),
+        (&["--version", "1.2", "-"], both),
+    ] {
+        assert_eq!(inspect(args, SESSION), Err(said.to_owned()));
+    }
+    let said = inspect(&["no such file"], "").unwrap_err();
+    assert!(said.starts_with("no such file: ") && said.lines().count() == 1, "{said}");
+}
+
+#[test]
+fn malformed_transcripts_are_refused_with_the_line() {
+    for (line, why) in [
+        ("1 c2s", NO_TITLE),
+        ("connection 1", NO_TITLE),
+        ("connection 1 tcp\nc2s x", NO_READ),
+        ("connection 1 tcp\n-1 c2s x", NO_READ),
+        ("connection 1 tcp\n1 c2c x", NO_READ),
+        ("connection 1 tcp\n1 c2s \\", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\q", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\x0", NO_ESCAPE),
+        ("connection 1 tcp\n1 c2s \\x0g", NO_ESCAPE),
+    ] {
+        let said =
+            format!("line {} of the transcript is malformed: {why}", 1 + line.lines().count());
+        assert_eq!(inspect(&["-"], format!("# STOMP transcript\n{line}")), Err(said));
+    }
+}
+
+#[test]
+fn transcripts_may_have_other_line_endings_and_every_escape() {
+    assert_json(
+        &["-"],
+        "# STOMP transcript\r\n\r\nconnection 1 tcp\r\n1 c2s SEND\\n\\n\\t\\r\\\"\\'\\\\\\x7F\\xe9é\\x00\r\n",
+        Valid,
+        &[
+            r#"{"connection":"1"}"#,
+            r#"{"from":"client","command":"SEND","headers":[],"body":"\\t\\r\\\"\\'\\\\\\x7f\\xe9\\xc3\\xa9","body_len":9,"at_ms":1}"#,
+        ],
+    );
+}
+
+#[test]
+fn broken_pipe_is_not_an_error() {
+    for (kind, failure) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
+        for args in [&["-"][..], &["--json", "-"], &["--help"]] {
+            let ended =
+                inspect::run(args, &mut SESSION.as_bytes(), &mut stomp_test::peer::Failing(kind));
+            assert_eq!(ended.is_err(), failure, "{kind} {args:?}");
+        }
+    }
+}
+
+/// A text as editors save it.
+fn as_saved(text: &str) -> [String; 9] {
+    let (marked, padded) = (format!("\u{feff}{text}"), format!("\n \n{text}  \n\n"));
+    let [crlf, cr, space, spaces, tab] =
+        ["\r\n", "\r", " \n", "   \r", "\t\r\n"].map(|end| text.replace('\n', end));
+    [text.into(), text.trim_end().into(), marked, padded, crlf, cr, space, spaces, tab]
+}
+
+#[test]
+fn a_transcript_is_read_however_it_was_saved() {
+    let expected = inspect(&["--json", "-"], SESSION).unwrap();
+    let without_comments = SESSION.splitn(3, '\n').last().unwrap().to_owned();
+    for text in
+        as_saved(SESSION).into_iter().chain([without_comments, SESSION.replace('\n', "\n    ")])
+    {
+        assert_eq!(inspect(&["--json", "-"], &text).unwrap(), expected, "{text}");
+    }
+    let said = format!("line 1 of the transcript is malformed: {NO_TITLE}");
+    assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(said));
+}
+
+#[test]
+fn padding_is_removed_from_a_line_of_any_length_but_data_is_not() {
+    // The line's own spaces, its padding and its line ending span two pieces of the line.
+    for len in [0].into_iter().chain(16_360..16_372) {
+        let body = "x".repeat(len) + "  ";
+        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n{body}\n2 c2s \\x00\n");
+        let expected = inspect(&["--json", "-"], &text).unwrap();
+        assert!(expected.1.contains(&format!(r#""body":"{body}""#)));
+        for saved in as_saved(&text) {
+            assert_eq!(inspect(&["--json", "-"], &saved).unwrap(), expected, "{len}");
+        }
+    }
+}
+
+#[test]
+fn error_for_stray_whitespace_names_the_cause() {
+    for (rest, is_named) in [(" ", true), (r"\n  ", true), ("\t", true), (" SEND", false)] {
+        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n\\x00{rest}\n");
+        let (verdict, shown) = inspect(&["-"], text).unwrap();
+        let cause = "in line 2 of the input; that line ends with whitespace, which is read as data";
+        assert_eq!((verdict, shown.contains(cause)), (Broken, is_named), "{shown}");
+    }
+}
+
+#[test]
+fn line_endings_are_recognised_in_reads_of_one_byte() {
+    struct Drip<'a>(&'a [u8]);
+    impl io::Read for Drip<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            io::Read::take(&mut self.0, 1).read(buffer)
+        }
+    }
+    let (_, expected) = inspect(&["-"], SESSION).unwrap();
+    for text in ["\r", "\r\n"].map(|end| SESSION.replace('\n', end)) {
+        let mut out = Vec::new();
+        inspect::run(["-"], &mut Drip(text.as_bytes()), &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+}
+
+#[test]
+fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
+    let connect = "→ CONNECT\n    accept-version: 1.2\n    host: h\n";
+    let connected = "← CONNECTED\n    version: 1.2\n";
+    let send = format!("→ SEND\n    destination: /q\n    [70 bytes] {}…\n", "a".repeat(64));
+    for (dump, answer) in [
+        (include_str!("../data/dumps/xxd.txt"), ""),
+        (include_str!("../data/dumps/xxd-p.txt"), ""),
+        (include_str!("../data/dumps/hexdump-C.txt"), ""),
+        (include_str!("../data/dumps/tshark-raw.txt"), connected),
+        (include_str!("../data/dumps/tshark-hex.txt"), connected),
+    ] {
+        for text in as_saved(dump) {
+            let shown = format!("{connect}{answer}{send}");
+            assert_eq!(inspect(&["-"], &text), ended(Valid, &shown), "{text}");
+        }
+    }
+    // The tab puts the two digits of one byte into two pieces of the line.
+    let long = inspect(&["--json", "-"], format!("\t53454E440A0A{}00", "61".repeat(20_000)));
+    assert_eq!(long, inspect(&["--json", "-"], format!("SEND\n\n{}\0", "a".repeat(20_000))));
+}
+
+#[test]
+fn a_capture_that_starts_with_the_server_has_the_right_senders() {
+    let text = "========\n524543454950540a6b3a5c630a0a00\n\t41434b0a0a00\n";
+    let shown = "← RECEIPT\n    k: :\n→ ACK\n";
+    assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Valid, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Valid, "← 1 EOL\n"));
+}
+
+#[test]
+fn capture_that_starts_after_the_handshake_has_no_handshake_limits() {
+    let body = "x".repeat(70_000);
+    for (command, direction) in [("SEND", "c2s"), ("MESSAGE", "s2c")] {
+        let raw = format!("\n{command}\ndestination:/q\n\n{body}\0{}", "\n".repeat(100));
+        let (first, rest) = raw.as_bytes().split_at(2);
+        let reads = [first, rest].map(|it| format!("0 {direction} {}\n", it.escape_ascii()));
+        for input in [&raw, &format!("connection 1 tcp\n{}", reads.concat())] {
+            let (verdict, shown) = inspect(&["-"], input).unwrap();
+            assert!(verdict == Valid && shown.contains("[70000 bytes]"), "{shown}");
+        }
+        assert_eq!(inspect(&["--version", "pre", "-"], raw).unwrap().0, Broken);
+    }
+    assert_eq!(inspect(&["-"], format!("CONNECT\nk:{body}\n\n\0")).unwrap().0, Broken);
+}
+
+#[test]
+fn error_for_leading_heart_beats_names_the_version_option() {
+    let capture = "\n".repeat(2000) + "SEND\ndestination:/q\n\n\0";
+    let (verdict, shown) = inspect(&["-"], &capture).unwrap();
+    assert!(verdict == Broken && shown.contains("pass --version"), "{shown}");
+    assert_eq!(inspect(&["--version", "1.2", "-"], &capture).unwrap().0, Valid);
+}
+
+#[test]
+fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
+    let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
+    let path = env::temp_dir().join(format!("inspect-raw-{}", std::process::id()));
+    for start in ["53454e44", "========"] {
+        assert_json(&["-"], start.repeat(500) + "\0SEND\n\n\0", Broken, &[error]);
+        fs::write(&path, start.repeat(5000) + "\0SEND\n\n\0").unwrap();
+        assert_json(&[path.to_str().unwrap()], "", Broken, &[error]);
+    }
+    fs::remove_file(path).unwrap();
+}
+
+#[test]
+fn damaged_hexadecimal_text_is_refused_with_the_line() {
+    for (text, said) in [
+        ("53454e44\n0a0\n", "2: the number of digits is odd"),
+        ("53454e44\n0g\n", "2: `g` is not a hexadecimal digit"),
+        ("53454e44\n\t0a\n", "2: a second direction needs the heading of tshark"),
+        ("00000000: 53  S\n00000002: 4e  N\n", "2: offset 00000002 stands where 00000001 is next"),
+        ("00000000  53\n*\n", "2: no offset follows the line `*`"),
+        ("0000000 4553 444e\n", "1: this line is not from xxd or hexdump -C"),
+        ("========\nFollow: tcp,ascii\n", "2: bytes are lost in this form; use follow,tcp,raw"),
+        ("========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow one at a time"),
+    ] {
+        assert_eq!(inspect(&["-"], text), Err(format!("standard input: line {said}")));
+    }
+}
+
+#[test]
+fn another_protocol_is_named_as_a_session_names_it() {
+    let tls = "TLS, not STOMP in the clear";
+    for (bytes, name) in [
+        (&b"GET /a/path/that/is/long HTTP/1.1\r\n\r\n"[..], "HTTP, not STOMP"),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", "HTTP, not STOMP"),
+        (b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03", tls),
+        (b"1603010200010001fc0303\n", tls),
+    ] {
+        assert_eq!(
+            inspect(&["-"], bytes),
+            ended(Broken, &format!("→ error: peer speaks {name}\n"))
+        );
+    }
+    let (_, shown) = inspect(&["-"], "connection 1 tcp\n1 s2c \\x15\\x03\\x03\\x00\\x02").unwrap();
+    assert!(
+        shown.ends_with(&format!("← error: peer speaks {tls}, in line 2 of the input\n")),
+        "{shown}"
+    );
+}
+
+/// Runs the example: how it ended, or what failure it had.
+fn inspect(args: &[&str], stdin: impl AsRef<[u8]>) -> Result<(Verdict, String), String> {
+    let mut out = Vec::new();
+    let verdict = inspect::run(args, &mut stdin.as_ref(), &mut out);
+    let verdict = verdict.map_err(|failure| failure.to_string())?;
+    let shown = String::from_utf8(out).map_err(|error| error.to_string())?;
+    Ok((verdict, shown))
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "to compare with what `inspect` returns")]
+fn ended(verdict: Verdict, shown: &str) -> Result<(Verdict, String), String> {
+    Ok((verdict, shown.to_owned()))
+}
+
+#[track_caller]
+fn assert_json(args: &[&str], stdin: impl AsRef<[u8]>, verdict: Verdict, lines: &[&str]) {
+    let args = [&["--json"], args].concat();
+    let shown: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
+    assert_eq!(inspect(&args, stdin), ended(verdict, &shown));
+}
