@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod clauses;
+mod paths;
 
 use core::fmt::Debug;
 use std::fs;
