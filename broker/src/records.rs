@@ -73,7 +73,7 @@ struct Connection {
     protocol: String,
     version: Option<&'static str>,
     user: Option<Arc<str>>,
-    heart_beat: Option<HeartBeat>,
+    heart_beat: Option<HeartBeatRecord>,
     subscriptions: usize,
     unacknowledged: usize,
     bytes_in: u64,
@@ -84,7 +84,7 @@ struct Connection {
 
 /// The negotiated intervals in milliseconds. 0 means disabled.
 #[derive(Debug, Serialize)]
-struct HeartBeat {
+struct HeartBeatRecord {
     outgoing_ms: u64,
     incoming_ms: u64,
 }
@@ -168,7 +168,7 @@ impl Record {
             version: stats.version.map(Version::as_str),
             user: stats.user,
             heart_beat: stats.heart_beat.map(|HeartBeatIntervals { outgoing, incoming }| {
-                HeartBeat {
+                HeartBeatRecord {
                     outgoing_ms: milliseconds(outgoing),
                     incoming_ms: milliseconds(incoming),
                 }

@@ -12,11 +12,11 @@ use super::tcp::Tcp;
 use super::websocket::WebSocket;
 
 pub(crate) struct ClientTransport {
-    kind: Kind,
+    kind: TransportKind,
     has_read_eof: bool,
 }
 
-enum Kind {
+enum TransportKind {
     Tcp(Tcp),
     // Boxed, so that a TCP connection does not reserve space for it.
     WebSocket(Box<WebSocket>),
@@ -24,13 +24,13 @@ enum Kind {
 
 impl From<Tcp> for ClientTransport {
     fn from(tcp: Tcp) -> Self {
-        Self { kind: Kind::Tcp(tcp), has_read_eof: false }
+        Self { kind: TransportKind::Tcp(tcp), has_read_eof: false }
     }
 }
 
 impl From<WebSocket> for ClientTransport {
     fn from(socket: WebSocket) -> Self {
-        Self { kind: Kind::WebSocket(Box::new(socket)), has_read_eof: false }
+        Self { kind: TransportKind::WebSocket(Box::new(socket)), has_read_eof: false }
     }
 }
 
@@ -42,22 +42,22 @@ impl ClientTransport {
 
     pub(crate) fn as_websocket(&mut self) -> Option<&mut WebSocket> {
         match &mut self.kind {
-            Kind::Tcp(_) => None,
-            Kind::WebSocket(socket) => Some(socket),
+            TransportKind::Tcp(_) => None,
+            TransportKind::WebSocket(socket) => Some(socket),
         }
     }
 
     pub(crate) fn into_stream(self) -> Option<Stream> {
         match self.kind {
-            Kind::Tcp(tcp) => Some(tcp.into_stream()),
-            Kind::WebSocket(mut socket) => socket.take_stream(),
+            TransportKind::Tcp(tcp) => Some(tcp.into_stream()),
+            TransportKind::WebSocket(mut socket) => socket.take_stream(),
         }
     }
 
     fn inner(&mut self) -> &mut dyn Transport {
         match &mut self.kind {
-            Kind::Tcp(tcp) => tcp,
-            Kind::WebSocket(socket) => &mut **socket,
+            TransportKind::Tcp(tcp) => tcp,
+            TransportKind::WebSocket(socket) => &mut **socket,
         }
     }
 }

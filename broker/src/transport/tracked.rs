@@ -26,14 +26,14 @@ pub(super) struct Tracked {
     /// The socket. It is `None` only in the placeholder left when the socket moves to a new
     /// instance.
     stream: Option<Stream>,
-    position: Position,
+    position: ReadPosition,
     /// Reading pauses inside a message that is longer than this. No waker is registered, because the
     /// connection's own task lifts the limit.
     pub(super) limit: Option<usize>,
 }
 
 #[derive(Default)]
-struct Position {
+struct ReadPosition {
     /// The start of a frame header that was split between reads.
     header: SmallVec<[u8; MAX_HEADER_LEN]>,
     /// The declared length of the current frame, plus the earlier fragments of its message.
@@ -47,7 +47,7 @@ struct Position {
     has_new_data: bool,
 }
 
-impl Position {
+impl ReadPosition {
     fn advance(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let payload = bytes.len().min(self.remaining.try_into().unwrap_or(usize::MAX));
@@ -79,7 +79,7 @@ impl Position {
 
 impl Tracked {
     pub(super) fn new(stream: Stream, limit: usize) -> Self {
-        Self { stream: Some(stream), position: Position::default(), limit: Some(limit) }
+        Self { stream: Some(stream), position: ReadPosition::default(), limit: Some(limit) }
     }
 
     pub(super) fn is_between_messages(&self) -> bool {
@@ -178,7 +178,7 @@ mod tests {
             boundaries.push(bytes.len());
         }
         for size in [1, 2, 3, 7, 13, 14, 15, 1000, bytes.len()] {
-            let (mut position, mut read) = (Position::default(), 0);
+            let (mut position, mut read) = (ReadPosition::default(), 0);
             for chunk in bytes.chunks(size) {
                 position.advance(chunk);
                 read += chunk.len();

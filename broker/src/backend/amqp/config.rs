@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::failure::{Denial, is_access_refused};
 use super::health::Monitor;
-use super::login::{Connected, Endpoint, HIDDEN};
+use super::login::{AmqpConnection, Endpoint, HIDDEN};
 use super::quorum::QuorumQueues;
 use super::uri::MAX_VIRTUAL_HOST;
 use crate::tls::{TlsError, trust_pem};
@@ -202,7 +202,7 @@ impl Amqp {
     }
 
     /// Opens the AMQP connection of a client.
-    pub(super) async fn log_in(&self, entry: LoginRequest) -> Result<Connected, Denial> {
+    pub(super) async fn log_in(&self, entry: LoginRequest) -> Result<AmqpConnection, Denial> {
         self.admit(&entry)?;
         let host = entry.host.as_deref();
         let virtual_host = match (self.host_header, host) {

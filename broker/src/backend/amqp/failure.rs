@@ -12,14 +12,14 @@ const UNAVAILABLE: &str = "broker is unavailable";
 const MAY_HAPPEN: &str = "requests without a RECEIPT may have been carried out, or may still be";
 
 /// The reason why a session ends.
-pub(super) enum Failure {
+pub(super) enum AmqpFailure {
     /// RabbitMQ refused the request.
     Refused(ErrorResponse),
     /// RabbitMQ did not answer, so pending requests may or may not take effect.
     Unknown(ErrorResponse),
 }
 
-impl Failure {
+impl AmqpFailure {
     /// Converts an error as RabbitMQ's STOMP plugin does: `NOT_FOUND - no exchange 'x'` becomes the
     /// body of the ERROR `not_found`.
     pub(super) fn of(error: &Error) -> Self {

@@ -7,7 +7,7 @@ use lapin::{Channel, Error};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::login::{Connected, Endpoint};
+use super::login::{AmqpConnection, Endpoint};
 
 /// How long a result is reused. During an outage, this limits the attempts to connect.
 const REUSE: Duration = Duration::from_secs(1);
@@ -15,12 +15,12 @@ const REUSE: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Default)]
-pub(super) struct Monitor(Mutex<State>);
+pub(super) struct Monitor(Mutex<MonitorState>);
 
 #[derive(Default)]
-struct State {
+struct MonitorState {
     /// Opened at the first check, and again after a failure.
-    link: Option<(Connected, Channel)>,
+    link: Option<(AmqpConnection, Channel)>,
     last: Option<(Instant, Result<(), String>)>,
 }
 
@@ -43,7 +43,7 @@ impl Monitor {
     }
 }
 
-impl State {
+impl MonitorState {
     async fn probe(&mut self, endpoint: &Endpoint) -> Result<(), Error> {
         if let Some((connected, channel)) = self.link.take() {
             // Only a round trip detects a server that has stopped answering. If it fails, RabbitMQ

@@ -16,11 +16,11 @@ use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::consumers::Started;
-use super::failure::Failure;
-use super::login::Connected;
+use super::failure::AmqpFailure;
+use super::login::AmqpConnection;
 use super::message::Token;
 use super::quorum::{QueueName, QuorumQueues};
-use super::step::{ConsumerNumber, Leftovers, Publish, Start, Step};
+use super::step::{AmqpStep, ConsumerNumber, Leftovers, Publish, Start};
 use crate::backend::interface::Outcome;
 
 /// How long to wait for the deliveries of a quorum queue that may be in flight, before asking the queue.
@@ -30,8 +30,8 @@ const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
 /// to commit, the channel holds further ones back. `basic.cancel` sends them, but closing drops them.
 const QUORUM_SOFT_LIMIT: usize = 32;
 
-pub(super) struct Link<'a> {
-    connected: &'a Connected,
+pub(super) struct AmqpLink<'a> {
+    connected: &'a AmqpConnection,
     quorum_queues: &'a QuorumQueues,
     /// The main channel, with publisher confirms.
     channel: Channel,
@@ -40,9 +40,9 @@ pub(super) struct Link<'a> {
     transactions: Option<Channel>,
     /// The prefetch count for new consumers.
     prefetch_count: Option<u16>,
-    consumers: BTreeMap<ConsumerTag, Subscription>,
+    consumers: BTreeMap<ConsumerTag, AmqpConsumer>,
     /// The unsettled deliveries of ended subscriptions to quorum queues. Their unsent messages are
-    /// requeued only when the older, unacknowledged ones are settled. See [`Link::leave`].
+    /// requeued only when the older, unacknowledged ones are settled. See [`AmqpLink::leave`].
     unsubscribed: Vec<Leftovers>,
     /// The number of deliveries that the session has settled.
     settled: usize,
@@ -52,7 +52,7 @@ pub(super) struct Link<'a> {
     reply_queues: BTreeMap<ShortString, ShortString>,
 }
 
-struct Subscription {
+struct AmqpConsumer {
     number: ConsumerNumber,
     queue: QueueName,
     prefetch_count: u16,
@@ -75,7 +75,7 @@ impl Performed {
     pub(super) async fn effect(self) -> Result<Vec<Started>, Fault> {
         for confirm in self.confirms {
             if confirm.await?.is_nack() {
-                return Err(Fault::NotConfirmed(Failure::not_confirmed()));
+                return Err(Fault::NotConfirmed(AmqpFailure::not_confirmed()));
             }
         }
         for (key, confirm) in self.best_effort {
@@ -92,7 +92,7 @@ pub(super) enum Fault {
     Error(Error),
     /// An error in a COMMIT that has begun to publish.
     Midway(Error),
-    NotConfirmed(Failure),
+    NotConfirmed(AmqpFailure),
 }
 
 impl From<Error> for Fault {
@@ -101,9 +101,9 @@ impl From<Error> for Fault {
     }
 }
 
-impl<'a> Link<'a> {
+impl<'a> AmqpLink<'a> {
     pub(super) async fn open(
-        connected: &'a Connected,
+        connected: &'a AmqpConnection,
         quorum_queues: &'a QuorumQueues,
     ) -> Result<Self, Error> {
         let channel = connected.connection.create_channel().await?;
@@ -122,7 +122,7 @@ impl<'a> Link<'a> {
         })
     }
 
-    pub(super) async fn perform(&mut self, steps: Vec<Step>) -> Result<Performed, Fault> {
+    pub(super) async fn perform(&mut self, steps: Vec<AmqpStep>) -> Result<Performed, Fault> {
         let mut performed = Performed::default();
         for step in steps {
             self.step(step, &mut performed).await?;
@@ -135,13 +135,13 @@ impl<'a> Link<'a> {
     /// `tx.commit` is not atomic and, unlike confirms, does not report which messages a full queue
     /// refused. So an AMQP transaction serves only as a dry run: RabbitMQ checks exchanges,
     /// permissions, sizes and properties as the messages arrive, and the rollback discards them.
-    pub(super) async fn commit(&mut self, steps: Vec<Step>) -> Result<Performed, Fault> {
+    pub(super) async fn commit(&mut self, steps: Vec<AmqpStep>) -> Result<Performed, Fault> {
         let mut performed = Performed::default();
         let (mut messages, mut settlements) = (Vec::new(), Vec::new());
         for step in steps {
             match step {
-                Step::Publish(message) => messages.push(message),
-                Step::Settle { outcome, deliveries } => settlements.push((outcome, deliveries)),
+                AmqpStep::Publish(message) => messages.push(message),
+                AmqpStep::Settle { outcome, deliveries } => settlements.push((outcome, deliveries)),
                 step => self.step(step, &mut performed).await?,
             }
         }
@@ -164,7 +164,7 @@ impl<'a> Link<'a> {
             }
         }
         if !refused.is_empty() {
-            return Err(Fault::NotConfirmed(Failure::incomplete(&published, &refused)));
+            return Err(Fault::NotConfirmed(AmqpFailure::incomplete(&published, &refused)));
         }
         for (outcome, deliveries) in settlements {
             self.settle(outcome, deliveries).await.map_err(Fault::Midway)?;
@@ -182,9 +182,9 @@ impl<'a> Link<'a> {
         Ok(self.transactions.insert(transactions).clone())
     }
 
-    async fn step(&mut self, step: Step, performed: &mut Performed) -> Result<(), Error> {
+    async fn step(&mut self, step: AmqpStep, performed: &mut Performed) -> Result<(), Error> {
         match step {
-            Step::Declare { queue, options, arguments } => {
+            AmqpStep::Declare { queue, options, arguments } => {
                 self.channel.queue_declare(queue.clone(), options, arguments.clone()).await?;
                 if options.exclusive && options.auto_delete {
                     self.own_queues.insert(queue.clone());
@@ -193,25 +193,27 @@ impl<'a> Link<'a> {
                     .note_declaration(&(self.connected.virtual_host.clone(), queue), &arguments);
             }
             // Permissions usually cover `amq.gen-*`, and only RabbitMQ can assign such a name.
-            Step::DeclareReplyQueue { planned, options } => {
+            AmqpStep::DeclareReplyQueue { planned, options } => {
                 let queue =
                     self.channel.queue_declare("".into(), options, FieldTable::default()).await?;
                 self.own_queues.insert(queue.name().clone());
                 self.reply_queues.insert(planned, queue.name().clone());
             }
-            Step::Bind { queue, exchange, key } => {
+            AmqpStep::Bind { queue, exchange, key } => {
                 let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
                 self.channel.queue_bind(queue, exchange, key, options, arguments).await?;
             }
-            Step::Qos { prefetch_count } => self.prefetch_count = Some(prefetch_count),
-            Step::Consume(start) => performed.started.push(self.consume(start).await?),
-            Step::Publish(it) if it.is_best_effort => {
+            AmqpStep::Qos { prefetch_count } => self.prefetch_count = Some(prefetch_count),
+            AmqpStep::Consume(start) => performed.started.push(self.consume(start).await?),
+            AmqpStep::Publish(it) if it.is_best_effort => {
                 performed
                     .best_effort
                     .push((it.key.clone(), self.publish(&self.channel, it).await?));
             }
-            Step::Publish(it) => performed.confirms.push(self.publish(&self.channel, it).await?),
-            Step::Cancel { tag, mut leftovers } => {
+            AmqpStep::Publish(it) => {
+                performed.confirms.push(self.publish(&self.channel, it).await?);
+            }
+            AmqpStep::Cancel { tag, mut leftovers } => {
                 let is_quorum = self
                     .consumers
                     .get(&tag)
@@ -223,10 +225,10 @@ impl<'a> Link<'a> {
                     self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
                 }
             }
-            Step::Delete { queue } => {
+            AmqpStep::Delete { queue } => {
                 self.channel.queue_delete(queue, QueueDeleteOptions::default()).await?;
             }
-            Step::Settle { outcome, deliveries } => self.settle(outcome, deliveries).await?,
+            AmqpStep::Settle { outcome, deliveries } => self.settle(outcome, deliveries).await?,
         }
         Ok(())
     }
@@ -257,7 +259,7 @@ impl<'a> Link<'a> {
         self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
         let (id, options) = (number.to_string().into(), BasicConsumeOptions::default());
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
-        let subscription = Subscription {
+        let subscription = AmqpConsumer {
             number,
             queue: name.clone(),
             prefetch_count,
@@ -367,7 +369,7 @@ impl<'a> Link<'a> {
     }
 }
 
-impl Subscription {
+impl AmqpConsumer {
     /// Takes the buffered messages. It does not wait for the end of the stream, which lapin reports to
     /// only one reader.
     fn collect_arrived(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {

@@ -31,7 +31,7 @@ pub(super) const HIDDEN: &str = "<hidden>";
 const SEE_CA: &str = "pass the certificate of RabbitMQ's CA with --amqp-ca";
 
 /// An AMQP connection. Its socket is shut down when this is dropped.
-pub(super) struct Connected {
+pub(super) struct AmqpConnection {
     pub(super) connection: Connection,
     pub(super) virtual_host: Arc<str>,
     _guard: Guard,
@@ -71,7 +71,7 @@ impl Endpoint {
         &self,
         virtual_host: &str,
         login: Option<Login>,
-    ) -> Result<Connected, Error> {
+    ) -> Result<AmqpConnection, Error> {
         let Self { mut uri, tls, on_thread_start, .. } = self.clone();
         let tls =
             tls.transpose().map_err(|error| io::Error::other(format!("{error}; {SEE_CA}")))?;
@@ -101,7 +101,7 @@ impl Endpoint {
                 let connecting = Box::pin(uri.connect_async(&runtime));
                 let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
                 if let AsyncTcpStream::Plain(stream) = &stream {
-                    Socket::open(&socket, duplicate(stream.get_ref())?)?;
+                    GuardedSocket::open(&socket, duplicate(stream.get_ref())?)?;
                 }
                 let Some(tls) = tls.clone() else { return Ok(stream) };
                 let stream = Box::pin(stream.into_rustls(&tls.into(), &uri.authority.host)).await;
@@ -110,7 +110,7 @@ impl Endpoint {
             properties,
         );
         let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(timed_out)??;
-        Ok(Connected { connection, virtual_host: virtual_host.into(), _guard: guard })
+        Ok(AmqpConnection { connection, virtual_host: virtual_host.into(), _guard: guard })
     }
 }
 
@@ -144,10 +144,10 @@ fn timed_out(_: impl Sized) -> io::Error {
 /// A lapin connection that is blocked, or gets no answer to its TLS handshake or login, keeps its
 /// thread and 8 MiB until the socket closes.
 #[derive(Default)]
-struct Guard(Arc<Mutex<Socket>>);
+struct Guard(Arc<Mutex<GuardedSocket>>);
 
 #[derive(Default)]
-enum Socket {
+enum GuardedSocket {
     #[default]
     Unopened,
     Open(TcpStream),
@@ -155,7 +155,7 @@ enum Socket {
     Done,
 }
 
-impl Socket {
+impl GuardedSocket {
     fn open(socket: &Mutex<Self>, stream: TcpStream) -> io::Result<()> {
         let mut socket = lock(socket);
         if matches!(*socket, Self::Done) {
@@ -168,14 +168,15 @@ impl Socket {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        if let Socket::Open(stream) = mem::replace(&mut *lock(&self.0), Socket::Done) {
+        if let GuardedSocket::Open(stream) = mem::replace(&mut *lock(&self.0), GuardedSocket::Done)
+        {
             // `shutdown` fails only if the socket is already closed.
             let _ = stream.shutdown(Shutdown::Both);
         }
     }
 }
 
-fn lock(socket: &Mutex<Socket>) -> MutexGuard<'_, Socket> {
+fn lock(socket: &Mutex<GuardedSocket>) -> MutexGuard<'_, GuardedSocket> {
     socket.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

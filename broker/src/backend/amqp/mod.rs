@@ -2,10 +2,10 @@
 //! permissions belong to a connection.
 //!
 //! ```text
-//! Gateway ──▶ AmqpChannel ──▶ Command ──▶ task ──▶ RabbitMQ
-//!    ▲           │  ▲  ▲                    │          │
-//!    └─ Notice ──┘  │  └────── Report ──────┘          │
-//!                   └───────── messages ───────────────┘
+//! Gateway ──▶ AmqpChannel ──▶ TaskCommand ──▶ task ──▶ RabbitMQ
+//!    ▲           │  ▲  ▲                        │          │
+//!    └─ Notice ──┘  │  └──────── Report ────────┘          │
+//!                   └─────────── messages ─────────────────┘
 //! ```
 
 mod config;
@@ -35,10 +35,10 @@ use tracing::{field, info, warn};
 
 use self::config::{CLOSE_TIMEOUT, LoginRequest};
 use self::consumers::Consumers;
-use self::failure::Failure;
+use self::failure::AmqpFailure;
 use self::message::Token;
-use self::step::{ConsumerNumber, Start, Step};
-use self::task::{Command, Report, work};
+use self::step::{AmqpStep, ConsumerNumber, Start};
+use self::task::{Report, TaskCommand, work};
 use crate::backend::interface::{
     Backend, Channel, Job, Notice, Outcome, Submitted, Totals, Wanted,
 };
@@ -65,7 +65,7 @@ impl Backend for Amqp {
             commands,
             reports,
             task: tokio::spawn(work(self.clone(), receiver, report)),
-            state: State::Open,
+            state: ChannelState::Open,
             in_flight: VecDeque::new(),
             bytes: 0,
             request_timeout: self.request_timeout,
@@ -91,10 +91,10 @@ impl Backend for Amqp {
 /// One session's connection to RabbitMQ: the [`Channel`] of the [`Amqp`] backend.
 pub struct AmqpChannel {
     peer: Option<SocketAddr>,
-    commands: UnboundedSender<Command>,
+    commands: UnboundedSender<TaskCommand>,
     reports: UnboundedReceiver<Report>,
     task: JoinHandle<()>,
-    state: State,
+    state: ChannelState,
     /// Unanswered requests, oldest first.
     in_flight: VecDeque<InFlight>,
     /// The total size of the unanswered requests, in bytes.
@@ -107,7 +107,7 @@ pub struct AmqpChannel {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum State {
+enum ChannelState {
     Open,
     /// RabbitMQ has stopped reading because of this alarm.
     Blocked(String),
@@ -136,13 +136,13 @@ impl Channel for AmqpChannel {
     fn is_ready(&self) -> bool {
         // During a RabbitMQ alarm, exactly one request is let through. Its timeout ends the
         // session, whose client may be gone by then.
-        let max = if matches!(self.state, State::Blocked(_)) { 1 } else { MAX_IN_FLIGHT };
+        let max = if matches!(self.state, ChannelState::Blocked(_)) { 1 } else { MAX_IN_FLIGHT };
         self.in_flight.len() < max && self.bytes < MAX_BYTES
     }
 
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
         let host = host.map(str::to_owned);
-        self.start(Command::LogIn(LoginRequest { peer: self.peer, host, logins }), 0)
+        self.start(TaskCommand::LogIn(LoginRequest { peer: self.peer, host, logins }), 0)
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
@@ -156,21 +156,21 @@ impl Channel for AmqpChannel {
             Err(failure) => return Submitted::Failed(failure),
         };
         for step in &mut steps {
-            if let Step::Consume(Start { number, tag, mode, .. }) = step {
+            if let AmqpStep::Consume(Start { number, tag, mode, .. }) = step {
                 self.consumers.register(tag.clone(), *number, *mode);
-            } else if let Step::Cancel { tag, leftovers } = step {
+            } else if let AmqpStep::Cancel { tag, leftovers } = step {
                 *leftovers = self.consumers.end(tag);
-            } else if let Step::Settle { deliveries, .. } = step {
+            } else if let AmqpStep::Settle { deliveries, .. } = step {
                 self.consumers.settle(deliveries);
             }
         }
-        let bytes = steps.iter().map(Step::bytes).sum();
-        self.start(Command::Perform(steps), bytes)
+        let bytes = steps.iter().map(AmqpStep::bytes).sum();
+        self.start(TaskCommand::Perform(steps), bytes)
     }
 
     fn leave(&mut self) -> Submitted {
         let leftovers = mem::take(&mut self.consumers).into_leftovers();
-        self.start(Command::Leave(leftovers), 0)
+        self.start(TaskCommand::Leave(leftovers), 0)
     }
 
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
@@ -188,12 +188,12 @@ impl Channel for AmqpChannel {
             let unsent = self.consumers.take_unsent();
             self.send_settlement(Outcome::Unsent, unsent);
         }
-        while !matches!(self.state, State::Failed { .. }) {
+        while !matches!(self.state, ChannelState::Failed { .. }) {
             let overdue = self.in_flight.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
                 biased;
                 reports = self.reports.recv() => {
-                    let reports = reports.unwrap_or_else(|| Report::Failed(Failure::gone()));
+                    let reports = reports.unwrap_or_else(|| Report::Failed(AmqpFailure::gone()));
                     if let Some(notice) = self.handle_report(reports) {
                         return notice;
                     }
@@ -208,10 +208,10 @@ impl Channel for AmqpChannel {
                     // Prevents unsent requests from taking effect after the ERROR.
                     self.task.abort();
                     let alarm = match &self.state {
-                        State::Blocked(reason) => Some(reason.as_str()),
-                        State::Open | State::Failed { .. } => None,
+                        ChannelState::Blocked(reason) => Some(reason.as_str()),
+                        ChannelState::Open | ChannelState::Failed { .. } => None,
                     };
-                    return Notice::Failed(self.fail(Failure::overdue(alarm)));
+                    return Notice::Failed(self.fail(AmqpFailure::overdue(alarm)));
                 }
             }
         }
@@ -219,7 +219,7 @@ impl Channel for AmqpChannel {
     }
 
     fn is_outcome_unknown(&self) -> bool {
-        self.state == State::Failed { is_outcome_unknown: true }
+        self.state == ChannelState::Failed { is_outcome_unknown: true }
     }
 
     async fn close(mut self, _open: Vec<Token>) {
@@ -238,11 +238,11 @@ impl AmqpChannel {
     fn send_settlement(&self, outcome: Outcome, deliveries: Vec<Token>) {
         if !deliveries.is_empty() {
             // If the task has ended, so has the connection, and RabbitMQ has requeued everything.
-            let _ = self.commands.send(Command::Settle(outcome, deliveries));
+            let _ = self.commands.send(TaskCommand::Settle(outcome, deliveries));
         }
     }
 
-    fn start(&mut self, command: Command, bytes: usize) -> Submitted {
+    fn start(&mut self, command: TaskCommand, bytes: usize) -> Submitted {
         // If the task has ended, the next notice reports why.
         let _ = self.commands.send(command);
         self.in_flight.push_back(InFlight { since: Instant::now(), bytes });
@@ -263,24 +263,24 @@ impl AmqpChannel {
             Report::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
             Report::Alarm(Some(reason)) => {
                 warn!(peer, reason, "RabbitMQ blocks a sender");
-                self.state = State::Blocked(reason);
+                self.state = ChannelState::Blocked(reason);
             }
             Report::Alarm(None) => {
                 info!(peer, "RabbitMQ has unblocked a sender");
-                self.state = State::Open;
+                self.state = ChannelState::Open;
             }
         }
         None
     }
 
-    fn fail(&mut self, failure: Failure) -> ErrorResponse {
+    fn fail(&mut self, failure: AmqpFailure) -> ErrorResponse {
         let (response, is_outcome_unknown) = match failure {
             // Even after a refusal the outcome is unknown if other requests were in flight, because
             // they may have succeeded.
-            Failure::Refused(response) => (response, self.in_flight.len() > 1),
-            Failure::Unknown(response) => (response, true),
+            AmqpFailure::Refused(response) => (response, self.in_flight.len() > 1),
+            AmqpFailure::Unknown(response) => (response, true),
         };
-        self.state = State::Failed { is_outcome_unknown };
+        self.state = ChannelState::Failed { is_outcome_unknown };
         if is_outcome_unknown { response.header("outcome", "unknown") } else { response }
     }
 }

@@ -21,7 +21,7 @@ use crate::backend::spelling;
 pub(super) type ConsumerNumber = u64;
 
 #[derive(Debug)]
-pub(super) enum Step {
+pub(super) enum AmqpStep {
     Declare {
         queue: ShortString,
         options: QueueDeclareOptions,
@@ -104,7 +104,7 @@ const OVERHEAD: usize = 1 << 10;
 /// The approximate overhead of a header or argument, in bytes.
 const ENTRY: usize = 128;
 
-impl Step {
+impl AmqpStep {
     /// Estimates the memory that the step holds, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let bytes = match self {
@@ -151,11 +151,13 @@ fn message_bytes(message: Outgoing<'_>) -> usize {
 pub(super) fn steps(
     jobs: Vec<Job<'_, Token>>,
     mut next_number: impl FnMut() -> ConsumerNumber,
-) -> Result<Vec<Step>, ErrorResponse> {
+) -> Result<Vec<AmqpStep>, ErrorResponse> {
     let mut steps = Vec::new();
     for job in jobs {
         match job {
-            Job::Settle(outcome, deliveries) => steps.push(Step::Settle { outcome, deliveries }),
+            Job::Settle(outcome, deliveries) => {
+                steps.push(AmqpStep::Settle { outcome, deliveries });
+            }
             Job::Carry { plan, message } => {
                 // The only queue that a SEND consumes from is its reply queue.
                 let reply_queue = plan.iter().find_map(|action| match action {
@@ -167,7 +169,7 @@ pub(super) fn steps(
                         Action::Declare { queue, flags, .. }
                             if reply_queue.as_ref() == Some(&queue) =>
                         {
-                            Some(Step::DeclareReplyQueue {
+                            Some(AmqpStep::DeclareReplyQueue {
                                 planned: short(&queue)?,
                                 options: declare(flags),
                             })
@@ -185,25 +187,25 @@ fn step(
     action: Action<'_>,
     message: Option<Outgoing<'_>>,
     next_number: &mut impl FnMut() -> ConsumerNumber,
-) -> Result<Option<Step>, ErrorResponse> {
+) -> Result<Option<AmqpStep>, ErrorResponse> {
     Ok(match action {
         // RabbitMQ checks the topic permission when the queue is bound.
         Action::CheckTopicRead { .. } => None,
         Action::Declare { queue, flags, arguments } => {
             let (queue, options) = (short(&queue)?, declare(flags));
-            Some(Step::Declare { queue, options, arguments: table(arguments)? })
+            Some(AmqpStep::Declare { queue, options, arguments: table(arguments)? })
         }
         Action::Bind { queue, exchange, key } => {
             let (exchange, key) = (short(&exchange)?, short(&key)?);
-            Some(Step::Bind { queue: short(&queue)?, exchange, key })
+            Some(AmqpStep::Bind { queue: short(&queue)?, exchange, key })
         }
-        Action::Qos { prefetch_count } => Some(Step::Qos { prefetch_count }),
+        Action::Qos { prefetch_count } => Some(AmqpStep::Qos { prefetch_count }),
         Action::Consume { queue, tag, mode, arguments } => {
             // AMQP sees only the consumer's number, not its tag. Checking the tag's length keeps
             // the limit the same for both backends.
             short(tag.as_str())?;
             let (queue, arguments) = (short(&queue)?, table(arguments)?);
-            Some(Step::Consume(Start { number: next_number(), tag, queue, mode, arguments }))
+            Some(AmqpStep::Consume(Start { number: next_number(), tag, queue, mode, arguments }))
         }
         Action::Publish { exchange, key, properties } => {
             let Some(message) = message else { return Ok(None) };
@@ -214,10 +216,17 @@ fn step(
             let (exchange, key) = (short(&exchange)?, short(&key)?);
             let (body, bytes) = (message.body.clone(), message_bytes(message));
             let properties = Box::new(properties);
-            Some(Step::Publish(Publish { exchange, key, properties, body, is_best_effort, bytes }))
+            Some(AmqpStep::Publish(Publish {
+                exchange,
+                key,
+                properties,
+                body,
+                is_best_effort,
+                bytes,
+            }))
         }
-        Action::Cancel { tag } => Some(Step::Cancel { tag, leftovers: Leftovers::default() }),
-        Action::Delete { queue } => Some(Step::Delete { queue: short(&queue)? }),
+        Action::Cancel { tag } => Some(AmqpStep::Cancel { tag, leftovers: Leftovers::default() }),
+        Action::Delete { queue } => Some(AmqpStep::Delete { queue: short(&queue)? }),
     })
 }
 
@@ -281,7 +290,7 @@ mod tests {
             _ => (planner.subscribe(headers, names::queue), None),
         };
         let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message }], || 0).unwrap();
-        steps.iter().map(Step::bytes).sum()
+        steps.iter().map(AmqpStep::bytes).sum()
     }
 
     #[test]
@@ -302,7 +311,7 @@ mod tests {
             assert!(short < 10_000 && (60_000..70_000).contains(&long), "{short} {long}");
         }
         let deliveries = vec![Token(None); 1000];
-        let settle = Step::Settle { outcome: Outcome::Consumed, deliveries };
+        let settle = AmqpStep::Settle { outcome: Outcome::Consumed, deliveries };
         assert!(settle.bytes() >= 8000);
     }
 }

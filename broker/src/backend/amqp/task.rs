@@ -15,11 +15,11 @@ use tracing::{debug, field, warn};
 
 use super::config::{Amqp, LoginRequest};
 use super::consumers::Started;
-use super::failure::Failure;
-use super::link::{Fault, Link};
-use super::login::Connected;
+use super::failure::AmqpFailure;
+use super::link::{AmqpLink, Fault};
+use super::login::AmqpConnection;
 use super::message::Token;
-use super::step::{Leftovers, Step};
+use super::step::{AmqpStep, Leftovers};
 use crate::backend::interface::Outcome;
 
 /// How long to wait for the reason why RabbitMQ closed a channel.
@@ -27,11 +27,11 @@ const REASON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An instruction from the session to the task.
 #[derive(Debug)]
-pub(super) enum Command {
+pub(super) enum TaskCommand {
     /// Connects. This is the first command, and no other follows until it is answered.
     LogIn(LoginRequest),
     /// Executes the steps of one request, and reports when they have taken effect.
-    Perform(Vec<Step>),
+    Perform(Vec<AmqpStep>),
     /// Settles deliveries without a report.
     Settle(Outcome, Vec<Token>),
     /// Requeues the unsettled deliveries, closes the connection, and reports when that is done.
@@ -43,7 +43,7 @@ pub(super) enum Report {
     /// The oldest pending command has taken effect and started these consumers.
     Done(Vec<Started>),
     /// A command or the connection failed. The task executes no further requests.
-    Failed(Failure),
+    Failed(AmqpFailure),
     /// RabbitMQ has stopped reading for this reason, or has resumed (`None`).
     Alarm(Option<String>),
 }
@@ -51,12 +51,12 @@ pub(super) enum Report {
 /// Executes commands until the session ends or one fails.
 pub(super) async fn work(
     amqp: Amqp,
-    mut commands: UnboundedReceiver<Command>,
+    mut commands: UnboundedReceiver<TaskCommand>,
     reports: UnboundedSender<Report>,
 ) {
     // Sending fails only if the session has ended.
     let report = |what| drop(reports.send(what));
-    let Some(Command::LogIn(entry)) = commands.recv().await else { return };
+    let Some(TaskCommand::LogIn(entry)) = commands.recv().await else { return };
     let peer = entry.peer.map(field::display);
     let admitted = select! {
         admitted = amqp.admission.enter() => admitted,
@@ -67,14 +67,14 @@ pub(super) async fn work(
         Ok(admitted) => admitted,
         Err(response) => {
             warn!(peer, "login refused: too many sessions; see --max-sessions");
-            return report(Report::Failed(Failure::Refused(response)));
+            return report(Report::Failed(AmqpFailure::Refused(response)));
         }
     };
     let connected = match amqp.log_in(entry).await {
         Ok(connected) => connected,
         Err(denial) => {
             warn!(peer, "login refused: {denial}");
-            return report(Report::Failed(Failure::Refused(denial.response())));
+            return report(Report::Failed(AmqpFailure::Refused(denial.response())));
         }
     };
     drop(login_permit);
@@ -91,7 +91,7 @@ pub(super) async fn work(
     drop((connected, session_permit));
     report(match left {
         Ok(()) => Report::Done(Vec::new()),
-        Err(error) => Report::Failed(Failure::of(&error).with_unknown_outcome()),
+        Err(error) => Report::Failed(AmqpFailure::of(&error).with_unknown_outcome()),
     });
     // The session would treat an early end of the task as a failure.
     while commands.recv().await.is_some() {}
@@ -118,12 +118,12 @@ async fn watch(
 /// Opens the session's AMQP channel and serves it until the session leaves.
 async fn serve(
     amqp: &Amqp,
-    connected: &Connected,
-    commands: &mut UnboundedReceiver<Command>,
+    connected: &AmqpConnection,
+    commands: &mut UnboundedReceiver<TaskCommand>,
     mut errors: UnboundedReceiver<Error>,
     report: impl Fn(Report) + Copy,
 ) -> Result<(), Error> {
-    let mut link = Link::open(connected, &amqp.quorum_queues).await?;
+    let mut link = AmqpLink::open(connected, &amqp.quorum_queues).await?;
     report(Report::Done(Vec::new()));
     let failure = match run_commands(&mut link, commands, &mut errors, report).await {
         Ok(leftovers) => return link.leave(leftovers).await,
@@ -133,7 +133,7 @@ async fn serve(
     };
     report(Report::Failed(failure));
     while let Some(command) = commands.recv().await {
-        if let Command::Leave(leftovers) = command {
+        if let TaskCommand::Leave(leftovers) = command {
             // Most failures have closed the channel, which has already requeued everything.
             let _ = link.leave(leftovers).await;
         }
@@ -142,8 +142,8 @@ async fn serve(
 }
 
 async fn run_commands(
-    link: &mut Link<'_>,
-    commands: &mut UnboundedReceiver<Command>,
+    link: &mut AmqpLink<'_>,
+    commands: &mut UnboundedReceiver<TaskCommand>,
     errors: &mut UnboundedReceiver<Error>,
     report: impl Fn(Report),
 ) -> Result<Leftovers, Fault> {
@@ -160,22 +160,22 @@ async fn run_commands(
             command = commands.recv() => command,
         };
         let performed = match command {
-            Some(Command::Perform(steps)) if is_transaction(&steps) => {
+            Some(TaskCommand::Perform(steps)) if is_transaction(&steps) => {
                 // Finish earlier requests first, so that an ERROR can be attributed to the COMMIT.
                 while let Some(effect) = effects.next().await {
                     report(Report::Done(effect?));
                 }
                 link.commit(steps).await
             }
-            Some(Command::Perform(steps)) => link.perform(steps).await,
-            Some(Command::Settle(outcome, deliveries)) => {
+            Some(TaskCommand::Perform(steps)) => link.perform(steps).await,
+            Some(TaskCommand::Settle(outcome, deliveries)) => {
                 match link.settle(outcome, deliveries).await {
                     Ok(()) => continue,
                     Err(error) => Err(error.into()),
                 }
             }
-            Some(Command::Leave(leftovers)) => break Ok(leftovers),
-            Some(Command::LogIn(_)) | None => break Ok(Leftovers::default()),
+            Some(TaskCommand::Leave(leftovers)) => break Ok(leftovers),
+            Some(TaskCommand::LogIn(_)) | None => break Ok(Leftovers::default()),
         };
         match performed {
             Ok(performed) => effects.push_back(performed.effect()),
@@ -189,23 +189,23 @@ async fn run_commands(
 }
 
 /// Whether the steps contain several messages, or a message and an acknowledgement.
-fn is_transaction(steps: &[Step]) -> bool {
-    let count = |is: fn(&Step) -> bool| steps.iter().filter(|step| is(step)).count();
-    let messages = count(|step| matches!(step, Step::Publish(_)));
-    let settlements = count(|step| matches!(step, Step::Settle { .. }));
+fn is_transaction(steps: &[AmqpStep]) -> bool {
+    let count = |is: fn(&AmqpStep) -> bool| steps.iter().filter(|step| is(step)).count();
+    let messages = count(|step| matches!(step, AmqpStep::Publish(_)));
+    let settlements = count(|step| matches!(step, AmqpStep::Settle { .. }));
     messages > 1 || (messages == 1 && settlements > 0)
 }
 
 /// Finds the cause of an error. On a closing channel every step fails alike, and the cause arrives
 /// as an event.
-async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> Failure {
+async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> AmqpFailure {
     let cause = match error.kind() {
         ErrorKind::InvalidChannelState(..) => {
             timeout(REASON_TIMEOUT, errors.recv()).await.ok().flatten()
         }
         _ => None,
     };
-    Failure::of(&cause.unwrap_or(error))
+    AmqpFailure::of(&cause.unwrap_or(error))
 }
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
         let (report, mut reports) = unbounded_channel();
         let task = tokio::spawn(work(amqp.clone(), receiver, report));
         commands
-            .send(Command::LogIn(LoginRequest { peer: None, host: None, logins: Vec::new() }))
+            .send(TaskCommand::LogIn(LoginRequest { peer: None, host: None, logins: Vec::new() }))
             .unwrap();
         drop(commands);
         // This would hang if the task kept waiting for a permit.

@@ -18,7 +18,7 @@ pub(super) struct Exchanges {
 
 #[derive(Debug)]
 struct Exchange {
-    kind: Kind,
+    kind: ExchangeKind,
     bindings: Bindings,
     /// The wildcard bindings of a topic exchange.
     patterns: Patterns,
@@ -27,7 +27,7 @@ struct Exchange {
 type Bindings = BTreeMap<SharedStr, BTreeSet<QueueId>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ExchangeKind {
     Direct,
     Topic,
     Fanout,
@@ -38,12 +38,12 @@ impl Exchanges {
         let exchange =
             |kind| Exchange { kind, bindings: BTreeMap::new(), patterns: Patterns::default() };
         let all = [
-            ("amq.direct", exchange(Kind::Direct)),
-            ("amq.topic", exchange(Kind::Topic)),
-            ("amq.fanout", exchange(Kind::Fanout)),
+            ("amq.direct", exchange(ExchangeKind::Direct)),
+            ("amq.topic", exchange(ExchangeKind::Topic)),
+            ("amq.fanout", exchange(ExchangeKind::Fanout)),
             // STOMP binds without arguments, so a headers exchange matches every message.
-            ("amq.headers", exchange(Kind::Fanout)),
-            ("amq.match", exchange(Kind::Fanout)),
+            ("amq.headers", exchange(ExchangeKind::Fanout)),
+            ("amq.match", exchange(ExchangeKind::Fanout)),
         ];
         Self { all, bound: BTreeMap::new(), bindings: 0 }
     }
@@ -76,7 +76,7 @@ impl Exchanges {
         if !self.bound.entry(queue).or_default().insert((index, key.clone())) {
             return;
         }
-        if exchange.kind == Kind::Topic && is_pattern(key) {
+        if exchange.kind == ExchangeKind::Topic && is_pattern(key) {
             exchange.patterns.insert(&words(key), queue);
         } else {
             exchange.bindings.entry(key.clone()).or_default().insert(queue);
@@ -104,12 +104,12 @@ impl Exchanges {
 impl Exchange {
     fn route(&self, key: &str) -> Vec<QueueId> {
         let mut queues: Vec<_> = match self.kind {
-            Kind::Direct | Kind::Topic => self
+            ExchangeKind::Direct | ExchangeKind::Topic => self
                 .bindings
                 .get(key)
                 .map(|queues| queues.iter().copied().collect())
                 .unwrap_or_default(),
-            Kind::Fanout => self.bindings.values().flatten().copied().collect(),
+            ExchangeKind::Fanout => self.bindings.values().flatten().copied().collect(),
         };
         if !self.patterns.is_empty() {
             self.patterns.find(&words(key), &mut queues);

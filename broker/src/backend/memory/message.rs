@@ -19,7 +19,7 @@ pub(super) const ENTRY_LEN: usize = 128;
 
 /// A message, shared by all queues that hold it.
 #[derive(Debug)]
-pub(super) struct Message {
+pub(super) struct StoredMessage {
     first: Delivery,
     bytes: usize,
     /// The number of queues that hold the message.
@@ -36,13 +36,13 @@ impl MemoryUsage {
     }
 
     /// Accounts for a message that enters a queue.
-    pub(super) fn add(&mut self, message: &Message) {
+    pub(super) fn add(&mut self, message: &StoredMessage) {
         let is_first = message.queues.fetch_add(1, Ordering::Relaxed) == 0;
         self.0 += if is_first { message.bytes } else { ENTRY_LEN };
     }
 
     /// Accounts for a message that leaves a queue.
-    pub(super) fn remove(&mut self, message: &Message) {
+    pub(super) fn remove(&mut self, message: &StoredMessage) {
         let was_last = message.queues.fetch_sub(1, Ordering::Relaxed) == 1;
         self.0 -= if was_last { message.bytes } else { ENTRY_LEN };
     }
@@ -55,7 +55,7 @@ pub(super) enum Attempt {
     Redelivery,
 }
 
-impl Message {
+impl StoredMessage {
     /// Builds the stored form of a SEND that is published to `exchange` with routing key `key`.
     pub(super) fn new(
         sent: Outgoing<'_>,

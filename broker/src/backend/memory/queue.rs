@@ -10,7 +10,7 @@ use stomp_proto::frame::AckMode;
 
 use super::consumers::{Consumer, Consumers};
 use super::holdings::Holdings;
-use super::message::{Attempt, MemoryUsage, Message};
+use super::message::{Attempt, MemoryUsage, StoredMessage};
 use crate::backend::interface::{Outcome, QueueRecord};
 
 /// Identifies a queue. Ids are never reused.
@@ -29,7 +29,7 @@ impl SessionId {
 }
 
 /// The sequence number of a message in its queue.
-type Position = u64;
+type SequenceNumber = u64;
 
 /// The number of entries below which a queue does not shrink its buffer.
 const SPARE: usize = 16;
@@ -40,7 +40,7 @@ pub struct Token {
     pub(super) queue: QueueId,
     /// A token has no effect once its message has gone to another session.
     pub(super) session: SessionId,
-    position: Position,
+    position: SequenceNumber,
 }
 
 #[derive(Debug)]
@@ -53,16 +53,16 @@ pub(super) struct Queue {
     /// Messages that have never been assigned.
     fresh: VecDeque<Entry>,
     /// Requeued messages. All are older than those that were never assigned.
-    returned: BTreeMap<Position, Entry>,
+    returned: BTreeMap<SequenceNumber, Entry>,
     /// Assigned messages.
-    unsettled: BTreeMap<(SessionId, Position), Unsettled>,
-    next: Position,
+    unsettled: BTreeMap<(SessionId, SequenceNumber), Unsettled>,
+    next: SequenceNumber,
     bytes: usize,
     /// The size in bytes of the messages that are not assigned to a consumer.
     ready_bytes: usize,
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
-    activity: Activity,
+    activity: SubscriberActivity,
     /// Whether the core lists this queue among the exclusive ones that may hold messages.
     pub(super) is_in_backlogs: bool,
     pub(super) consumers: Consumers,
@@ -73,7 +73,7 @@ pub(super) struct Queue {
 /// To become active again it must consume as many messages as it held when it was first checked. An
 /// occasional ACK is not enough, or it would set the pace of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Activity {
+enum SubscriberActivity {
     Active,
     /// The subscriber has this many messages left to consume before the next check.
     Watched(usize),
@@ -81,7 +81,7 @@ enum Activity {
     Stalled(usize),
 }
 
-impl Activity {
+impl SubscriberActivity {
     fn after_consuming(self) -> Self {
         match self {
             Self::Watched(left @ 2..) => Self::Watched(left - 1),
@@ -93,8 +93,8 @@ impl Activity {
 
 #[derive(Debug)]
 struct Entry {
-    position: Position,
-    message: Arc<Message>,
+    position: SequenceNumber,
+    message: Arc<StoredMessage>,
     attempt: Attempt,
 }
 
@@ -112,7 +112,7 @@ struct Unsettled {
 pub(super) struct Assignment {
     pub(super) tag: ConsumerTag,
     pub(super) token: Token,
-    pub(super) message: Arc<Message>,
+    pub(super) message: Arc<StoredMessage>,
     pub(super) attempt: Attempt,
 }
 
@@ -135,7 +135,7 @@ impl Queue {
             bytes: 0,
             ready_bytes: 0,
             dropped: 0,
-            activity: Activity::Active,
+            activity: SubscriberActivity::Active,
             is_in_backlogs: false,
             consumers: Consumers::default(),
         }
@@ -161,18 +161,20 @@ impl Queue {
     }
 
     pub(super) fn is_stalled(&self) -> bool {
-        matches!(self.activity, Activity::Stalled(_))
+        matches!(self.activity, SubscriberActivity::Stalled(_))
     }
 
     /// Records that a periodic check found the queue waiting for its client.
     pub(super) fn check_activity(&mut self) {
         self.activity = match self.activity {
-            Activity::Active => Activity::Watched(self.unsettled.len()),
-            Activity::Watched(left) | Activity::Stalled(left) => Activity::Stalled(left),
+            SubscriberActivity::Active => SubscriberActivity::Watched(self.unsettled.len()),
+            SubscriberActivity::Watched(left) | SubscriberActivity::Stalled(left) => {
+                SubscriberActivity::Stalled(left)
+            }
         };
     }
 
-    pub(super) fn push(&mut self, message: Arc<Message>, usage: &mut MemoryUsage) {
+    pub(super) fn push(&mut self, message: Arc<StoredMessage>, usage: &mut MemoryUsage) {
         self.bytes += message.bytes();
         self.ready_bytes += message.bytes();
         usage.add(&message);
@@ -238,7 +240,7 @@ impl Queue {
 
     /// Returns the unsettled deliveries of a session.
     pub(super) fn deliveries_to(&self, session: SessionId) -> impl Iterator<Item = Token> {
-        let unsettled = self.unsettled.range((session, 0)..=(session, Position::MAX));
+        let unsettled = self.unsettled.range((session, 0)..=(session, SequenceNumber::MAX));
         unsettled.map(|(&(session, position), _)| Token { queue: self.id, session, position })
     }
 
@@ -249,7 +251,7 @@ impl Queue {
         outcome: Outcome,
         usage: &mut MemoryUsage,
         holdings: &mut Holdings,
-    ) -> Option<Arc<Message>> {
+    ) -> Option<Arc<StoredMessage>> {
         let Unsettled { mut entry, consumer, is_held } =
             self.unsettled.remove(&(token.session, token.position))?;
         self.consumers.refund(consumer);

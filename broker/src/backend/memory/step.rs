@@ -6,23 +6,23 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{Action, ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
-use super::message::Message;
+use super::message::StoredMessage;
 use super::queue::Token;
 use crate::backend::interface::{Job, Outcome};
 
 #[derive(Debug)]
-pub(super) enum Step {
+pub(super) enum MemoryStep {
     Declare { queue: SharedStr, flags: QueueFlags },
     Bind { queue: SharedStr, exchange: SharedStr, key: SharedStr },
     Qos { prefetch_count: u16 },
     Consume { queue: SharedStr, tag: ConsumerTag, mode: AckMode },
-    Publish { exchange: SharedStr, key: SharedStr, message: Arc<Message> },
+    Publish { exchange: SharedStr, key: SharedStr, message: Arc<StoredMessage> },
     Cancel { tag: ConsumerTag },
     Delete { queue: SharedStr },
     Settle { outcome: Outcome, deliveries: Vec<Token> },
 }
 
-impl Step {
+impl MemoryStep {
     /// Whether the step comes from an ACK or NACK.
     pub(super) fn is_settlement(&self) -> bool {
         matches!(self, Self::Settle { .. })
@@ -43,32 +43,34 @@ impl Step {
 }
 
 /// Converts the jobs of one request to steps.
-pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<Step> {
+pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
     let mut steps = Vec::new();
     for job in jobs {
         match job {
-            Job::Settle(outcome, deliveries) => steps.push(Step::Settle { outcome, deliveries }),
+            Job::Settle(outcome, deliveries) => {
+                steps.push(MemoryStep::Settle { outcome, deliveries });
+            }
             Job::Carry { plan, message } => {
                 for action in plan {
                     steps.extend(match action {
                         // This backend has no permissions and ignores queue arguments.
                         Action::CheckTopicRead { .. } => None,
                         Action::Declare { queue, flags, arguments: _ } => {
-                            Some(Step::Declare { queue, flags })
+                            Some(MemoryStep::Declare { queue, flags })
                         }
                         Action::Bind { queue, exchange, key } => {
-                            Some(Step::Bind { queue, exchange, key })
+                            Some(MemoryStep::Bind { queue, exchange, key })
                         }
-                        Action::Qos { prefetch_count } => Some(Step::Qos { prefetch_count }),
+                        Action::Qos { prefetch_count } => Some(MemoryStep::Qos { prefetch_count }),
                         Action::Consume { queue, tag, mode, arguments: _ } => {
-                            Some(Step::Consume { queue, tag, mode })
+                            Some(MemoryStep::Consume { queue, tag, mode })
                         }
                         Action::Publish { exchange, key, properties } => message.map(|sent| {
-                            let message = Message::new(sent, &exchange, &key, &properties);
-                            Step::Publish { exchange, key, message: Arc::new(message) }
+                            let message = StoredMessage::new(sent, &exchange, &key, &properties);
+                            MemoryStep::Publish { exchange, key, message: Arc::new(message) }
                         }),
-                        Action::Cancel { tag } => Some(Step::Cancel { tag }),
-                        Action::Delete { queue } => Some(Step::Delete { queue }),
+                        Action::Cancel { tag } => Some(MemoryStep::Cancel { tag }),
+                        Action::Delete { queue } => Some(MemoryStep::Delete { queue }),
                     });
                 }
             }

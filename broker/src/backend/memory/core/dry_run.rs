@@ -7,10 +7,10 @@ use stomp_proto::server::ErrorResponse;
 
 use super::capacity::{Admission, Demand, Sender};
 use super::{Core, Route};
-use crate::backend::memory::message::{ENTRY_LEN, Message};
+use crate::backend::memory::message::{ENTRY_LEN, StoredMessage};
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
-use crate::backend::memory::step::Step;
+use crate::backend::memory::step::MemoryStep;
 
 /// The maximum length of a name or routing key in bytes, as in AMQP.
 const MAX_NAME_LEN: usize = 255;
@@ -47,7 +47,7 @@ impl Core {
         &self,
         sender: &Sender,
         (exchange, key): Binding<'_>,
-        message: &Message,
+        message: &StoredMessage,
     ) -> Option<(Route, Admission)> {
         if key.len() > MAX_NAME_LEN {
             return None;
@@ -67,12 +67,12 @@ impl Core {
     pub(super) fn check(
         &self,
         sender: &Sender,
-        steps: &[Step],
+        steps: &[MemoryStep],
     ) -> Result<Admission, ErrorResponse> {
         let session = sender.session;
         // A transaction must not publish the results of jobs that other workers will do again.
-        if steps.iter().any(Step::is_settlement)
-            && !steps.iter().all(Step::is_settlement)
+        if steps.iter().any(MemoryStep::is_settlement)
+            && !steps.iter().all(MemoryStep::is_settlement)
             && self.sessions.get(&session).is_some_and(|session| session.has_void_acks)
         {
             return Err(refusal::void_commit());
@@ -95,20 +95,23 @@ impl Core {
 }
 
 impl<'a> DryRun<'a> {
-    fn check(&mut self, step: &'a Step) -> Result<(), ErrorResponse> {
+    fn check(&mut self, step: &'a MemoryStep) -> Result<(), ErrorResponse> {
         // This bounds the memory of stored names and the cost of pattern matching.
         if step.names().any(|name| name.len() > MAX_NAME_LEN) {
             return Err(refusal::too_long());
         }
         match step {
-            Step::Declare { queue, flags } => self.declare(queue, *flags),
-            Step::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
-            Step::Consume { queue, .. } => self.find(queue),
-            Step::Publish { exchange, key, message } => self.publish((exchange, key), message),
-            // These steps succeed even if their target no longer exists.
-            Step::Qos { .. } | Step::Cancel { .. } | Step::Delete { .. } | Step::Settle { .. } => {
-                Ok(())
+            MemoryStep::Declare { queue, flags } => self.declare(queue, *flags),
+            MemoryStep::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
+            MemoryStep::Consume { queue, .. } => self.find(queue),
+            MemoryStep::Publish { exchange, key, message } => {
+                self.publish((exchange, key), message)
             }
+            // These steps succeed even if their target no longer exists.
+            MemoryStep::Qos { .. }
+            | MemoryStep::Cancel { .. }
+            | MemoryStep::Delete { .. }
+            | MemoryStep::Settle { .. } => Ok(()),
         }
     }
 
@@ -172,7 +175,11 @@ impl<'a> DryRun<'a> {
         Err(refusal::not_found("exchange", exchange))
     }
 
-    fn publish(&mut self, binding: Binding<'a>, message: &Message) -> Result<(), ErrorResponse> {
+    fn publish(
+        &mut self,
+        binding: Binding<'a>,
+        message: &StoredMessage,
+    ) -> Result<(), ErrorResponse> {
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
         let existing = self.core.route(exchange, key);

@@ -7,7 +7,7 @@ use stomp_proto::SharedStr;
 
 use super::capacity::{Cause, Sender, Shortage};
 use crate::backend::memory::queue::SessionId;
-use crate::backend::memory::step::Step;
+use crate::backend::memory::step::MemoryStep;
 
 /// Orders requests by the time at which they began to wait.
 pub(super) type Ticket = u64;
@@ -16,7 +16,7 @@ pub(super) type Ticket = u64;
 pub(super) struct Waiter {
     pub(super) ticket: Ticket,
     pub(super) sender: Sender,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<MemoryStep>,
     pub(super) shortage: Shortage,
 }
 

@@ -25,9 +25,9 @@ use super::exchange::Exchanges;
 use super::holdings::Holdings;
 use super::limits::MemoryLimits;
 use super::mailbox::{Mail, Mailbox};
-use super::message::{MemoryUsage, Message};
+use super::message::{MemoryUsage, StoredMessage};
 use super::queue::{Queue, QueueId, SessionId, Token};
-use super::step::Step;
+use super::step::MemoryStep;
 use crate::backend::interface::{Departure, Outcome, Queues, Totals};
 
 /// The queues that a message is routed to.
@@ -39,7 +39,7 @@ pub(super) struct Core {
     exchanges: Exchanges,
     queues: BTreeMap<QueueId, Queue>,
     names: BTreeMap<Box<str>, QueueId>,
-    sessions: BTreeMap<SessionId, Session>,
+    sessions: BTreeMap<SessionId, SessionState>,
     next_id: u64,
     /// The exclusive queues, each with its owner.
     owned: BTreeSet<(SessionId, QueueId)>,
@@ -56,7 +56,7 @@ pub(super) struct Core {
 }
 
 #[derive(Debug, Default)]
-struct Session {
+struct SessionState {
     /// Identifies the session in the log.
     name: String,
     mailbox: Mailbox,
@@ -115,7 +115,7 @@ impl Core {
 
     pub(super) fn open(&mut self, wake: Arc<Notify>) -> SessionId {
         let id = SessionId(self.generate_id());
-        self.sessions.insert(id, Session { wake, ..Session::default() });
+        self.sessions.insert(id, SessionState { wake, ..SessionState::default() });
         id
     }
 
@@ -208,26 +208,28 @@ impl Core {
     // Methods that execute the steps of a request.
 
     /// Executes a step that has passed the dry run and therefore cannot fail.
-    fn apply(&mut self, session: SessionId, step: Step, trims: &Trims) {
+    fn apply(&mut self, session: SessionId, step: MemoryStep, trims: &Trims) {
         match step {
-            Step::Declare { queue, flags } => self.declare(session, queue, flags),
-            Step::Bind { queue, exchange, key } => {
+            MemoryStep::Declare { queue, flags } => self.declare(session, queue, flags),
+            MemoryStep::Bind { queue, exchange, key } => {
                 if let Some(queue) = self.names.get(&*queue) {
                     self.exchanges.bind(&exchange, &key, *queue);
                 }
             }
-            Step::Qos { prefetch_count } => {
+            MemoryStep::Qos { prefetch_count } => {
                 if let Some(session) = self.sessions.get_mut(&session) {
                     session.prefetch_count = Some(prefetch_count);
                 }
             }
-            Step::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
-            Step::Publish { exchange, key, message } => {
+            MemoryStep::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
+            MemoryStep::Publish { exchange, key, message } => {
                 self.publish(session, &self.route(&exchange, &key), &message, trims);
             }
-            Step::Cancel { tag } => self.cancel(session, &tag),
-            Step::Delete { queue } => self.delete_as(session, &queue),
-            Step::Settle { outcome, deliveries } => drop(self.apply_outcome(outcome, &deliveries)),
+            MemoryStep::Cancel { tag } => self.cancel(session, &tag),
+            MemoryStep::Delete { queue } => self.delete_as(session, &queue),
+            MemoryStep::Settle { outcome, deliveries } => {
+                drop(self.apply_outcome(outcome, &deliveries));
+            }
         }
     }
 
@@ -235,7 +237,7 @@ impl Core {
         &mut self,
         sender: SessionId,
         queues: &[QueueId],
-        message: &Arc<Message>,
+        message: &Arc<StoredMessage>,
         trims: &Trims,
     ) {
         for id in queues {
@@ -270,14 +272,18 @@ impl Core {
 
     /// Settles deliveries. Returns the removed messages, so that they can be freed outside the
     /// lock.
-    pub(super) fn settle(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
+    pub(super) fn settle(
+        &mut self,
+        outcome: Outcome,
+        deliveries: &[Token],
+    ) -> Vec<Arc<StoredMessage>> {
         let gone = self.apply_outcome(outcome, deliveries);
         self.serve_waiting();
         gone
     }
 
     /// Settles deliveries without serving waiting requests.
-    fn apply_outcome(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<Message>> {
+    fn apply_outcome(&mut self, outcome: Outcome, deliveries: &[Token]) -> Vec<Arc<StoredMessage>> {
         let mut touched = BTreeSet::new();
         let gone = self.settle_in_queues(outcome, deliveries, &mut touched);
         for queue in touched {
@@ -293,7 +299,7 @@ impl Core {
         outcome: Outcome,
         deliveries: &[Token],
         touched: &mut BTreeSet<QueueId>,
-    ) -> Vec<Arc<Message>> {
+    ) -> Vec<Arc<StoredMessage>> {
         let mut gone = Vec::with_capacity(deliveries.len());
         for token in deliveries {
             let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
@@ -320,7 +326,7 @@ impl Core {
 /// Moves the next message of a queue into a consumer's mailbox. Returns whether that was possible.
 fn assign_next(
     queue: &mut Queue,
-    sessions: &mut BTreeMap<SessionId, Session>,
+    sessions: &mut BTreeMap<SessionId, SessionState>,
     holdings: &mut Holdings,
 ) -> bool {
     let has_space = |consumer: &Consumer| {

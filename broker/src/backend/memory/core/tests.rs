@@ -21,7 +21,7 @@ fn core() -> Core {
     Core::new(limits)
 }
 
-fn send(destination: &str, len: usize) -> Vec<Step> {
+fn send(destination: &str, len: usize) -> Vec<MemoryStep> {
     let frame = Frame::builder(Command::Send).header("destination", destination).build();
     let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
     let body = Bytes::from(vec![b'x'; len]);

@@ -18,7 +18,7 @@ use super::lines::{Ticket, Waiter};
 use crate::backend::interface::Outcome;
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
-use crate::backend::memory::step::Step;
+use crate::backend::memory::step::MemoryStep;
 
 /// The result of a request, which is executed completely or not at all.
 pub(in crate::backend::memory) type Performed = Result<(), ErrorResponse>;
@@ -29,7 +29,7 @@ impl Core {
     pub(in crate::backend::memory) fn perform(
         &mut self,
         session: SessionId,
-        steps: Vec<Step>,
+        steps: Vec<MemoryStep>,
     ) -> Option<Performed> {
         let ticket = self.generate_id();
         let result = self.attempt(ticket, Sender::new(session), steps);
@@ -70,14 +70,14 @@ impl Core {
     }
 
     /// Discards a request, and requeues the deliveries that it would have settled.
-    pub(in crate::backend::memory) fn discard(&mut self, steps: Vec<Step>) {
+    pub(in crate::backend::memory) fn discard(&mut self, steps: Vec<MemoryStep>) {
         self.requeue_settled(steps);
         self.serve_waiting();
     }
 
-    fn requeue_settled(&mut self, steps: Vec<Step>) {
+    fn requeue_settled(&mut self, steps: Vec<MemoryStep>) {
         for step in steps {
-            if let Step::Settle { deliveries, .. } = step {
+            if let MemoryStep::Settle { deliveries, .. } = step {
                 self.apply_outcome(Outcome::GivenBack, &deliveries);
             }
         }
@@ -88,11 +88,11 @@ impl Core {
         &mut self,
         ticket: Ticket,
         mut sender: Sender,
-        steps: Vec<Step>,
+        steps: Vec<MemoryStep>,
     ) -> Option<Performed> {
         loop {
             let routed = match steps.as_slice() {
-                [Step::Publish { exchange, key, message }] => {
+                [MemoryStep::Publish { exchange, key, message }] => {
                     self.check_publish(&sender, (exchange, key), message)
                 }
                 _ => None,
@@ -115,7 +115,8 @@ impl Core {
                     return Some(Err(failure));
                 }
             };
-            if let (Some(route), [Step::Publish { message, .. }]) = (route, steps.as_slice()) {
+            if let (Some(route), [MemoryStep::Publish { message, .. }]) = (route, steps.as_slice())
+            {
                 self.publish(sender.session, &route, message, &trims);
             } else {
                 for step in steps {
@@ -147,7 +148,11 @@ impl Core {
 
     /// Fails a waiting COMMIT whose acknowledgements have become void.
     pub(super) fn refuse_waiting_acks(&mut self, id: SessionId) {
-        if self.lines.get(id).is_some_and(|waiter| waiter.steps.iter().any(Step::is_settlement)) {
+        if self
+            .lines
+            .get(id)
+            .is_some_and(|waiter| waiter.steps.iter().any(MemoryStep::is_settlement))
+        {
             self.lines.remove(id);
             self.report(id, Err(refusal::void_commit()));
         }

@@ -28,8 +28,8 @@ fn producer(core: &mut Core, destination: &str, len: usize) -> SessionId {
     session
 }
 
-fn ack(token: Token) -> Step {
-    Step::Settle { outcome: Outcome::Consumed, deliveries: vec![token] }
+fn ack(token: Token) -> MemoryStep {
+    MemoryStep::Settle { outcome: Outcome::Consumed, deliveries: vec![token] }
 }
 
 fn consume_one(core: &mut Core, session: SessionId) {
