@@ -255,13 +255,15 @@ async fn handshake_counts_against_the_login_timeout() {
     let socket = TcpStream::connect(address).await.unwrap();
     // Connections are accepted in order, so the first one's timeout is running after this.
     identity.open(address).await.log_in().await;
-    skip(Duration::from_secs(6)).await;
+    skip(Duration::from_secs(2)).await;
     let mut late = identity.handshake(socket, ALL_VERSIONS).await;
-    tokio::time::sleep(QUIET).await;
-    skip(Duration::from_secs(4)).await;
-    tokio::time::sleep(QUIET).await;
-    late.send(CONNECT).await;
-    assert_eq!(header(&late.frame().await, "message"), Some("connect timeout"));
+    // Wait until the broker has finished the handshake too, which it confirms with session tickets.
+    within(late.0.get_ref().get_ref().0.peek(&mut [0])).await.unwrap();
+    skip(Duration::from_secs(8)).await;
+    let error = late.frame().await;
+    assert_eq!(header(&error, "message"), Some("connect timeout"));
+    let (_, allowed) = error.split_once("within ").unwrap();
+    assert!(allowed.trim_end_matches(" ms").parse::<u32>().unwrap() <= 8000, "{error}");
 }
 
 #[tokio::test]
