@@ -291,7 +291,7 @@ async fn unsubscribe_keeps_the_order_of_a_slow_quorum_queue() {
         declare_through(&broker).await;
         let (worker, acks) = quorum_worker(&broker, jobs, 2).await;
         leave_during_a_stall(worker, &format!("{}UNSUBSCRIBE\nid:0\n\n\0", acks[0])).await;
-        assert_eq!(next_jobs(&broker, jobs - 1).await, Vec::from_iter(1..jobs));
+        assert_eq!(next_jobs(&broker, jobs - 1).await, (1..jobs).collect::<Vec<_>>());
     }
 }
 
@@ -310,7 +310,7 @@ async fn burst_of_acks_before_disconnect_reaches_a_slow_quorum_queue() {
         leave_during_a_stall(worker, &acks[..90].concat()).await;
         let mut remaining = next_jobs(&broker, jobs - 90).await;
         remaining.sort_unstable();
-        assert_eq!(remaining, Vec::from_iter(90..jobs));
+        assert_eq!(remaining, (90..jobs).collect::<Vec<_>>());
     }
 }
 
