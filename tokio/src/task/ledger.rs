@@ -343,7 +343,7 @@ impl Ledger {
                         .push((key, expected(error).map_or(CallError::LOST, CallError::rejected)));
                 }
                 RequestOutcome::Unknown => {
-                    failed.push((key, entry.unless_written(CallError::LOST)))
+                    failed.push((key, entry.unless_written(CallError::LOST)));
                 }
                 RequestOutcome::RetryAsSuspect if entry.call.is_resubscribe() => {
                     failed.push((key, CallError::LOST));
@@ -390,10 +390,10 @@ impl Ledger {
             let receipt = receipt.to_string();
             match &entry.call.operation {
                 Operation::Send { message, .. } => {
-                    add(RequestKind::Send, &*message.destination, receipt)
+                    add(RequestKind::Send, &*message.destination, receipt);
                 }
                 Operation::Subscribe(options) => {
-                    add(RequestKind::Subscribe, &options.destination, receipt)
+                    add(RequestKind::Subscribe, &options.destination, receipt);
                 }
                 // An ERROR about one of the transaction's messages rejects the commit.
                 &Operation::Commit { transaction } => {
