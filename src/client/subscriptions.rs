@@ -15,6 +15,9 @@ use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
 /// The header with which a SUBSCRIBE starts browsing a queue on ActiveMQ, and a MESSAGE ends it.
 pub(super) const BROWSER: &str = "browser";
 
+/// An idle session keeps no spare capacity in a list of up to this many subscriptions.
+const SHORT_LIST: usize = 16;
+
 /// Identifies a subscription. Returned by [`Client::subscribe`](super::Client::subscribe).
 ///
 /// A handle is distinct from the `id` header. It stays valid until you unsubscribe, even across
@@ -280,10 +283,14 @@ impl Subscriptions {
         })
     }
 
-    /// Frees spare capacity.
+    /// Frees the spare capacity of short lists. A long one would be copied again for each change.
     pub(super) fn shrink(&mut self) {
-        self.active.shrink_to_fit();
-        self.ended.shrink_to_fit();
+        if self.active.len() <= SHORT_LIST {
+            self.active.shrink_to_fit();
+        }
+        if self.ended.len() <= SHORT_LIST {
+            self.ended.shrink_to_fit();
+        }
         if self.by_id.is_empty() {
             self.by_id = BTreeMap::new();
         }

@@ -10,3 +10,4 @@ mod counting;
 mod sensor;
 mod server_tables;
 mod sessions;
+mod subscriptions;

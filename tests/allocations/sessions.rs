@@ -378,7 +378,7 @@ fn small_reads_into_a_large_buffer_cost_no_allocation() {
 }
 
 /// A client that is idle.
-fn connected_client() -> Client<Duration> {
+pub(crate) fn connected_client() -> Client<Duration> {
     let config = ClientConfig::new("broker").heart_beat(BEATS);
     let mut client = Client::new(config, Duration::ZERO).unwrap();
     client.receive(b"CONNECTED\nversion:1.2\nheart-beat:10000,10000\n\n\0");
@@ -399,7 +399,7 @@ fn client() -> Client<Duration> {
 }
 
 /// The other end of it.
-fn connected_server() -> Server<Duration, u64> {
+pub(crate) fn connected_server() -> Server<Duration, u64> {
     let mut server = Server::new(ServerConfig::default(), Duration::ZERO);
     server.receive(b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:10000,10000\n\n\0");
     let Some(Event::Connect { responder, .. }) = server.poll_event(Duration::ZERO) else {
@@ -428,7 +428,7 @@ fn subscribe_to(server: &mut Server<Duration, u64>) -> SubscriptionId {
 }
 
 /// A subscription, confirmed.
-fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionId {
+pub(crate) fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionId {
     server.receive(format!("SUBSCRIBE\n{headers}\n\n\0").as_bytes());
     let Some(Event::Subscribe { frame, responder }) = server.poll_event(Duration::from_secs(5))
     else {
@@ -439,7 +439,7 @@ fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionI
 }
 
 /// Writes what there is to write, and lets a moment pass in which nothing happens.
-fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
+pub(crate) fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
     let len = session.outbox().remaining();
     session.outbox().advance(len);
     for seconds in now + 1..now + 3 {
