@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows how the cost of a job of benches/growth.rs or tokio/benches/subscriptions.rs depends on its size.
 
-Usage: benches/growth.py [--plot FILE] [JOB-PREFIX ...]     (all jobs, about 5 minutes)
+Usage: benches/growth.py [--plot FILE] [JOB-PREFIX ...]     (all jobs, about 10 minutes)
 
 Prints for each size: nanoseconds (the fastest of some rounds, minutes apart) and instructions (callgrind runs a job
 with N and with 2N; the difference over N) for a unit of cost, and the bytes held for a unit of size. Nothing is
