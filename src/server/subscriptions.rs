@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::config::MissingIdOn1_0;
-use super::tables::{Fingerprint, Index, Recent, SMALL, Slots};
+use super::tables::{Fingerprint, Index, Recent, Slots};
 use crate::frame::{AckMode, SharedStr};
 use crate::session::{Owner, UsageError};
 use crate::version::Version;
@@ -302,10 +302,7 @@ impl Subscriptions {
         if self.by_id.is_empty() {
             self.by_id = BTreeMap::new();
         }
-        // A long list would be copied again for each change.
-        if self.by_destination.len() <= SMALL {
-            self.by_destination.shrink_to_fit();
-        }
+        self.by_destination.shrink_to_fit();
     }
 
     /// Returns whether the subscription at `index`, active or ended, has this client id.

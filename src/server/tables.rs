@@ -9,7 +9,7 @@ use slab::Slab;
 pub(super) type Index = u32;
 
 /// Slabs up to this capacity are kept, so that steady traffic does not allocate.
-pub(super) const SMALL: usize = 64;
+const SMALL: usize = 64;
 
 /// A larger slab is freed once it has this many slots per value.
 const SPARSE: usize = 16;

@@ -399,7 +399,7 @@ fn client() -> Client<Duration> {
 }
 
 /// The other end of it.
-pub(crate) fn connected_server() -> Server<Duration, u64> {
+fn connected_server() -> Server<Duration, u64> {
     let mut server = Server::new(ServerConfig::default(), Duration::ZERO);
     server.receive(b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:10000,10000\n\n\0");
     let Some(Event::Connect { responder, .. }) = server.poll_event(Duration::ZERO) else {
@@ -428,7 +428,7 @@ fn subscribe_to(server: &mut Server<Duration, u64>) -> SubscriptionId {
 }
 
 /// A subscription, confirmed.
-pub(crate) fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionId {
+fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionId {
     server.receive(format!("SUBSCRIBE\n{headers}\n\n\0").as_bytes());
     let Some(Event::Subscribe { frame, responder }) = server.poll_event(Duration::from_secs(5))
     else {
@@ -439,7 +439,7 @@ pub(crate) fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> Su
 }
 
 /// Writes what there is to write, and lets a moment pass in which nothing happens.
-pub(crate) fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
+fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
     let len = session.outbox().remaining();
     session.outbox().advance(len);
     for seconds in now + 1..now + 3 {
