@@ -24,10 +24,14 @@ def tell_stories(rabbit, is_quick):
 
 def attack(rabbit):
     """Runs the hostile peers of the broker that need a RabbitMQ. What went wrong, or `None`."""
-    return _test("hostile", rabbit, ["--workspace"], ["amqp"])
+    # Unoptimised, each AMQP connection's thread uses more stack than the memory ceiling allows.
+    build = ["--workspace", "--config", "profile.dev.package.stomp-broker.opt-level=1"]
+    # This shares the compiled dependencies, but does not replace the broker that other tests are using.
+    folders = {"CARGO_BUILD_BUILD_DIR": str(place.TARGET), "CARGO_TARGET_DIR": str(place.TARGET / "optimised-broker")}
+    return _test("hostile", rabbit, build, ["amqp"], folders)
 
 
-def _test(target, rabbit, build, options):
+def _test(target, rabbit, build, options, folders=None):
     command = [
         "cargo", "test", "--locked", "--manifest-path", place.REPOSITORY / "Cargo.toml",
         "--test", target, *build,
@@ -35,6 +39,7 @@ def _test(target, rabbit, build, options):
     env = {
         "STOMP_BROKER_AMQP": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f",
         "STOMP_BROKER_RABBITMQCTL": rabbit.control,
+        **(folders or {}),
     }
     # A build that takes long is not to leave a test that hangs all the more time.
     status, _, err = output_of([*command, "--no-run"], env, BUILD_TIMEOUT)
