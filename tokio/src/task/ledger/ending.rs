@@ -1,0 +1,145 @@
+//! Resolves the ledger's calls when a session ends.
+
+use std::collections::BTreeMap;
+
+use stomp_proto::Frame;
+use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
+
+use super::{LOSSES_BEFORE_ISOLATION, Ledger, PendingFrame, expected, expiry};
+use crate::error::CallError;
+use crate::profile::Peer;
+use crate::task::call::{Call, Key, Operation};
+use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
+use crate::task::transactions::{Transactions, parse_receipt};
+
+impl Ledger {
+    /// Returns the calls that fail with the session. The other calls of the application are ready for
+    /// the next one. Resubscribes are dropped, because the next session plans its own.
+    pub(in crate::task) fn end_session(
+        &mut self,
+        error: Option<&Frame>,
+        unconfirmed: impl Iterator<Item = Unconfirmed>,
+        peer: &Peer,
+        transactions: &Transactions,
+    ) -> Vec<(Call, CallError)> {
+        let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
+        // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
+        // request was written.
+        let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
+        let outcomes = self.outcomes(error, sent, peer, transactions);
+        (self.pending, self.marks) = Default::default();
+
+        let lost = self.ready().filter(|call| call.operation.ends_with_session());
+        let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
+        for (key, mut outcome) in outcomes {
+            let Some(entry) = expected(self.entries.get_mut(key)) else { continue };
+            let Some(PendingFrame { receipt, .. }) = expected(entry.frame.take()) else { continue };
+            if sent(receipt) != Sent::NotWritten {
+                entry.losses = entry.losses.saturating_add(1);
+                if entry.sent != Sent::Received {
+                    entry.sent = sent(receipt);
+                }
+                // One such loss is probably the network's, but a second one counts as a refusal.
+                let may_be_refused =
+                    error.is_none() && entry.call.is_resubscribe() && peer.can_hide_refusal();
+                if may_be_refused && !self.lost_resubscribes.insert(key) {
+                    outcome = RequestOutcome::RetryAsSuspect;
+                }
+            }
+            match outcome {
+                RequestOutcome::Rejected => {
+                    failed
+                        .push((key, expected(error).map_or(CallError::LOST, CallError::rejected)));
+                }
+                RequestOutcome::Unknown => {
+                    failed.push((key, entry.unless_written(CallError::LOST)));
+                }
+                RequestOutcome::RetryAsSuspect if entry.call.is_resubscribe() => {
+                    failed.push((key, CallError::LOST));
+                }
+                RequestOutcome::Retry | RequestOutcome::RetryAsSuspect => {
+                    entry.suspicions += u8::from(outcome == RequestOutcome::RetryAsSuspect);
+                    // Restore the message's timer, which may have fired while it was pending.
+                    self.expiries.extend(expiry(&entry.call));
+                    self.ready.insert(key);
+                    let is_send = matches!(entry.call.operation, Operation::Send { .. });
+                    if is_send && entry.losses >= LOSSES_BEFORE_ISOLATION {
+                        self.isolated.insert(key);
+                    }
+                }
+            }
+        }
+        let resubscribes = self.ready().filter(|call| call.is_resubscribe());
+        for key in resubscribes.map(|call| call.key).collect::<Vec<_>>() {
+            self.remove(key);
+        }
+        failed
+            .into_iter()
+            .filter_map(|(key, error)| Some((expected(self.remove(key))?, error)))
+            .collect()
+    }
+
+    /// Decides the outcome of each pending call.
+    fn outcomes(
+        &self,
+        error: Option<&Frame>,
+        sent: impl Fn(ReceiptId) -> Sent,
+        peer: &Peer,
+        transactions: &Transactions,
+    ) -> BTreeMap<Key, RequestOutcome> {
+        let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
+        let (mut keys, mut requests) = (Vec::new(), Vec::new());
+        for (receipt, &key) in self.pending.iter() {
+            let Some(entry) = expected(self.entries.get(key)) else { continue };
+            let (sent, suspicions) = (sent(receipt), entry.suspicions);
+            let mut add = |kind, destination, receipt| {
+                keys.push(key);
+                requests.push(Pending { kind, destination, receipt, sent, suspicions });
+            };
+            let receipt = receipt.to_string();
+            match &entry.call.operation {
+                Operation::Send { message, .. } => {
+                    add(RequestKind::Send, &*message.destination, receipt);
+                }
+                Operation::Subscribe(options) => {
+                    add(RequestKind::Subscribe, &options.destination, receipt);
+                }
+                // An ERROR about one of the transaction's messages rejects the commit.
+                &Operation::Commit { transaction } => {
+                    let is_named = parse_receipt(&named).is_some_and(|it| it.0 == transaction);
+                    let receipt = if is_named { named.to_string() } else { receipt };
+                    let mut destinations = transactions.destinations(transaction);
+                    add(
+                        RequestKind::SessionBound,
+                        destinations.next().unwrap_or_default(),
+                        receipt,
+                    );
+                    for destination in destinations {
+                        add(RequestKind::SessionBound, destination, String::new());
+                    }
+                }
+                _ => add(RequestKind::SessionBound, "", receipt),
+            }
+        }
+        // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
+        // caused the ERROR.
+        let oldest = keys.first().and_then(|key| self.entries.get(*key));
+        let resubscribe = oldest.filter(|it| self.confirms_subscribe && it.call.is_resubscribe());
+        let untracked =
+            resubscribe.and_then(|it| it.frame).map_or(self.marks.untracked, |it| it.untracked);
+        let ending = Ending {
+            error,
+            peer,
+            has_other_frames: untracked > self.marks.confirmed,
+            confirms_subscribe: self.confirms_subscribe,
+            resend: self.resend,
+        };
+        let mut outcomes = BTreeMap::new();
+        for (key, outcome) in keys.into_iter().zip(decide(&requests, ending)) {
+            if outcomes.get(&key) != Some(&RequestOutcome::Rejected) {
+                outcomes.insert(key, outcome);
+            }
+        }
+        outcomes
+    }
+}
