@@ -77,9 +77,14 @@ pub enum Resend {
     /// a message without a [receipt](Config::receipts). Messages that were written in two lost sessions are
     /// sent one at a time, so that one that ends the session does not multiply the others.
     ///
-    /// The sender still gets `Unknown` if the message itself may be what ends the sessions: after a refusal
-    /// that may be about it, after an [unrecognized](ErrorClass::Unrecognized) ERROR when it has been
-    /// resent before, and after ten lost sessions in which it was the oldest pending request.
+    /// The sender still gets `Unknown` if the message itself may be what ends the sessions:
+    ///
+    /// * after a refusal that may be about it;
+    /// * after an [unrecognized](ErrorClass::Unrecognized) ERROR, if it has been resent before;
+    /// * after ten lost sessions in which it was the *suspect*, which is the oldest pending request;
+    /// * in place of `TimedOut`, if it has been the suspect, and the client's last five sessions all
+    ///   ended without an ERROR while some message was the suspect. This count continues when you
+    ///   repeat a send that timed out. It restarts when a message is confirmed or returns `Unknown`.
     AtLeastOnce,
 }
 
@@ -334,7 +339,8 @@ impl Config {
     /// Sets the timeout for each call, such as `send`, `subscribe` or `commit`. Default: none.
     ///
     /// It starts with the call and also runs while there is no connection. A request that times out before
-    /// it is queued on a connection is never sent.
+    /// it is queued on a connection is never sent. A [resent](Resend::AtLeastOnce) message that keeps
+    /// ending sessions returns `Unknown` instead of `TimedOut`.
     pub fn receipt_timeout(mut self, timeout: Duration) -> Self {
         self.receipt_timeout = Some(timeout);
         self

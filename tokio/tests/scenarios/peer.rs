@@ -99,6 +99,11 @@ impl Connection {
         self.stream.write_all(bytes).await.unwrap();
     }
 
+    /// Ends the stream that the client reads.
+    pub(crate) async fn close(&mut self) {
+        self.stream.shutdown().await.unwrap();
+    }
+
     /// The next frame without its NUL; empty if none comes within a second.
     pub(crate) async fn frame(&mut self) -> String {
         let mut frame = Vec::new();

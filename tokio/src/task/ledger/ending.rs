@@ -31,6 +31,7 @@ impl Ledger {
 
         let lost = self.ready().filter(|call| call.operation.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
+        let mut has_suspect = false;
         for (key, mut outcome) in outcomes {
             let Some(entry) = expected(self.entries.get_mut(key)) else { continue };
             let Some(PendingFrame { receipt, .. }) = expected(entry.frame.take()) else { continue };
@@ -58,25 +59,29 @@ impl Ledger {
                     failed.push((key, CallError::LOST));
                 }
                 RequestOutcome::Retry | RequestOutcome::RetryAsSuspect => {
-                    entry.suspicions += u8::from(outcome == RequestOutcome::RetryAsSuspect);
+                    if outcome == RequestOutcome::RetryAsSuspect {
+                        entry.suspicions += 1;
+                        has_suspect |= entry.is_message();
+                    }
                     // Restore the message's timer, which may have fired while it was pending.
                     self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
-                    let is_send = matches!(entry.call.operation, Operation::Send { .. });
-                    if is_send && entry.losses >= LOSSES_BEFORE_ISOLATION {
+                    if entry.is_message() && entry.losses >= LOSSES_BEFORE_ISOLATION {
                         self.isolated.insert(key);
                     }
                 }
             }
         }
+        if has_suspect && error.is_none() {
+            self.suspicious_losses = self.suspicious_losses.saturating_add(1);
+        } else {
+            self.suspicious_losses = 0;
+        }
         let resubscribes = self.ready().filter(|call| call.is_resubscribe());
         for key in resubscribes.map(|call| call.key).collect::<Vec<_>>() {
             self.remove(key);
         }
-        failed
-            .into_iter()
-            .filter_map(|(key, error)| Some((expected(self.remove(key))?, error)))
-            .collect()
+        failed.into_iter().filter_map(|(key, error)| self.fail(key, error)).collect()
     }
 
     /// Decides the outcome of each pending call.

@@ -20,6 +20,10 @@ use crate::error::CallError;
 /// and each of them would store the messages after it once more.
 const LOSSES_BEFORE_ISOLATION: u8 = 2;
 
+/// After this many [suspicious losses](Ledger::suspicious_losses), a suspect that times out is
+/// assumed to be what ends the sessions. `TimedOut` would invite its sender to retry forever.
+const MAX_SUSPICIOUS_LOSSES: u8 = 5;
+
 #[derive(Default)]
 pub(super) struct Ledger {
     entries: SortedQueue<Key, Entry>,
@@ -43,6 +47,10 @@ pub(super) struct Ledger {
     lost_resubscribes: BTreeSet<Key>,
     /// The message that became pending last.
     last_send: Option<Key>,
+    /// How many sessions in a row have ended without an ERROR while a message was the suspect,
+    /// since a message was last confirmed or reported as unknown. This is not counted per message,
+    /// because with a long back-off a message times out after one or two sessions.
+    suspicious_losses: u8,
     resend: Resend,
     confirms_subscribe: bool,
     marks: Marks,
@@ -219,6 +227,9 @@ impl Ledger {
             self.confirms_subscribe = true;
             self.lost_resubscribes.remove(&key);
         }
+        if entry.is_message() {
+            self.suspicious_losses = 0;
+        }
         self.release(&entry.call, false);
         Some(entry.call)
     }
@@ -269,16 +280,30 @@ impl Ledger {
         while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
             let entry = expected(self.entries.get(key))?;
             let error = if entry.call.deadline == Some(time) {
-                CallError::TimedOut
+                let is_suspect = entry.is_message() && entry.suspicions > 0;
+                if is_suspect && self.suspicious_losses >= MAX_SUSPICIOUS_LOSSES {
+                    entry.unless_written(CallError::TimedOut)
+                } else {
+                    CallError::TimedOut
+                }
             } else if entry.frame.is_none() {
                 entry.unless_written(CallError::Expired)
             } else {
                 self.expiries.remove(&(time, key));
                 continue;
             };
-            return Some((expected(self.remove(key))?, error));
+            return self.fail(key, error);
         }
         None
+    }
+
+    /// Removes a call whose result is `error`.
+    fn fail(&mut self, key: Key, error: CallError) -> Option<(Call, CallError)> {
+        let call = expected(self.remove(key))?;
+        if matches!((&call.operation, &error), (Operation::Send { .. }, CallError::Lost { .. })) {
+            self.suspicious_losses = 0;
+        }
+        Some((call, error))
     }
 
     /// Removes the oldest call if it is a flush that has its result.
@@ -319,6 +344,10 @@ impl Drop for Ledger {
 impl Entry {
     fn new(call: Call) -> Self {
         Self { call, frame: None, sent: Sent::NotWritten, losses: 0, suspicions: 0 }
+    }
+
+    fn is_message(&self) -> bool {
+        matches!(self.call.operation, Operation::Send { .. })
     }
 
     fn set_pending(&mut self, frame: PendingFrame) {

@@ -1,0 +1,222 @@
+//! A message that ends each session without an ERROR, and a sender that repeats it after `TimedOut`.
+
+#[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../../examples/worker.rs"]
+mod worker;
+
+use core::future::IntoFuture;
+use core::time::Duration;
+
+use stomp_tokio::{Backoff, Client, Config, Error, Resend, SendError};
+use tokio::time::{Instant, sleep};
+
+use crate::peer::{Connection, Peer, config, secs, settle, soon, start};
+use crate::relay::{DEAD_ADDRESS, POISON, Relay};
+
+const ROUND_TRIP: Duration = Duration::from_millis(2);
+const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
+const TIMED_OUT: Result<(), SendError> = Err(SendError::TimedOut);
+const SHUTDOWN: &str = "ERROR\nmessage:broker is shutting down\n\n\0";
+
+/// Gives the README's worker jobs whose replies are undeliverable, and then a normal one. Checks that
+/// it moves each of the former to the queue for failures within `limit`, and answers the latter.
+async fn assert_worker_passes(jobs: usize, limit: Duration, configure: impl Fn(Config) -> Config) {
+    for seed in 0..20 {
+        // The jitter of the back-off comes from the thread's generator.
+        fastrand::seed(seed);
+        let relay = Relay::new(ROUND_TRIP);
+        let requester = relay.broker.config().connect().await.unwrap();
+        let mut failed = requester.subscribe("/queue/jobs.failed").await.unwrap();
+        let mut results = requester.subscribe("/queue/results").await.unwrap();
+        for _ in 0..jobs {
+            requester.send("/queue/jobs").header("reply-to", POISON).await.unwrap();
+        }
+        requester.send("/queue/jobs").body("last").await.unwrap();
+
+        let worker = tokio::spawn(worker::work(configure(relay.config())));
+        for job in 0..jobs {
+            let moved = tokio::time::timeout(limit, failed.next()).await;
+            assert!(matches!(moved, Ok(Some(_))), "seed {seed}, job {job}");
+        }
+        assert_eq!(soon(results.next()).await.unwrap().body(), "LAST");
+        assert!(!worker.is_finished());
+        worker.abort();
+    }
+}
+
+fn longest_backoff(config: Config) -> Config {
+    config.backoff(Backoff { first: Backoff::default().longest, ..Backoff::default() })
+}
+
+fn dead_address(config: Config) -> Config {
+    config.or(DEAD_ADDRESS.parse().unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_passes_five_undeliverable_replies_in_a_minute_each() {
+    assert_worker_passes(5, secs(60), |config| config).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_passes_undeliverable_replies_with_the_back_off_at_its_maximum() {
+    assert_worker_passes(2, secs(210), longest_backoff).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_passes_undeliverable_replies_with_a_dead_address() {
+    assert_worker_passes(2, secs(60 + 60), dead_address).await;
+    assert_worker_passes(2, secs(210 + 60), |config| dead_address(longest_backoff(config))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_delivers_its_result_after_a_few_cuts_and_a_long_outage() {
+    for cuts in 1..=3 {
+        let relay = Relay::new(ROUND_TRIP);
+        let worker = tokio::spawn(worker::work(relay.config()));
+        sleep(secs(1)).await;
+        relay.cut_after(&vec![0; cuts]);
+        relay.broker.put("/queue/jobs", "job");
+        while !relay.cuts().is_empty() {
+            settle().await;
+        }
+        relay.broker.stop();
+        sleep(secs(3600)).await;
+        relay.broker.start();
+        sleep(secs(60)).await;
+
+        let broker = &relay.broker;
+        assert_eq!(broker.waiting("/queue/jobs") + broker.unacknowledged("/queue/jobs"), 0);
+        assert!(broker.waiting("/queue/results") > cuts, "{cuts} cuts");
+        assert_eq!(broker.waiting("/queue/jobs.failed"), 0, "{cuts} cuts");
+        assert!(!worker.is_finished());
+    }
+}
+
+/// A client that reconnects at once, and its broker.
+struct Script {
+    client: Client,
+    peer: Peer,
+    connection: Connection,
+}
+
+impl Script {
+    async fn start() -> Self {
+        let backoff = Backoff { longest: Backoff::default().first, ..Backoff::default() };
+        let config = config().resend(Resend::AtLeastOnce).receipt_timeout(secs(30));
+        let (client, peer, connection) = start(config.backoff(backoff)).await;
+        Self { client, peer, connection }
+    }
+
+    /// Ends the session after writing `last_frame`, and accepts the next one.
+    async fn reconnect(&mut self, last_frame: &str) {
+        self.connection.unread().await;
+        self.connection.write(last_frame).await;
+        self.connection.close().await;
+        self.connection = self.peer.accept().await;
+    }
+
+    /// Sends a message that loses some sessions without an ERROR and is never confirmed.
+    async fn send_and_cut(&mut self, cuts: usize) -> Result<(), SendError> {
+        let receipt = self.client.send("/a").start().await;
+        for _ in 0..cuts {
+            self.reconnect("").await;
+        }
+        let result = receipt.await;
+        self.connection.unread().await;
+        result
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_of_the_suspect_is_unknown_from_five_lost_sessions() {
+    for cuts in 0..=10 {
+        let mut script = Script::start().await;
+        let start = Instant::now();
+        let expected = if cuts < 5 { TIMED_OUT } else { UNKNOWN };
+        assert_eq!(script.send_and_cut(cuts).await, expected, "{cuts} cuts");
+        assert_eq!(start.elapsed() < secs(30), cuts == 10, "{cuts} cuts");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_during_an_outage_is_unknown_from_five_lost_sessions() {
+    for cuts in 1..=6 {
+        let mut script = Script::start().await;
+        let receipt = script.client.send("/a").start().await;
+        for _ in 1..cuts {
+            script.reconnect("").await;
+        }
+        script.connection.frame().await;
+        let Script { client, peer, connection } = script;
+        drop((peer, connection));
+        assert_eq!(receipt.await, if cuts < 5 { TIMED_OUT } else { UNKNOWN }, "{cuts} cuts");
+        assert_eq!(client.send("/a").await, TIMED_OUT);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_survives_timeouts_and_restarts_after_unknown() {
+    let mut script = Script::start().await;
+    for _ in 0..2 {
+        for _ in 0..4 {
+            assert_eq!(script.send_and_cut(1).await, TIMED_OUT);
+        }
+        assert_eq!(script.send_and_cut(1).await, UNKNOWN);
+    }
+    assert_eq!(script.send_and_cut(10).await, UNKNOWN);
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_restarts_when_a_message_is_confirmed() {
+    let mut script = Script::start().await;
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+    tokio::join!(soon(script.client.send("/b")), script.connection.confirm()).0.unwrap();
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_continues_when_only_a_subscription_is_confirmed() {
+    let mut script = Script::start().await;
+    let _jobs = script.connection.grant(script.client.subscribe("/jobs")).await;
+    let receipt = script.client.send("/a").start().await;
+    for _ in 0..5 {
+        script.reconnect("").await;
+        assert!(script.connection.confirm().await.starts_with("SUBSCRIBE"));
+    }
+    assert_eq!(receipt.await, UNKNOWN);
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_restarts_when_a_session_ends_without_a_suspect() {
+    let mut script = Script::start().await;
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+    script.reconnect("").await;
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_restarts_when_a_session_ends_with_an_error() {
+    let mut script = Script::start().await;
+    let receipt = script.client.send("/a").start().await;
+    for last_frame in ["", "", "", "", SHUTDOWN, "", "", "", ""] {
+        script.reconnect(last_frame).await;
+    }
+    assert_eq!(receipt.await, TIMED_OUT);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_after_the_suspect_still_time_out() {
+    let mut script = Script::start().await;
+    assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
+    let client = script.client.clone();
+    let suspect = client.send("/suspect").start().await;
+    let (subscribed, next, ()) = tokio::join!(
+        client.subscribe("/jobs").into_future(),
+        client.send("/next").into_future(),
+        script.reconnect("")
+    );
+    assert_eq!(suspect.await, UNKNOWN);
+    assert_eq!(next, TIMED_OUT);
+    assert_eq!(subscribed.unwrap_err(), Error::TimedOut);
+}
