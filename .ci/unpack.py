@@ -141,22 +141,25 @@ def _add_member(tree: Path, name: str, manifest: str) -> None:
 def _code_of_docs(source: Path) -> str:
     """Returns the Rust blocks of the doc comments and of the guide, each as a function."""
     blocks = []
+    skipped = _pages_without_doc_tests(source)
     for file in sorted(source.rglob("*.*")):
         text = file.read_text()
         if file.name == "run.rs":
             # A program of the guide is the file beside it, followed by this one.
             blocks.append("".join(part.read_text() for part in sorted(file.parent.glob("*.rs"))))
-        # These pages print the binaries of examples/programs.
-        elif file.name not in ("loops.md", "websocket.md"):
+        elif file not in skipped:
             if file.suffix == ".rs":
                 text = "".join(re.findall(r"^ *//[/!] ?(.*\n)", text, re.M))
             fenced = re.findall(r"^```(\S*)\n(.*?)^```$", text, re.M | re.S)
-            if file.name == "threads.md":
-                # Its program on tokio is a binary of examples/programs too.
-                fenced = [block for block in fenced if "use stomp_tokio::" not in block[1]]
             blocks += [code for language, code in fenced if language in ("", "rust", "no_run", "rust,no_run")]
     shown = (re.sub(r"^ *#( |$)", "", block, flags=re.M) for block in blocks)
     return "".join(f"fn block_{number}() -> impl Sized {{\n{code}}}\n" for number, code in enumerate(shown))
+
+
+def _pages_without_doc_tests(source: Path) -> set[Path]:
+    """Returns the pages that rustdoc does not test. They print code of examples/programs, which is compiled there."""
+    pattern = r'#\[cfg\(not\(doctest\)\)\]\s*#\[doc = include_str!\("(.*?)"\)\]'
+    return {file.parent / page for file in source.rglob("*.rs") for page in re.findall(pattern, file.read_text())}
 
 
 def _section(name: str, manifest: str) -> str:

@@ -147,6 +147,10 @@ read_fields! {
         status: Status, since: tokio::time::Instant, sessions: u64, last_error: Option<Failure>,
         profile: Profile, connected_frame: Option<Frame>
     };
+    stomp_tokio::SubscriptionStatus as Retrying { message: String, explanation: String };
+    backend::Totals {
+        memory_bytes: Option<usize>, waiting_senders: Option<usize>, dropped: Option<u64>
+    };
 }
 
 match_in_full! {
@@ -287,6 +291,7 @@ match_in_full! {
     Answer { Negotiated(Version), None, Unsolicited(Option<Version>), NotOffered(Version), Unknown };
     driver::Step<Duration> { Progress, Wait { deadline: Option<Duration> }, Finished };
     driver::Next<u8, u16> { Event(u8), Work(u16) };
+    driver::Activity<u8, u16> { Event(u8), Work(u16), Ending(CloseReason) };
     driver::Received { Data, Partial, Eof };
     stomp_tokio::AddressError {
         Url(url::ParseError), Scheme(String), MissingHost, NotUtf8, Unescaped(char), Parameters
@@ -319,6 +324,7 @@ match_in_full! {
         Closed, Drained, Overflow { max_parked_len: usize },
         Rejected { message: String, explanation: String }, NotRenewed
     } or _;
+    stomp_tokio::SubscriptionStatus { Active, Resubscribing, Ended(stomp_tokio::EndReason) } or _;
     testing::PairEvent { Client(client::Event), Server(server::Event<()>) };
     stomp_broker::Protocol { Tcp, WebSocket };
     stomp_broker::Selectors { Refused, Ignored };
@@ -329,6 +335,7 @@ match_in_full! {
         Done, Failed(ErrorResponse),
         Message { consumer: ConsumerTag, delivery: Delivery, token: u64 }, Cancelled(ConsumerTag)
     };
+    backend::Departure { Orderly, Failed };
     Outcome { Consumed, GivenBack, Unsent, Rejected };
     Submitted { Done, Failed(ErrorResponse), UnderWay };
     Wanted { All, NoMessage };

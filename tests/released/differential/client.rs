@@ -9,6 +9,7 @@ use super::proto::client::{
 };
 use super::proto::codec::ContentLength;
 use super::proto::{AckMode, Client, ClientConfig, Command, Frame, Limits, Version};
+use super::proto::{HeartBeatPolicy, HeartBeatTiming};
 use crate::input::{self, DESTINATIONS, HEART_BEATS, IDS, recent};
 use crate::script::Script;
 
@@ -98,6 +99,10 @@ impl App {
                     script.log("Message", (subscription, token.is_some(), deviations, frame));
                     self.tokens.extend(token);
                 }
+                Event::Receipt(receipt) => {
+                    let headers = self.client.receipt_headers().map(|all| format!("{all:?}"));
+                    script.log("Receipt", (receipt, headers));
+                }
                 event => script.log("event", event),
             }
         }
@@ -119,7 +124,7 @@ impl App {
 
     fn request(&mut self, script: &mut Script, now: Duration) {
         let receipt = script.one_in(2).then(|| self.client.next_receipt());
-        match script.below(40) {
+        match script.below(42) {
             0..8 => self.send(script, receipt),
             8..16 => self.subscribe(script, receipt),
             16..19 => self.unsubscribe(script, receipt),
@@ -139,6 +144,17 @@ impl App {
                 script.log("send_frame", (describe(&frame), result));
             }
             38 => script.log("disconnect", self.client.disconnect(now)),
+            39 => {
+                script.log("call", "reuse_transaction_ids");
+                self.client.reuse_transaction_ids();
+            }
+            40 => {
+                let policy = script.pick(&[HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always]);
+                let timeout_intervals = script.pick(&[1, 2, 4]);
+                let timing = HeartBeatTiming { policy, timeout_intervals, ..Default::default() };
+                script.log("set_heart_beat_timing", timing);
+                self.client.set_heart_beat_timing(timing);
+            }
             _ => script.log("unconfirmed", Vec::from_iter(self.client.unconfirmed())),
         }
     }
@@ -148,10 +164,11 @@ impl App {
         let (name, value) = input::header(script);
         let frame = Frame::builder(Command::Send).header("destination", destination);
         let frame = frame.header(name, value).body(body.clone()).build();
-        let kind = script.pick(&["send", "send", "relay", "edited relay"]);
+        let kind = script.pick(&["send", "send", "relay", "edited relay", "filtered relay"]);
         let mut request = match kind {
             "send" => SendRequest::new(destination).header(name, value).body(body),
             "relay" => SendRequest::relay(&frame),
+            "filtered relay" => SendRequest::relay(&frame).retain_headers(|name, _| name != "x"),
             _ => SendRequest::relay(&frame).set_header("x", "edited").remove_header("y"),
         };
         if script.one_in(4) {
@@ -173,6 +190,9 @@ impl App {
         let (name, value) = input::header(script);
         let mut request =
             SubscribeRequest::new(script.pick(DESTINATIONS)).ack_mode(mode).header(name, value);
+        if script.one_in(8) {
+            request = request.retain_headers(|name, _| name != "x");
+        }
         let id = script.one_in(2).then(|| script.pick(IDS));
         if let Some(id) = id {
             request = request.id(id);
@@ -260,7 +280,11 @@ impl Broker {
                 let mut requested = input::values(output, "receipt").into_iter();
                 let Some(id) = requested.nth(self.receipts) else { return Vec::new() };
                 self.receipts += 1;
-                ("RECEIPT", vec![("receipt-id", id)])
+                let mut headers = vec![("receipt-id", id)];
+                if script.one_in(4) {
+                    headers.push(("result", "done".to_owned()));
+                }
+                ("RECEIPT", headers)
             }
             26..54 => {
                 self.messages += 1;

@@ -49,8 +49,12 @@ fn config(script: &mut Script) -> ServerConfig {
     let write_timeout = script.one_in(3).then_some(Duration::from_secs(1));
     script.log("config", (&limits, &dialect, write_timeout));
     let frame_end = script.pick(&[FrameEnd::Nul, FrameEnd::NulAndEol]);
-    let config = ServerConfig::new().limits(limits).dialect(dialect).frame_end(frame_end);
+    let mut config = ServerConfig::new().limits(limits).dialect(dialect).frame_end(frame_end);
+    if script.one_in(4) {
+        config = config.ignore_blank_body();
+    }
     match write_timeout {
+        Some(timeout) if script.one_in(2) => config.strict_write_timeout(timeout),
         Some(timeout) => config.write_timeout(timeout),
         None => config,
     }
@@ -171,6 +175,13 @@ impl App {
         if script.one_in(100) {
             script.log("fail", responder.wants_receipt());
             self.server.fail(responder, &ErrorResponse::new("refused").explanation("why"));
+        } else if script.one_in(8) {
+            let header = input::header(script);
+            let result = self.server.confirm_with(responder, &[header]);
+            script.log("confirm_with", (header, result.as_ref().map_err(|refused| &refused.error)));
+            if let Err(refused) = result {
+                self.responders.push(refused.value);
+            }
         } else {
             script.log("confirm", responder.wants_receipt());
             self.server.confirm(responder);
@@ -192,6 +203,7 @@ impl App {
             0 => builder.message_id(script.pick(IDS)),
             1 => builder.ack_id(script.pick(IDS)),
             2 => builder.set_header(name, value).remove_header("y"),
+            3 => builder.header(name, value).retain_headers(|name, _| name != "x"),
             _ => builder.header(name, value),
         };
         self.deliveries += 1;
