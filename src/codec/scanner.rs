@@ -252,7 +252,7 @@ impl Scanner {
     pub(super) fn headers<'a>(&'a self, layout: Layout, buffer: &'a [u8]) -> Headers<'a> {
         debug_assert!(layout.consumed() <= buffer.len(), "the frame was found in this buffer");
         let head = buffer.get(..layout.head_len).unwrap_or_default();
-        Headers::new(head, self.spans(), layout.encoding)
+        Headers::new(layout.command, head, self.spans(), layout.encoding)
     }
 
     #[inline]
@@ -263,7 +263,7 @@ impl Scanner {
             Body::Deliver => rest.get(..layout.len).unwrap_or_default(),
             Body::Drop => &[],
         };
-        FrameRef::new(layout.command, Headers::new(head, self.spans(), layout.encoding), body)
+        FrameRef::new(Headers::new(layout.command, head, self.spans(), layout.encoding), body)
     }
 
     /// Finds the item at the start of `buffer`, and counts it as consumed.

@@ -6,7 +6,7 @@ use core::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::command::Command;
-use super::headers::{DebugHeaders, Header, HeaderEncoding, Headers, Span, Spans};
+use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
 
 /// An owned STOMP frame: a command, headers and a body.
 ///
@@ -62,7 +62,7 @@ impl Frame {
     #[inline]
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
-        Headers::new(&self.head, &self.spans, self.encoding)
+        Headers::new(self.command, &self.head, &self.spans, self.encoding)
     }
 
     /// Returns the unescaped value of the first header named `name`. Names are case-sensitive.
@@ -119,7 +119,7 @@ impl Frame {
     /// Borrows the frame as a [`FrameRef`].
     #[must_use]
     pub fn as_frame_ref(&self) -> FrameRef<'_> {
-        FrameRef::new(self.command, self.headers(), &self.body)
+        FrameRef::new(self.headers(), &self.body)
     }
 }
 
@@ -171,21 +171,20 @@ pub(crate) use frame_access;
 /// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes.
 #[derive(Clone, Copy)]
 pub struct FrameRef<'a> {
-    command: Command,
     headers: Headers<'a>,
     body: &'a [u8],
 }
 
 impl<'a> FrameRef<'a> {
     #[inline]
-    pub(crate) fn new(command: Command, headers: Headers<'a>, body: &'a [u8]) -> Self {
-        Self { command, headers, body }
+    pub(crate) fn new(headers: Headers<'a>, body: &'a [u8]) -> Self {
+        Self { headers, body }
     }
 
     /// Returns the frame's command.
     #[must_use]
     pub fn command(self) -> Command {
-        self.command
+        self.headers.command
     }
 
     /// Returns the frame's headers.
@@ -218,10 +217,10 @@ impl<'a> FrameRef<'a> {
     /// Copies the borrowed bytes into an owned [`Frame`].
     #[must_use]
     pub fn to_frame(self) -> Frame {
-        let Headers { head, spans, encoding } = self.headers;
+        let Headers { command, head, spans, encoding } = self.headers;
         let mut bytes = Bytes::from([head, self.body()].concat());
         let head = bytes.split_to(head.len());
-        Frame::new(self.command(), encoding, spans, head, bytes)
+        Frame::new(command, encoding, spans, head, bytes)
     }
 
     /// Returns the combined length of head and body in bytes.
@@ -233,7 +232,7 @@ impl<'a> FrameRef<'a> {
 /// Compares the commands, the unescaped headers in order, and the bodies.
 impl PartialEq for FrameRef<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.command == other.command
+        self.command() == other.command()
             && self.body == other.body
             && self.headers.iter().eq(other.headers.iter())
     }
@@ -243,8 +242,8 @@ impl Eq for FrameRef<'_> {}
 
 impl fmt::Debug for FrameRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct(self.command.as_str())
-            .field("headers", &DebugHeaders(Some(self.command), self.headers))
+        f.debug_struct(self.command().as_str())
+            .field("headers", &self.headers)
             .field("body", &DebugBody(self.body))
             .finish()
     }
@@ -321,8 +320,8 @@ impl FrameBuilder {
 
 impl fmt::Debug for FrameBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let headers = Headers::new(&self.head, &self.spans, HeaderEncoding::Literal);
-        FrameRef::new(self.command, headers, &self.body).fmt(f)
+        let headers = Headers::new(self.command, &self.head, &self.spans, HeaderEncoding::Literal);
+        FrameRef::new(headers, &self.body).fmt(f)
     }
 }
 

@@ -9,13 +9,15 @@ use smallvec::SmallVec;
 use super::command::Command;
 use super::name;
 use super::search::needs_no_escape;
-use super::text::{EscapeRules, is_line_ending, trim_leading_whitespace};
+use super::text::{EscapeRules, trim_leading_whitespace};
 
 /// A borrowed view of a frame's headers, in wire order.
 ///
 /// If a header is repeated, the first value applies (STOMP 1.2, "Repeated Header Entries");
 /// [`get_all`](Self::get_all) returns the others too. Names are case-sensitive and compared
 /// unescaped. Reading a value allocates only if it contains an escape.
+///
+/// `Debug` redacts the same values as that of the [`Frame`](crate::Frame).
 ///
 /// ```
 /// use stomp_proto::{Command, Frame};
@@ -30,14 +32,21 @@ use super::text::{EscapeRules, is_line_ending, trim_leading_whitespace};
 // Invariant: `spans` are positions in `head`, in ascending order.
 #[derive(Clone, Copy)]
 pub struct Headers<'a> {
+    /// The frame's command, which determines what `Debug` hides.
+    pub(super) command: Command,
     pub(super) head: &'a [u8],
     pub(super) spans: &'a [Span],
     pub(super) encoding: HeaderEncoding,
 }
 
 impl<'a> Headers<'a> {
-    pub(crate) fn new(head: &'a [u8], spans: &'a [Span], encoding: HeaderEncoding) -> Self {
-        Self { head, spans, encoding }
+    pub(crate) fn new(
+        command: Command,
+        head: &'a [u8],
+        spans: &'a [Span],
+        encoding: HeaderEncoding,
+    ) -> Self {
+        Self { command, head, spans, encoding }
     }
 
     /// Returns the length of the head in bytes.
@@ -158,25 +167,17 @@ impl<'a> Headers<'a> {
 
 impl fmt::Debug for Headers<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The head of a received frame starts with its command line.
-        let line = self.head.split(|byte| is_line_ending(*byte)).next();
-        let command = core::str::from_utf8(line.unwrap_or_default()).ok();
-        DebugHeaders(command.and_then(|command| command.parse().ok()), *self).fmt(f)
-    }
-}
-
-/// Formats the headers of a frame with this command, without their credentials.
-pub(super) struct DebugHeaders<'a>(pub(super) Option<Command>, pub(super) Headers<'a>);
-
-impl fmt::Debug for DebugHeaders<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(command, headers) = *self;
-        let shown = headers.iter().map(|header| (header.name(), header.redacted_value(command)));
+        let command = Some(self.command);
+        let shown = self.iter().map(|header| (header.name(), header.redacted_value(command)));
         f.debug_map().entries(shown).finish()
     }
 }
 
 /// A header's name and value, borrowed from a frame.
+///
+/// `Debug` redacts the values of `login`, `passcode` and `authorization`. A single header does not
+/// know its frame, so it shows a custom header of CONNECT, which may be a token. To log a handshake,
+/// format the [`Frame`](crate::Frame) or its [`Headers`].
 // Invariant: `name` and `value` are parts of `line`, and all are UTF-8.
 #[derive(Clone, Copy)]
 pub struct Header<'a> {

@@ -216,3 +216,17 @@ fn handshake_frames_hide_the_values_of_custom_headers() {
     let send = Frame::builder(Command::Send).header("token", "shown").build();
     assert!(format!("{send:?}").contains("shown"));
 }
+
+#[test]
+fn headers_of_a_built_frame_hide_what_the_frame_hides() {
+    for command in Command::ALL {
+        let frame = Frame::builder(command).header("token", "hush").build();
+        let is_handshake =
+            matches!(command, Command::Connect | Command::Stomp | Command::Connected);
+        for headers in
+            [frame.headers(), frame.as_frame_ref().headers(), frame.to_compact().headers()]
+        {
+            assert_eq!(format!("{headers:?}").contains("hush"), !is_handshake, "{command}");
+        }
+    }
+}
