@@ -6,6 +6,7 @@
 
 mod foreign;
 mod hex;
+mod hints;
 pub(crate) mod json;
 mod line_endings;
 mod options;
@@ -188,8 +189,7 @@ fn file_has_nul(path: &Path) -> io::Result<bool> {
 /// Reads enough input to detect its format.
 fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
-    // Heart-beats may precede the first frame.
-    while start.trim_ascii_start().len() < START_LEN && start.len() < READ_LEN {
+    while !is_identifiable(&start) && start.len() < READ_LEN {
         let mut chunk = [0; READ_LEN];
         match input.read(&mut chunk) {
             Ok(0) => break,
@@ -199,6 +199,15 @@ fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
         }
     }
     Ok(start)
+}
+
+fn is_identifiable(start: &[u8]) -> bool {
+    // Only the headers of an HTTP request show whether it opens a WebSocket.
+    if start.starts_with(b"GET ") {
+        return start.windows(4).any(|window| window == b"\r\n\r\n");
+    }
+    // Heart-beats may precede the first frame.
+    start.trim_ascii_start().len() >= START_LEN
 }
 
 fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 #[path = "../../examples/inspect/main.rs"]
 #[expect(dead_code, reason = "its `main` would need a process of its own")]
-mod inspect;
+pub(crate) mod inspect;
 
 use core::cell::Cell;
 use std::io::{self, ErrorKind, Write};

@@ -8,3 +8,4 @@ extern crate alloc;
 mod api;
 mod guide;
 mod inspect_example;
+mod inspect_hints;
