@@ -8,11 +8,13 @@ use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::{Html, Response};
 use axum::{Router, extract::State, routing::get};
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
-use stomp_proto::{AckMode, HeartBeat, Server, ServerConfig, Version};
+use stomp_proto::{AckMode, HeartBeat, Limits, Server, ServerConfig, Version};
 use stomp_tokio::{Driver, Next, transport::WebSocket};
 use tokio::{net::TcpListener, sync::broadcast, time::Instant};
 
 const MAX_MESSAGE_LEN: usize = 64 << 10;
+/// The most bytes that wait for one user. This is how much of a burst a slow user survives.
+const MAX_BACKLOG_LEN: usize = 16 << 20;
 
 #[derive(Clone)]
 struct Chat {
@@ -45,18 +47,31 @@ async fn upgrade(State(chat): State<Chat>, request: WebSocketUpgrade) -> Respons
 }
 
 async fn serve(chat: Chat, socket: ws::WebSocket) {
-    let version = socket.protocol().and_then(|it| Version::from_subprotocol(it.to_str().ok()?));
+    let subprotocol = socket.protocol().and_then(|name| name.to_str().ok());
+    let version = subprotocol.and_then(Version::from_subprotocol);
     let limits =
-        stomp_proto::Limits { max_body_len: MAX_MESSAGE_LEN, ..stomp_proto::Limits::SERVER };
+        Limits { max_body_len: MAX_MESSAGE_LEN, max_outbox_len: MAX_BACKLOG_LEN, ..Limits::SERVER };
     let config = ServerConfig::new().subprotocol(version).limits(limits);
     let config = config.strict_write_timeout(Duration::from_secs(30));
     let transport = WebSocket::new(socket, |message: Message| {
         matches!(message, Message::Text(_) | Message::Binary(_)).then(|| message.into_data())
     });
     let mut driver = Driver::with_transport(Server::new(config, Instant::now()), transport);
-    let (mut user, mut topics, mut posts) = (String::new(), HashMap::new(), chat.posts.subscribe());
+    let mut user = String::new();
+    let mut topics = HashMap::new();
+    let mut posts = chat.posts.subscribe();
 
-    while let Some(next) = driver.next_event_or(posts.recv()).await {
+    loop {
+        // A broadcast channel cannot be slowed down. Its posts move to the outbox at once, whereas
+        // `next_event_or` would leave them in the channel until they are overwritten.
+        let next = tokio::select! {
+            biased;
+            post = posts.recv() => Next::Work(post),
+            event = driver.next_event() => match event {
+                Some(event) => Next::Event(event),
+                None => return,
+            },
+        };
         let server = driver.session();
         match next {
             Next::Event(Event::Connect { frame, responder }) => {

@@ -48,6 +48,8 @@ impl User {
 
 fn start() -> (Program, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chat"));
+    // With one thread, the result does not depend on which thread the system suspends.
+    command.env("TOKIO_WORKER_THREADS", "1");
     let program = Program::run(command.arg("127.0.0.1:0").env("CHAT_PASSCODE", "hush"));
     let address = program.line().replace("listening on http://", "");
     (program, address)
@@ -98,4 +100,38 @@ fn wrong_login_gets_an_error_and_a_close() {
         assert!(user.log_in(name, passcode).starts_with("ERROR\nmessage:wrong name or passcode\n"));
         assert!(user.0.read().unwrap().is_close());
     }
+}
+
+/// Ann posts a burst while Bob is not reading. Returns the number of posts that Bob then reads, and
+/// the ERROR that followed them, if any.
+fn burst(count: usize, body_len: usize) -> (usize, Option<String>) {
+    let (_program, address) = start();
+    let mut ann = User::join(&address, "ann", "/coffee");
+    let mut bob = User::join(&address, "bob", "/tea");
+    let post = format!("SEND\ndestination:/tea\n\n{}\0", "x".repeat(body_len));
+    for _ in 0..count {
+        ann.0.write(post.as_str().into()).unwrap();
+    }
+    assert!(ann.ask("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
+    for received in 0..count {
+        let frame = bob.read();
+        if !frame.starts_with("MESSAGE\n") {
+            return (received, Some(frame));
+        }
+    }
+    (count, None)
+}
+
+#[test]
+fn burst_within_the_backlog_reaches_a_slow_user() {
+    for (count, body_len) in [(3000, 1000), (10_000, 10), (200, 60_000)] {
+        assert_eq!(burst(count, body_len), (count, None), "{count} posts of {body_len} bytes");
+    }
+}
+
+#[test]
+fn burst_beyond_the_backlog_closes_a_slow_user() {
+    let (received, error) = burst(400, 60_000);
+    assert!(received * 60_000 > 15 << 20, "{received}");
+    assert!(error.unwrap().starts_with("ERROR\nmessage:cannot deliver a post\n"));
 }
