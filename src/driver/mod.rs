@@ -22,13 +22,27 @@
 //! taken up to `max_outbox_len`, until the peer reads again. While the transport is flushing a large
 //! frame, that time is 5 s for each 64 KiB of it, and at most 60 s.
 //!
+//! **A source that cannot be slowed down must not be passed as work.** A broadcast channel would
+//! overflow during a burst, although the peer keeps reading. Receive from it in another branch of
+//! `select!`, and queue each item at once. The outbox then absorbs bursts up to `max_outbox_len`,
+//! which bounds the memory of each connection. End the session if a frame is refused as
+//! [`Full`](crate::RequestError::Full), or if the channel reports lost items. The
+//! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this.
+//!
 //! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be
-//! queued.
+//! queued. Capacity covers only the outbox: check other [limits](crate::Limits) yourself, such as
+//! `max_pending_receipts` and `max_unacknowledged`.
 //!
 //! **To slow the peer down**, pause events with [`Driver::poll_activity`] or the other drivers'
 //! `next_activity`. Writing, heart-beats and work continue. Reading continues until the inbox
 //! exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), and the peer's heart-beats are checked
 //! only until then. [`Activity::Ending`] reports a connection that ends meanwhile.
+//!
+//! **A client is silent after DISCONNECT.** A paused server has not seen that frame yet, and so
+//! reports [`PeerSilent`](crate::CloseReason::PeerSilent). Do not drop the driver then, or the last
+//! requests are lost. Work stops until you have resumed and reached DISCONNECT. If resuming depends on
+//! work, restart the timeout with [`handle_partial_input`](Session::handle_partial_input), as the
+//! [gateway](crate::guide::gateway) does.
 
 mod link;
 mod schedule;

@@ -83,7 +83,8 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     ///
     /// Call it only if new bytes were read, or a dead peer is never noticed. If your WebSocket
     /// library does not report that, wrap its socket in a reader that sets a flag. Whether pings
-    /// and pongs count is up to you.
+    /// and pongs count is up to you. A server that has paused events may also call it, because the
+    /// client's DISCONNECT may be among them.
     fn handle_partial_input(&mut self);
 
     /// Reports that the peer closed its sending direction. Earlier input is still delivered.

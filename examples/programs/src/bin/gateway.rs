@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::time::Duration;
 
-use stomp_proto::client::{self, AckRequest, AckToken, SendRequest};
+use stomp_proto::client::{self, AckRequest, AckToken, Message, SendRequest};
 use stomp_proto::client::{ReceiptId, SubscribeRequest, SubscriptionHandle};
 use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse};
 use stomp_proto::server::{Responder, SubscriptionId};
@@ -13,7 +13,7 @@ use stomp_proto::{RequestError, ServerConfig};
 use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
 use stomp_tokio::{Activity, Driver};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 type Server = stomp_proto::Server<Instant, Option<AckToken>>;
 type Client = stomp_proto::Client<Instant>;
@@ -44,24 +44,39 @@ async fn main() -> Result<()> {
 }
 
 async fn open(client: TcpStream, broker: String) {
-    let session = async {
-        let broker = TcpStream::connect(broker).await?;
-        configure_tcp(&client)?;
+    let connect = async {
+        let broker = timeout(Duration::from_secs(5), TcpStream::connect(broker)).await??;
         configure_tcp(&broker)?;
-        serve(ByteStream::new(client), ByteStream::new(broker)).await
+        Ok(ByteStream::new(broker))
+    };
+    let session = async {
+        configure_tcp(&client)?;
+        serve(ByteStream::new(client), connect).await
     };
     if let Err(error) = session.await {
         eprintln!("{error}");
     }
 }
 
-pub(crate) async fn serve(client: impl Transport, broker: impl Transport) -> Result<()> {
+pub(crate) async fn serve(
+    client: impl Transport,
+    connect: impl Future<Output = Result<impl Transport>>,
+) -> Result<()> {
     let config = ServerConfig::new().limits(SERVER_LIMITS);
     let config = config.strict_write_timeout(Duration::from_secs(30));
     let mut client = Driver::with_transport(Server::new(config, Instant::now()), client);
     let Some(Request::Connect { frame, responder }) = client.next_event().await else {
         while client.next_event().await.is_some() {}
         return Err("the client did not connect".into());
+    };
+
+    let broker = match connect.await {
+        Ok(broker) => broker,
+        Err(error) => {
+            client.session().fail(None, &ErrorResponse::new("broker is unavailable"));
+            while client.next_event().await.is_some() {}
+            return Err(error);
+        }
     };
 
     // The broker checks the client's credentials.
@@ -94,34 +109,46 @@ async fn relay(
     client: &mut Driver<Server, impl Transport>,
     broker: &mut Driver<Client, impl Transport>,
 ) -> Result<()> {
-    let (mut routes, mut request, mut reply) = (Routes::default(), None, None);
+    let mut routes = Routes::default();
+    let mut request = None;
+    let mut message = None;
     loop {
-        let (has_request, has_reply) = (request.is_some(), reply.is_some());
+        let has_request = request.is_some();
+        let has_message = message.is_some();
+        // A driver checks the capacity of its outbox, but not the session's other limits.
+        let can_request = routes.receipts.len() < CLIENT_LIMITS.max_pending_receipts;
+        let can_deliver = routes.can_deliver(client.session(), message.as_ref());
+        let next_request = take(&mut request, can_request);
+        let next_message = take(&mut message, can_deliver);
         tokio::select! {
-            Some(activity) = client.next_activity(has_request, take(&mut reply)) => match activity {
+            Some(activity) = client.next_activity(has_request, next_message) => match activity {
                 Activity::Event(Request::Closed { .. }) => return Ok(()),
                 Activity::Event(event) => request = Some(event),
-                Activity::Work(event) => routes.reply(client.session(), event)?,
+                Activity::Work(message) => routes.deliver(client.session(), &message)?,
                 // After an orderly close, the remaining requests are still relayed.
                 Activity::Ending(CloseReason::Eof) => {}
+                // They may include DISCONNECT, after which a client is silent. Restart the timeout.
+                Activity::Ending(CloseReason::PeerSilent) => client.session().handle_partial_input(),
                 Activity::Ending(reason) => return Err(format!("client: {reason}").into()),
             },
-            Some(activity) = broker.next_activity(has_reply, take(&mut request)) => match activity {
+            Some(activity) = broker.next_activity(has_message, next_request) => match activity {
                 Activity::Event(client::Event::Closed(reason)) => {
                     return routes.close(client.session(), broker.session(), &reason);
                 }
-                Activity::Event(event) => reply = Some(event),
+                Activity::Event(client::Event::Message(event)) => message = Some(event),
+                Activity::Event(client::Event::Receipt(id)) => routes.confirm(client.session(), id)?,
                 Activity::Work(event) => routes.request(client.session(), broker.session(), event)?,
-                Activity::Ending(CloseReason::Eof) => {}
+                Activity::Event(_) | Activity::Ending(CloseReason::Eof) => {}
                 Activity::Ending(reason) => return Err(format!("broker: {reason}").into()),
             },
         }
     }
 }
 
-/// Work that is ready if there is an event. A driver polls it only when it has capacity.
-async fn take<T>(slot: &mut Option<T>) -> T {
-    match slot.take() {
+/// Work that is ready if there is an event to relay. A driver polls it only when it has capacity.
+async fn take<T>(slot: &mut Option<T>, is_allowed: bool) -> T {
+    let event = if is_allowed { slot.take() } else { None };
+    match event {
         Some(event) => event,
         None => std::future::pending().await,
     }
@@ -181,25 +208,30 @@ impl Routes {
         Some(receipt)
     }
 
-    fn reply(&mut self, client: &mut Server, event: client::Event) -> Result<()> {
-        match event {
-            client::Event::Receipt(receipt) => {
-                client.confirm(self.receipts.remove(&receipt).ok_or("unknown receipt")?);
-            }
-            client::Event::Message(message) => {
-                let id = message.subscription().and_then(|handle| self.subscriptions.get(&handle));
-                let delivery = Delivery::relay_frame(message.as_frame()).build();
-                let token = message.token().map(|token| token.to_compact());
-                let result = client.deliver(*id.ok_or("unknown subscription")?, &delivery, token);
-                match result.map_err(|refused| refused.error) {
-                    // A client that is leaving takes no messages, but still waits for receipts.
-                    Ok(_) | Err(RequestError::Ended) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            _ => {}
-        }
+    fn confirm(&mut self, client: &mut Server, receipt: ReceiptId) -> Result<()> {
+        client.confirm(self.receipts.remove(&receipt).ok_or("unknown receipt")?);
         Ok(())
+    }
+
+    /// At `max_unacknowledged` a message waits for an ACK, unless the client waits for a RECEIPT.
+    /// That comes after the message, so each would wait for the other forever.
+    fn can_deliver(&self, client: &Server, message: Option<&Message>) -> bool {
+        let needs_ack = message.is_some_and(|message| message.token().is_some());
+        let is_at_limit = client.unacknowledged() >= SERVER_LIMITS.max_unacknowledged;
+        let awaits_receipt = !self.receipts.is_empty() || self.disconnect.is_some();
+        !(needs_ack && is_at_limit) || awaits_receipt
+    }
+
+    fn deliver(&self, client: &mut Server, message: &Message) -> Result<()> {
+        let id = message.subscription().and_then(|handle| self.subscriptions.get(&handle));
+        let delivery = Delivery::relay_frame(message.as_frame()).build();
+        let token = message.token().map(|token| token.to_compact());
+        let result = client.deliver(*id.ok_or("unknown subscription")?, &delivery, token);
+        match result.map_err(|refused| refused.error) {
+            // A client that is leaving takes no messages, but still waits for receipts.
+            Ok(_) | Err(RequestError::Ended) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Confirms the client's DISCONNECT only if the broker has confirmed ours.

@@ -24,7 +24,7 @@ const BODY_LEN: usize = 10_000;
 const TROUBLE_AT: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Behaviour {
+pub(crate) enum Behaviour {
     Fast,
     /// Reads 100 kB/s.
     Slow,
@@ -41,12 +41,17 @@ use Behaviour::{Closes, Fast, Slow, Stalls, Vanishes};
 const FOREVER: u64 = 3600;
 const BEHAVIOURS: [Behaviour; 6] = [Fast, Slow, Stalls(20), Stalls(FOREVER), Closes, Vanishes];
 
-fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
+/// Runs the gateway between two pipes. Returns whether the session ended without an error.
+pub(crate) async fn serve(client: DuplexStream, broker: DuplexStream) -> bool {
+    program::serve(ByteStream::new(client), async { Ok(ByteStream::new(broker)) }).await.is_ok()
+}
+
+pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
     frame.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
 }
 
 /// Runs a peer that answers frames with `respond`. Returns the frames that it read.
-async fn peer(
+pub(crate) async fn peer(
     stream: DuplexStream,
     behaviour: Behaviour,
     greeting: &str,
@@ -122,7 +127,7 @@ async fn client(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
 }
 
 /// Delivers `COUNT` messages at once, and sends every receipt.
-async fn broker(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
+pub(crate) async fn broker(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
     let body = "x".repeat(BODY_LEN);
     peer(
         stream,
@@ -146,7 +151,7 @@ async fn broker(stream: DuplexStream, behaviour: Behaviour) -> Vec<String> {
 }
 
 /// Returns the numbers in the header `name` of the frames with `command`.
-fn numbers(frames: &[String], command: &str, name: &str) -> Vec<usize> {
+pub(crate) fn numbers(frames: &[String], command: &str, name: &str) -> Vec<usize> {
     let frames = frames.iter().filter(|frame| frame.starts_with(command));
     frames.filter_map(|frame| header(frame, name)?.parse().ok()).collect()
 }
@@ -165,8 +170,8 @@ async fn check(at_client: Behaviour, at_broker: Behaviour) {
     let ((client_end, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
     let start = Instant::now();
     let gateway = async {
-        let result = program::serve(ByteStream::new(near), ByteStream::new(far)).await;
-        (result.is_ok(), start.elapsed().as_secs())
+        let is_ok = serve(near, far).await;
+        (is_ok, start.elapsed().as_secs())
     };
     let all = async {
         tokio::join!(gateway, client(client_end, at_client), broker(broker_end, at_broker))
@@ -189,9 +194,14 @@ async fn check(at_client: Behaviour, at_broker: Behaviour) {
     let waits = is_healthy(at_client) && at_broker == Stalls(FOREVER);
     assert_eq!(is_complete, waits || (is_healthy(at_client) && is_healthy(at_broker)), "{case}");
     assert!(waits || seconds < 120, "{case}: the gateway ended after {seconds} s");
+    if at_broker == Fast && matches!(at_client, Stalls(FOREVER) | Closes | Vanishes) {
+        assert!(to_broker.last().unwrap().starts_with("DISCONNECT\n"), "{case}");
+        assert!(at_client != Stalls(FOREVER) || (30..40).contains(&seconds), "{case}: {seconds} s");
+    }
     if is_complete {
-        let counts =
-            BTreeSet::from([arrived, confirmed, delivered, acknowledged].map(|it| it.len()));
+        let counts = BTreeSet::from(
+            [arrived, confirmed, delivered, acknowledged].map(|numbers| numbers.len()),
+        );
         assert_eq!((is_ok, counts), (true, [COUNT].into()), "{case}");
     } else if at_client == Fast {
         assert!(from_gateway.last().unwrap().starts_with("ERROR\nmessage:broker"), "{case}");
@@ -201,7 +211,7 @@ async fn check(at_client: Behaviour, at_broker: Behaviour) {
 #[tokio::test(start_paused = true)]
 async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
     let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
-    tokio::spawn(program::serve(ByteStream::new(near), ByteStream::new(far)));
+    tokio::spawn(serve(near, far));
     let broker = tokio::spawn(broker(broker_end, Slow));
     let start = Instant::now();
     client.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0").await.unwrap();
@@ -219,7 +229,7 @@ async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
 #[tokio::test(start_paused = true)]
 async fn message_with_more_headers_than_a_server_accepts_is_relayed() {
     let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
-    tokio::spawn(program::serve(ByteStream::new(near), ByteStream::new(far)));
+    tokio::spawn(serve(near, far));
     tokio::spawn(peer(broker_end, Fast, "CONNECTED\nversion:1.2\n\n\0", |frame, sender| {
         if let Some(id) = header(frame, "id") {
             let head = format!("MESSAGE\nsubscription:{id}\nmessage-id:1\ndestination:/q\n");
@@ -253,4 +263,16 @@ fn program_passes_on_credentials_and_a_refusal() {
         write!(broker, "{answer}\n\n\0").unwrap();
         assert!(read_frame(&mut client).unwrap().starts_with(expected));
     }
+}
+
+#[test]
+fn program_sends_an_error_while_the_broker_is_down() {
+    let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
+    let program = Program::run(command.arg("127.0.0.1:0").arg(closed_port.to_string()));
+    let mut client = TcpStream::connect(program.line().replace("listening on ", "")).unwrap();
+    client.set_read_timeout(Some(LIMIT)).unwrap();
+    client.write_all(b"CONNECT\n\n\0").unwrap();
+    let reply = read_frame(&mut client).unwrap();
+    assert!(reply.starts_with("ERROR\nmessage:broker is unavailable\n"), "{reply}");
 }

@@ -6,6 +6,7 @@ mod chat;
 mod client;
 mod codec;
 mod gateway;
+mod gateway_limits;
 mod hello;
 mod listed;
 // It counts file descriptors and threads in /proc.

@@ -1,0 +1,221 @@
+//! The gateway with a silent client, and at the limits that a driver does not check.
+
+use std::time::Duration;
+
+use stomp_proto::Limits;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, copy, duplex, split};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::gateway::Behaviour::Fast;
+use crate::gateway::{broker, header, numbers, peer, serve};
+
+const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:5000,0\n\n\0";
+const CONNECTED: &str = "CONNECTED\nversion:1.2\n\n\0";
+const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/q\nack:client-individual\n\n\0";
+const DISCONNECT: &str = "DISCONNECT\nreceipt:last\n\n\0";
+const LAST_RECEIPT: &str = "RECEIPT\nreceipt-id:last\n";
+const DEADLINE: Duration = Duration::from_secs(3600);
+const MAX_UNACKNOWLEDGED: usize = Limits::SERVER.max_unacknowledged;
+
+/// Starts a gateway. Returns the client's and the broker's connection to it.
+fn start() -> (DuplexStream, DuplexStream) {
+    let (client, near) = duplex(16 << 10);
+    let (far, broker) = duplex(16 << 10);
+    tokio::spawn(serve(near, far));
+    (client, broker)
+}
+
+/// Limits the direction towards the broker to 100 kB/s.
+fn slow_link(gateway: DuplexStream) -> DuplexStream {
+    let (near, broker) = duplex(16 << 10);
+    let (mut from_gateway, mut to_gateway) = split(gateway);
+    let (mut from_broker, mut to_broker) = split(near);
+    tokio::spawn(async move { copy(&mut from_broker, &mut to_gateway).await });
+    tokio::spawn(async move {
+        let mut buffer = vec![0; 10_000];
+        while let Ok(len @ 1..) = from_gateway.read(&mut buffer).await {
+            to_broker.write_all(&buffer[..len]).await.unwrap();
+            sleep(Duration::from_millis(100)).await;
+        }
+        to_broker.shutdown().await.unwrap();
+    });
+    broker
+}
+
+/// Writes `requests`, sends no heart-beats, and returns the frames that arrive until the close.
+async fn write_and_fall_silent(client: DuplexStream, requests: &str) -> Vec<String> {
+    let (mut input, mut output) = split(client);
+    let mut replies = String::new();
+    let exchange = async {
+        tokio::try_join!(output.write_all(requests.as_bytes()), input.read_to_string(&mut replies))
+    };
+    timeout(DEADLINE, exchange).await.expect("the gateway hangs").unwrap();
+    replies.split_terminator('\0').map(|frame| frame.trim_start().to_owned()).collect()
+}
+
+fn send(number: usize, body_len: usize) -> String {
+    format!("SEND\ndestination:/q\nnumber:{number}\nreceipt:{number}\n\n{}\0", "x".repeat(body_len))
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_of_a_silent_client_are_relayed_and_then_it_times_out_unless_it_disconnected() {
+    // The first SEND keeps the others waiting for 1 s or 30 s: less or more than the heart-beat timeout.
+    for first_len in [100_000, 3_000_000] {
+        for last in [DISCONNECT, ""] {
+            let (client, broker_end) = start();
+            let broker = tokio::spawn(broker(slow_link(broker_end), Fast));
+            let first = send(0, first_len);
+            let others: String = (1..11).map(|number| send(number, 5)).collect();
+            let started = Instant::now();
+            let replies =
+                write_and_fall_silent(client, &[CONNECT, &first, &others, last].concat()).await;
+
+            let case = format!("{first_len} bytes, then {last:?}: {replies:?}");
+            assert!(started.elapsed() < Duration::from_secs(60), "{case}");
+            assert!(
+                numbers(&broker.await.unwrap(), "SEND", "number").into_iter().eq(0..11),
+                "{case}"
+            );
+            let expected = if last.is_empty() { "ERROR\n" } else { LAST_RECEIPT };
+            assert!(replies.last().unwrap().starts_with(expected), "{case}");
+        }
+    }
+}
+
+/// This broker does not read while its output is blocked, so messages must keep flowing.
+#[tokio::test(start_paused = true)]
+async fn messages_still_reach_a_client_that_is_silent_after_disconnect() {
+    let (client, mut broker_end) = start();
+    let broker = tokio::spawn(async move {
+        broker_end.write_all(CONNECTED.as_bytes()).await.unwrap();
+        sleep(Duration::from_secs(60)).await;
+        let message = deliveries("1", 1).replace("\n\n", &format!("\n\n{}", "x".repeat(100_000)));
+        for _ in 0..300 {
+            broker_end.write_all(message.as_bytes()).await.unwrap();
+        }
+        peer(broker_end, Fast, "", |frame, sender| {
+            if let Some(receipt) = receipt_for(frame) {
+                sender.send(receipt).unwrap();
+            }
+        })
+        .await
+    });
+    let requests = [CONNECT, SUBSCRIBE, &send(0, 1_200_000), &send(1, 5), &send(2, 5), DISCONNECT];
+    let replies = write_and_fall_silent(client, &requests.concat()).await;
+    let last = replies.last().unwrap();
+    assert!(last.starts_with(LAST_RECEIPT), "{last}");
+    assert_eq!(numbers(&broker.await.unwrap(), "SEND", "number"), [0, 1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_wait_at_max_pending_receipts() {
+    let limit = Limits::CLIENT.max_pending_receipts;
+    let (client, broker_end) = start();
+    let mut withheld = Vec::new();
+    tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
+        withheld.extend(receipt_for(frame));
+        // The gateway has reached its limit when the first receipts leave.
+        if withheld.len() == limit || frame.starts_with("DISCONNECT") {
+            let receipts = std::mem::take(&mut withheld).concat();
+            let sender = sender.clone();
+            tokio::spawn(async move {
+                sleep(Duration::from_secs(1)).await;
+                sender.send(receipts).unwrap();
+            });
+        }
+    }));
+    let sends: String = (0..limit + 10).map(|number| send(number, 0)).collect();
+    let replies = write_and_fall_silent(client, &[CONNECT, &sends, DISCONNECT].concat()).await;
+    assert!(numbers(&replies, "RECEIPT", "receipt-id").into_iter().eq(0..limit + 10));
+    assert!(replies.last().unwrap().starts_with(LAST_RECEIPT));
+}
+
+fn receipt_for(frame: &str) -> Option<String> {
+    header(frame, "receipt").map(|id| format!("RECEIPT\nreceipt-id:{id}\n\n\0"))
+}
+
+fn deliveries(subscription: &str, count: usize) -> String {
+    let head = format!("MESSAGE\nsubscription:{subscription}\ndestination:/q");
+    let messages = (0..count).map(|id| format!("{head}\nmessage-id:{id}\nack:{id}\n\n\0"));
+    messages.collect::<Vec<_>>().concat()
+}
+
+/// Runs a consumer that reads `window` of the broker's `count` messages before it reacts. `react` gets
+/// each later frame, and the ack ids so far, and returns the consumer's next frames.
+async fn consume(
+    count: usize,
+    window: usize,
+    mut react: impl FnMut(&str, &mut Vec<String>) -> String,
+) -> Vec<String> {
+    let (client, broker_end) = start();
+    tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
+        if frame.starts_with("SUBSCRIBE") {
+            sender.send(deliveries(header(frame, "id").unwrap(), count)).unwrap();
+        }
+        if let Some(receipt) = receipt_for(frame) {
+            sender.send(receipt).unwrap();
+        }
+    }));
+    let mut unacknowledged = Vec::new();
+    let mut received = 0;
+    let greeting = [CONNECT, SUBSCRIBE].concat();
+    let consumer = peer(client, Fast, &greeting, |frame, sender| {
+        if let Some(id) = header(frame, "ack") {
+            unacknowledged.push(id.to_owned());
+            received += 1;
+        }
+        if received >= window {
+            sender.send(react(frame, &mut unacknowledged)).unwrap();
+        }
+    });
+    timeout(DEADLINE, consumer).await.expect("the gateway hangs")
+}
+
+fn ack(id: &str) -> String {
+    format!("ACK\nid:{id}\n\n\0")
+}
+
+fn count_messages(frames: &[String]) -> usize {
+    frames.iter().filter(|frame| frame.starts_with("MESSAGE")).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_wait_at_max_unacknowledged_until_an_ack_or_disconnect() {
+    let mut acks = 0;
+    let frames = consume(MAX_UNACKNOWLEDGED + 10, MAX_UNACKNOWLEDGED, |_, unacknowledged| {
+        acks += 1;
+        match acks {
+            ..=5 => ack(&unacknowledged.pop().unwrap()),
+            6 => DISCONNECT.to_owned(),
+            _ => String::new(),
+        }
+    })
+    .await;
+    assert_eq!(count_messages(&frames), MAX_UNACKNOWLEDGED + 5);
+    assert!(frames.last().unwrap().starts_with(LAST_RECEIPT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn consumer_that_awaits_a_receipt_before_each_ack_gets_an_error_only_beyond_the_limit() {
+    for (count, expected) in [
+        (10, LAST_RECEIPT),
+        (MAX_UNACKNOWLEDGED, LAST_RECEIPT),
+        (MAX_UNACKNOWLEDGED + 1, "ERROR\n"),
+    ] {
+        let mut jobs = 0;
+        let frames = consume(count, count.min(MAX_UNACKNOWLEDGED), |frame, unacknowledged| {
+            jobs += 1;
+            match jobs {
+                1 => send(jobs, 0),
+                2..=5 if frame.starts_with("RECEIPT") => {
+                    ack(&unacknowledged.pop().unwrap()) + &send(jobs, 0)
+                }
+                6 => DISCONNECT.to_owned(),
+                _ => String::new(),
+            }
+        })
+        .await;
+        let last = frames.last().unwrap();
+        assert!(last.starts_with(expected), "{count} messages: {last}");
+    }
+}
