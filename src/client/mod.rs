@@ -63,6 +63,7 @@ mod resubscriptions;
 mod settlement;
 mod state;
 mod subscriptions;
+mod transactions;
 mod validation;
 
 pub use client::Client;

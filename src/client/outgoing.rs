@@ -7,12 +7,12 @@ use super::headers::check_headers;
 use super::receipts::{OutboxRange, parse_generated_id};
 use super::request::{SendReceipt, SendRequest, SubscribeRequest, UnsubscribeRequest};
 use super::resubscriptions::RECEIPT_PREFIX;
-use super::settlement::{AckRequest, EndTransaction, Transaction};
+use super::settlement::{AckRequest, Transaction};
 use super::state::{Disconnect, SessionState};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::{Instant, ReceiptId, Refused, RequestError, UsageError};
+use crate::session::{Instant, ReceiptId, RequestError, UsageError};
 use crate::version::Version;
 
 #[cfg(doc)]
@@ -195,68 +195,6 @@ impl<I: Instant> Client<I> {
         self.acknowledge(Command::Nack, &request.into())
     }
 
-    /// Queues a BEGIN frame and returns the new transaction.
-    ///
-    /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
-    /// [abort](Client::abort) it.
-    ///
-    /// # Errors
-    ///
-    /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected,
-    /// and [`RequestError::Full`] if the outbox is full.
-    pub fn begin(&mut self) -> Result<Transaction, RequestError> {
-        let version = self.ready()?;
-        self.connection.check_capacity()?;
-        let finished = self.finished_transactions.as_ref().and_then(|numbers| numbers.last());
-        let number = finished.copied().unwrap_or(self.last_transaction.saturating_add(1));
-        let transaction = Transaction::new(self.session, number);
-        self.queue(version, Command::Begin, None, &[], |head| {
-            transaction.write(head);
-            Ok(())
-        })?;
-        self.last_transaction = self.last_transaction.max(number);
-        if let Some(finished) = &mut self.finished_transactions {
-            finished.pop();
-        }
-        Ok(transaction)
-    }
-
-    /// Lets [`Client::begin`] reuse the ids of the transactions that are committed or aborted from
-    /// now on, until the next [`reconnect`](Client::reconnect). By default each id is used once.
-    ///
-    /// Call it when CONNECTED identifies ActiveMQ Artemis, which keeps a server session for each id
-    /// until the connection ends. The server must process frames in order.
-    pub fn reuse_transaction_ids(&mut self) {
-        self.finished_transactions.get_or_insert_default();
-    }
-
-    /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// [receipt](EndTransaction::receipt).
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
-    /// transaction, so that you can retry.
-    pub fn commit<'a>(
-        &mut self,
-        request: impl Into<EndTransaction<'a>>,
-    ) -> Result<(), Refused<Transaction>> {
-        self.end_transaction(Command::Commit, request.into())
-    }
-
-    /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// receipt.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Client::commit`].
-    pub fn abort<'a>(
-        &mut self,
-        request: impl Into<EndTransaction<'a>>,
-    ) -> Result<(), Refused<Transaction>> {
-        self.end_transaction(Command::Abort, request.into())
-    }
-
     /// Starts a graceful shutdown by queueing DISCONNECT with a receipt.
     ///
     /// Further requests fail, but messages and receipts keep arriving until [`Event::Closed`]. Its
@@ -335,28 +273,9 @@ impl<I: Instant> Client<I> {
         self.queue(version, command, request.receipt, &[], |head| request.write(head))
     }
 
-    fn end_transaction(
-        &mut self,
-        command: Command,
-        request: EndTransaction<'_>,
-    ) -> Result<(), Refused<Transaction>> {
-        let queued = self.ready().and_then(|version| {
-            self.session.check(request.transaction.session)?;
-            check_headers(command, request.headers.names())?;
-            self.queue(version, command, request.receipt, &[], |head| request.write(head))
-        });
-        if let Err(error) = queued {
-            return Err(Refused::new(error, request.transaction));
-        }
-        if let Some(finished) = &mut self.finished_transactions {
-            finished.push(request.transaction.number);
-        }
-        Ok(())
-    }
-
     /// Returns the negotiated version if the session accepts requests.
     #[inline]
-    fn ready(&self) -> Result<Version, RequestError> {
+    pub(super) fn ready(&self) -> Result<Version, RequestError> {
         if self.connection.is_closed() || !self.connection.can_write() {
             return Err(RequestError::Ended);
         }
@@ -374,7 +293,7 @@ impl<I: Instant> Client<I> {
 
     /// Queues a frame. `write` writes its headers.
     #[inline]
-    fn queue(
+    pub(super) fn queue(
         &mut self,
         version: Version,
         command: Command,
