@@ -72,7 +72,7 @@ pub use event::{Connected, Event, Message};
 pub use notice::Notice;
 pub use receipts::{Sent, Unconfirmed};
 pub use request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
-pub use settlement::{AckRequest, AckToken, EndTransaction, Transaction};
+pub use settlement::{AckRequest, AckToken, BeginTransaction, EndTransaction, Transaction};
 pub use subscriptions::SubscriptionHandle;
 
 pub use crate::frame::AckMode;

@@ -334,6 +334,10 @@ impl<I: Instant> Client<I> {
     /// Queues a frame that you built yourself, encoded for the negotiated version. Any client
     /// command except CONNECT, STOMP and DISCONNECT is allowed.
     ///
+    /// A frame with a body gets `content-length`, even if you built it without. ActiveMQ then
+    /// treats a text message as binary. To omit the header, use [`Client::send`] with
+    /// [`SendRequest::content_length`] or [`SendRequest::relay`].
+    ///
     /// The session does not track subscriptions or transactions that are started this way. A
     /// RECEIPT arrives as [`Event::Receipt`] if the frame's `receipt` is a formatted [`ReceiptId`]
     /// of this session, and as [`Event::UnknownReceipt`] otherwise.

@@ -42,9 +42,9 @@ const RELAY_OWNER: Command = Command::Message;
 /// | SUBSCRIBE | `id`, `destination`, `ack` |
 /// | UNSUBSCRIBE | `id` |
 /// | ACK, NACK | `id`, `subscription`, `message-id`, `transaction` |
-/// | COMMIT, ABORT | `transaction` |
+/// | BEGIN, COMMIT, ABORT | `transaction` |
 ///
-/// BEGIN and DISCONNECT take no extra headers.
+/// DISCONNECT takes no extra headers.
 #[derive(Clone)]
 #[must_use]
 pub struct SendRequest<'a> {

@@ -119,6 +119,35 @@ impl<'a> From<&'a AckToken> for AckRequest<'a> {
     }
 }
 
+/// A builder for a BEGIN frame with headers or a receipt. Pass it to
+/// [`Client::begin_with`](super::Client::begin_with).
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct BeginTransaction<'a> {
+    pub(super) headers: ExtraHeaders<'a>,
+    pub(super) receipt: Option<ReceiptId>,
+}
+
+impl<'a> BeginTransaction<'a> {
+    /// Creates a request to begin a transaction. The session chooses the transaction's id.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Appends a header. It must not be one that the request
+    /// [owns](super::SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
+    }
+
+    /// Requests a receipt for the BEGIN.
+    pub fn receipt(mut self, receipt: ReceiptId) -> Self {
+        self.receipt = Some(receipt);
+        self
+    }
+}
+
 /// An open transaction, returned by [`Client::begin`](super::Client::begin).
 ///
 /// Committing or aborting consumes it. Dropping it sends nothing: the broker keeps the transaction

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::headers::check_headers;
-use super::settlement::{EndTransaction, Transaction};
+use super::settlement::{BeginTransaction, EndTransaction, Transaction};
 use crate::frame::Command;
 use crate::session::{Instant, Refused, RequestError};
 
@@ -13,21 +13,47 @@ impl<I: Instant> Client<I> {
     /// Queues a BEGIN frame and returns the new transaction.
     ///
     /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
-    /// [abort](Client::abort) it.
+    /// [abort](Client::abort) it. To add headers or a receipt, use [`Client::begin_with`].
     ///
     /// # Errors
     ///
     /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected,
     /// and [`RequestError::Full`] if the outbox is full.
     pub fn begin(&mut self) -> Result<Transaction, RequestError> {
+        self.begin_with(&BeginTransaction::new())
+    }
+
+    /// Queues a BEGIN frame with headers or a receipt, and returns the new transaction.
+    ///
+    /// ```
+    /// # use core::time::Duration;
+    /// # use stomp_proto::{Client, ClientConfig};
+    /// use stomp_proto::client::BeginTransaction;
+    /// # let mut client = Client::new(ClientConfig::new("/"), Duration::ZERO)?;
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(Duration::ZERO);
+    /// let receipt = client.next_receipt();
+    /// let transaction = client.begin_with(&BeginTransaction::new().receipt(receipt))?;
+    /// # Ok::<(), stomp_proto::RequestError>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::send`]. No transaction is then open.
+    #[inline]
+    pub fn begin_with(
+        &mut self,
+        request: &BeginTransaction<'_>,
+    ) -> Result<Transaction, RequestError> {
         let version = self.ready()?;
+        check_headers(Command::Begin, request.headers.names())?;
         self.connection.check_capacity()?;
         let finished = self.finished_transactions.as_ref().and_then(|numbers| numbers.last());
         let number = finished.copied().unwrap_or(self.last_transaction.saturating_add(1));
         let transaction = Transaction::new(self.session, number);
-        self.queue(version, Command::Begin, None, &[], |head| {
+        self.queue(version, Command::Begin, request.receipt, &[], |head| {
             transaction.write(head);
-            Ok(())
+            request.headers.write_with_receipt(head, request.receipt)
         })?;
         self.last_transaction = self.last_transaction.max(number);
         if let Some(finished) = &mut self.finished_transactions {

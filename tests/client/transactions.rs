@@ -79,3 +79,58 @@ fn only_finished_ids_are_reused_and_only_in_that_session() {
     let _next = app.client.begin().unwrap();
     assert_eq!(app.written(), [begin(6)]);
 }
+
+#[test]
+fn begin_carries_headers_and_a_tracked_receipt() {
+    for (version, value) in [(V1_0, "a:b"), (V1_1, "a\\cb"), (V1_2, "a\\cb")] {
+        let mut app = ClientEnd::connected(version);
+        let receipt = app.client.next_receipt();
+        let request = BeginTransaction::new().receipt(receipt).header("k", "a:b");
+        let transaction = app.client.begin_with(&request).unwrap();
+        let _plain = app.client.begin_with(&BeginTransaction::new()).unwrap();
+        app.client.commit(transaction).unwrap();
+        assert_eq!(
+            app.written(),
+            [
+                &format!("BEGIN\ntransaction:1\nk:{value}\nreceipt:1\n\n\0"),
+                "BEGIN\ntransaction:2\n\n\0",
+                "COMMIT\ntransaction:1\n\n\0",
+            ]
+        );
+        let pending: Vec<_> = app.client.unconfirmed().map(|request| request.command).collect();
+        assert_eq!(pending, [Command::Begin]);
+        app.client.receive(b"RECEIPT\nreceipt-id:1\n\n\0");
+        assert_eq!(app.client.poll_event(app.now), Some(Event::Receipt(receipt)));
+    }
+}
+
+#[test]
+fn refused_begin_queues_nothing_and_uses_no_id() {
+    let foreign = ClientEnd::connected(V1_2).client.next_receipt();
+    let mut app = ClientEnd::connected(V1_2);
+    app.client.reuse_transaction_ids();
+    let finished = app.client.begin().unwrap();
+    app.client.abort(finished).unwrap();
+    let pending = app.send_with_receipt();
+    app.written();
+
+    let request = BeginTransaction::new;
+    let unrepresentable =
+        EncodeError::Unrepresentable { name: "k".into(), command: Command::Begin, version: V1_2 };
+    let mut cases = vec![
+        (request().receipt(pending), UsageError::DuplicateReceipt),
+        (request().receipt(foreign), UsageError::Stale),
+        (request().header("k", "\0"), UsageError::Encode(unrepresentable)),
+    ];
+    for name in ["transaction", "receipt", "content-length"] {
+        cases.push((request().header(name, "7"), UsageError::OwnedHeader(name.into())));
+    }
+    // The first id is a reused one, and the second is new.
+    for number in [1, 2] {
+        for (request, error) in &cases {
+            assert_eq!(app.client.begin_with(request), Err(error.clone().into()));
+        }
+        let _open = app.client.begin_with(&request().header("id", "7")).unwrap();
+        assert_eq!(app.written(), [format!("BEGIN\ntransaction:{number}\nid:7\n\n\0")]);
+    }
+}

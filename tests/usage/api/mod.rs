@@ -54,6 +54,7 @@ public_types! {
     VersionSet,
     client::AckRequest<'static>,
     client::AckToken,
+    client::BeginTransaction<'static>,
     client::Client<Now>,
     client::ClientConfig,
     client::ConnectCommand,
@@ -179,8 +180,8 @@ const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeErr
     ForeignProtocol, LimitKind, Notice, Pair, ParseCommandError, ParseVersionError, PlanError, Position, \
     ProtocolError, Stats, Subscription, UsageError";
 
-const MUST_USE: &str = "AckRequest, ClientConfig, ConnectResponder, ConnectResponse, \
-    DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, Io, \
+const MUST_USE: &str = "AckRequest, BeginTransaction, ClientConfig, ConnectResponder, \
+    ConnectResponse, DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, Io, \
     Responder, SendRequest, ServerConfig, Step, SubscribeRequest, Transaction, UnsubscribeRequest";
 
 const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, Driver, EndTransaction, \
