@@ -155,17 +155,26 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
         work: impl Future<Output = W>,
     ) -> Option<Activity<S::Event, W>> {
         let mut work = pin!(work);
-        poll_fn(|cx| {
-            self.poll_with(cx, |driver, cx, now| {
-                driver.poll_activity(cx, now, is_paused, |cx| work.as_mut().poll(cx))
-            })
-        })
-        .await
+        poll_fn(|cx| self.poll_activity(cx, is_paused, |cx| work.as_mut().poll(cx))).await
     }
 
     /// Polls for the [next event](Self::next_event), for use in a `Future` or `Stream` of your own.
     pub fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<S::Event>> {
         self.poll_with(cx, driver::Driver::poll_event)
+    }
+
+    /// Polls for the [next activity](Self::next_activity), for use in a `Future` or `Stream` of your
+    /// own.
+    ///
+    /// With `is_paused` and `work` that is always pending, this keeps the heart-beats going and
+    /// leaves the events for a later call.
+    pub fn poll_activity<W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        is_paused: bool,
+        mut work: impl FnMut(&mut Context<'_>) -> Poll<W>,
+    ) -> Poll<Option<Activity<S::Event, W>>> {
+        self.poll_with(cx, |driver, cx, now| driver.poll_activity(cx, now, is_paused, &mut work))
     }
 
     /// Writes and flushes all queued frames, for example before a long job. It is cancel safe.
@@ -174,7 +183,16 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ///
     /// See [`poll_flush`](driver::Driver::poll_flush), which also explains how long this can wait.
     pub async fn flush(&mut self) -> io::Result<()> {
-        poll_fn(|cx| self.poll_with(cx, driver::Driver::poll_flush)).await
+        poll_fn(|cx| self.poll_flush(cx)).await
+    }
+
+    /// Polls for a [flush](Self::flush), for use in a `Future` or `Sink` of your own.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`flush`](Self::flush).
+    pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_with(cx, driver::Driver::poll_flush)
     }
 
     /// Returns the session, for requests and responses. Later calls of the driver write the frames.

@@ -6,6 +6,7 @@ mod back_pressure;
 mod cases;
 mod faults;
 mod kinds;
+mod poll_methods;
 mod virtual_time;
 mod websocket;
 mod workload;
