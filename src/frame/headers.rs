@@ -240,9 +240,13 @@ impl<'a> Header<'a> {
         }
     }
 
-    /// Returns the name as received, still escaped.
+    /// Returns the header's name as received, still escaped.
+    ///
+    /// Unlike [`name`](Self::name), this never allocates. The names in the specification need no
+    /// escaping, so you can compare them with it directly.
     #[inline]
-    pub(crate) fn raw_name(self) -> &'a [u8] {
+    #[must_use]
+    pub fn raw_name(self) -> &'a [u8] {
         self.name
     }
 

@@ -112,3 +112,13 @@ fn lookup_compares_unescaped_names() {
     assert_eq!(frame.header("a\\\\cb"), None);
     assert_eq!(frame.headers().get_all("ab").collect::<Vec<_>>(), [":", "5"]);
 }
+
+#[test]
+fn raw_name_keeps_its_escapes() {
+    for (version, unescaped) in [(V1_0, "a\\cb"), (V1_1, "a:b"), (V1_2, "a:b")] {
+        let frame = Setup::of(version).frame("SEND\na\\cb:1\n\n\0");
+        let header = frame.headers().iter().next().unwrap();
+        assert_eq!(header.raw_name(), b"a\\cb");
+        assert_eq!(header.name(), unescaped);
+    }
+}
