@@ -1,4 +1,4 @@
-//! The blocking driver finishes however the peer leaves, and leaks no file descriptor or thread.
+//! The blocking driver finishes however the peer closes, and leaks no file descriptor or thread.
 //!
 //! The counts are those of the whole process, so this file has only one test.
 
@@ -18,19 +18,19 @@ use stomp_proto::{
     Client, ClientConfig, CloseReason, HeartBeat, Server, ServerConfig, client, server,
 };
 use stomp_test::peer::{
-    LEAVES, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
-    sockets,
+    CLOSE_KINDS, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
+    close_as, play, read_frame, sockets,
 };
 
 const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,1000\n\n\0";
 
-/// More than the sockets hold for a peer that does not read.
+/// Larger than the socket buffers, so that the write blocks if the peer does not read.
 const LARGE: usize = 12 << 20;
 
 #[test]
-fn driver_finishes_however_the_peer_leaves() {
-    let before = held();
+fn driver_finishes_however_the_peer_closes() {
+    let before = open_resources();
     #[cfg(unix)]
     writing_to_a_closed_socket_raises_no_signal();
     both_ends_end_cleanly();
@@ -40,27 +40,33 @@ fn driver_finishes_however_the_peer_leaves() {
         error_frame_is_reported_after_a_failed_write();
     }
     thread::scope(|scope| {
-        for how in LEAVES {
-            scope.spawn(move || client_is_left(Point::Connected, how, &vec![b'x'; LARGE]));
+        for how in CLOSE_KINDS {
+            scope.spawn(move || {
+                client_finishes_when_peer_closes(SessionStage::Connected, how, &vec![b'x'; LARGE])
+            });
         }
-        for point in POINTS {
-            for how in LEAVES {
-                scope.spawn(move || client_is_left(point, how, b"hi"));
-                scope.spawn(move || server_is_left(point, how));
+        for stage in SESSION_STAGES {
+            for how in CLOSE_KINDS {
+                scope.spawn(move || client_finishes_when_peer_closes(stage, how, b"hi"));
+                scope.spawn(move || server_finishes_when_peer_closes(stage, how));
             }
         }
     });
-    // A thread that was joined may be listed for a moment.
+    // A joined thread may stay listed for a moment.
     let begin = Instant::now();
-    while held() != before {
-        assert!(begin.elapsed() < LIMIT, "{:?} descriptors and threads, before {before:?}", held());
+    while open_resources() != before {
+        assert!(
+            begin.elapsed() < LIMIT,
+            "{:?} descriptors and threads, before {before:?}",
+            open_resources()
+        );
         thread::sleep(Duration::from_millis(5));
     }
 }
 
 /// Counts the file descriptors and threads of this process, where `/proc` lists them.
-fn held() -> Option<(usize, usize)> {
-    let count = |what| std::fs::read_dir(what).unwrap().count();
+fn open_resources() -> Option<(usize, usize)> {
+    let count = |path| std::fs::read_dir(path).unwrap().count();
     cfg!(target_os = "linux").then(|| (count("/proc/self/fd"), count("/proc/self/task")))
 }
 
@@ -124,7 +130,7 @@ fn connected_client() -> (Driver<Client>, TcpStream) {
     let client = Client::new(ClientConfig::new("h"), Instant::now()).unwrap();
     let mut driver = Driver::new(client, near).unwrap();
     driver.flush().unwrap();
-    play(&mut far, Point::Connected).unwrap();
+    play(&mut far, SessionStage::Connected).unwrap();
     assert!(matches!(driver.next_event(), Some(client::Event::Connected(_))));
     (driver, far)
 }
@@ -134,55 +140,55 @@ fn error_frame_is_reported_after_a_failed_write() {
     let (near, mut far) = sockets();
     let client = thread::spawn(|| run_client(near, &vec![b'x'; LARGE]));
     far.set_nodelay(true).unwrap();
-    play(&mut far, Point::Connected).unwrap();
+    play(&mut far, SessionStage::Connected).unwrap();
     far.read_exact(&mut [0; 100]).unwrap();
     far.write_all(b"ERROR\nmessage:too large\n\n\0").unwrap();
     drop(far);
     assert_eq!(client.join().unwrap(), "broker reported \"too large\"");
 }
 
-/// The client under test, whose broker leaves at `point`.
-fn client_is_left(point: Point, how: Leave, body: &[u8]) {
+/// Runs a client against a broker that stops at `stage`.
+fn client_finishes_when_peer_closes(stage: SessionStage, how: CloseKind, body: &[u8]) {
     let (near, mut far) = sockets();
-    let case = format!("client, {point:?}, {how:?}, {} bytes", body.len());
-    let ((tell, told), body) = (mpsc::channel(), body.to_vec());
-    let client = thread::spawn(move || tell.send(run_client(near, &body)).unwrap());
-    play(&mut far, point).unwrap();
-    let held = leave(far, how).unwrap();
-    let reason = told.recv_timeout(LIMIT).expect(&case);
+    let case = format!("client, {stage:?}, {how:?}, {} bytes", body.len());
+    let ((reason_tx, reason_rx), body) = (mpsc::channel(), body.to_vec());
+    let client = thread::spawn(move || reason_tx.send(run_client(near, &body)).unwrap());
+    play(&mut far, stage).unwrap();
+    let kept_open = close_as(far, how).unwrap();
+    let reason = reason_rx.recv_timeout(LIMIT).expect(&case);
     client.join().unwrap();
-    assert_reason(&reason, point, how, &case);
-    if let Some(mut socket) = held {
+    assert_reason(&reason, stage, how, &case);
+    if let Some(mut socket) = kept_open {
         assert_ended(&mut socket);
     }
 }
 
-/// The server under test, whose client leaves at `point`.
-fn server_is_left(point: Point, how: Leave) {
+/// Runs a server against a client that stops at `stage`.
+fn server_finishes_when_peer_closes(stage: SessionStage, how: CloseKind) {
     let (mut near, far) = sockets();
-    let case = format!("server, {point:?}, {how:?}");
-    let (tell, told) = mpsc::channel();
-    let server = thread::spawn(move || tell.send(run_server(far)).unwrap());
+    let case = format!("server, {stage:?}, {how:?}");
+    let (reason_tx, reason_rx) = mpsc::channel();
+    let server = thread::spawn(move || reason_tx.send(run_server(far)).unwrap());
     near.set_read_timeout(Some(LIMIT)).unwrap();
-    if point >= Point::ConnectRead {
+    if stage >= SessionStage::ConnectRead {
         near.write_all(CONNECT).unwrap();
     }
-    if point >= Point::Connected {
+    if stage >= SessionStage::Connected {
         assert!(read_frame(&mut near).unwrap().starts_with("CONNECTED\n"));
     }
-    if point >= Point::SendRead {
+    if stage >= SessionStage::SendRead {
         near.write_all(b"SEND\ndestination:/queue/a\nreceipt:1\n\nhi\0").unwrap();
         assert_eq!(read_frame(&mut near).unwrap(), "RECEIPT\nreceipt-id:1\n\n");
     }
-    if point >= Point::MidFrame {
+    if stage >= SessionStage::MidFrame {
         near.write_all(b"SEND\ndestination:/queue/a\n\nhal").unwrap();
     }
-    let held = leave(near, how).unwrap();
-    let reason = told.recv_timeout(LIMIT).expect(&case);
+    let kept_open = close_as(near, how).unwrap();
+    let reason = reason_rx.recv_timeout(LIMIT).expect(&case);
     server.join().unwrap();
-    let point = if point == Point::ConnectRead { Point::Connected } else { point };
-    assert_reason(&reason, point, how, &case);
-    if let Some(mut socket) = held {
+    let stage = if stage == SessionStage::ConnectRead { SessionStage::Connected } else { stage };
+    assert_reason(&reason, stage, how, &case);
+    if let Some(mut socket) = kept_open {
         assert_ended(&mut socket);
     }
 }

@@ -1,7 +1,7 @@
-//! Every sequence of up to six operations that settle deliveries, against the model.
+//! Compares the server with the model on every sequence of up to six operations on deliveries.
 //!
-//! Every sequence is played on a server of its own, whether another has led to the same state or not:
-//! what the server remembers may differ although the model does not.
+//! Each sequence runs on a new server, even if another led to the same model state: the server may
+//! remember more than the model does.
 
 #![cfg(test)]
 
@@ -10,22 +10,22 @@ use std::thread;
 use stomp_proto::server::{ConnectResponse, Delivery, Dialect};
 use stomp_proto::{AckMode, Version};
 use stomp_test::end::End;
-use stomp_test::model::{Ids, Model, Outcome, State, What};
-use stomp_test::server_end::{ServerEnd, speaking};
+use stomp_test::model::{Ids, Model, Outcome, Request, State};
+use stomp_test::server_end::{ServerEnd, with_dialect};
 use stomp_test::{PRESETS, V1_0, V1_1, V1_2};
 
-/// How long sequences are, and how many there are. Without optimisation each takes ten times as long.
+/// The maximum length of a sequence, and the resulting number of sequences. Debug builds are ten times slower.
 const LENGTH: usize = if cfg!(debug_assertions) { 3 } else { 6 };
 const SEQUENCES: u64 = if cfg!(debug_assertions) { 12_434 } else { 4_707_450 };
 
 /// Subscription `#0` has the id `b` and the delivery 0. All later subscriptions have the id `a`.
 #[derive(Debug)]
 enum Operation {
-    /// What the client asks for, and its frame.
-    Request(What, String),
-    /// To the newest subscription.
+    /// A request and its frame.
+    Request(Request, String),
+    /// Delivers to the newest subscription.
     Deliver(u64, Delivery),
-    /// Of the newest subscription.
+    /// Releases the newest subscription's deliveries.
     Release,
     EndOfStream,
 }
@@ -33,17 +33,17 @@ enum Operation {
 /// requirements, T-008, T-011, SU-012 to SU-014
 #[test]
 fn every_sequence_of_operations_matches_the_model() {
-    let of_version = |version| {
+    let check_version = |version| {
         let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
         let settings = PRESETS.into_iter().flat_map(|dialect| modes.map(|mode| (dialect, mode)));
         settings.map(|(dialect, mode)| explore(version, dialect, mode)).sum::<u64>()
     };
-    let threads = Version::ALL.map(|version| thread::spawn(move || of_version(version)));
-    let counts = threads.map(|thread| thread.join().expect("no difference"));
+    let threads = Version::ALL.map(|version| thread::spawn(move || check_version(version)));
+    let counts = threads.map(|thread| thread.join().expect("the server matches the model"));
     assert_eq!(counts.iter().sum::<u64>(), SEQUENCES);
 }
 
-/// Plays all sequences of a setting; how many there are.
+/// Checks all sequences for one configuration, and returns their number.
 fn explore(version: Version, dialect: Dialect, mode: AckMode) -> u64 {
     let mut model = Model::new(version, dialect);
     if !model.allows_mode(mode) {
@@ -53,11 +53,11 @@ fn explore(version: Version, dialect: Dialect, mode: AckMode) -> u64 {
     for operation in &path {
         predict(&mut model, operation);
     }
-    go_on(&model, mode, &mut path, LENGTH)
+    explore_from(&model, mode, &mut path, LENGTH)
 }
 
-/// Plays each sequence of at most `left` operations that can follow a path; how many there are.
-fn go_on(before: &Model, mode: AckMode, path: &mut Vec<Operation>, left: usize) -> u64 {
+/// Checks each continuation of `path` by at most `left` operations, and returns their number.
+fn explore_from(before: &Model, mode: AckMode, path: &mut Vec<Operation>, left: usize) -> u64 {
     let mut count = 0;
     for operation in operations(before, mode, path.len() as u64) {
         let mut model = before.clone();
@@ -65,33 +65,34 @@ fn go_on(before: &Model, mode: AckMode, path: &mut Vec<Operation>, left: usize) 
         let is_closed = expected.starts_with("CLOSED");
         let open = if is_closed { 0 } else { model.close().len() };
         let mut end = server_after(&model, path);
-        let told = play(&mut end, &operation);
+        let actual = play(&mut end, &operation);
         path.push(operation);
-        assert_eq!((told, end.server.unacknowledged()), (expected, open), "{path:?} {before:?}");
+        assert_eq!((actual, end.server.unacknowledged()), (expected, open), "{path:?} {before:?}");
         count += 1;
         if left > 1 && !is_closed {
-            count += go_on(&model, mode, path, left - 1);
+            count += explore_from(&model, mode, path, left - 1);
         }
         path.pop();
     }
     count
 }
 
-/// All that can happen next, right or wrong. `number` is that of a new delivery.
+/// Returns every possible next operation, valid or not. `number` identifies a new delivery.
 fn operations(model: &Model, mode: AckMode, number: u64) -> Vec<Operation> {
     let mut all = vec![deliver(number), Operation::Release, Operation::EndOfStream];
     all.extend(
-        [What::Begin(1), What::Commit(1), What::Abort(1)].map(|it| request(it, "transaction:1\n")),
+        [Request::Begin(1), Request::Commit(1), Request::Abort(1)]
+            .map(|kind| request(kind, "transaction:1\n")),
     );
-    all.push(request(What::Unsubscribe { name: "a".into() }, "id:a\n"));
+    all.push(request(Request::Unsubscribe { name: "a".into() }, "id:a\n"));
     all.push(subscribe("a", mode));
 
     let of_a = |state| model.deliveries(state).filter(|number| *number != 0);
     let mut open = of_a(State::Open);
-    let settled_last = model.gone.iter().copied().rfind(|number| *number != 0);
-    let (of_b, never_made) = (Some(0), Some(999));
+    let settled_last = model.settled.iter().copied().rfind(|number| *number != 0);
+    let (of_b, never_delivered) = (Some(0), Some(999));
     let targets =
-        [open.next(), open.last(), settled_last, of_a(State::Held).last(), of_b, never_made];
+        [open.next(), open.last(), settled_last, of_a(State::Held).last(), of_b, never_delivered];
     for number in targets.into_iter().flatten() {
         for nack in [false, true] {
             all.push(settle(model.version, nack, number, None));
@@ -103,7 +104,8 @@ fn operations(model: &Model, mode: AckMode, number: u64) -> Vec<Operation> {
     all
 }
 
-/// The delivery of `b` is named wrongly: on 1.1 with the subscription `a`, on 1.2 by its message-id.
+/// Returns an ACK or NACK. Delivery 0 is misidentified on purpose: by subscription `a` on 1.1, and by
+/// its `message-id` on 1.2.
 fn settle(version: Version, nack: bool, number: u64, transaction: Option<u64>) -> Operation {
     let message_id = format!("m{number}");
     let ack = if number == 0 { message_id.clone() } else { format!("t{number}") };
@@ -112,19 +114,19 @@ fn settle(version: Version, nack: bool, number: u64, transaction: Option<u64>) -
         V1_1 => format!("subscription:a\nmessage-id:{message_id}\n"),
         V1_2 => format!("id:{ack}\n"),
     };
-    lines.extend(transaction.map(|it| format!("transaction:{it}\n")));
+    lines.extend(transaction.map(|id| format!("transaction:{id}\n")));
     let ids = Ids { subscription: "a".into(), message_id, ack };
-    request(What::Settle { nack, ids, transaction }, &lines)
+    request(Request::Settle { nack, ids, transaction }, &lines)
 }
 
 fn subscribe(id: &str, mode: AckMode) -> Operation {
-    let what = What::Subscribe { name: id.into(), destination: "/q".into(), mode };
-    request(what, &format!("id:{id}\ndestination:/q\nack:{mode}\n"))
+    let kind = Request::Subscribe { name: id.into(), destination: "/q".into(), mode };
+    request(kind, &format!("id:{id}\ndestination:/q\nack:{mode}\n"))
 }
 
-fn request(what: What, lines: &str) -> Operation {
-    let frame = format!("{}\n{lines}\n\0", what.command());
-    Operation::Request(what, frame)
+fn request(kind: Request, lines: &str) -> Operation {
+    let frame = format!("{}\n{lines}\n\0", kind.command());
+    Operation::Request(kind, frame)
 }
 
 fn deliver(number: u64) -> Operation {
@@ -132,15 +134,15 @@ fn deliver(number: u64) -> Operation {
     Operation::Deliver(number, delivery.ack_id(&format!("t{number}")).body("x").build())
 }
 
-/// What the model says that [`play`] returns.
+/// Returns the model's prediction for [`play`].
 fn predict(model: &mut Model, operation: &Operation) -> String {
     let newest = model.subscriptions.len().saturating_sub(1);
     match operation {
-        Operation::Request(what, _) => match model.process(what) {
-            Outcome::Told(words) => words,
+        Operation::Request(kind, _) => match model.process(kind) {
+            Outcome::Event(description) => description,
             Outcome::Aborted(events) => events.join("\n"),
-            Outcome::Silent => String::new(),
-            Outcome::Fault(..) | Outcome::Malformed => {
+            Outcome::NoEvent => String::new(),
+            Outcome::Rejected(..) | Outcome::Malformed => {
                 format!("CLOSED Protocol {:?}", model.close())
             }
         },
@@ -157,30 +159,33 @@ fn predict(model: &mut Model, operation: &Operation) -> String {
     }
 }
 
-/// The events of an operation, or what the call returns.
+/// Runs an operation, and describes its events or its return value.
 fn play(end: &mut ServerEnd, operation: &Operation) -> String {
     let newest = end.subscriptions.len() - 1;
     match operation {
         Operation::Request(_, frame) => end.feed(frame),
         Operation::Deliver(number, delivery) => {
             let delivered = end.try_deliver(newest, delivery, *number);
-            return format!("{:?}", delivered.map(|it| it.settled).map_err(|it| it.value));
+            return format!(
+                "{:?}",
+                delivered.map(|delivered| delivered.settled).map_err(|refused| refused.value)
+            );
         }
         Operation::Release => return format!("{:?}", end.release(newest)),
         Operation::EndOfStream => end.server.handle_eof(),
     }
-    let told = end.events().join("\n");
-    // Which protocol error it is, `tests/server` checks.
-    match told.strip_prefix("CLOSED Protocol(").and_then(|rest| rest.rsplit_once(") ")) {
+    let actual = end.events().join("\n");
+    // `tests/server` checks which protocol error it is.
+    match actual.strip_prefix("CLOSED Protocol(").and_then(|rest| rest.rsplit_once(") ")) {
         Some((_, open)) => format!("CLOSED Protocol {open}"),
-        None => told,
+        None => actual,
     }
 }
 
-/// A server that has gone along a path. Nothing is put in words here: each step was compared before, and
-/// this is where the test spends its time.
+/// Replays `path` on a new server. This is the hot loop and each step was checked before, so it skips
+/// describing events.
 fn server_after(model: &Model, path: &[Operation]) -> ServerEnd {
-    let mut end = ServerEnd::new(speaking(model.dialect).versions(model.version));
+    let mut end = ServerEnd::new(with_dialect(model.dialect).versions(model.version));
     end.feed("CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0");
     end.events();
     end.accept(&ConnectResponse::new("s"));
@@ -188,7 +193,9 @@ fn server_after(model: &Model, path: &[Operation]) -> ServerEnd {
         let newest = end.subscriptions.len().saturating_sub(1);
         match operation {
             Operation::Request(_, frame) => end.feed(frame),
-            Operation::Deliver(number, it) => drop(end.try_deliver(newest, it, *number)),
+            Operation::Deliver(number, delivery) => {
+                drop(end.try_deliver(newest, delivery, *number))
+            }
             Operation::Release => drop(end.release(newest)),
             Operation::EndOfStream => end.server.handle_eof(),
         }

@@ -1,4 +1,4 @@
-//! The codec: no allocation for a frame once the buffers have their size.
+//! The codec allocates nothing per frame once its buffers have grown.
 
 use bytes::BytesMut;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, Item, Scanner, Step, encode};
@@ -9,7 +9,7 @@ use super::counting::{Count, counted};
 
 const FRAMES: usize = 1000;
 
-/// The corpora of the benches, each with how many frames of it are enough.
+/// The benchmarks' frames, each with a name and a repeat count.
 fn corpora() -> [(&'static str, Vec<u8>, usize); 6] {
     [
         ("small", corpus::SMALL.to_vec(), FRAMES),
@@ -60,7 +60,7 @@ fn decoder_does_not_allocate_for_frames_read_byte_by_byte() {
 }
 
 #[test]
-fn a_scanner_does_not_allocate_once_it_has_seen_as_many_headers() {
+fn scanner_does_not_allocate_after_its_first_frame() {
     for (name, frame, count) in corpora() {
         let mut scanner = Scanner::new(DecoderConfig::default());
         scanner.set_version(Version::V1_2);
@@ -87,25 +87,27 @@ fn a_scanner_does_not_allocate_once_it_has_seen_as_many_headers() {
 }
 
 #[test]
-fn a_frame_from_parts_is_written_without_an_allocation() {
+fn writing_a_frame_from_parts_does_not_allocate() {
     let mut out = Vec::with_capacity(194);
     assert_eq!(counted(|| corpus::write_send(&mut out).unwrap()), Count::NONE);
     assert_eq!(out.len(), 194);
 }
 
 #[test]
-fn encoding_does_not_allocate_once_the_buffer_has_its_size() {
+fn encoding_does_not_allocate_once_the_buffer_has_grown() {
     for (name, frame, count) in corpora() {
         let mut decoder = decoder();
         decoder.push(&frame);
-        let Ok(Some(Item::Frame(came))) = decoder.next_item() else { panic!("no frame: {name}") };
-        let mut builder = Frame::builder(came.command());
-        for header in came.headers().iter() {
+        let Ok(Some(Item::Frame(decoded))) = decoder.next_item() else {
+            panic!("no frame: {name}")
+        };
+        let mut builder = Frame::builder(decoded.command());
+        for header in decoded.headers().iter() {
             builder = builder.header(&header.name(), &header.value());
         }
-        let built = builder.body(came.body().clone()).build();
+        let built = builder.body(decoded.body().clone()).build();
         let mut out = BytesMut::new();
-        for frame in [&built, &came] {
+        for frame in [&built, &decoded] {
             let mut write = || {
                 out.clear();
                 encode(frame.as_frame_ref(), Version::V1_2, ContentLength::Automatic, &mut out)
@@ -123,7 +125,7 @@ fn encoding_does_not_allocate_once_the_buffer_has_its_size() {
 }
 
 #[test]
-fn unescaping_allocates_when_it_is_asked_for_and_only_for_a_value_that_has_escapes() {
+fn reading_a_header_allocates_only_if_it_has_escapes() {
     let mut decoder = decoder();
     decoder.push(b"MESSAGE\nplain:a\nescaped:a\\cb\n\n\0");
     let Ok(Some(Item::Frame(message))) = decoder.next_item() else { panic!("no frame") };
@@ -134,7 +136,7 @@ fn unescaping_allocates_when_it_is_asked_for_and_only_for_a_value_that_has_escap
 }
 
 #[test]
-fn a_decoder_that_waits_holds_nothing_and_heart_beats_cost_nothing() {
+fn idle_decoder_and_heart_beats_do_not_allocate() {
     assert_eq!(counted(|| drop(decoder())), Count::NONE);
     let mut decoder = decoder();
     let mut beat = || {
@@ -152,7 +154,7 @@ fn a_decoder_that_waits_holds_nothing_and_heart_beats_cost_nothing() {
 
 /// requirement B-010
 #[test]
-fn an_announced_length_reserves_nothing() {
+fn content_length_reserves_no_memory() {
     let mut decoder = decoder();
     let announcement = b"SEND\ncontent-length:16777216\n\n";
     let count = counted(|| {
@@ -180,7 +182,7 @@ fn slowly_arriving_body_is_copied_a_bounded_number_of_times() {
             });
             assert_eq!(body, Ok(LEN));
         });
-        assert!(count.bytes < 5 * LEN, "a buffer that doubles: {count:?}");
+        assert!(count.bytes < 5 * LEN, "the buffer must grow by doubling: {count:?}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! An allocator that counts what each thread asks of it.
+//! A global allocator that counts each thread's allocations.
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::cell::Cell;
@@ -7,27 +7,27 @@ use std::alloc::System;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Count {
     pub(crate) allocations: usize,
-    /// Bytes that were asked for.
+    /// The total size of the allocations.
     pub(crate) bytes: usize,
-    /// Bytes that are held more than before.
+    /// Bytes allocated minus bytes freed.
     pub(crate) held: isize,
 }
 
-/// What this thread allocates while `run` runs.
+/// Counts this thread's allocations during `run`.
 pub(crate) fn counted(run: impl FnOnce()) -> Count {
     let before = COUNT.get();
     run();
     COUNT.get().since(before)
 }
 
-/// What this thread holds more after `make` has made something, and that.
-pub(crate) fn held<T>(make: impl FnOnce() -> T) -> (isize, T) {
+/// Returns the bytes that `make` retains, and its result.
+pub(crate) fn retained<T>(make: impl FnOnce() -> T) -> (isize, T) {
     let before = COUNT.get();
     let kept = make();
     (COUNT.get().since(before).held, kept)
 }
 
-/// The most that this thread holds more at any moment while `run` runs.
+/// Returns the peak of this thread's additional memory during `run`.
 pub(crate) fn peak(run: impl FnOnce()) -> isize {
     let before = COUNT.get().held;
     PEAK.set(before);
@@ -58,31 +58,31 @@ struct Counting;
 static ALLOCATOR: Counting = Counting;
 
 impl Counting {
-    /// Counts a block that was given, in the place of one of `before` bytes.
+    /// Counts an allocation of `bytes` that replaces one of `before` bytes.
     fn count(bytes: usize, before: usize) {
         let mut count = COUNT.get();
         count.allocations += 1;
         count.bytes += bytes;
-        // A block that is moved is there twice for a moment.
+        // During a reallocation, both blocks may exist at once.
         PEAK.set(PEAK.get().max(count.held + signed(bytes)));
         count.held += signed(bytes) - signed(before);
         COUNT.set(count);
     }
 
-    fn count_back(bytes: usize) {
+    fn count_free(bytes: usize) {
         let mut count = COUNT.get();
         count.held -= signed(bytes);
         COUNT.set(count);
     }
 }
 
-/// No block is larger.
+/// An allocation never exceeds `isize::MAX` bytes.
 fn signed(bytes: usize) -> isize {
     isize::try_from(bytes).unwrap_or(isize::MAX)
 }
 
-// SAFETY: everything is left to the allocator of the system; the counters are constant-initialised
-// cells of the thread without a destructor, so that counting neither allocates nor unwinds.
+// SAFETY: every call is forwarded to the system allocator. The counters are constant-initialised
+// thread-locals without a destructor, so counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         Self::count(layout.size(), 0);
@@ -103,7 +103,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        Self::count_back(layout.size());
+        Self::count_free(layout.size());
         // SAFETY: as above; the block came from `System`.
         unsafe { System.dealloc(block, layout) }
     }

@@ -1,10 +1,10 @@
-//! Counts allocations, exactly.
+//! Checks exact allocation counts and retained memory.
 
 #![cfg(test)]
 
 mod codec;
 #[path = "../../benches/corpus/mod.rs"]
-#[expect(dead_code, reason = "a frame that the benches encode is built there")]
+#[expect(dead_code, reason = "only the benchmarks use the rest")]
 mod corpus;
 mod counting;
 mod sensor;

@@ -1,24 +1,24 @@
-//! The sensor of the guide: how little memory it takes, whatever its broker does.
+//! The guide's sensor stays within its memory budget, whatever the broker sends.
 
-use super::counting::{held, peak};
+use super::counting::{peak, retained};
 
 include!("../../examples/programs/src/guide/sensor.rs");
 
-/// What the guide says of its peak, and of what it has when nothing happens.
+/// The peak and idle memory that the guide promises.
 const PEAK: isize = 4 << 10;
 const IDLE: usize = 2 << 10;
 
-/// A broker that says one thing over and over, and reads as much as it likes.
+/// A broker that sends `bytes` in a loop, up to `to_send` bytes, and accepts `max_read` bytes per write.
 struct Broker<'a> {
     bytes: core::iter::Cycle<core::slice::Iter<'a, u8>>,
-    says: usize,
-    reads: usize,
+    to_send: usize,
+    max_read: usize,
 }
 
 impl Wire for Broker<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> Option<usize> {
-        let len = bytes.len().min(self.says);
-        self.says -= len;
+        let len = bytes.len().min(self.to_send);
+        self.to_send -= len;
         for (to, from) in bytes.iter_mut().zip(&mut self.bytes).take(len) {
             *to = *from;
         }
@@ -26,7 +26,7 @@ impl Wire for Broker<'_> {
     }
 
     fn write(&mut self, bytes: &[u8]) -> usize {
-        bytes.len().min(self.reads)
+        bytes.len().min(self.max_read)
     }
 
     fn close_write(&mut self) {}
@@ -37,9 +37,9 @@ const CONNECTED: &[u8] = b"CONNECTED\nversion:1.2\nheart-beat:30000,30000\n\n\0"
 fn connected() -> Sensor {
     let mut sensor = Sensor::new(Millis(0)).unwrap();
     let bytes = CONNECTED.iter().cycle();
-    let mut wire = Broker { bytes, says: CONNECTED.len(), reads: usize::MAX };
+    let mut wire = Broker { bytes, to_send: CONNECTED.len(), max_read: usize::MAX };
     let due = sensor.turn(Millis(0), &mut wire);
-    assert!(due == Some(Millis(25_000)), "connected, with a beat to come");
+    assert!(due == Some(Millis(25_000)), "the first heart-beat must be scheduled");
     sensor
 }
 
@@ -53,7 +53,7 @@ fn sensor_memory_is_bounded_for_any_broker_input() {
     long.push(0);
     let mut endless = [&head[..], b"\n"].concat();
     endless.extend([b'x'; 2000]);
-    let says: [&[u8]; 6] = [
+    let inputs: [&[u8]; 6] = [
         b"\n",
         b"RECEIPT\nreceipt-id:x\n\n\0",
         &[&head[..], b"\n\0"].concat(),
@@ -61,14 +61,14 @@ fn sensor_memory_is_bounded_for_any_broker_input() {
         &long,
         &endless,
     ];
-    for bytes in says {
-        for reads in [0, 7, usize::MAX] {
+    for bytes in inputs {
+        for max_read in [0, 7, usize::MAX] {
             let peak = peak(|| {
                 let mut sensor = connected();
                 for turn in 0..2000_u32 {
                     sensor.measure(turn);
-                    let says = 3 * bytes.len();
-                    let mut wire = Broker { bytes: bytes.iter().cycle(), says, reads };
+                    let to_send = 3 * bytes.len();
+                    let mut wire = Broker { bytes: bytes.iter().cycle(), to_send, max_read };
                     sensor.turn(Millis(1), &mut wire);
                 }
             });
@@ -79,9 +79,9 @@ fn sensor_memory_is_bounded_for_any_broker_input() {
 
 #[test]
 fn idle_sensor_stays_within_its_memory_budget() {
-    let (on_the_heap, sensor) = held(|| {
+    let (on_the_heap, sensor) = retained(|| {
         let mut sensor = connected();
-        let mut silence = Broker { bytes: [].iter().cycle(), says: 0, reads: usize::MAX };
+        let mut silence = Broker { bytes: [].iter().cycle(), to_send: 0, max_read: usize::MAX };
         for seconds in 1..4 {
             sensor.turn(Millis(1000 * seconds), &mut silence);
         }

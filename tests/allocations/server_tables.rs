@@ -1,19 +1,19 @@
-//! The tables of a server: their memory follows what is in use, without a poll of an idle session.
+//! A server's tables shrink with use, even if the idle session is never polled.
 
 use stomp_proto::server::{Delivery, Dialect, Event};
 use stomp_test::end::End;
-use stomp_test::server_end::{ServerEnd, speaking};
+use stomp_test::server_end::{ServerEnd, with_dialect};
 use stomp_test::{NOTHING, V1_2};
 
-use super::counting::{counted, held};
+use super::counting::{counted, retained};
 
 #[test]
 fn acknowledged_burst_frees_memory_despite_one_unacknowledged_message() {
-    // 4,096 ids are remembered in 8 bytes each, where the dialect accepts a late ACK.
+    // A dialect that accepts a late ACK remembers 4,096 ids, in 8 bytes each.
     for (dialect, remembered) in [(Dialect::SPEC, 0), (Dialect::LENIENT, 32 << 10)] {
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
+        let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_2);
         broker.subscribe("0", "client");
-        let (held, last) = held(|| {
+        let (held, last) = retained(|| {
             for value in 0..5000 {
                 broker.send(
                     0,
@@ -33,10 +33,10 @@ fn acknowledged_burst_frees_memory_despite_one_unacknowledged_message() {
 }
 
 #[test]
-fn ended_subscriptions_give_their_memory_back_though_the_newest_stays() {
+fn ended_subscriptions_free_memory_while_the_newest_remains() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscriptions.reserve(1000);
-    let (held, ()) = held(|| {
+    let (held, ()) = retained(|| {
         (0..1000).for_each(|id| _ = broker.subscribe(&id.to_string(), "auto"));
         (0..999).for_each(|id| broker.unsubscribe(&id.to_string()));
     });
@@ -44,11 +44,11 @@ fn ended_subscriptions_give_their_memory_back_though_the_newest_stays() {
     assert_eq!(broker.deliver(999, 1).header("subscription"), Some("999"));
 }
 
-/// To move deliveries one by one would take memory for each.
+/// Moving the deliveries one by one would allocate for each.
 #[test]
-fn an_ack_that_is_aborted_again_allocates_the_same_for_few_and_many_deliveries() {
-    let bytes = [16, 4096].map(|open| {
-        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", open);
+fn aborted_ack_allocates_the_same_for_few_and_many_deliveries() {
+    let bytes = [16, 4096].map(|unacked| {
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", unacked);
         let mut cycle = || {
             broker.feed("BEGIN\ntransaction:t\n\n\0");
             broker.feed(messages[messages.len() - 1].settle("ACK", "transaction:t\n"));
@@ -62,8 +62,8 @@ fn an_ack_that_is_aborted_again_allocates_the_same_for_few_and_many_deliveries()
 }
 
 #[test]
-fn an_ack_that_is_committed_does_not_allocate_for_each_delivery() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 4096);
+fn committed_ack_does_not_allocate_per_delivery() {
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 4096);
     let count = counted(|| {
         broker.feed("BEGIN\ntransaction:t\n\n\0");
         broker.feed(messages[4095].settle("ACK", "transaction:t\n"));

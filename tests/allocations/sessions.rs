@@ -1,4 +1,4 @@
-//! Sessions: no allocation for a message in the steady state, and little memory when idle.
+//! Sessions allocate nothing per message in the steady state, and use little memory when idle.
 
 use core::time::Duration;
 
@@ -9,14 +9,14 @@ use stomp_proto::server::{ConnectResponse, Delivery, Event, ServerConfig, Subscr
 use stomp_proto::{Client, ClientConfig, HeartBeat, Io, Outbox, Server, Session, client};
 
 use super::corpus::{SEND, SMALL as MESSAGE};
-use super::counting::{Count, counted, held};
+use super::counting::{Count, counted, retained};
 
 const BEATS: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
 
-/// What an idle session may hold, the session itself included.
-const CONNECTED: usize = 2048;
-/// And with its first subscription.
-const SUBSCRIBED: usize = 2560;
+/// The memory budget of an idle session, including the struct itself.
+const IDLE_BUDGET: usize = 2048;
+/// The budget of an idle session with one subscription.
+const SUBSCRIBED_BUDGET: usize = 2560;
 
 #[test]
 fn a_client_does_not_allocate_for_a_message() {
@@ -30,7 +30,7 @@ fn a_client_does_not_allocate_for_a_message() {
             client.receive(bytes);
             while let Some(event) = client.poll_event(now) {
                 let client::Event::Message(message) = event else { panic!("{event:?}") };
-                assert_eq!(message.subscription(), None, "of another session");
+                assert_eq!(message.subscription(), None, "the frame names an unknown subscription");
                 messages += 1;
             }
         }
@@ -76,7 +76,7 @@ fn a_server_does_not_allocate_for_a_send_that_is_confirmed_before_the_next_read(
 }
 
 #[test]
-fn a_relay_allocates_for_what_the_application_keeps_only() {
+fn relaying_allocates_only_the_delivery() {
     assert_relay_allocates(SEND, 1);
     // Sessions share a large body, so it needs a counter too.
     assert_relay_allocates(
@@ -85,11 +85,11 @@ fn a_relay_allocates_for_what_the_application_keeps_only() {
     );
 }
 
-fn assert_relay_allocates(send: &[u8], each: usize) {
+fn assert_relay_allocates(send: &[u8], per_frame: usize) {
     const FRAMES: usize = 100;
     let now = Duration::from_secs(3);
     let (mut from, mut to) = (server(), server());
-    let subscription = subscribe_to(&mut to);
+    let subscription = subscribe_auto(&mut to);
     let mut kept = 0;
     let mut relay = || {
         from.receive(send);
@@ -110,12 +110,12 @@ fn assert_relay_allocates(send: &[u8], each: usize) {
     relay();
     let count = counted(|| (0..FRAMES).for_each(|_| relay()));
     assert_eq!(count.held, 0);
-    assert_eq!(count.allocations, kept / (FRAMES + 1) * FRAMES, "its deliveries, and nothing else");
-    assert_eq!(kept, each * (FRAMES + 1));
+    assert_eq!(count.allocations, kept / (FRAMES + 1) * FRAMES, "only the deliveries may allocate");
+    assert_eq!(kept, per_frame * (FRAMES + 1));
 }
 
 #[test]
-fn a_body_that_is_shared_costs_no_allocation() {
+fn delivering_a_shared_body_does_not_allocate() {
     const FRAMES: usize = 100;
     let mut server = server();
     let mut delivery = Delivery::builder("/queue/orders.eu-west-1.created");
@@ -123,10 +123,10 @@ fn a_body_that_is_shared_costs_no_allocation() {
         delivery = delivery.header(name, "neither long nor short");
     }
     let delivery = delivery.body(vec![b'x'; 1 << 20]).build();
-    let subscription = subscribe_to(&mut server);
+    let subscription = subscribe_auto(&mut server);
     let mut deliver = || {
         server.deliver(subscription, &delivery, 0).unwrap();
-        // Chunk by chunk, as it is when a socket takes no more at a time.
+        // Drain chunk by chunk, like a socket without vectored writes.
         while server.outbox().has_remaining() {
             let len = server.outbox().chunk().len();
             server.outbox().advance(len);
@@ -138,7 +138,7 @@ fn a_body_that_is_shared_costs_no_allocation() {
     let delivery = Delivery::builder("/q").body(vec![b'x'; 2000]).build();
     let burst =
         counted(|| (0..1000).for_each(|_| _ = server.deliver(subscription, &delivery, 0).unwrap()));
-    assert!(burst.allocations < 50, "the heads of a burst share their buffers: {burst:?}");
+    assert!(burst.allocations < 50, "the heads of a burst must share buffers: {burst:?}");
 }
 
 #[test]
@@ -162,14 +162,14 @@ fn heart_beats_cost_no_allocation_in_either_direction() {
 
 #[test]
 fn an_idle_session_is_small() {
-    assert_within(CONNECTED, connected_server);
-    assert_within(CONNECTED, connected_client);
+    assert_within(IDLE_BUDGET, connected_server);
+    assert_within(IDLE_BUDGET, connected_client);
 }
 
 #[test]
 fn an_idle_session_with_a_subscription_is_small() {
-    assert_within(SUBSCRIBED, server);
-    assert_within(SUBSCRIBED, client);
+    assert_within(SUBSCRIBED_BUDGET, server);
+    assert_within(SUBSCRIBED_BUDGET, client);
 }
 
 /// An idle session has freed its buffers, so each operation has to allocate them again.
@@ -178,25 +178,25 @@ fn an_idle_client_allocates_each_buffer_once() {
     let (mut client, mut now) = (connected_client(), 10);
     let jobs = SubscribeRequest::new("/queue/a").id("jobs").ack_mode(AckMode::ClientIndividual);
     client.subscribe(&jobs).unwrap();
-    rest(&mut client, 5);
+    go_idle(&mut client, 5);
 
     let receipt = client.next_receipt();
     let request = SendRequest::new("/queue/a").header("priority", "4").body("x").receipt(receipt);
     let confirmed_send = counted(|| {
         client.send(&request).unwrap();
-        rest(&mut client, now);
+        go_idle(&mut client, now);
         now += 5;
         client.receive(b"RECEIPT\nreceipt-id:1\n\n\0");
         let event = client.poll_event(Duration::from_secs(now));
         assert_eq!(event, Some(client::Event::Receipt(receipt)));
-        rest(&mut client, now);
+        go_idle(&mut client, now);
     });
     let acknowledged_message = counted(|| {
         client.receive(b"MESSAGE\nsubscription:jobs\nmessage-id:1\nack:1\ndestination:/a\n\nx\0");
         let event = client.poll_event(Duration::from_secs(now + 5));
         let Some(client::Event::Message(message)) = event else { panic!("{event:?}") };
         client.ack(&message.token().unwrap()).unwrap();
-        rest(&mut client, now + 5);
+        go_idle(&mut client, now + 5);
     });
     assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [6, 5]);
 }
@@ -205,32 +205,32 @@ fn an_idle_client_allocates_each_buffer_once() {
 fn an_idle_server_allocates_each_buffer_once() {
     let mut server = server();
     let subscription = subscribe(&mut server, "id:3\ndestination:/queue/c\nack:client");
-    rest(&mut server, 5);
+    go_idle(&mut server, 5);
 
     let confirmed_send = counted(|| {
         server.receive(SEND);
         let event = server.poll_event(Duration::from_secs(10));
         let Some(Event::Send { responder, .. }) = event else { panic!("{event:?}") };
         server.confirm(responder);
-        rest(&mut server, 10);
+        go_idle(&mut server, 10);
     });
     let delivery = Delivery::builder("/queue/c").body("x").build();
     let acknowledged_message = counted(|| {
         server.deliver(subscription, &delivery, 0).unwrap();
-        rest(&mut server, 15);
+        go_idle(&mut server, 15);
         server.receive(b"ACK\nid:a1-0\n\n\0");
         let event = server.poll_event(Duration::from_secs(20));
         let Some(Event::Ack { responder, .. }) = event else { panic!("{event:?}") };
         server.confirm(responder);
-        rest(&mut server, 20);
+        go_idle(&mut server, 20);
     });
     assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [5, 8]);
 }
 
-fn assert_within<S>(most: usize, make: impl FnOnce() -> S) {
-    let (on_the_heap, session) = held(make);
+fn assert_within<S>(limit: usize, make: impl FnOnce() -> S) {
+    let (on_the_heap, session) = retained(make);
     let held = usize::try_from(on_the_heap).unwrap() + size_of_val(&session);
-    assert!(held <= most, "{held} bytes in a {}", core::any::type_name::<S>());
+    assert!(held <= limit, "{held} bytes in a {}", core::any::type_name::<S>());
 }
 
 #[test]
@@ -238,8 +238,8 @@ fn idle_server_frees_its_working_memory() {
     let mut server = server();
     let delivery = Delivery::builder("/queue/a").body("x").build();
     let subscription = subscribe(&mut server, "id:3\ndestination:/queue/c\nack:client");
-    rest(&mut server, 5);
-    let (held, ()) = held(|| {
+    go_idle(&mut server, 5);
+    let (held, ()) = retained(|| {
         server.deliver(subscription, &delivery, 0).unwrap();
         server.receive(b"BEGIN\ntransaction:t\n\n\0ACK\nid:a1-0\ntransaction:t\n\n\0");
         server.receive(b"COMMIT\ntransaction:t\nreceipt:r\n\n\0");
@@ -248,17 +248,17 @@ fn idle_server_frees_its_working_memory() {
             panic!("no COMMIT")
         };
         server.confirm(responder);
-        rest(&mut server, 10);
+        go_idle(&mut server, 10);
     });
     assert_eq!(held, 0);
 }
 
-/// What it takes is given back, and not kept for the next time: a peer chooses how much it is.
+/// The peer controls how large these tables grow, so the server must not keep them for reuse.
 #[test]
 fn server_frees_memory_of_many_subscriptions_and_headers() {
     let mut server = server();
-    rest(&mut server, 5);
-    let (held, ()) = held(|| {
+    go_idle(&mut server, 5);
+    let (held, ()) = retained(|| {
         let ids = || (10..1000).map(|id| format!("id:{id}"));
         for id in ids() {
             subscribe(&mut server, &format!("{id}\ndestination:/queue/c"));
@@ -275,16 +275,16 @@ fn server_frees_memory_of_many_subscriptions_and_headers() {
             panic!("no SEND")
         };
         server.confirm(responder);
-        rest(&mut server, 10);
+        go_idle(&mut server, 10);
     });
-    // A second UNSUBSCRIBE is told from one of nothing by the last 64 names, 8 bytes each.
+    // To recognise a repeated UNSUBSCRIBE, the server remembers the last 64 ids, in 8 bytes each.
     assert!(held <= 512, "{held} bytes");
 }
 
 #[test]
 fn idle_client_frees_its_working_memory() {
     let mut client = client();
-    let (held, ()) = held(|| {
+    let (held, ()) = retained(|| {
         let receipt = client.next_receipt();
         client.send(&SendRequest::new("/queue/a").body("x").receipt(receipt)).unwrap();
         let written = client.outbox().remaining();
@@ -292,42 +292,44 @@ fn idle_client_frees_its_working_memory() {
         client.receive(b"RECEIPT\nreceipt-id:1\n\n\0");
         let event = client.poll_event(Duration::from_secs(10));
         assert_eq!(event, Some(client::Event::Receipt(receipt)));
-        rest(&mut client, 10);
+        go_idle(&mut client, 10);
     });
     assert_eq!(held, 0);
 }
 
-/// Of a subscription that ended its names are remembered, for messages that were on their way.
+/// The client remembers an ended subscription's names, to match messages that were still in flight.
 #[test]
 fn ended_subscription_retains_only_its_names() {
     let mut client = connected_client();
-    let (held, ()) = held(|| {
+    let (held, ()) = retained(|| {
         let subscription = client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
         client.unsubscribe(subscription).unwrap();
-        rest(&mut client, 5);
+        go_idle(&mut client, 5);
     });
     assert!((1..100).contains(&held), "{held}");
 }
 
-/// No time passes, and nobody polls: an idle session without heart-beats has no deadline.
+/// The outbox must shrink without a poll, because an idle session without heart-beats has no deadline.
 #[test]
-fn an_outbox_gives_the_memory_of_a_burst_back_when_it_runs_empty() {
-    let ways: [fn(&mut Outbox); 3] = [
+fn drained_outbox_frees_the_memory_of_a_burst() {
+    let drain_methods: [fn(&mut Outbox); 3] = [
         |outbox| outbox.advance(outbox.remaining()),
         |outbox| outbox.advance(1000),
         |outbox| drop(outbox.next_frame()),
     ];
-    // Lengths of bodies. One of 2,000 bytes is shared.
+    // Body lengths. A body of 2,000 bytes is shared instead of copied.
     let bursts =
         [vec![1000; 200], vec![2000; 2000], [vec![1; 1000], vec![2000]].concat().repeat(10)];
-    for (take, burst) in ways.into_iter().flat_map(|take| bursts.iter().map(move |it| (take, it))) {
+    for (drain, burst) in
+        drain_methods.into_iter().flat_map(|drain| bursts.iter().map(move |burst| (drain, burst)))
+    {
         let mut client = connected_client();
-        let (held, ()) = held(|| {
+        let (held, ()) = retained(|| {
             for &len in burst {
                 client.send(&SendRequest::new("/queue/a").body(vec![b'x'; len])).unwrap();
             }
             while client.outbox().has_remaining() {
-                take(client.outbox());
+                drain(client.outbox());
             }
         });
         assert_eq!(held, 0);
@@ -335,9 +337,9 @@ fn an_outbox_gives_the_memory_of_a_burst_back_when_it_runs_empty() {
 }
 
 #[test]
-fn an_inbox_gives_the_memory_of_a_large_frame_back_when_it_runs_empty() {
+fn drained_inbox_frees_the_memory_of_a_large_frame() {
     let mut server = server();
-    let (held, ()) = held(|| {
+    let (held, ()) = retained(|| {
         server.receive(b"SEND\ndestination:/q\n\n");
         for _ in 0..100 {
             server.receive(&[b'x'; 10_000]);
@@ -349,22 +351,23 @@ fn an_inbox_gives_the_memory_of_a_large_frame_back_when_it_runs_empty() {
     assert_eq!(held, 0);
 }
 
-/// The driver makes room for a large read, and one message comes.
-fn read_one(client: &mut Client<Duration>, room: usize) -> client::Event {
+/// Reserves `capacity` bytes as a driver does for a large read, and receives a single message.
+fn read_one(client: &mut Client<Duration>, capacity: usize) -> client::Event {
     let (inbox, _) = client.buffers();
-    inbox.reserve(room);
+    inbox.reserve(capacity);
     inbox.extend_from_slice(MESSAGE);
     client.poll_event(Duration::ZERO).unwrap()
 }
 
 #[test]
-fn small_messages_that_are_kept_do_not_keep_a_read_buffer_each() {
+fn retained_small_messages_do_not_each_pin_a_read_buffer() {
     const COUNT: usize = 1000;
-    for (room, backlog) in [(16 << 10, 0), (64 << 10, 0), (16 << 10, 180), (0, 180)] {
+    for (capacity, backlog) in [(16 << 10, 0), (64 << 10, 0), (16 << 10, 180), (0, 180)] {
         let (mut client, mut kept) = (client(), Vec::with_capacity(COUNT));
         client.receive(&MESSAGE.repeat(backlog));
-        let (held, ()) = held(|| kept.extend((0..COUNT).map(|_| read_one(&mut client, room))));
-        assert!(held.unsigned_abs() < 2 * COUNT * MESSAGE.len(), "{room}, {backlog}: {held}");
+        let (held, ()) =
+            retained(|| kept.extend((0..COUNT).map(|_| read_one(&mut client, capacity))));
+        assert!(held.unsigned_abs() < 2 * COUNT * MESSAGE.len(), "{capacity}, {backlog}: {held}");
         assert!(kept.iter().all(|message| Some(message) == kept.first()));
     }
 }
@@ -377,28 +380,28 @@ fn small_reads_into_a_large_buffer_cost_no_allocation() {
     assert_eq!(counted(run), Count::NONE);
 }
 
-/// A client that is idle.
+/// An idle client without subscriptions.
 pub(crate) fn connected_client() -> Client<Duration> {
     let config = ClientConfig::new("broker").heart_beat(BEATS);
     let mut client = Client::new(config, Duration::ZERO).unwrap();
     client.receive(b"CONNECTED\nversion:1.2\nheart-beat:10000,10000\n\n\0");
     assert!(matches!(client.poll_event(Duration::ZERO), Some(client::Event::Connected(_))));
-    rest(&mut client, 0);
+    go_idle(&mut client, 0);
     client
 }
 
-/// A client with a subscription that has had messages and is idle now.
+/// An idle client with one subscription, which has received a message.
 fn client() -> Client<Duration> {
     let mut client = connected_client();
     client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     client.receive(MESSAGE);
     let message = client.poll_event(Duration::from_secs(3));
     assert!(matches!(message, Some(client::Event::Message(_))));
-    rest(&mut client, 3);
+    go_idle(&mut client, 3);
     client
 }
 
-/// The other end of it.
+/// An idle server without subscriptions.
 fn connected_server() -> Server<Duration, u64> {
     let mut server = Server::new(ServerConfig::default(), Duration::ZERO);
     server.receive(b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:10000,10000\n\n\0");
@@ -406,11 +409,11 @@ fn connected_server() -> Server<Duration, u64> {
         panic!("no CONNECT")
     };
     server.accept(responder, &ConnectResponse::new("session-1").heart_beat(BEATS)).unwrap();
-    rest(&mut server, 0);
+    go_idle(&mut server, 0);
     server
 }
 
-/// And with a subscription.
+/// An idle server with one subscription.
 fn server() -> Server<Duration, u64> {
     let mut server = connected_server();
     server.receive(b"SUBSCRIBE\nid:1\ndestination:/queue/a\nack:client\n\n\0");
@@ -418,16 +421,16 @@ fn server() -> Server<Duration, u64> {
         panic!("no SUBSCRIBE")
     };
     server.confirm(responder);
-    rest(&mut server, 3);
+    go_idle(&mut server, 3);
     server
 }
 
-/// A subscription in the mode auto, confirmed.
-fn subscribe_to(server: &mut Server<Duration, u64>) -> SubscriptionId {
+/// Receives and confirms a SUBSCRIBE in `auto` mode.
+fn subscribe_auto(server: &mut Server<Duration, u64>) -> SubscriptionId {
     subscribe(server, "id:2\ndestination:/queue/b")
 }
 
-/// A subscription, confirmed.
+/// Receives and confirms a SUBSCRIBE with these header lines.
 fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionId {
     server.receive(format!("SUBSCRIBE\n{headers}\n\n\0").as_bytes());
     let Some(Event::Subscribe { frame, responder }) = server.poll_event(Duration::from_secs(5))
@@ -438,8 +441,8 @@ fn subscribe(server: &mut Server<Duration, u64>, headers: &str) -> SubscriptionI
     frame.subscription()
 }
 
-/// Writes what there is to write, and lets a moment pass in which nothing happens.
-fn rest(session: &mut impl Session<Instant = Duration>, now: u64) {
+/// Drains the outbox, then polls at later times so that the session goes idle and frees its buffers.
+fn go_idle(session: &mut impl Session<Instant = Duration>, now: u64) {
     let len = session.outbox().remaining();
     session.outbox().advance(len);
     for seconds in now + 1..now + 3 {
@@ -458,9 +461,9 @@ fn relayed_message_holds_about_its_own_size() {
             .header("after", "plain")
             .body(vec![1; BODY_LEN])
             .build();
-        let (held, _delivery) = held(|| Delivery::relay_frame(&frame).build());
+        let (held, _delivery) = retained(|| Delivery::relay_frame(&frame).build());
         // The head is stored twice: as it is for 1.0, and escaped for later versions.
-        let most = BODY_LEN + 3 * escapes + 1024;
-        assert!(usize::try_from(held).unwrap() <= most, "{held} bytes with {escapes} escapes");
+        let limit = BODY_LEN + 3 * escapes + 1024;
+        assert!(usize::try_from(held).unwrap() <= limit, "{held} bytes with {escapes} escapes");
     }
 }

@@ -12,11 +12,11 @@ use super::sessions::connected_client;
 #[test]
 fn client_replaces_a_subscription_at_a_constant_cost() {
     let (few, many) = (bytes_per_replacement(10, 2, 10), bytes_per_replacement(1000, 1100, 100));
-    assert!(many <= few, "{few} bytes beside few subscriptions, {many} beside many");
+    assert!(many <= few, "{few} bytes with few subscriptions, {many} with many");
 }
 
-/// Returns how many bytes subscribing and unsubscribing allocate, beside `active` subscriptions and
-/// after `ended` ones.
+/// Returns the bytes allocated per subscribe and unsubscribe, with `active` other subscriptions and
+/// after `ended` earlier ones.
 fn bytes_per_replacement(active: usize, ended: usize, measured: usize) -> usize {
     let (mut client, request) = (connected_client(), SubscribeRequest::new("/queue/a"));
     for _ in 0..active {

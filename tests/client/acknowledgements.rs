@@ -11,11 +11,11 @@ fn ack_headers_follow_the_version() {
         assert_eq!(auto.token(), None);
         for mode in [AckMode::Client, AckMode::ClientIndividual] {
             let mut ended = ClientEnd::connected(version);
-            ended.subscribe_and_end("0", mode);
+            ended.subscribe_and_unsubscribe("0", mode);
             for mut app in [ClientEnd::subscribed(version, mode), ended] {
                 let token = app.token(message("0", "m"));
                 assert_eq!(token.to_compact(), token);
-                assert_eq!(app.hears(message("0", "later").repeat(20)).len(), 20);
+                assert_eq!(app.receive(message("0", "later").repeat(20)).len(), 20);
                 app.client.ack(&token).unwrap();
                 app.client.nack(&token.to_compact()).unwrap();
                 assert_eq!(app.written(), ["ACK", "NACK"].map(|it| format!("{it}\n{lines}\n\0")));
@@ -75,7 +75,7 @@ fn an_acknowledgement_may_have_a_transaction_headers_and_a_receipt() {
 fn late_message_uses_the_newest_ended_subscription_with_its_id() {
     let mut app = ClientEnd::connected(V1_2);
     for mode in [AckMode::Client, AckMode::Auto, AckMode::Client] {
-        app.subscribe_and_end("0", mode);
+        app.subscribe_and_unsubscribe("0", mode);
         let token = app.message(message("0", "m")).token();
         assert_eq!(token.is_some(), mode == AckMode::Client);
     }
@@ -86,7 +86,7 @@ fn late_message_uses_the_newest_ended_subscription_with_its_id() {
 fn ended_subscriptions_are_remembered_up_to_the_limit() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
     for id in ["a", "b", "c"] {
-        app.subscribe_and_end(id, AckMode::Client);
+        app.subscribe_and_unsubscribe(id, AckMode::Client);
     }
     let is_known = ["a", "b", "c"].map(|id| app.message(message(id, "m")).token().is_some());
     assert_eq!(is_known, [false, true, true]);

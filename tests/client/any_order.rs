@@ -30,12 +30,12 @@ impl Anybody {
     fn step(&mut self, end: &mut ClientEnd, (step, number): Step) {
         match step {
             "poll" => match end.event() {
-                Some(event) => self.app.take(event),
+                Some(event) => self.app.process(event),
                 // A client owes no answer, so without events it has something to wait for.
                 None => assert!(end.driver().can_wait(), "{:?}", end.client),
             },
-            "write" => self.written += &end.take(number % 200),
-            "wait" => end.at(u64::try_from(end.now.as_millis()).unwrap() + number as u64),
+            "write" => self.written += &end.take_bytes(number % 200),
+            "wait" => end.advance_to(u64::try_from(end.now.as_millis()).unwrap() + number as u64),
             "io" => _ = end.io(),
             "eof" => end.client.handle_eof(),
             "lost" => {
@@ -100,7 +100,7 @@ impl Anybody {
 
     /// CONNECT comes only first. Nothing follows DISCONNECT, not even a heart-beat.
     fn check_written(&mut self, end: &mut ClientEnd) {
-        let written = core::mem::take(&mut self.written) + &end.take(usize::MAX);
+        let written = core::mem::take(&mut self.written) + &end.take_bytes(usize::MAX);
         assert!(!written.split('\0').skip(1).any(|it| it.trim_start().starts_with("CONNECT")));
         let last = written.split_once("DISCONNECT").and_then(|(_, rest)| rest.split_once('\0'));
         assert!(last.is_none_or(|(_, behind)| behind.is_empty()), "{written:?}");
@@ -119,7 +119,7 @@ proptest! {
             anybody.step(&mut end, step);
         }
         while let Some(event) = end.event() {
-            anybody.app.take(event);
+            anybody.app.process(event);
         }
         assert!(anybody.app.closed.is_some() && end.is_finished());
         anybody.check_written(&mut end);

@@ -34,7 +34,7 @@ fn end_marker_has_no_token() {
                 assert_eq!(app.message(END.replace("destination:/q\n", "")).token(), None);
 
                 app.reconnect(config());
-                app.connects(format!("CONNECTED\nversion:{version}\n\n\0"));
+                app.receive_connected(format!("CONNECTED\nversion:{version}\n\n\0"));
             }
             app.client.unsubscribe(browser).unwrap();
             let late = app.message(END);
@@ -63,7 +63,7 @@ fn header_means_nothing_on_other_subscriptions() {
                 subscribe(&mut app, mode, headers);
                 assert!(app.message(FORGED).token().is_some(), "{headers:?} on {version}");
                 if version == V1_2 {
-                    assert_eq!(app.ends(END), missing("ack"));
+                    assert_eq!(app.close_reason(END), missing("ack"));
                 }
             }
         }
@@ -76,7 +76,7 @@ fn on_1_2_only_the_marker_may_lack_ack() {
         let mut app = ClientEnd::connected(V1_2);
         subscribe(&mut app, AckMode::Client, BROWSER);
         assert!(app.message(FORGED).token().is_some());
-        assert_eq!(app.ends(other), missing("ack"));
+        assert_eq!(app.close_reason(other), missing("ack"));
     }
 }
 
@@ -85,7 +85,7 @@ fn strict_client_refuses_the_marker_only_on_1_2() {
     let strict = config().leniency(Leniency::STRICT);
     let mut app = ClientEnd::connected_with(strict.clone(), V1_2);
     subscribe(&mut app, AckMode::Client, BROWSER);
-    assert_eq!(app.ends(END), missing("ack"));
+    assert_eq!(app.close_reason(END), missing("ack"));
 
     for (config, version) in [(strict.clone(), V1_1), (strict.accept_missing_ack(), V1_2)] {
         let mut app = ClientEnd::connected_with(config, version);

@@ -13,11 +13,11 @@ fn session_works_near_clock_overflow() {
         let mut app = ClientEnd::of(Client::new(config.clone(), now).unwrap());
         app.now = now;
         assert_eq!(app.written().len(), 1);
-        app.connects("CONNECTED\nversion:1.2\nheart-beat:5000,1000\n\n\0");
+        app.receive_connected("CONNECTED\nversion:1.2\nheart-beat:5000,1000\n\n\0");
         app.subscribe("0", AckMode::Client);
-        assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
-        app.ask(1);
-        assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+        assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
+        app.send_with_receipts(1);
+        assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
         for _ in 0..3 {
             let io = app.client.poll_io(app.now);
             let Io::Wait { deadline, .. } = io else { panic!("{io:?}") };
@@ -28,7 +28,7 @@ fn session_works_near_clock_overflow() {
         }
         app.now = Duration::MAX;
         let last = app.disconnect();
-        assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+        assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
         while app.client.poll_io(app.now) == Io::CloseWrite {}
         app.reconnect(config);
         assert_eq!(app.written().len(), 1, "CONNECT");

@@ -10,7 +10,7 @@ fn disconnect_asks_for_a_receipt_and_is_last() {
         app.client.send(&SendRequest::new("/q")).unwrap();
         app.client.disconnect(app.now).unwrap();
         assert_eq!(app.written(), ["SEND\ndestination:/q\n\n\0", "DISCONNECT\nreceipt:1\n\n\0"]);
-        assert_eq!(app.hears(receipt("1")), ["CLOSED Disconnected"]);
+        assert_eq!(app.receive(receipt("1")), ["CLOSED Disconnected"]);
         assert!(app.has_closed_write());
     }
 }
@@ -20,7 +20,7 @@ fn disconnect_asks_for_a_receipt_and_is_last() {
 fn an_error_ends_the_wait_for_the_last_receipt() {
     let mut app = ClientEnd::connected(V1_2);
     let last = app.disconnect();
-    let reason = app.ends(format!("ERROR\nreceipt-id:{last}\nmessage:no\n\n\0"));
+    let reason = app.close_reason(format!("ERROR\nreceipt-id:{last}\nmessage:no\n\n\0"));
     assert!(matches!(reason, CloseReason::Error { receipt: None, .. }), "no receipt of theirs");
 }
 
@@ -33,7 +33,7 @@ fn eof_before_disconnect_is_written_is_not_graceful() {
         let mut app = ClientEnd::connected(V1_2);
         app.client.disconnect(app.now).unwrap();
         app.client.outbox().advance(written);
-        assert_eq!(app.hears_eof(), [told], "{written} bytes written");
+        assert_eq!(app.receive_eof(), [told], "{written} bytes written");
     }
 }
 
@@ -53,12 +53,12 @@ fn a_backlog_before_the_last_receipt_is_delivered() {
     let mut app = ClientEnd::connected(V1_2);
     let last = app.disconnect();
     for second in (4..56).step_by(4) {
-        app.at(second * 1000);
-        assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+        app.advance_to(second * 1000);
+        assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
         assert_eq!(app.deadline(), Some(u128::from(second + 5) * 1000));
     }
-    app.at(56_999);
-    assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+    app.advance_to(56_999);
+    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
 }
 
 #[test]
@@ -67,15 +67,15 @@ fn frame_bytes_extend_the_disconnect_timeout_but_heart_beats_do_not() {
     app.disconnect();
     let head = "MESSAGE\nsubscription:0\nmessage-id:m\nack:a\ndestination:/q\ncontent-length:3\n\n";
     for (at, part) in [(4000, head), (8000, "\n"), (12_000, "\n\n")] {
-        app.at(at);
-        assert_eq!(app.hears(part), NOTHING);
+        app.advance_to(at);
+        assert_eq!(app.receive(part), NOTHING);
         assert_eq!(app.deadline(), Some(u128::from(at) + 5000));
     }
-    app.at(16_000);
-    assert_eq!(app.hears("\0"), ["MESSAGE m"]);
+    app.advance_to(16_000);
+    assert_eq!(app.receive("\0"), ["MESSAGE m"]);
     for (at, beat) in [(17_000, "\n"), (18_000, "\r\n\0\0\n"), (20_000, "\n\n")] {
-        app.at(at);
-        assert_eq!(app.hears(beat), NOTHING);
+        app.advance_to(at);
+        assert_eq!(app.receive(beat), NOTHING);
         assert_eq!(app.deadline(), Some(21_000), "no progress");
     }
     assert_eq!(app.events_at(21_000), ["CLOSED TimedOut"]);
@@ -89,12 +89,12 @@ fn messages_extend_the_disconnect_timeout_up_to_its_maximum() {
         let mut app = ClientEnd::connected_with(config, V1_2);
         app.disconnect();
         for at in (1000..end).step_by(1000) {
-            app.at(at);
-            assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+            app.advance_to(at);
+            assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
             assert!(app.deadline() <= Some(u128::from(end)));
         }
-        app.at(end);
-        let told = app.hears(message("0", "m"));
+        app.advance_to(end);
+        let told = app.receive(message("0", "m"));
         assert_eq!(told, ["MESSAGE m", "CLOSED TimedOut"]);
     }
 }
@@ -106,8 +106,8 @@ fn a_slow_reader_gets_time_for_each_byte_within_a_maximum() {
         let mut app = ClientEnd::connected(V1_2);
         app.client.disconnect(app.now).unwrap();
         for at in (4000..=last_byte).step_by(4000) {
-            app.at(at);
-            assert_eq!((app.take(1).len(), app.events()), (1, vec![]));
+            app.advance_to(at);
+            assert_eq!((app.take_bytes(1).len(), app.events()), (1, vec![]));
         }
         app.assert_due(end, "CLOSED TimedOut");
     }
@@ -134,7 +134,7 @@ fn disconnect_waits_in_proportion_to_the_output_in_transit() {
     ] {
         let mut app = ClientEnd::connected(V1_2);
         upload(&mut app, len);
-        app.at(idle * 1000);
+        app.advance_to(idle * 1000);
         app.disconnect();
         let deadline = u64::try_from(app.deadline().unwrap()).unwrap();
         assert_eq!(deadline / 1000 - idle, seconds, "{len} bytes, {idle} s earlier");
@@ -150,7 +150,7 @@ fn confirmed_output_does_not_extend_the_disconnect_timeout() {
         if !is_confirmed_first {
             app.disconnect();
         }
-        assert_eq!(app.hears(receipt(&id)), ["RECEIPT 1"]);
+        assert_eq!(app.receive(receipt(&id)), ["RECEIPT 1"]);
         if is_confirmed_first {
             app.disconnect();
         }
@@ -167,10 +167,10 @@ fn slow_polling_does_not_cause_a_disconnect_timeout() {
     app.feed(message("0", "m").repeat(2));
     assert!(!app.wants_read());
     for at in (5000..60_000).step_by(5000) {
-        app.at(at);
+        app.advance_to(at);
     }
     assert_eq!(app.events(), ["MESSAGE m", "MESSAGE m"]);
-    assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
 }
 
 #[test]
@@ -185,8 +185,8 @@ fn timely_disconnect_receipt_counts_when_polled_late() {
 fn bytes_after_the_disconnect_timeout_do_not_count() {
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
-    app.at(5000);
-    assert_eq!(app.hears("\n"), ["CLOSED TimedOut"]);
+    app.advance_to(5000);
+    assert_eq!(app.receive("\n"), ["CLOSED TimedOut"]);
 
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
@@ -199,9 +199,9 @@ fn bytes_after_the_disconnect_timeout_do_not_count() {
 fn bytes_after_the_end_are_dropped_and_do_not_extend_the_close_timeout() {
     let config = limited(|it| (it.max_inbox_len, it.close_timeout) = (10, ms(300)));
     let mut app = ClientEnd::connected_with(config, V1_2);
-    app.at(1000);
-    app.ends("ERROR\n\n\0");
-    app.at(1200);
+    app.advance_to(1000);
+    app.close_reason("ERROR\n\n\0");
+    app.advance_to(1200);
     app.feed(message("0", "m"));
     assert!(app.client.buffers().0.is_empty());
     app.client.buffers().0.extend_from_slice(&vec![b'x'; 100_000]);
@@ -216,10 +216,10 @@ fn an_error_is_the_last_event() {
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected(version);
         let bytes = ["ERROR\nmessage:x\n\n\0", &message("0", "1"), &receipt("1")].concat();
-        assert_eq!(app.hears(bytes), ["CLOSED by ERROR: x"]);
-        assert_eq!(app.hears(message("0", "2")), NOTHING);
-        assert_eq!(app.hears("no STOMP at all"), NOTHING);
-        assert_eq!(app.hears_eof(), NOTHING);
+        assert_eq!(app.receive(bytes), ["CLOSED by ERROR: x"]);
+        assert_eq!(app.receive(message("0", "2")), NOTHING);
+        assert_eq!(app.receive("no STOMP at all"), NOTHING);
+        assert_eq!(app.receive_eof(), NOTHING);
         assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
     }
 }
@@ -227,9 +227,9 @@ fn an_error_is_the_last_event() {
 #[test]
 fn version_header_of_an_error_does_not_set_the_version() {
     let mut app = ClientEnd::connected(V1_1);
-    assert_eq!(app.hears("ERROR\nversion:1.0,1.1,1.2\nmessage:x\n\n\0"), ["CLOSED by ERROR: x"]);
+    assert_eq!(app.receive("ERROR\nversion:1.0,1.1,1.2\nmessage:x\n\n\0"), ["CLOSED by ERROR: x"]);
     assert_eq!(app.client.version(), Some(V1_1));
-    let told = ClientEnd::connected(V1_0).hears("ERROR\nmessage:a\\cb\n\n\0");
+    let told = ClientEnd::connected(V1_0).receive("ERROR\nmessage:a\\cb\n\n\0");
     assert_eq!(told, ["CLOSED by ERROR: a\\cb"], "nor does the highest offer count any more");
 }
 
@@ -242,11 +242,11 @@ fn closing_always_discards_unwritten_frames() {
         (|app| app.client.handle_eof(), "CLOSED Eof"),
         (|app| app.client.handle_lost(), "CLOSED Lost"),
         (|app| app.feed("no STOMP\n"), "CLOSED Protocol(Decode(DecodeError { kind: UnknownCommand"),
-        (|app| app.at(60_000), "CLOSED PeerSilent"),
+        (|app| app.advance_to(60_000), "CLOSED PeerSilent"),
     ];
     for (end, told) in ends {
-        let mut app = ClientEnd::beating(config().heart_beat(beats(0, 1000)), "1000,0");
-        app.ask(2);
+        let mut app = ClientEnd::with_heart_beats(config().heart_beat(beats(0, 1000)), "1000,0");
+        app.send_with_receipts(2);
         app.send_with_receipt();
         end(&mut app);
         // A driver that woke late looks at its socket first.
@@ -262,7 +262,7 @@ fn a_partly_written_frame_stays_when_the_session_ends() {
         app.client.send(&SendRequest::new("/q").body(body)).unwrap();
     }
     app.client.outbox().advance(1);
-    assert_eq!(app.hears("ERROR\n\n\0"), ["CLOSED by ERROR: "]);
+    assert_eq!(app.receive("ERROR\n\n\0"), ["CLOSED by ERROR: "]);
     assert!(!app.has_closed_write() && !app.is_finished());
     assert_eq!(app.written(), ["END\ndestination:/q\ncontent-length:1\n\n1\0"]);
     assert!(app.has_closed_write() && !app.is_finished());
@@ -275,7 +275,7 @@ fn a_partly_written_frame_stays_when_the_session_ends() {
 fn a_lost_connection_is_reported_as_lost() {
     let mut app = ClientEnd::connected(V1_2);
     app.feed(message("0", "1"));
-    assert_eq!(app.hears_eof(), ["MESSAGE 1", "CLOSED Eof"]);
+    assert_eq!(app.receive_eof(), ["MESSAGE 1", "CLOSED Eof"]);
     let mut app = ClientEnd::connected(V1_2);
     app.client.send(&SendRequest::new("/q")).unwrap();
     app.feed(message("0", "1"));
@@ -297,8 +297,8 @@ fn after_a_failed_write_the_receipts_and_the_error_are_still_read() {
     assert_eq!((app.events(), app.written()), (vec![], vec![]));
     assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
     assert!(app.wants_read());
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
-    assert_eq!(app.hears("ERROR\nmessage:too large\n\n\0"), ["CLOSED by ERROR: too large"]);
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.receive("ERROR\nmessage:too large\n\n\0"), ["CLOSED by ERROR: too large"]);
     assert_eq!(app.client.unconfirmed().count(), 1);
     assert!(app.is_finished() && !app.has_closed_write());
 }
@@ -322,11 +322,12 @@ fn a_failed_write_and_the_end_of_the_stream_are_a_lost_connection_in_any_order()
 
 #[test]
 fn failed_write_limits_reading_to_the_close_timeout() {
-    let mut app = ClientEnd::beating(config().heart_beat(HeartBeat::every(ms(100))), "100,100");
+    let mut app =
+        ClientEnd::with_heart_beats(config().heart_beat(HeartBeat::every(ms(100))), "100,100");
     app.client.handle_write_failed();
     for at in (0..5000).step_by(1000) {
-        app.at(at);
-        assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+        app.advance_to(at);
+        assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
         assert_eq!((app.deadline(), app.written()), (Some(5000), vec![]), "no heart-beats");
     }
     assert_eq!(app.events_at(5000), ["CLOSED Lost"]);
@@ -359,11 +360,11 @@ fn paused_or_busy_application_keeps_its_close_timeout_after_a_failed_write() {
     for is_paused in [true, false] {
         let mut app = ClientEnd::connected(V1_2);
         app.client.handle_write_failed();
-        app.at(0);
+        app.advance_to(0);
         if is_paused {
             app.feed(message("0", "m"));
             for second in 0..60 {
-                app.at(second * 1000);
+                app.advance_to(second * 1000);
             }
         } else {
             app.now = ms(59_000);
@@ -380,13 +381,13 @@ fn a_handler_that_is_slower_than_the_disconnect_timeout_gets_all_messages() {
         let mut app = ClientEnd::connected(V1_2);
         let last = app.disconnect();
         for _ in 0..10 {
-            assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+            assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
             app.now += ms(handler);
             assert_eq!(app.events(), NOTHING);
             assert_eq!(app.deadline(), Some(app.now.as_millis() + 100), "a look at the socket");
             assert_eq!(app.events(), NOTHING);
         }
-        assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+        assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
     }
 }
 
@@ -421,11 +422,11 @@ fn the_reason_shows_the_first_line_of_the_body_of_an_error() {
         ("\n", ""),
         (&long.repeat(2), &format!(": {long:?}")),
     ] {
-        let reason =
-            ClientEnd::new(config()).ends(format!("ERROR\nmessage:Bad CONNECT\n\n{body}\0"));
+        let reason = ClientEnd::new(config())
+            .close_reason(format!("ERROR\nmessage:Bad CONNECT\n\n{body}\0"));
         assert_eq!(reason.to_string(), format!("broker reported \"Bad CONNECT\"{shown}"));
     }
-    let reason = |bytes: &str| ClientEnd::connected(V1_2).ends(bytes).to_string();
+    let reason = |bytes: &str| ClientEnd::connected(V1_2).close_reason(bytes).to_string();
     assert_eq!(reason("ERROR\n\nboom\0"), "broker reported an error: \"boom\"");
     assert_eq!(reason("ERROR\nmessage:a\\nb\n\n\0"), "broker reported \"a\\nb\"");
 }
@@ -435,12 +436,12 @@ fn early_eof_is_not_graceful_even_if_polled_after_disconnect_is_written() {
     let mut app = ClientEnd::connected(V1_2);
     app.client.handle_eof();
     app.disconnect();
-    assert_eq!(app.hears_eof(), ["CLOSED Eof"]);
+    assert_eq!(app.receive_eof(), ["CLOSED Eof"]);
 }
 
 #[test]
 fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
-    let reason = ClientEnd::new(config()).ends("ERROR\nmessage:no\\c \\temp\n\nx\0");
+    let reason = ClientEnd::new(config()).close_reason("ERROR\nmessage:no\\c \\temp\n\nx\0");
     let CloseReason::Error { frame, .. } = reason else { panic!("{reason:?}") };
     let mut out = BytesMut::new();
     encode(frame.as_frame_ref(), V1_2, ContentLength::Automatic, &mut out).unwrap();
@@ -449,7 +450,8 @@ fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
 
 #[test]
 fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
-    let ends: [fn(&mut ClientEnd); 2] = [|app| app.client.handle_lost(), |app| app.at(5000)];
+    let ends: [fn(&mut ClientEnd); 2] =
+        [|app| app.client.handle_lost(), |app| app.advance_to(5000)];
     for end in ends {
         let mut app = ClientEnd::connected(V1_2);
         app.feed(message("0", "m").repeat(3));
@@ -469,7 +471,7 @@ fn unwritten_disconnect_reports_a_lost_connection() {
     let mut app = ClientEnd::connected(V1_2);
     app.client.disconnect(app.now).unwrap();
     app.client.handle_write_failed();
-    app.at(200);
+    app.advance_to(200);
     assert_eq!(app.events_at(5000), ["CLOSED Lost"]);
 }
 

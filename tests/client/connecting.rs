@@ -86,8 +86,9 @@ fn connected_has_version_session_server_and_heart_beats() {
         (app.client.version(), app.client.heart_beat()),
         (None, HeartBeatIntervals::default())
     );
-    let connected = app
-        .connects("CONNECTED\nversion:1.1\nsession:s:1\nserver:x/1 y\nheart-beat:10000,3000\n\n\0");
+    let connected = app.receive_connected(
+        "CONNECTED\nversion:1.1\nsession:s:1\nserver:x/1 y\nheart-beat:10000,3000\n\n\0",
+    );
     assert_eq!(connected.version(), V1_1);
     assert_eq!(connected.session().as_deref(), Some("s:1"));
     assert_eq!(connected.server().as_deref(), Some("x/1 y"));
@@ -104,7 +105,7 @@ fn connected_has_version_session_server_and_heart_beats() {
 #[test]
 fn a_raw_colon_and_a_backslash_in_connected_are_data() {
     let mut app = ClientEnd::new(config());
-    let connected = app.connects(
+    let connected = app.receive_connected(
         "CONNECTED\nserver:ActiveMQ/6.0.0\nheart-beat:0,0\nsession:ID:host-1-2:3\\c\nversion:1.2\n\n\0",
     );
     assert_eq!(connected.session().as_deref(), Some("ID:host-1-2:3\\c"));
@@ -114,20 +115,20 @@ fn a_raw_colon_and_a_backslash_in_connected_are_data() {
 #[test]
 fn a_version_that_was_not_offered_ends_the_session() {
     use VersionMismatch::{Allowed, Fatal};
-    let hears = |offer: &[Version], mismatch, line: &str| {
+    let receive = |offer: &[Version], mismatch, line: &str| {
         ClientEnd::new(offering(offer).version_mismatch(mismatch))
-            .hears(format!("CONNECTED\n{line}\n\n\0"))
+            .receive(format!("CONNECTED\n{line}\n\n\0"))
     };
     let not_offered = |version| [format!("CLOSED Protocol(VersionNotOffered({version:?}))")];
     for version in ["1.1", "2.0", "", "1.2 ", " 1.2"] {
-        assert_eq!(hears(&[V1_2], Fatal, &format!("version:{version}")), not_offered(version));
+        assert_eq!(receive(&[V1_2], Fatal, &format!("version:{version}")), not_offered(version));
     }
-    assert_eq!(hears(&Version::ALL, Fatal, "session:abc"), ["CONNECTED 1.0"]);
-    assert_eq!(hears(&[V1_1, V1_2], Fatal, "session:abc"), not_offered("1.0"));
-    assert_eq!(hears(&[V1_2], Allowed, "version:1.1"), ["CONNECTED 1.1"], "stomp-broker-js");
-    assert_eq!(hears(&[V1_0], Allowed, "version:1.1"), ["CONNECTED 1.1"]);
-    assert_eq!(hears(&[V1_2], Allowed, "version:1.3"), not_offered("1.3"), "nobody knows it");
-    assert_eq!(ClientEnd::new(offering(&[V1_2])).hears("CONNECTED\n\n\0"), not_offered("1.0"));
+    assert_eq!(receive(&Version::ALL, Fatal, "session:abc"), ["CONNECTED 1.0"]);
+    assert_eq!(receive(&[V1_1, V1_2], Fatal, "session:abc"), not_offered("1.0"));
+    assert_eq!(receive(&[V1_2], Allowed, "version:1.1"), ["CONNECTED 1.1"], "stomp-broker-js");
+    assert_eq!(receive(&[V1_0], Allowed, "version:1.1"), ["CONNECTED 1.1"]);
+    assert_eq!(receive(&[V1_2], Allowed, "version:1.3"), not_offered("1.3"), "nobody knows it");
+    assert_eq!(ClientEnd::new(offering(&[V1_2])).receive("CONNECTED\n\n\0"), not_offered("1.0"));
 }
 
 /// requirements W-005, W-006
@@ -138,14 +139,14 @@ fn a_subprotocol_narrows_the_offer_and_binds_the_broker() {
     for config in [&fatal, &allowed] {
         assert_eq!(connect(config.clone()), "CONNECT\naccept-version:1.1\nhost:h\n\n\0");
         assert_eq!(
-            ClientEnd::new(config.clone()).hears("CONNECTED\nversion:1.1\n\n\0"),
+            ClientEnd::new(config.clone()).receive("CONNECTED\nversion:1.1\n\n\0"),
             ["CONNECTED 1.1"]
         );
     }
     let other = "CONNECTED\nversion:1.2\n\n\0";
     let error = ProtocolError::SubprotocolMismatch { subprotocol: V1_1, version: V1_2 };
-    assert_eq!(ClientEnd::new(fatal).ends(other), CloseReason::Protocol(error));
-    assert_eq!(ClientEnd::new(allowed).hears(other), ["CONNECTED 1.2"]);
+    assert_eq!(ClientEnd::new(fatal).close_reason(other), CloseReason::Protocol(error));
+    assert_eq!(ClientEnd::new(allowed).receive(other), ["CONNECTED 1.2"]);
     let v1_0 = config().subprotocol(V1_0);
     assert_eq!(connect(v1_0), "CONNECT\naccept-version:1.0\n\n\0", "host is left out");
 }
@@ -156,14 +157,14 @@ fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
     for version in ["", "version:1.0\n", "version: \t1.0\n"] {
         let mut app = ClientEnd::new(config().heart_beat(beats(0, 1000)));
         let bytes = format!("CONNECTED\n{version}session: \ts \nheart-beat: 500,0\n\nignored\0");
-        let connected = app.connects(bytes);
+        let connected = app.receive_connected(bytes);
         assert_eq!(connected.version(), V1_0);
         assert_eq!(connected.session().as_deref(), Some("s "), "leading blanks only");
         assert_eq!(connected.heart_beat().incoming, Some(ms(1000)));
         assert_eq!(connected.as_frame().body(), "", "1.0 ignores the body");
     }
     let mut app = ClientEnd::new(config());
-    let connected = app.connects("CONNECTED\nversion:1.1\nsession: s\n\n\0");
+    let connected = app.receive_connected("CONNECTED\nversion:1.1\nsession: s\n\n\0");
     assert_eq!(connected.session().as_deref(), Some(" s"), "1.1 trims nothing");
 }
 
@@ -172,7 +173,7 @@ fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
 fn a_body_in_connected_is_refused_from_1_1_on() {
     for version in [V1_1, V1_2] {
         let bytes = format!("CONNECTED\nversion:{version}\n\nbody\0");
-        let reason = ClientEnd::new(config()).ends(bytes);
+        let reason = ClientEnd::new(config()).close_reason(bytes);
         assert_eq!(
             reason,
             CloseReason::Protocol(ProtocolError::UnexpectedBody(Command::Connected))
@@ -184,8 +185,9 @@ fn a_body_in_connected_is_refused_from_1_1_on() {
 #[test]
 fn whitespace_around_heart_beat_numbers_is_ignored() {
     for theirs in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
-        let it =
-            ClientEnd::beating(config().heart_beat(beats(2000, 500)), theirs).client.heart_beat();
+        let it = ClientEnd::with_heart_beats(config().heart_beat(beats(2000, 500)), theirs)
+            .client
+            .heart_beat();
         assert_eq!((it.outgoing, it.incoming), (Some(ms(3000)), Some(ms(1000))), "{theirs:?}");
     }
 }
@@ -193,11 +195,11 @@ fn whitespace_around_heart_beat_numbers_is_ignored() {
 #[test]
 fn line_endings_before_connected_are_skipped_and_its_lines_are_checked() {
     let mut app = ClientEnd::new(config());
-    assert_eq!(app.hears("\n\r\n"), NOTHING);
-    let connected = app.connects("\nCONNECTED\nversion:1.2\n\n\0");
+    assert_eq!(app.receive("\n\r\n"), NOTHING);
+    let connected = app.receive_connected("\nCONNECTED\nversion:1.2\n\n\0");
     assert_eq!((connected.session(), connected.server()), (None, None));
     let mut strict = ClientEnd::new(config().malformed_header(MalformedHeader::Reject));
-    assert_eq!(strict.defect("\nCONNECTED\nno colon\n\n\0"), DecodeErrorKind::MissingColon);
+    assert_eq!(strict.decode_error("\nCONNECTED\nno colon\n\n\0"), DecodeErrorKind::MissingColon);
 }
 
 /// requirement H-022
@@ -228,7 +230,7 @@ fn an_error_before_connected_follows_the_highest_offer() {
     for (offer, message) in
         [(V1_0, "bad\\c \\x\\r\\"), (V1_1, " bad: \\x\\r\\"), (V1_2, " bad: \\x\r\\")]
     {
-        let reason = ClientEnd::new(offering(&[offer])).ends(bytes);
+        let reason = ClientEnd::new(offering(&[offer])).close_reason(bytes);
         let CloseReason::Error { frame, receipt } = reason else { panic!("{reason:?}") };
         assert_eq!(frame.header("message").as_deref(), Some(message), "{offer}");
         assert_eq!(frame.headers().iter().nth(1).unwrap().name(), "message");
@@ -302,7 +304,7 @@ fn debug_shows_the_current_state() {
     assert_eq!(shown(app.client.outbox()), "Outbox { frames: 1, len: 63, written: 0, .. }");
     let connect = app.client.outbox().next_frame().unwrap();
     assert_eq!(shown(&connect), "OutgoingFrame { len: 63, is_text: true, .. }");
-    let connected = app.connects("CONNECTED\nversion:1.2\nserver:s\n\n\0");
+    let connected = app.receive_connected("CONNECTED\nversion:1.2\nserver:s\n\n\0");
     let frame = r#"CONNECTED { headers: {"version": "1.2", "server": "s"}, body: b"" }"#;
     assert_eq!(shown(&connected), frame);
     app.subscribe_to("/a", AckMode::Auto);

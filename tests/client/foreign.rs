@@ -38,12 +38,12 @@ fn a_foreign_protocol_is_named_with_its_bytes() {
     for (words, all) in SERVERS {
         for &bytes in *all {
             let mut app = ClientEnd::new(config());
-            let reason = app.ends(bytes);
+            let reason = app.close_reason(bytes);
             assert_eq!(reason.to_string(), format!("protocol error: {words}"));
             assert_eq!((app.written(), app.client.rejected_bytes()), (vec![], bytes));
             for (start, rest) in (1..bytes.len()).map(|cut| bytes.split_at(cut)) {
                 let mut app = ClientEnd::new(config());
-                let told = [app.hears(start), app.hears(rest)].concat();
+                let told = [app.receive(start), app.receive(rest)].concat();
                 assert_eq!(told, [format!("CLOSED {reason:?}")], "{}", start.escape_ascii());
             }
         }
@@ -52,7 +52,7 @@ fn a_foreign_protocol_is_named_with_its_bytes() {
 
 #[test]
 fn a_status_line_is_bounded_and_printable() {
-    let reason = |bytes: &[u8]| ClientEnd::new(config()).ends(bytes).to_string();
+    let reason = |bytes: &[u8]| ClientEnd::new(config()).close_reason(bytes).to_string();
     let long = format!("HTTP/1.1 302 {}\r\n\r\n", "x".repeat(1000));
     assert_eq!(
         reason(long.as_bytes()).len(),
@@ -72,9 +72,9 @@ fn ambiguous_prefix_is_classified_at_eof() {
         ("o", "stream starts with a SockJS frame, not with STOMP"),
     ] {
         let mut app = ClientEnd::new(config());
-        assert_eq!(app.hears(bytes), [""; 0]);
+        assert_eq!(app.receive(bytes), [""; 0]);
         app.client.handle_eof();
-        assert_eq!(app.ends("").to_string(), format!("protocol error: {words}"));
+        assert_eq!(app.close_reason("").to_string(), format!("protocol error: {words}"));
         assert_eq!(app.client.stats().bytes_received, 1, "also what was dropped");
     }
 }
@@ -95,7 +95,7 @@ fn a_prefix_of_another_protocol_is_an_unknown_command() {
         b"\0\0\x13\x04\0",
     ] {
         let mut app = ClientEnd::new(config());
-        assert_eq!(app.defect(bytes), DecodeErrorKind::UnknownCommand);
+        assert_eq!(app.decode_error(bytes), DecodeErrorKind::UnknownCommand);
         assert_eq!(app.client.rejected_bytes(), bytes);
     }
 }
@@ -103,7 +103,7 @@ fn a_prefix_of_another_protocol_is_an_unknown_command() {
 #[test]
 fn protocol_detection_stops_after_connected() {
     for bytes in SERVERS.iter().flat_map(|(_, all)| *all) {
-        assert_eq!(ClientEnd::connected(V1_2).defect(bytes), DecodeErrorKind::UnknownCommand);
+        assert_eq!(ClientEnd::connected(V1_2).decode_error(bytes), DecodeErrorKind::UnknownCommand);
     }
     assert_eq!(ClientEnd::connected(V1_2).client.rejected_bytes(), b"");
 }

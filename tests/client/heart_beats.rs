@@ -18,7 +18,8 @@ fn negotiation_takes_the_longer_interval_per_direction() {
         (offer(1000, 1000), "server:without that header", [None, None]),
     ] {
         let mut app = ClientEnd::new(ours);
-        let agreed = app.connects(format!("CONNECTED\nversion:1.2\n{theirs}\n\n\0")).heart_beat();
+        let agreed =
+            app.receive_connected(format!("CONNECTED\nversion:1.2\n{theirs}\n\n\0")).heart_beat();
         assert_eq!([agreed.outgoing, agreed.incoming], expected.map(|it| it.map(ms)));
         assert_eq!(app.deadline().is_none(), expected == [None; 2]);
     }
@@ -28,7 +29,7 @@ fn negotiation_takes_the_longer_interval_per_direction() {
 #[test]
 fn on_1_0_heart_beats_are_used_if_answered() {
     let mut app = ClientEnd::new(offer(1000, 1000));
-    app.hears("CONNECTED\nheart-beat:0,30000\n\n\0");
+    app.receive("CONNECTED\nheart-beat:0,30000\n\n\0");
     assert_eq!((app.client.version(), app.deadline()), (Some(V1_0), Some(25_000)));
     assert_eq!(app.written_at(25_000), ["\n"]);
 }
@@ -47,16 +48,16 @@ fn heart_beats_begin_with_the_connected_event() {
 /// TR-13, requirement HB-013
 #[test]
 fn no_beat_lands_inside_a_frame() {
-    let mut app = ClientEnd::beating(offer(1000, 0), "0,1000");
+    let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
     app.client.send(&SendRequest::new("/q").body("a")).unwrap();
     app.client.outbox().advance(10);
-    app.at(100);
+    app.advance_to(100);
     assert_eq!(app.deadline(), Some(750), "counted from when it can have left at the earliest");
-    app.at(750);
-    app.at(1500);
+    app.advance_to(750);
+    app.advance_to(1500);
     let rest = "nation:/q\ncontent-length:1\n\na\0";
     assert_eq!(app.written(), [rest]);
-    app.at(1600);
+    app.advance_to(1600);
     assert_eq!(app.deadline(), Some(2250));
     assert_eq!(app.written_at(2250), ["\n"]);
 }
@@ -64,15 +65,15 @@ fn no_beat_lands_inside_a_frame() {
 /// requirement HB-018
 #[test]
 fn several_missed_intervals_make_one_beat() {
-    let mut app = ClientEnd::beating(offer(1000, 0), "0,1000");
-    app.at(10_000);
+    let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
+    app.advance_to(10_000);
     assert_eq!(app.written_at(20_000), ["\n"]);
 }
 
 /// requirements HB-009 to HB-011
 #[test]
 fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
-    let mut app = ClientEnd::beating(offer(0, 1000), "1000,0");
+    let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
     assert_eq!(app.deadline(), Some(2500));
     for at in [1000, 2000, 3990, 6400] {
         app.feed("\n");
@@ -80,7 +81,7 @@ fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
     }
     let trickled = message("0", "1");
     for (index, byte) in trickled.bytes().enumerate() {
-        app.at(6400 + index as u64 * 600);
+        app.advance_to(6400 + index as u64 * 600);
         app.feed([byte]);
         let whole = index + 1 == trickled.len();
         assert_eq!(app.events().is_empty(), !whole, "any byte is a sign of life");
@@ -95,9 +96,9 @@ fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
 /// The driver hands in the bytes late, and the application has not polled yet.
 #[test]
 fn bytes_found_after_the_silence_deadline_count() {
-    let mut app = ClientEnd::beating(offer(0, 1000), "1000,0");
-    app.at(2500);
-    assert_eq!(app.hears("\n"), NOTHING);
+    let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
+    app.advance_to(2500);
+    assert_eq!(app.receive("\n"), NOTHING);
     assert_eq!(app.deadline(), Some(5000));
 }
 
@@ -112,17 +113,19 @@ fn only_heart_beats_wake_a_connected_session() {
             limits.disconnect_timeout = ms(2000);
             limits.close_timeout = ms(2000);
         });
-        let mut app =
-            ClientEnd::beating(hasty.heart_beat(beats(0, interval)), &format!("{interval},0"));
+        let mut app = ClientEnd::with_heart_beats(
+            hasty.heart_beat(beats(0, interval)),
+            &format!("{interval},0"),
+        );
         let mut heard = 0;
         for _ in 0..100 {
             assert_eq!(app.deadline(), Some(u128::from(heard + silence)));
             heard += u64::from(interval);
-            app.at(heard);
-            assert_eq!(app.hears("\n"), NOTHING);
+            app.advance_to(heard);
+            assert_eq!(app.receive("\n"), NOTHING);
         }
         assert_eq!(app.deadline(), Some(u128::from(heard + silence)));
-        app.at(heard + silence);
+        app.advance_to(heard + silence);
         assert_eq!(app.events(), ["CLOSED PeerSilent"], "at the first call, without a spin");
     }
 }
@@ -130,20 +133,20 @@ fn only_heart_beats_wake_a_connected_session() {
 /// requirements HB-008, HB-015
 #[test]
 fn lf_and_crlf_are_beats_and_lf_is_sent() {
-    let mut app = ClientEnd::beating(offer(1000, 1000), "1000,1000");
+    let mut app = ClientEnd::with_heart_beats(offer(1000, 1000), "1000,1000");
     for beat in ["\n", "\r\n", "\r", "\n", "\n\n\n"] {
-        assert_eq!(app.hears(beat), NOTHING);
+        assert_eq!(app.receive(beat), NOTHING);
     }
     assert_eq!(app.written_at(750), ["\n"]);
     let mut app = ClientEnd::connected(V1_2);
-    assert_eq!(app.hears("\n\n\n"), NOTHING, "also where none was agreed on");
+    assert_eq!(app.receive("\n\n\n"), NOTHING, "also where none was agreed on");
 }
 
 /// requirement HB-012
 #[test]
 fn no_heart_beat_is_sent_before_connected() {
     let mut app = ClientEnd::unwritten(offer(10, 0));
-    app.at(5000);
+    app.advance_to(5000);
     assert!(app.written().concat().starts_with("CONNECT\n"));
     assert_eq!(app.written_at(6000), NOTHING);
 }
@@ -152,7 +155,7 @@ fn no_heart_beat_is_sent_before_connected() {
 #[test]
 fn disconnect_stops_heart_beats_but_not_their_timeout() {
     let patient = limited(|it| it.disconnect_timeout = ms(60_000));
-    let mut app = ClientEnd::beating(patient.heart_beat(beats(1000, 1000)), "1000,1000");
+    let mut app = ClientEnd::with_heart_beats(patient.heart_beat(beats(1000, 1000)), "1000,1000");
     app.disconnect();
     for at in [750, 1000, 2000, 2499] {
         assert_eq!(app.written_at(at), NOTHING);
@@ -163,8 +166,8 @@ fn disconnect_stops_heart_beats_but_not_their_timeout() {
 
 #[test]
 fn an_error_named_heart_beat_is_fatal() {
-    let mut app = ClientEnd::beating(offer(1000, 1000), "1000,1000");
-    assert_eq!(app.hears("ERROR\nmessage:heartbeat\n\n\0"), ["CLOSED by ERROR: heartbeat"]);
+    let mut app = ClientEnd::with_heart_beats(offer(1000, 1000), "1000,1000");
+    assert_eq!(app.receive("ERROR\nmessage:heartbeat\n\n\0"), ["CLOSED by ERROR: heartbeat"]);
     assert_eq!(app.written_at(900), NOTHING, "no beat follows");
 }
 
@@ -177,9 +180,10 @@ fn heart_beat_timing_is_configurable() {
         policy: HeartBeatPolicy::Always,
         ..HeartBeatTiming::default()
     };
-    let mut app = ClientEnd::beating(offer(1000, 1000).heart_beat_timing(timing), "1000,1000");
-    app.at(400);
-    app.ask(1);
+    let mut app =
+        ClientEnd::with_heart_beats(offer(1000, 1000).heart_beat_timing(timing), "1000,1000");
+    app.advance_to(400);
+    app.send_with_receipts(1);
     assert_eq!(app.written_at(500), ["\n"]);
     app.assert_due(3500, "CLOSED PeerSilent");
 }
@@ -191,7 +195,7 @@ fn manual_heart_beat_needs_a_connected_session_and_an_empty_outbox() {
     app.client.send_heart_beat().unwrap();
     app.client.send_heart_beat().unwrap();
     assert_eq!(app.written(), ["\n"]);
-    app.hears_eof();
+    app.receive_eof();
     assert_eq!(app.client.send_heart_beat(), Err(RequestError::Ended));
 }
 
@@ -201,19 +205,19 @@ fn timing_can_change_before_and_after_connected() {
         HeartBeatTiming { timeout_intervals: 3, send_margin_divisor: 2, ..Default::default() };
     let mut app = ClientEnd::new(offer(0, 1000));
     app.client.set_heart_beat_timing(timing);
-    app.connects("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
     assert_eq!(app.deadline(), Some(3500));
 
-    let mut app = ClientEnd::beating(offer(0, 1000), "1000,0");
+    let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
     app.client.set_heart_beat_timing(timing);
     assert_eq!(app.events_at(3499), NOTHING);
-    assert_eq!(app.hears("\n"), NOTHING);
+    assert_eq!(app.receive("\n"), NOTHING);
     assert_eq!(app.deadline(), Some(6999));
     assert_eq!(app.events_at(6999), ["CLOSED PeerSilent"]);
     app.client.set_heart_beat_timing(timing);
     assert_eq!(app.events_at(20_000), NOTHING);
 
-    let mut app = ClientEnd::beating(offer(1000, 0), "0,1000");
+    let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
     app.client.set_heart_beat_timing(timing);
     assert_eq!(app.written_at(750), ["\n"], "the scheduled heart-beat keeps its time");
     assert_eq!(app.deadline(), Some(1250));

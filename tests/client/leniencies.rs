@@ -40,7 +40,10 @@ fn a_message_without_a_header_is_delivered_to_its_subscription() {
             assert_eq!((message.subscription(), message.token()), (Some(id), None));
             assert_eq!(of_message(&message), deviations);
             assert_eq!([message.destination(), message.message_id()], values);
-            assert_eq!(subscribed(strict(), version, AckMode::Auto).ends(&bytes), missing(refused));
+            assert_eq!(
+                subscribed(strict(), version, AckMode::Auto).close_reason(&bytes),
+                missing(refused)
+            );
         }
     }
 }
@@ -71,7 +74,7 @@ fn message_without_the_headers_for_its_ack_ends_the_session() {
             (V1_2, "MESSAGE\nmessage-id:m\nsubscription:1\n\nx\0", "ack"),
         ] {
             assert_eq!(
-                subscribed(config(), version, mode).ends(bytes),
+                subscribed(config(), version, mode).close_reason(bytes),
                 missing(refused),
                 "{bytes:?}"
             );
@@ -101,8 +104,8 @@ fn a_message_of_an_ambiguous_subscription_ends_the_session() {
         let nameless = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
         let mut twice = subscribed(config(), version, AckMode::Auto);
         twice.subscribe_to("/queue/a", AckMode::Auto);
-        assert_eq!(twice.ends(nameless), missing("subscription"));
-        assert_eq!(ClientEnd::connected(version).ends(nameless), missing("subscription"));
+        assert_eq!(twice.close_reason(nameless), missing("subscription"));
+        assert_eq!(ClientEnd::connected(version).close_reason(nameless), missing("subscription"));
         for (bytes, refused) in [
             ("MESSAGE\nsubscription:2\nmessage-id:m\n\nx\0", "destination"),
             ("MESSAGE\nsubscription:2\ndestination:/queue/a\n\nx\0", "message-id"),
@@ -110,13 +113,13 @@ fn a_message_of_an_ambiguous_subscription_ends_the_session() {
             ("MESSAGE\n\nx\0", "destination"),
         ] {
             let mut app = subscribed(config(), version, AckMode::Auto);
-            assert_eq!(app.ends(bytes), missing(refused), "{bytes:?}");
+            assert_eq!(app.close_reason(bytes), missing(refused), "{bytes:?}");
         }
     }
     let mut twice = subscribed(config(), V1_0, AckMode::Auto);
     twice.subscribe_to("/queue/a", AckMode::Auto);
     let bytes = "MESSAGE\ndestination:/queue/a\n\nx\0";
-    assert_eq!(twice.ends(bytes), missing("message-id"));
+    assert_eq!(twice.close_reason(bytes), missing("message-id"));
 }
 
 /// A message that arrives after UNSUBSCRIBE is accepted if it would have been accepted before it.
@@ -146,11 +149,11 @@ fn leniency_settings_are_independent() {
     {
         let config = config().leniency(leniency);
         let mut app = subscribed(config, V1_1, AckMode::Auto);
-        assert_eq!(app.ends(neither), missing(refused));
+        assert_eq!(app.close_reason(neither), missing(refused));
     }
     let message = "MESSAGE\nsubscription:1\ndestination:/queue/a\n\nx\0";
     let config = config().leniency(only_message_id);
-    assert_eq!(subscribed(config, V1_1, AckMode::Auto).hears(message), ["MESSAGE "]);
+    assert_eq!(subscribed(config, V1_1, AckMode::Auto).receive(message), ["MESSAGE "]);
 }
 
 /// requirement HB-020
@@ -163,9 +166,9 @@ fn an_invalid_heart_beat_in_connected_means_none() {
         for version in [V1_0, V1_1, V1_2] {
             let mut app = ClientEnd::new(config().heart_beat(offer));
             let bytes = format!("CONNECTED\nversion:{version}\nheart-beat:{heart_beat}\n\n\0");
-            let reason = ClientEnd::new(strict()).ends(&bytes);
+            let reason = ClientEnd::new(strict()).close_reason(&bytes);
             assert_eq!(reason, CloseReason::Protocol(error.clone()), "{heart_beat:?}");
-            let connected = app.connects(bytes);
+            let connected = app.receive_connected(bytes);
             assert!(connected.deviations().eq([Deviation::InvalidHeartBeat]), "{heart_beat:?}");
             assert_eq!(connected.heart_beat(), HeartBeatIntervals::default());
             assert_eq!(connected.headers().get("heart-beat").unwrap().trim(), heart_beat.trim());
@@ -173,7 +176,7 @@ fn an_invalid_heart_beat_in_connected_means_none() {
         }
     }
     let bytes = "CONNECTED\nversion:1.2\nheart-beat:0,0\n\n\0";
-    assert_eq!(ClientEnd::new(config()).connects(bytes).deviations().count(), 0);
+    assert_eq!(ClientEnd::new(config()).receive_connected(bytes).deviations().count(), 0);
 }
 
 #[test]
@@ -196,7 +199,7 @@ fn missing_ack_is_accepted_only_when_configured() {
             [("message-id:m\n", &[MissingAck][..]), ("", &[MissingMessageId, MissingAck])]
         {
             let bytes = format!("MESSAGE\nsubscription:1\ndestination:/queue/a\n{lines}\nx\0");
-            assert_eq!(subscribed(config(), V1_2, mode).ends(&bytes), missing("ack"));
+            assert_eq!(subscribed(config(), V1_2, mode).close_reason(&bytes), missing("ack"));
 
             let config = config().accept_missing_ack().leniency(Leniency::LENIENT);
             let mut app = subscribed(config, V1_2, mode);
@@ -210,7 +213,7 @@ fn missing_ack_is_accepted_only_when_configured() {
     for version in [V1_0, V1_1] {
         for config in [config(), config().accept_missing_ack().leniency(Leniency::STRICT)] {
             assert_eq!(
-                subscribed(config, version, AckMode::Client).ends(bytes),
+                subscribed(config, version, AckMode::Client).close_reason(bytes),
                 missing("message-id")
             );
         }

@@ -20,8 +20,8 @@ fn limits_apply_to_incomplete_frames() {
     ] {
         for version in Version::ALL {
             let mut app = ClientEnd::connected_with(config.clone(), version);
-            assert_eq!(app.hears(format!("{HEAD}{fits}\0").repeat(10)), ["MESSAGE m"; 10]);
-            assert_eq!(app.defect(format!("{HEAD}{beyond}")), kind, "{version}");
+            assert_eq!(app.receive(format!("{HEAD}{fits}\0").repeat(10)), ["MESSAGE m"; 10]);
+            assert_eq!(app.decode_error(format!("{HEAD}{beyond}")), kind, "{version}");
         }
     }
 }
@@ -34,23 +34,23 @@ fn before_connected_only_an_error_may_be_long() {
     };
     let config = || limited(|it| it.max_connect_head_len = 40);
     let mut app = ClientEnd::new(config());
-    assert_eq!(app.hears(connected(40) + "\0"), ["CONNECTED 1.2"]);
-    assert_eq!(app.hears(format!("{HEAD}\nx\0")), ["MESSAGE m"], "of more than 40 bytes");
-    let kind = ClientEnd::new(config()).defect(connected(41));
+    assert_eq!(app.receive(connected(40) + "\0"), ["CONNECTED 1.2"]);
+    assert_eq!(app.receive(format!("{HEAD}\nx\0")), ["MESSAGE m"], "of more than 40 bytes");
+    let kind = ClientEnd::new(config()).decode_error(connected(41));
     assert_eq!(kind, DecodeErrorKind::HeadTooLong { limit: 40 });
     let bytes = format!("CONNECTED\n\n{}", "x".repeat(41));
-    let kind = ClientEnd::new(config()).defect(bytes);
+    let kind = ClientEnd::new(config()).decode_error(bytes);
     assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "also what 1.0 ignores");
     let explained = format!("ERROR\nmessage:no\n\n{}\0", "x".repeat(1000));
-    assert_eq!(ClientEnd::new(config()).hears(explained), ["CLOSED by ERROR: no"]);
+    assert_eq!(ClientEnd::new(config()).receive(explained), ["CLOSED by ERROR: no"]);
 }
 
 /// requirement F-025
 #[test]
 fn line_endings_before_connected_are_counted() {
     let app = || ClientEnd::new(limited(|it| it.max_idle_eols = 3));
-    assert_eq!(app().hears("\n\r\n\nCONNECTED\nversion:1.2\n\n\0"), ["CONNECTED 1.2"]);
-    let kind = app().defect("\n\n\n\n");
+    assert_eq!(app().receive("\n\r\n\nCONNECTED\nversion:1.2\n\n\0"), ["CONNECTED 1.2"]);
+    let kind = app().decode_error("\n\n\n\n");
     assert_eq!(kind, DecodeErrorKind::TooManyEols { limit: 3 });
 }
 
@@ -75,14 +75,14 @@ fn default_limits_take_what_large_brokers_relay() {
             (lines(1025), DecodeErrorKind::TooManyHeaders { limit: 1024 }),
             (padded((1 << 20) + 1), DecodeErrorKind::HeadTooLong { limit: 1 << 20 }),
         ] {
-            assert_eq!(ClientEnd::connected(version).defect(beyond), kind);
+            assert_eq!(ClientEnd::connected(version).decode_error(beyond), kind);
         }
         let mut app = ClientEnd::connected(version);
         let counted = |len: u32| format!("{HEAD}content-length:{len}\n\n");
-        assert_eq!(app.hears(counted(128 << 20)), [""; 0], "it is waited for");
+        assert_eq!(app.receive(counted(128 << 20)), [""; 0], "it is waited for");
         let kind = DecodeErrorKind::BodyTooLong { limit: 128 << 20 };
-        assert_eq!(ClientEnd::connected(version).defect(counted((128 << 20) + 1)), kind);
+        assert_eq!(ClientEnd::connected(version).decode_error(counted((128 << 20) + 1)), kind);
     }
     let connected = format!("CONNECTED\nversion:1.2\nk:{}\n\n\0", "x".repeat(60_000));
-    assert_eq!(ClientEnd::new(config()).hears(connected), ["CONNECTED 1.2"]);
+    assert_eq!(ClientEnd::new(config()).receive(connected), ["CONNECTED 1.2"]);
 }

@@ -32,9 +32,9 @@ fn a_message_without_a_required_header_ends_the_session() {
             let bytes = format!("MESSAGE\n{}\nx\0", lines.concat());
             let mut app = ClientEnd::connected(version);
             if version == V1_0 && name == "subscription" {
-                assert_eq!(app.hears(bytes), ["MESSAGE 1"]);
+                assert_eq!(app.receive(bytes), ["MESSAGE 1"]);
             } else {
-                assert_eq!(app.ends(bytes), missing(name));
+                assert_eq!(app.close_reason(bytes), missing(name));
             }
         }
     }
@@ -58,11 +58,11 @@ fn on_1_2_an_acknowledged_message_needs_ack() {
     ] {
         let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
         for (id, mode) in ended {
-            app.subscribe_and_end(id, *mode);
+            app.subscribe_and_unsubscribe(id, *mode);
         }
         let subscription = live.map(|mode| app.subscribe("0", mode));
         if is_fatal {
-            assert_eq!(app.ends(bytes), missing("ack"));
+            assert_eq!(app.close_reason(bytes), missing("ack"));
         } else {
             let late = app.message(bytes);
             assert_eq!((late.token(), late.subscription()), (None, subscription), "{ended:?}");
@@ -74,17 +74,21 @@ fn on_1_2_an_acknowledged_message_needs_ack() {
         ClientEnd::subscribed(version, ClientIndividual).token(bytes);
     }
     let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 1), V1_2);
-    (0..2).for_each(|id| app.subscribe_and_end(&id.to_string(), Auto));
+    (0..2).for_each(|id| app.subscribe_and_unsubscribe(&id.to_string(), Auto));
     app.subscribe("0", Client);
     crate::reconnecting::next_session(&mut app);
-    assert_eq!(app.ends(bytes), missing("ack"), "no late message comes in the next session");
+    assert_eq!(
+        app.close_reason(bytes),
+        missing("ack"),
+        "no late message comes in the next session"
+    );
 }
 
 /// requirements U-005, M-010
 #[test]
 fn a_message_of_an_unknown_subscription_is_delivered() {
     let mut app = ClientEnd::connected(V1_2);
-    app.subscribe_and_end("0", AckMode::Auto);
+    app.subscribe_and_unsubscribe("0", AckMode::Auto);
     for subscription in ["0", "/temp-queue/foo", ""] {
         let message = app.message(message(subscription, "m"));
         assert_eq!((message.subscription(), message.token()), (None, None));
@@ -131,7 +135,7 @@ fn a_malformed_header_is_kept_or_fatal_as_configured() {
     assert_eq!(message.as_frame().malformed_headers().collect::<Vec<_>>(), [b"poison"]);
     let config = config().malformed_header(MalformedHeader::Reject);
     assert_eq!(
-        ClientEnd::connected_with(config, V1_2).defect(bytes),
+        ClientEnd::connected_with(config, V1_2).decode_error(bytes),
         DecodeErrorKind::MissingColon
     );
 }
@@ -144,7 +148,7 @@ fn a_message_may_come_before_the_subscribe_receipt() {
     let subscription = app.client.subscribe(&request).unwrap();
     assert_eq!(app.written().len(), 1);
     assert_eq!(app.message(message("0", "1")).subscription(), Some(subscription));
-    assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
+    assert_eq!(app.receive("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
 }
 
 #[test]
@@ -156,7 +160,8 @@ fn events_do_not_depend_on_read_sizes() {
         let all = ["MESSAGE 1", "RECEIPT 1, unknown", "MESSAGE 2", "CLOSED by ERROR: x"];
         for len in (1..40).chain([bytes.len()]) {
             let mut app = ClientEnd::new(config());
-            let told: Vec<_> = bytes.as_bytes().chunks(len).flat_map(|it| app.hears(it)).collect();
+            let told: Vec<_> =
+                bytes.as_bytes().chunks(len).flat_map(|it| app.receive(it)).collect();
             assert_eq!(told[1..], all, "{version} in reads of {len}");
         }
     }
@@ -166,9 +171,9 @@ fn events_do_not_depend_on_read_sizes() {
 fn only_an_idle_session_frees_its_memory() {
     let mut app = ClientEnd::connected(V1_2);
     let subscription = app.subscribe("0", AckMode::Client);
-    app.at(1);
+    app.advance_to(1);
     app.client.buffers().0.reserve(4096);
-    assert_eq!(app.hears(message("0", "1")), ["MESSAGE 1"]);
+    assert_eq!(app.receive(message("0", "1")), ["MESSAGE 1"]);
     assert_eq!(app.events(), NOTHING);
     assert!(app.client.buffers().0.capacity() > 0);
     assert_eq!(app.events_at(2), NOTHING);

@@ -18,7 +18,7 @@ fn notices(app: &mut ClientEnd) -> Vec<String> {
 fn reconnect(app: &mut ClientEnd) {
     app.reconnect(limited(|it| it.max_pending_receipts = 1).receipt_timeout(ms(1000)));
     app.written();
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
 }
 
 /// The second session of a client with the subscriptions 1 to 3.
@@ -30,7 +30,7 @@ fn renewing(has_confirmed: bool) -> ClientEnd {
     app.subscribe_to("/q", AckMode::Auto);
     app.written();
     if has_confirmed {
-        app.hears(receipt("1"));
+        app.receive(receipt("1"));
     }
     reconnect(&mut app);
     app
@@ -54,8 +54,8 @@ fn resubscription_is_blamed_only_with_evidence() {
         (true, [1, 2, 3].map(renewed).concat(), None),
     ] {
         let mut app = renewing(has_confirmed);
-        app.ask(1);
-        let told = app.hears(frames.clone() + REFUSED);
+        app.send_with_receipts(1);
+        let told = app.receive(frames.clone() + REFUSED);
         assert!(told.last().unwrap().starts_with("CLOSED by ERROR"), "{told:?}");
         let named = named.map(|number| format!("SubscriptionHandle({number})"));
         assert_eq!(notices(&mut app), Vec::from_iter(named), "{has_confirmed} {frames:?}");
@@ -65,7 +65,7 @@ fn resubscription_is_blamed_only_with_evidence() {
 #[test]
 fn a_resubscription_that_was_not_written_is_not_blamed() {
     let mut app = renewing(true);
-    app.ends(REFUSED);
+    app.close_reason(REFUSED);
     assert_eq!(notices(&mut app), NOTHING);
 }
 
@@ -74,8 +74,8 @@ fn resubscribe_receipts_produce_no_event_and_ignore_the_limit() {
     let mut app = renewing(true);
     app.written();
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
-    app.ask(1);
-    assert_eq!(app.hears(["renewal-1", "renewal-3", "2"].map(receipt).concat()), ["RECEIPT 2"]);
+    app.send_with_receipts(1);
+    assert_eq!(app.receive(["renewal-1", "renewal-3", "2"].map(receipt).concat()), ["RECEIPT 2"]);
 }
 
 /// A session that has written an UNSUBSCRIBE, and a SEND with the receipt 1.
@@ -83,7 +83,7 @@ fn unsubscribed() -> ClientEnd {
     let mut app = ClientEnd::connected(V1_2);
     let subscription = app.subscribe_to("/q", AckMode::Auto);
     app.client.unsubscribe(subscription).unwrap();
-    app.ask(1);
+    app.send_with_receipts(1);
     app
 }
 
@@ -91,10 +91,10 @@ fn unsubscribed() -> ClientEnd {
 fn subscription_not_found_after_unsubscribe_is_only_a_notice() {
     let mut app = unsubscribed();
     let other_words = "ERROR\nmessage:No subscription found\n\n\0";
-    assert_eq!(app.hears([NOT_FOUND, other_words, &receipt("1")].concat()), ["RECEIPT 1"]);
+    assert_eq!(app.receive([NOT_FOUND, other_words, &receipt("1")].concat()), ["RECEIPT 1"]);
     assert_eq!(notices(&mut app), ["no tag T_1", ""]);
     assert_eq!(app.client.stats().errors, 2);
-    assert_eq!(app.hears(REFUSED), ["CLOSED by ERROR: access refused"]);
+    assert_eq!(app.receive(REFUSED), ["CLOSED by ERROR: access refused"]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn subscription_not_found_is_fatal_without_a_written_unsubscribe() {
     app.written();
     let subscription = app.subscribe("0", AckMode::Auto);
     app.client.unsubscribe(subscription).unwrap();
-    assert_eq!(app.hears(NOT_FOUND), ["CLOSED by ERROR: Subscription not found"]);
+    assert_eq!(app.receive(NOT_FOUND), ["CLOSED by ERROR: Subscription not found"]);
     assert_eq!(notices(&mut app), NOTHING);
 }
 
@@ -117,9 +117,9 @@ fn subscription_not_found_is_the_close_reason_if_eof_follows() {
         [("\n", 4999, by_error), ("", 5000, "CLOSED Eof"), (&receipt("1"), 0, "CLOSED Eof")]
     {
         let mut app = unsubscribed();
-        app.hears([NOT_FOUND, next].concat());
-        app.at(at);
-        assert_eq!(app.hears_eof(), [end], "{next:?}");
+        app.receive([NOT_FOUND, next].concat());
+        app.advance_to(at);
+        assert_eq!(app.receive_eof(), [end], "{next:?}");
     }
     let mut app = unsubscribed();
     app.feed(NOT_FOUND);
@@ -128,9 +128,9 @@ fn subscription_not_found_is_the_close_reason_if_eof_follows() {
 
     let mut app = renewing(true);
     app.written();
-    app.subscribe_and_end("0", AckMode::Auto);
+    app.subscribe_and_unsubscribe("0", AckMode::Auto);
     app.feed(NOT_FOUND);
-    assert_eq!(app.hears_eof(), [by_error]);
+    assert_eq!(app.receive_eof(), [by_error]);
     assert_eq!(notices(&mut app), ["no tag T_1"], "and no renewal is blamed for it");
 }
 
@@ -138,17 +138,17 @@ fn subscription_not_found_is_the_close_reason_if_eof_follows() {
 fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_resubscription() {
     let mut app = renewing(true);
     app.written();
-    app.ends(REFUSED);
+    app.close_reason(REFUSED);
     reconnect(&mut app);
     app.client.send_frame(&Frame::builder(Command::Unsubscribe).header("id", "x").build()).unwrap();
     app.written();
-    assert_eq!(app.hears(NOT_FOUND.repeat(1000)), NOTHING);
+    assert_eq!(app.receive(NOT_FOUND.repeat(1000)), NOTHING);
     assert_eq!(notices(&mut app), [&["SubscriptionHandle(1)"][..], &["no tag T_1"; 63]].concat());
 }
 
 #[test]
 fn subscription_not_found_is_fatal_with_a_receipt_id() {
-    let told = unsubscribed().hears("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
+    let told = unsubscribed().receive("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
     assert_eq!(told, ["CLOSED by ERROR about 1: No subscription found"]);
 }
 
@@ -157,25 +157,25 @@ fn after_one_resubscription_was_refused_and_dropped_the_next_can_be_named() {
     let mut app = renewing(true);
     for number in 1..=3 {
         app.written();
-        app.ends(REFUSED);
+        app.close_reason(REFUSED);
         let Some(Notice::RenewalRefused { subscription, .. }) = app.client.poll_notice() else {
             panic!("no notice")
         };
         assert_eq!(format!("{subscription:?}"), format!("SubscriptionHandle({number})"));
         app.reconnect(config());
         app.client.unsubscribe(subscription).unwrap();
-        app.connects("CONNECTED\nversion:1.2\n\n\0");
+        app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
     }
 }
 
 #[test]
 fn a_broker_that_confirms_only_sends_gets_no_resubscription_blamed() {
     let mut app = renewing(false);
-    app.ask(1);
-    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
+    app.send_with_receipts(1);
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     reconnect(&mut app);
     app.written();
-    app.ends(REFUSED);
+    app.close_reason(REFUSED);
     assert_eq!(notices(&mut app), NOTHING);
 }
 
@@ -184,7 +184,7 @@ fn notice_distinguishes_a_named_subscribe_from_a_guess() {
     for (header, expected) in [("receipt-id:renewal-1", true), ("message:shutting down", false)] {
         let mut app = renewing(true);
         app.written();
-        app.ends(format!("ERROR\n{header}\n\n\0"));
+        app.close_reason(format!("ERROR\n{header}\n\n\0"));
         let Some(Notice::RenewalRefused { is_named, .. }) = app.client.poll_notice() else {
             panic!("no notice")
         };

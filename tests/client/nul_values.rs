@@ -112,7 +112,7 @@ fn nul_anywhere_else_in_a_head_is_fatal() {
     assert_fatal(ClientEnd::new(config()), "MESSAGE\nk:\0", 1);
     let after_a_tolerated_one = "MESSAGE\nk:\0\nname\0";
     assert_eq!(
-        ClientEnd::connected(V1_2).defect(after_a_tolerated_one),
+        ClientEnd::connected(V1_2).decode_error(after_a_tolerated_one),
         DecodeErrorKind::NulInHead
     );
 }
@@ -129,7 +129,7 @@ fn stricter_settings_refuse_a_nul_in_a_value() {
 
         let mut app = ClientEnd::connected(V1_2);
         app.reconnect(stricter);
-        app.connects("CONNECTED\nversion:1.2\n\n\0");
+        app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
         assert_fatal(app, "MESSAGE\nk:\0", 1);
     }
 }
@@ -137,10 +137,10 @@ fn stricter_settings_refuse_a_nul_in_a_value() {
 #[test]
 fn line_with_a_nul_counts_towards_the_limits() {
     let mut app = ClientEnd::connected_with(limited(|limits| limits.max_headers = 2), V1_2);
-    let error = app.defect("MESSAGE\na:\0\nb:\0\nc:\0\n");
+    let error = app.decode_error("MESSAGE\na:\0\nb:\0\nc:\0\n");
     assert_eq!(error, DecodeErrorKind::TooManyHeaders { limit: 2 });
     let mut app = ClientEnd::connected_with(limited(|limits| limits.max_head_len = 100), V1_2);
-    let error = app.defect(format!("MESSAGE\na:{}", "\0".repeat(100)));
+    let error = app.decode_error(format!("MESSAGE\na:{}", "\0".repeat(100)));
     assert_eq!(error, DecodeErrorKind::HeadTooLong { limit: 100 });
 }
 

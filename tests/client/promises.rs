@@ -32,7 +32,7 @@ impl Story {
     fn step(&mut self, app: &mut ClientEnd, (step, number): Step) {
         match step {
             "send" => self.send(app, if number % 5 == 0 { 5000 } else { 0 }),
-            "write" => self.written += &app.take(number % 80),
+            "write" => self.written += &app.take_bytes(number % 80),
             "write a frame" => {
                 let frame = app.client.outbox().next_frame();
                 self.written.extend(frame.iter().map(|it| String::from_utf8_lossy(&it.bytes)));
@@ -44,7 +44,7 @@ impl Story {
             "eof" => app.client.handle_eof(),
             "lost" => app.client.handle_lost(),
             "disconnect" => _ = app.client.disconnect(app.now),
-            "wait" => app.at(u64::try_from(app.now.as_millis()).unwrap() + number as u64),
+            "wait" => app.advance_to(u64::try_from(app.now.as_millis()).unwrap() + number as u64),
             "poll" => self.poll(app),
             unknown => panic!("{unknown}"),
         }
@@ -97,7 +97,7 @@ impl Story {
             self.poll(app);
         }
         let said: Vec<_> = app.client.unconfirmed().collect();
-        self.written += &app.take(usize::MAX);
+        self.written += &app.take_bytes(usize::MAX);
         assert!(self.queued.starts_with(&self.written) || self.written.starts_with(&self.queued));
         let owed = self.requests.iter().filter(|it| !it.is_confirmed);
         assert!(owed.clone().map(|it| it.receipt).eq(said.iter().map(|it| it.receipt)));
@@ -118,7 +118,7 @@ proptest! {
     fn requests_reported_as_not_written_are_never_written(
         steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..900usize), 1..60),
     ) {
-        let mut app = ClientEnd::beating(config().heart_beat(beats(0, 500)), "500,0");
+        let mut app = ClientEnd::with_heart_beats(config().heart_beat(beats(0, 500)), "500,0");
         let mut story = Story::default();
         for step in steps {
             story.step(&mut app, step);

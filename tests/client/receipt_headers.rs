@@ -18,7 +18,7 @@ fn each_receipt_of_a_burst_has_its_own_headers() {
     for (version, value) in [(V1_0, "a\\cb"), (V1_1, "a:b"), (V1_2, "a:b")] {
         let mut app = ClientEnd::connected(version);
         assert_eq!(result(&app), None);
-        app.ask(200);
+        app.send_with_receipts(200);
         for number in (1..=200).rev() {
             let id = number.to_string();
             let bytes = with_result(&id, &format!("a\\cb{number}"));
@@ -39,18 +39,18 @@ fn untracked_and_disconnect_receipts_have_headers() {
     assert_eq!(app.event(), Some(Event::UnknownReceipt("mine".into())));
     assert_eq!(result(&app).as_deref(), Some("1"));
     let id = app.disconnect();
-    assert_eq!(app.ends(with_result(&id, "2")), CloseReason::Disconnected);
+    assert_eq!(app.close_reason(with_result(&id, "2")), CloseReason::Disconnected);
     assert_eq!(result(&app).as_deref(), Some("2"));
 }
 
 #[test]
 fn earlier_sessions_and_resubscriptions_leave_no_headers() {
     let mut app = ClientEnd::subscribed(V1_2, AckMode::Auto);
-    app.hears(with_result("mine", "1"));
+    app.receive(with_result("mine", "1"));
     app.reconnect(config());
     assert_eq!(result(&app), None);
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
     app.written();
-    assert_eq!(app.hears(with_result("renewal-1", "2")), NOTHING);
+    assert_eq!(app.receive(with_result("renewal-1", "2")), NOTHING);
     assert_eq!(result(&app), None);
 }

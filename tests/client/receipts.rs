@@ -22,11 +22,11 @@ fn pending(app: &ClientEnd) -> Vec<String> {
 fn receipts_are_matched_by_id_in_any_order() {
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected(version);
-        app.ask(3);
+        app.send_with_receipts(3);
         assert_eq!(pending(&app), ["1", "2", "3"]);
-        assert_eq!(app.hears([receipt("2"), receipt("1")].concat()), ["RECEIPT 2", "RECEIPT 1"]);
+        assert_eq!(app.receive([receipt("2"), receipt("1")].concat()), ["RECEIPT 2", "RECEIPT 1"]);
         assert_eq!(pending(&app), ["3"]);
-        assert_eq!(app.hears(receipt("3")), ["RECEIPT 3"]);
+        assert_eq!(app.receive(receipt("3")), ["RECEIPT 3"]);
         assert_eq!(pending(&app), NOTHING);
     }
 }
@@ -48,12 +48,12 @@ fn the_receipt_event_has_the_issued_id() {
 #[test]
 fn a_receipt_without_a_request_is_unknown() {
     let mut app = ClientEnd::connected(V1_2);
-    app.ask(1);
+    app.send_with_receipts(1);
     let issued = app.client.next_receipt();
     for unknown in ["nobody", "", "01", "+1", " 1", &issued.to_string(), "18446744073709551617"] {
-        assert_eq!(app.hears(receipt(unknown)), [format!("RECEIPT {unknown}, unknown")]);
+        assert_eq!(app.receive(receipt(unknown)), [format!("RECEIPT {unknown}, unknown")]);
     }
-    assert_eq!(app.hears(receipt("1").repeat(2)), ["RECEIPT 1", "RECEIPT 1, unknown"]);
+    assert_eq!(app.receive(receipt("1").repeat(2)), ["RECEIPT 1", "RECEIPT 1, unknown"]);
     app.feed(receipt("a\\cb"));
     assert_eq!(app.event(), Some(Event::UnknownReceipt("a:b".into())), "unescaped");
 }
@@ -64,7 +64,7 @@ fn a_receipt_without_an_id_ends_the_session() {
     let missing = ProtocolError::MissingHeader { command: Command::Receipt, name: "receipt-id" };
     for version in [V1_0, V1_1, V1_2] {
         let mut app = ClientEnd::connected(version);
-        assert_eq!(app.ends("RECEIPT\n\n\0"), CloseReason::Protocol(missing.clone()));
+        assert_eq!(app.close_reason("RECEIPT\n\n\0"), CloseReason::Protocol(missing.clone()));
     }
 }
 
@@ -85,20 +85,20 @@ fn a_pending_receipt_is_refused_to_a_second_request() {
     let frame = Frame::builder(Command::Begin).header("receipt", "1").build();
     assert_eq!(app.client.send_frame(&frame).err(), duplicate);
     assert_eq!(app.written(), NOTHING);
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
     assert_eq!(app.client.send(&request), Ok(()), "free again");
 }
 
 #[test]
 fn pending_receipts_are_limited() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_pending_receipts = 2), V1_2);
-    app.ask(2);
+    app.send_with_receipts(2);
     let third = app.client.next_receipt();
     let request = SendRequest::new("/q").receipt(third);
     let limit = RequestError::Full(LimitExceeded { kind: LimitKind::PendingReceipts, max: 2 });
     assert_eq!(app.client.send(&request), Err(limit));
     app.client.send(&SendRequest::new("/q")).unwrap();
-    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     assert_eq!(app.client.send(&request), Ok(()));
 }
 
@@ -116,7 +116,7 @@ fn raw_frame_cannot_use_an_unissued_receipt_id() {
     assert_eq!(pending(&app), ["1"]);
     assert_eq!(app.client.send_frame(&frame("1")), Err(UsageError::DuplicateReceipt.into()));
     let receipts = [receipt("mine"), receipt("1")].concat();
-    assert_eq!(app.hears(receipts), ["RECEIPT mine, unknown", "RECEIPT 1"]);
+    assert_eq!(app.receive(receipts), ["RECEIPT mine, unknown", "RECEIPT 1"]);
     let reserved = Err(RequestError::from(UsageError::ReservedNumber("receipt")));
     for receipt in ["2", "3", "907", "18446744073709551615", "99999999999999999999"] {
         assert_eq!(app.client.send_frame(&frame(receipt)), reserved, "{receipt}");
@@ -156,14 +156,14 @@ fn unconfirmed_reports_whether_a_byte_was_written() {
 fn receipt_marks_earlier_requests_as_received() {
     use Sent::{NotWritten, Received, Written};
     let mut app = ClientEnd::connected(V1_2);
-    app.ask(4);
+    app.send_with_receipts(4);
     queue(&mut app, 1);
-    assert_eq!(app.hears(receipt("3")), ["RECEIPT 3"]);
+    assert_eq!(app.receive(receipt("3")), ["RECEIPT 3"]);
     assert_eq!(pending(&app), ["1", "2", "4", "5"]);
     assert_eq!(sent(&app), [Received, Received, Written, NotWritten]);
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
     assert_eq!(sent(&app), [Received, Written, NotWritten], "it says nothing of later ones");
-    assert_eq!(app.hears("ERROR\nreceipt-id:4\n\n\0"), ["CLOSED by ERROR about 4: "]);
+    assert_eq!(app.receive("ERROR\nreceipt-id:4\n\n\0"), ["CLOSED by ERROR about 4: "]);
     assert_eq!(
         (pending(&app), sent(&app)),
         (vec!["2".into(), "5".into()], vec![Received, NotWritten])
@@ -179,7 +179,7 @@ fn received_follows_the_order_of_the_requests() {
         app.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
     }
     app.written();
-    app.hears(receipt("2"));
+    app.receive(receipt("2"));
     assert_eq!(sent(&app), [Sent::Written], "1 was queued behind 2");
 }
 
@@ -187,12 +187,12 @@ fn received_follows_the_order_of_the_requests() {
 #[test]
 fn disconnect_receipt_marks_every_request_as_received() {
     let mut app = ClientEnd::connected(V1_2);
-    app.ask(2);
+    app.send_with_receipts(2);
     assert_eq!(app.deadline(), None, "by default a receipt has no deadline");
     let last = app.disconnect();
     assert_eq!(pending(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
     assert_eq!((&*last, &*app.client.next_receipt().to_string()), ("3", "4"));
-    assert_eq!(app.hears(receipt(&last)), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
     assert_eq!(sent(&app), [Sent::Received; 2]);
 }
 
@@ -203,13 +203,13 @@ fn a_receipt_of_a_partly_written_request_is_unknown() {
     let frame = "SEND\ndestination:/q\nreceipt:1\n\n\0".len();
     for written in [0, 1, frame - 2] {
         app.client.outbox().advance(written);
-        assert_eq!(app.hears(receipt("1")), ["RECEIPT 1, unknown"], "{written} bytes more");
+        assert_eq!(app.receive(receipt("1")), ["RECEIPT 1, unknown"], "{written} bytes more");
     }
     assert_eq!(pending(&app), ["1", "2"]);
     app.client.outbox().advance(1);
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"], "with its NUL");
-    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2, unknown"]);
-    let reason = app.ends("ERROR\nreceipt-id:2\n\n\0");
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"], "with its NUL");
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2, unknown"]);
+    let reason = app.close_reason("ERROR\nreceipt-id:2\n\n\0");
     assert!(matches!(reason, CloseReason::Error { receipt: None, .. }), "nor can it have failed");
     assert_eq!(sent(&app), [Sent::NotWritten]);
 }
@@ -221,26 +221,26 @@ fn a_receipt_of_a_partly_written_disconnect_is_unknown() {
     let frame = "DISCONNECT\nreceipt:1\n\n\0".len();
     for written in [0, frame - 1] {
         app.client.outbox().advance(written);
-        assert_eq!(app.hears(receipt("1")), ["RECEIPT 1, unknown"]);
+        assert_eq!(app.receive(receipt("1")), ["RECEIPT 1, unknown"]);
     }
     app.client.outbox().advance(1);
-    assert_eq!(app.hears(receipt("1")), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt("1")), ["CLOSED Disconnected"]);
 }
 
 /// requirements ER-005, ER-010
 #[test]
 fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let mut app = ClientEnd::connected(V1_2);
-    app.ask(3);
-    let reason = app.ends("ERROR\nreceipt-id:2\nmessage:no such queue\n\n\0");
+    app.send_with_receipts(3);
+    let reason = app.close_reason("ERROR\nreceipt-id:2\nmessage:no such queue\n\n\0");
     let CloseReason::Error { frame, receipt: Some(failed) } = reason else { panic!("{reason:?}") };
     assert_eq!(failed.to_string(), "2");
     assert_eq!(frame.header("message").as_deref(), Some("no such queue"));
     assert_eq!(pending(&app), ["1", "3"], "the one that failed is not in doubt");
     for bytes in ["ERROR\nreceipt-id:9\n\n\0", "ERROR\nreceipt-id:x\n\n\0", "ERROR\n\n\0"] {
         let mut app = ClientEnd::connected(V1_2);
-        app.ask(1);
-        assert!(matches!(app.ends(bytes), CloseReason::Error { receipt: None, .. }));
+        app.send_with_receipts(1);
+        assert!(matches!(app.close_reason(bytes), CloseReason::Error { receipt: None, .. }));
         assert_eq!(pending(&app), ["1"]);
     }
 }
@@ -262,11 +262,11 @@ fn with_receipt_timeout() -> ClientEnd {
 #[test]
 fn overdue_receipt_is_reported_without_ending_the_session() {
     let mut app = with_receipt_timeout();
-    app.at(100);
-    app.ask(1);
+    app.advance_to(100);
+    app.send_with_receipts(1);
     assert_eq!(app.deadline(), Some(1100), "the time starts at the first poll");
-    app.at(600);
-    app.ask(1);
+    app.advance_to(600);
+    app.send_with_receipts(1);
     assert_eq!(app.deadline(), Some(1100));
     assert_eq!(app.events_at(1099), NOTHING);
     app.now = ms(1100);
@@ -274,13 +274,13 @@ fn overdue_receipt_is_reported_without_ending_the_session() {
     assert_eq!(app.deadline(), Some(1600), "which is said once");
     assert_eq!(app.events(), ["RECEIPT 1 is overdue"]);
     assert_eq!(app.client.unconfirmed().count(), 2, "it can still come");
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
-    app.at(1600);
-    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"], "what has come is not overdue");
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
+    app.advance_to(1600);
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"], "what has come is not overdue");
     assert_eq!((app.events(), app.deadline()), (vec![], None));
-    app.at(5000);
-    app.ask(1);
-    app.at(5000);
+    app.advance_to(5000);
+    app.send_with_receipts(1);
+    app.advance_to(5000);
     assert_eq!(app.events_at(6000), ["RECEIPT 3 is overdue"], "each once");
     assert_eq!((app.events_at(9000), app.deadline()), (vec![], None));
     assert_eq!(app.client.unconfirmed().count(), 1);
@@ -290,9 +290,9 @@ fn overdue_receipt_is_reported_without_ending_the_session() {
 fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
     for is_lost in [false, true] {
         let mut app = with_receipt_timeout();
-        app.at(0);
-        app.ask(1);
-        app.at(500);
+        app.advance_to(0);
+        app.send_with_receipts(1);
+        app.advance_to(500);
         if is_lost {
             app.client.handle_lost();
         } else {
@@ -303,10 +303,10 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
         assert_eq!(app.events_at(2000), NOTHING);
         app.reconnect(config().receipt_timeout(ms(1000)));
         app.written();
-        app.connects("CONNECTED\nversion:1.2\n\n\0");
+        app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
         assert_eq!(app.events_at(9000), NOTHING);
-        app.ask(1);
-        app.at(9001);
+        app.send_with_receipts(1);
+        app.advance_to(9001);
         assert_eq!(app.events_at(10_001), ["RECEIPT 2 is overdue"]);
     }
 }
@@ -315,12 +315,12 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
 #[test]
 fn confirmed_receipts_are_forgotten_while_an_older_one_is_pending() {
     let mut app = with_receipt_timeout();
-    app.at(0);
-    app.ask(1);
+    app.advance_to(0);
+    app.send_with_receipts(1);
     for number in 2..200 {
-        app.ask(1);
-        app.at(number);
-        assert_eq!(app.hears(receipt(&number.to_string())), [format!("RECEIPT {number}")]);
+        app.send_with_receipts(1);
+        app.advance_to(number);
+        assert_eq!(app.receive(receipt(&number.to_string())), [format!("RECEIPT {number}")]);
     }
     assert_eq!(app.deadline(), Some(1002), "that of the first");
     assert_eq!(app.events_at(1002), ["RECEIPT 1 is overdue"]);
@@ -330,12 +330,12 @@ fn confirmed_receipts_are_forgotten_while_an_older_one_is_pending() {
 #[test]
 fn a_receipt_that_waits_in_the_socket_during_a_slow_handler_is_not_overdue() {
     let mut app = with_receipt_timeout();
-    app.ask(2);
+    app.send_with_receipts(2);
     assert_eq!(app.deadline(), Some(1000));
-    assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+    assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
     app.now = ms(1050);
     assert_eq!((app.events(), app.deadline(), app.events()), (vec![], Some(1150), vec![]));
-    assert_eq!(app.hears(receipt("1")), ["RECEIPT 1"]);
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
     assert_eq!(app.deadline(), Some(1150));
     assert_eq!(app.events_at(1151), ["RECEIPT 2 is overdue"]);
 }
@@ -344,10 +344,10 @@ fn a_receipt_that_waits_in_the_socket_during_a_slow_handler_is_not_overdue() {
 fn no_receipt_is_overdue_while_the_session_does_not_read() {
     let narrow = limited(|it| it.max_inbox_len = 10).receipt_timeout(ms(1000));
     let mut app = ClientEnd::connected_with(narrow, V1_2);
-    app.ask(1);
+    app.send_with_receipts(1);
     app.feed(message("0", "m"));
     for at in [0, 1000, 3000] {
-        app.at(at);
+        app.advance_to(at);
         assert!(!app.wants_read());
     }
     // The driver has waited to the deadline, but it was not reading.
@@ -360,13 +360,13 @@ fn no_receipt_is_overdue_while_the_session_does_not_read() {
 #[test]
 fn reused_receipt_id_gets_a_full_timeout_and_is_overdue_once() {
     let mut app = with_receipt_timeout();
-    app.ask(1);
+    app.send_with_receipts(1);
     let request = SendRequest::new("/q").receipt(app.client.next_receipt());
     app.client.send(&request).unwrap();
     app.written();
-    app.at(0);
-    app.at(900);
-    assert_eq!(app.hears(receipt("2")), ["RECEIPT 2"]);
+    app.advance_to(0);
+    app.advance_to(900);
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     app.client.send(&request).unwrap();
     for (at, told) in [(1000, "RECEIPT 1 is overdue"), (1900, "RECEIPT 2 is overdue")] {
         assert_eq!(app.deadline(), Some(at.into()));
@@ -381,7 +381,7 @@ fn receipt_timeout_fires_although_the_inbox_never_empties() {
     for max_inbox_len in [0, 500, usize::MAX] {
         let config = limited(|it| it.max_inbox_len = max_inbox_len).receipt_timeout(ms(1000));
         let mut app = ClientEnd::connected_with(config, V1_2);
-        app.ask(1);
+        app.send_with_receipts(1);
         let mut buffered = 0;
         loop {
             if app.wants_read() && buffered < 10 {
@@ -402,7 +402,7 @@ fn receipt_timeout_fires_although_the_inbox_never_empties() {
 #[test]
 fn slow_consumer_gets_the_timeout_after_one_more_read() {
     let mut app = with_receipt_timeout();
-    app.ask(2);
+    app.send_with_receipts(2);
     let mut reported = Vec::new();
     // The deadline passes during the first read's messages. The second read ends with a receipt.
     for last in ["", &receipt("1")] {
@@ -420,7 +420,7 @@ fn slow_consumer_gets_the_timeout_after_one_more_read() {
 fn zero_receipt_timeout_does_not_spin_while_reading_is_paused() {
     let config = limited(|it| it.max_inbox_len = 10).receipt_timeout(Duration::ZERO);
     let mut app = ClientEnd::connected_with(config, V1_2);
-    app.ask(1);
+    app.send_with_receipts(1);
     app.feed(message("0", "m"));
     assert_eq!((app.wants_read(), app.deadline()), (false, Some(100)));
     assert_eq!((app.events(), app.wants_read()), (vec!["MESSAGE m".into()], true));
@@ -440,5 +440,5 @@ fn untracked_receipt_has_no_limit_or_deadline_and_cannot_collide() {
     app.client.send(&request.untracked_receipt("t:1")).unwrap();
     assert_eq!(app.written(), ["SEND\ndestination:/q\nreceipt:t\\c1\n\n\0"]);
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
-    assert_eq!(app.hears(receipt("t\\c1")), ["RECEIPT t:1, unknown"]);
+    assert_eq!(app.receive(receipt("t\\c1")), ["RECEIPT t:1, unknown"]);
 }

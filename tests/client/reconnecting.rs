@@ -35,7 +35,7 @@ fn live_subscriptions_are_resubscribed_before_the_connected_event() {
     app.reconnect(config());
     connect(&mut app, V1_1);
     assert_eq!(app.written(), NOTHING);
-    let connected = app.connects("");
+    let connected = app.receive_connected("");
     assert_eq!(connected.not_renewed(), []);
     assert_eq!(
         app.written(),
@@ -103,8 +103,8 @@ fn reconnect_returns_the_unconfirmed_requests() {
         app.send_with_receipt();
     }
     app.written();
-    assert_eq!(app.hears("RECEIPT\nreceipt-id:2\n\n\0"), ["RECEIPT 2, unknown"], "long gone");
-    assert_eq!(app.hears("RECEIPT\nreceipt-id:4\n\n\0"), ["RECEIPT 4"]);
+    assert_eq!(app.receive("RECEIPT\nreceipt-id:2\n\n\0"), ["RECEIPT 2, unknown"], "long gone");
+    assert_eq!(app.receive("RECEIPT\nreceipt-id:4\n\n\0"), ["RECEIPT 4"]);
 }
 
 /// Of another client, even if both have done the same, or of an earlier session of this one.
@@ -180,7 +180,7 @@ fn a_subscription_that_cannot_be_resubscribed_ends() {
     let plain = app.subscribe_to("/q", AckMode::Auto);
     app.reconnect(config());
     connect(&mut app, V1_0);
-    let connected = app.connects("");
+    let connected = app.receive_connected("");
     assert_eq!(connected.not_renewed(), [odd]);
     assert_eq!(app.written(), ["SUBSCRIBE\nid:2\ndestination:/q\nreceipt:renewal-2\n\n\0"]);
     assert_eq!(app.client.unsubscribe(odd), Err(UsageError::UnknownSubscription.into()));
@@ -193,14 +193,14 @@ fn a_client_reconnects_in_any_state() {
     let ways: [fn(&mut ClientEnd); 5] = [
         |app| _ = app.reconnect(config()),
         |app| _ = app.client.disconnect(app.now),
-        |app| _ = app.hears_eof(),
-        |app| _ = app.take(3),
+        |app| _ = app.receive_eof(),
+        |app| _ = app.take_bytes(3),
         |app| app.feed("MESSAGE\nsubscr"),
     ];
     for to_the_state in ways {
         let mut app = ClientEnd::connected(V1_2);
         app.subscribe_to("/a", AckMode::Auto);
-        app.at(50_000);
+        app.advance_to(50_000);
         to_the_state(&mut app);
         app.reconnect(config());
         assert_eq!(app.deadline(), Some(60_000));
@@ -223,7 +223,7 @@ fn a_refused_reconnect_leaves_the_session_unchanged() {
     assert_eq!(refused(limited_to(1)), Some(RequestError::Full(limit)));
     assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()));
     assert_eq!(app.written().len(), 3);
-    assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
+    assert_eq!(app.receive("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     let accepted = app.client.reconnect(limited_to(2), app.now);
     assert_eq!(accepted.err(), None, "as many as there are");
 }
@@ -240,7 +240,7 @@ fn a_refused_subscription_can_be_dropped_before_resubscription() {
     let bad = app.client.subscribe(&bad).unwrap();
     app.written();
     let refused = "ERROR\nreceipt-id:1\nmessage:access refused\n\n\0";
-    assert_eq!(app.hears(refused), ["CLOSED by ERROR about 1: access refused"]);
+    assert_eq!(app.receive(refused), ["CLOSED by ERROR about 1: access refused"]);
     assert_eq!(app.client.unsubscribe(bad), Err(RequestError::Ended), "a session that has ended");
 
     next_session(&mut app);
@@ -250,7 +250,7 @@ fn a_refused_subscription_can_be_dropped_before_resubscription() {
     ];
     assert_eq!(app.written(), again, "as long as nobody drops it");
     assert_eq!(
-        app.hears("ERROR\nmessage:access refused\n\n\0"),
+        app.receive("ERROR\nmessage:access refused\n\n\0"),
         ["CLOSED by ERROR: access refused"]
     );
 
@@ -258,7 +258,7 @@ fn a_refused_subscription_can_be_dropped_before_resubscription() {
     assert_eq!(app.client.unsubscribe(bad), Ok(()));
     assert_eq!(app.client.unsubscribe(bad), Err(RequestError::NotConnected), "nothing to drop");
     connect(&mut app, V1_2);
-    let connected = app.connects("");
+    let connected = app.receive_connected("");
     assert_eq!(connected.not_renewed(), [], "it is gone, and nothing is said of it");
     assert_eq!(app.written(), again[..1]);
     assert_eq!(app.message(message("1", "m")).subscription(), Some(good));
@@ -286,7 +286,7 @@ fn unsubscribe_before_connected_queues_nothing() {
     assert_eq!(app.client.unsubscribe(subscription), Ok(()));
     assert_eq!((app.written(), connect.len()), (vec![], 1));
     assert_eq!(app.client.unconfirmed().count(), 0);
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
     assert_eq!(app.written(), NOTHING);
     assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()), "still free");
     let again = app.client.subscribe(&SubscribeRequest::new("/q").id("named"));
@@ -304,7 +304,7 @@ fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
         receipt
     });
     app.client.outbox().next_frame();
-    assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
+    assert_eq!(app.receive("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     assert_eq!(app.client.unsubscribe(durable), unknown, "not in the same session");
     app.reconnect(config());
     next_session(&mut app);
@@ -349,8 +349,8 @@ fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
 fn reconnect_resets_the_stats() {
     let mut app = ClientEnd::new(config());
     let connect = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0".len();
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
-    assert_eq!(app.hears("\nERROR\n\n\0").len(), 1);
+    app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
+    assert_eq!(app.receive("\nERROR\n\n\0").len(), 1);
     let stats = app.client.stats();
     assert_eq!((stats.frames_received, stats.frames_queued, stats.errors), (2, 1, 1));
     assert_eq!((stats.bytes_written, stats.max_outbox_len), (connect as u64, connect));

@@ -290,7 +290,7 @@ fn full_outbox_allows_only_commit_abort_and_disconnect() {
 fn frames_are_read_when_the_outbox_is_full() {
     let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
     app.client.send(&SendRequest::new("/q").body("x".repeat(100))).unwrap();
-    assert_eq!(app.hears(message("0", "m")), ["MESSAGE m"]);
+    assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl State {
             Self::Connecting => it.app = ClientEnd::new(config()),
             Self::Connected => {}
             Self::Disconnecting => assert_eq!(it.app.disconnect(), "2"),
-            Self::Closed => _ = it.app.ends("ERROR\nmessage:x\n\n\0"),
+            Self::Closed => _ = it.app.close_reason("ERROR\nmessage:x\n\n\0"),
         }
         it
     }
@@ -68,12 +68,12 @@ fn each_frame_has_its_event_in_each_state() {
         for (state, event) in STATES.into_iter().zip(events) {
             let unexpected = format!("CLOSED Protocol(UnexpectedFrame({command:?}))");
             let event = if event == "!" { &unexpected } else { event };
-            assert_eq!(state.scene().app.hears(&frame), [event], "{state:?}");
+            assert_eq!(state.scene().app.receive(&frame), [event], "{state:?}");
         }
-        assert_eq!(State::Closed.scene().app.hears(frame + "BOGUS\n"), NOTHING);
+        assert_eq!(State::Closed.scene().app.receive(frame + "BOGUS\n"), NOTHING);
     }
     for state in &STATES[..3] {
-        assert_eq!(state.scene().app.defect("BOGUS\n\n\0"), DecodeErrorKind::UnknownCommand);
+        assert_eq!(state.scene().app.decode_error("BOGUS\n\n\0"), DecodeErrorKind::UnknownCommand);
     }
 }
 
@@ -87,7 +87,7 @@ fn the_end_of_the_transport_ends_every_state() {
     ] {
         let [mut ended, mut lost] = [state.scene().app, state.scene().app];
         lost.client.handle_lost();
-        assert_eq!([ended.hears_eof().concat(), lost.events().concat()], [by_eof, by_loss]);
+        assert_eq!([ended.receive_eof().concat(), lost.events().concat()], [by_eof, by_loss]);
         assert!(ended.is_finished() && lost.is_finished() && !lost.has_closed_write());
     }
 }
@@ -97,7 +97,7 @@ fn frames_before_eof_are_delivered_and_half_a_frame_fails() {
     for state in [State::Connected, State::Disconnecting] {
         let mut app = state.scene().app;
         app.feed(message("0", "1") + "MESSA");
-        let told = app.hears_eof();
+        let told = app.receive_eof();
         assert_eq!(told.len(), 2);
         assert_eq!(told[0], "MESSAGE 1");
         assert!(told[1].contains("{ kind: Truncated, "));

@@ -25,7 +25,7 @@ fn each_transaction_gets_a_new_number() {
                 "ABORT\ntransaction:1\n\n\0",
             ]
         );
-        assert_eq!(app.hears("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
+        assert_eq!(app.receive("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     }
 }
 
@@ -42,7 +42,7 @@ fn failed_commit_or_abort_returns_the_transaction() {
         app.client.abort(EndTransaction::new(token).receipt(drawn)).unwrap_err();
     assert_eq!(error, UsageError::DuplicateReceipt.into());
     assert_eq!(app.written(), NOTHING);
-    app.hears(receipt("1"));
+    app.receive(receipt("1"));
     app.client.abort(EndTransaction::new(token).receipt(drawn)).unwrap();
     assert_eq!(app.written(), ["ABORT\ntransaction:1\nreceipt:1\n\n\0"]);
 }
@@ -51,7 +51,7 @@ fn failed_commit_or_abort_returns_the_transaction() {
 fn a_transaction_that_is_refused_takes_no_number() {
     let mut app = ClientEnd::new(config());
     assert_eq!(app.client.begin(), Err(RequestError::NotConnected));
-    app.hears("CONNECTED\nversion:1.2\n\n\0");
+    app.receive("CONNECTED\nversion:1.2\n\n\0");
     let transaction = app.client.begin().unwrap();
     assert_eq!(format!("{transaction:?}"), "Transaction(1)");
 }
@@ -72,7 +72,7 @@ fn only_finished_ids_are_reused_and_only_in_that_session() {
 
     app.client.commit(reused).unwrap();
     app.client.reconnect(config(), app.now).unwrap();
-    app.connects("CONNECTED\nversion:1.2\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
     let fresh = app.client.begin().unwrap();
     app.client.abort(fresh).unwrap();
     app.written();

@@ -7,13 +7,13 @@ const FRAMED: [Command; 3] = [Command::Send, Command::Message, Command::Error];
 
 #[test]
 fn body_with_content_length_may_contain_nul() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in FRAMED {
             for body in [&b"a\0b\0c"[..], b"\0\0\0\0\0", b"abcd\0", b"\n\n\0\n\n"] {
                 let head = format!("{command}\nid:1\ncontent-length:5\n\n");
                 let bytes = [head.as_bytes(), body, b"\0"].concat();
                 let expected = frame(command, &[("id", "1"), ("content-length", "5")], body);
-                assert_eq!(either(version, &bytes), whole([expected]));
+                assert_eq!(decode_both(version, &bytes), complete([expected]));
             }
         }
     }
@@ -27,38 +27,38 @@ fn terminating_nul_is_consumed_with_its_frame() {
     let bytes = b"MESSAGE\nmessage-id:1\ncontent-length:1\n\nA\0\
         MESSAGE\nmessage-id:2\ncontent-length:0\n\n\0\
         MESSAGE\nmessage-id:3\ncontent-length:1\n\nB\0";
-    for version in ANY {
+    for version in ANY_VERSION {
         let expected = [message("1", "1", b"A"), message("2", "0", b""), message("3", "1", b"B")];
-        assert_eq!(either(version, bytes), whole(expected));
+        assert_eq!(decode_both(version, bytes), complete(expected));
     }
 }
 
 #[test]
 fn missing_nul_after_the_body_is_fatal() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in FRAMED {
             let head = format!("RECEIPT\n\n\0{command}\ncontent-length:3\n\n");
             let nul = head.len() as u64 + 3;
             let before = [frame(Command::Receipt, &[], b"")];
             for byte in (1..=u8::MAX).step_by(quick_or_full(9, 1)) {
                 let bytes = [head.as_bytes(), b"hel", &[byte]].concat();
-                assert_eq!(either(version, &bytes), failed(before.clone(), MissingNul, nul));
+                assert_eq!(decode_both(version, &bytes), failed(before.clone(), MissingNul, nul));
             }
             let bytes = [head.as_bytes(), b"hello\0RECEIPT\n\n\0"].concat();
-            assert_eq!(either(version, &bytes), failed(before, MissingNul, nul));
+            assert_eq!(decode_both(version, &bytes), failed(before, MissingNul, nul));
         }
     }
 }
 
 #[test]
 fn short_body_waits_and_is_truncated_at_eof() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let bytes = b"SEND\ndestination:/queue/a\ncontent-length:10\n\nabc\0";
-        assert_eq!(either(version, bytes), waiting([], bytes, bytes.len() as u64));
+        assert_eq!(decode_both(version, bytes), incomplete([], bytes, bytes.len() as u64));
         let headers = [("destination", "/queue/a"), ("content-length", "10")];
         let eaten = [bytes, &b"SEND\n\n\0"[..]].concat();
         let expected = frame(Command::Send, &headers, b"abc\0SEND\n\n");
-        assert_eq!(either(version, &eaten), whole([expected]), "a legal body");
+        assert_eq!(decode_both(version, &eaten), complete([expected]), "a legal body");
     }
     for version in Version::ALL {
         let mut setup = Setup::of(version);
@@ -70,13 +70,13 @@ fn short_body_waits_and_is_truncated_at_eof() {
 
 #[test]
 fn a_negative_length_is_malformed_on_every_command() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in Command::ALL {
             for value in ["+1", "-1", "-0", "-99999999999999999999"] {
                 let line = format!("{command}\ncontent-length:");
                 let bytes = format!("{line}{value}\n\nhello\0");
                 let expected = failed([], InvalidContentLength, line.len() as u64);
-                assert_eq!(either(version, &bytes), expected);
+                assert_eq!(decode_both(version, &bytes), expected);
             }
         }
     }
@@ -86,53 +86,53 @@ fn a_negative_length_is_malformed_on_every_command() {
 fn length_must_be_decimal_and_within_the_limit() {
     const LINE: &str = "SEND\ndestination:/q\ncontent-length:";
     let at = LINE.len() as u64;
-    for version in ANY {
+    for version in ANY_VERSION {
         for value in
             ["", "abc", "+5", "5abc", "0x5", "5.0", "5,5", "1e3", "5 5", "\u{665}", "\x0b5"]
         {
             let bytes = format!("{LINE}{value}\n\nhello\0");
-            let outcome = either(version, &bytes);
+            let outcome = decode_both(version, &bytes);
             assert_eq!(outcome, failed([], InvalidContentLength, at), "{value:?}");
         }
         let limit = if version.is_some() { 16 << 20 } else { 16 << 10 };
         for value in ["18446744073709551615", "18446744073709551616", &"9".repeat(40), "16777217"] {
             let bytes = format!("{LINE}{value}\n\n");
-            let outcome = either(version, &bytes);
+            let outcome = decode_both(version, &bytes);
             assert_eq!(outcome, failed([], BodyTooLong { limit }, at), "at once: {value}");
         }
         let bytes = format!("{LINE}005\n\nhello\0");
         let headers = [("destination", "/q"), ("content-length", "005")];
-        let expected = whole([frame(Command::Send, &headers, b"hello")]);
-        assert_eq!(either(version, &bytes), expected, "zeros are digits");
+        let expected = complete([frame(Command::Send, &headers, b"hello")]);
+        assert_eq!(decode_both(version, &bytes), expected, "zeros are digits");
     }
     for (version, value) in [(None, " 5 \t"), (Some(V1_0), "5 \t")] {
         let headers = [("destination", "/q"), ("content-length", value)];
-        let expected = whole([frame(Command::Send, &headers, b"hello")]);
-        assert_eq!(either(version, format!("{LINE} 5 \t\n\nhello\0").as_bytes()), expected);
+        let expected = complete([frame(Command::Send, &headers, b"hello")]);
+        assert_eq!(decode_both(version, format!("{LINE} 5 \t\n\nhello\0").as_bytes()), expected);
     }
     for version in [V1_1, V1_2] {
         for value in [" 5", "5 ", " 5 ", "\t5"] {
             let bytes = format!("{LINE}{value}\n\nhello\0");
             let expected = failed([], InvalidContentLength, at);
-            assert_eq!(either(version, &bytes), expected, "{value:?}");
+            assert_eq!(decode_both(version, &bytes), expected, "{value:?}");
         }
     }
 }
 
 #[test]
 fn length_is_ignored_on_a_bodyless_command() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in Command::ALL.into_iter().filter(|command| !command.may_have_body()) {
             for len in ["5", "0", "18446744073709551616"] {
                 let head = format!("{command}\nmessage-id:7\ncontent-length:{len}\n\n");
                 let bytes = format!("{head}\0SEND\ndestination:/q\n\nx\0");
                 let copied = frame(command, &[("message-id", "7"), ("content-length", len)], b"");
                 let send = frame(Command::Send, &[("destination", "/q")], b"x");
-                assert_eq!(either(version, &bytes), whole([copied, send]));
+                assert_eq!(decode_both(version, &bytes), complete([copied, send]));
             }
             if version >= Some(V1_1) {
                 let head = format!("{command}\ncontent-length:1\n\n");
-                let outcome = either(version, format!("{head}x\0").as_bytes());
+                let outcome = decode_both(version, format!("{head}x\0").as_bytes());
                 assert_eq!(outcome, failed([], UnexpectedBody, head.len() as u64));
             }
         }
@@ -142,14 +142,14 @@ fn length_is_ignored_on_a_bodyless_command() {
 #[test]
 fn length_excludes_the_terminating_nul() {
     let headers = |len| [("content-length", len), ("message", "m")];
-    for version in ANY {
-        let expected = whole([frame(Command::Error, &headers("4"), b"body")]);
-        assert_eq!(either(version, b"ERROR\ncontent-length:4\nmessage:m\n\nbody\0"), expected);
+    for version in ANY_VERSION {
+        let expected = complete([frame(Command::Error, &headers("4"), b"body")]);
+        assert_eq!(decode_both(version, b"ERROR\ncontent-length:4\nmessage:m\n\nbody\0"), expected);
         let counted = b"ERROR\ncontent-length:5\nmessage:m\n\nbody\0";
-        assert_eq!(either(version, counted), waiting([], counted, counted.len() as u64));
+        assert_eq!(decode_both(version, counted), incomplete([], counted, counted.len() as u64));
         for after in [&b"\n"[..], b"ERROR\n\n\0"] {
             let expected = failed([], MissingNul, counted.len() as u64);
-            assert_eq!(either(version, [counted, after].concat()), expected);
+            assert_eq!(decode_both(version, [counted, after].concat()), expected);
         }
     }
 }
@@ -165,11 +165,11 @@ fn limits_are_per_frame_and_not_per_connection() {
         (b"SEND\na:1\ncontent-length:8\n\nabcdefgh\0\n", [("a", "1"), ("content-length", "8")]),
     ];
     for (bytes, headers) in frames {
-        for version in ANY {
+        for version in ANY_VERSION {
             setup.version = version;
             let frame = frame(Command::Send, &headers, b"abcdefgh");
             let outcome = setup.outcome(&bytes.repeat(10));
-            assert_eq!(outcome, whole(vec![[frame, Eol]; 10].concat()));
+            assert_eq!(outcome, complete(vec![[frame, Eol]; 10].concat()));
         }
     }
 }
@@ -178,15 +178,15 @@ fn limits_are_per_frame_and_not_per_connection() {
 fn conflicting_lengths_follow_the_malformed_header_policy() {
     let first = "SEND\ncontent-length:3\ncontent-length:";
     let bytes = format!("{first}5\n\nabc\0");
-    for version in ANY {
+    for version in ANY_VERSION {
         let expected = failed([], ConflictingContentLength, first.len() as u64);
-        assert_eq!(reject(version, &bytes), expected);
+        assert_eq!(decode_strict(version, &bytes), expected);
         let headers = [("content-length", "3"), ("content-length", "5")];
-        let expected = whole([frame(Command::Send, &headers, b"abc")]);
-        assert_eq!(keep(version, &bytes), expected);
+        let expected = complete([frame(Command::Send, &headers, b"abc")]);
+        assert_eq!(decode_lenient(version, &bytes), expected);
         let same = format!("{first}03\n\nabc\0");
         let headers = [("content-length", "3"), ("content-length", "03")];
-        let expected = whole([frame(Command::Send, &headers, b"abc")]);
-        assert_eq!(either(version, same.as_bytes()), expected, "the same number");
+        let expected = complete([frame(Command::Send, &headers, b"abc")]);
+        assert_eq!(decode_both(version, same.as_bytes()), expected, "the same number");
     }
 }

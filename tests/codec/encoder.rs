@@ -32,7 +32,7 @@ fn header_names_are_escaped_too_and_never_empty() {
     for version in [V1_1, V1_2] {
         assert_eq!(written(&message, version), Ok(bytes.into()));
         let decoded = frame(Command::Message, &[("a:b\n\\", "v")], b"");
-        assert_eq!(either(version, bytes), whole([decoded]));
+        assert_eq!(decode_both(version, bytes), complete([decoded]));
     }
     for version in Version::ALL {
         let nameless = Frame::builder(Command::Send).header("a", "1").header("", "v").build();
@@ -49,7 +49,7 @@ fn a_body_is_never_escaped() {
             let bytes = format!("{command}\ncontent-length:12\n\n{body}\0");
             assert_eq!(written(&built, version).as_ref(), Ok(&bytes));
             let decoded = frame(command, &[("content-length", "12")], body.as_bytes());
-            assert_eq!(either(version, &bytes), whole([decoded]));
+            assert_eq!(decode_both(version, &bytes), complete([decoded]));
         }
     }
 }

@@ -20,11 +20,11 @@ fn after_an_error_bytes_are_dropped() {
 
 #[test]
 fn nul_in_head() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for (bytes, at, byte) in
             [("SEND\nk:v\0", 8, 4), ("BEGIN\na:\0b\n\n\0", 8, 3), ("ABORT\r\n\0", 7, 1)]
         {
-            let outcome = either(version, prefixed(bytes));
+            let outcome = decode_both(version, prefixed(bytes));
             let message =
                 format!("header line 1 has a NUL at byte {byte}, before the end of the head");
             assert_failed(&outcome, NulInHead, at, &message);
@@ -34,7 +34,7 @@ fn nul_in_head() {
 
 #[test]
 fn head_too_long() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let mut setup = Setup::of(version);
         let (limits, limit) = (&mut setup.config.limits, 11);
         (limits.max_head_len, limits.max_connect_head_len) = match version {
@@ -48,15 +48,15 @@ fn head_too_long() {
             assert_failed(&outcome, HeadTooLong { limit }, 11, &message);
         }
         let fits = setup.outcome(b"SEND\nk:vv\n\n\0");
-        assert_eq!(fits, whole([frame(Command::Send, &[("k", "vv")], b"")]));
+        assert_eq!(fits, complete([frame(Command::Send, &[("k", "vv")], b"")]));
         // A head that is exactly at the limit does not fail until another byte arrives.
-        assert_eq!(setup.outcome(b"SEND\nk:vvvv"), waiting([], b"SEND\nk:vvvv", 11));
+        assert_eq!(setup.outcome(b"SEND\nk:vvvv"), incomplete([], b"SEND\nk:vvvv", 11));
     }
 }
 
 #[test]
 fn body_too_long() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in [Command::Send, Command::Message, Command::Error] {
             let mut setup = Setup::of(version);
             let (limits, limit) = (&mut setup.config.limits, 40);
@@ -75,7 +75,7 @@ fn body_too_long() {
             let outcome = setup.outcome(&prefixed(head.clone() + &"x".repeat(41)));
             assert_failed(&outcome, too_long, at, "body exceeds 40 bytes");
             let fits = setup.outcome((head + &"x".repeat(40) + "\0").as_bytes());
-            assert_eq!(fits, whole([frame(command, &[], &[b'x'; 40])]));
+            assert_eq!(fits, complete([frame(command, &[], &[b'x'; 40])]));
         }
     }
 }
@@ -91,7 +91,7 @@ fn count_limits_name_their_setting() {
 
 #[test]
 fn truncated() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for (bytes, place) in [
             ("S", "byte 2 of its command line"),
             ("SEND", "byte 5 of its command line"),
@@ -103,12 +103,12 @@ fn truncated() {
             ("SEND\n\nbody", "byte 5 of its body"),
         ] {
             let end = 12 + bytes.len() as u64;
-            let outcome = either(version, prefixed(bytes));
-            assert_eq!(outcome, waiting(before(), bytes.as_bytes(), end));
+            let outcome = decode_both(version, prefixed(bytes));
+            assert_eq!(outcome, incomplete(before(), bytes.as_bytes(), end));
             let message = "stream ended inside a frame, before";
             assert_message(&outcome, &format!("{message} {place} (stream offset {end})"));
         }
-        assert_eq!(either(version, BEFORE), whole(before()));
+        assert_eq!(decode_both(version, BEFORE), complete(before()));
         let mut decoder = Setup::of(version).decoder();
         decoder.push(b"SEND\n");
         let position = Position::HeaderLine { line: 1, name: None, byte: 1 };
@@ -254,7 +254,7 @@ pub(crate) fn assert_malformed(
         for eol in eols {
             let (start, end) = (format!("SEND{eol}a:1{eol}"), format!("{eol}b:2{eol}{eol}x\0"));
             let bytes = [start.as_bytes(), line, end.as_bytes()].concat();
-            let outcome = reject(version, prefixed(&bytes));
+            let outcome = decode_strict(version, prefixed(&bytes));
             assert_failed(
                 &outcome,
                 kind,
@@ -263,7 +263,7 @@ pub(crate) fn assert_malformed(
             );
             let kept =
                 frame_with_malformed(Command::Send, &[("a", "1"), ("b", "2")], &[line], b"x");
-            assert_eq!(keep(version, bytes), whole([kept]));
+            assert_eq!(decode_lenient(version, bytes), complete([kept]));
         }
     }
 }

@@ -8,14 +8,14 @@ const EXEMPT: [Command; 3] = [Command::Connect, Command::Stomp, Command::Connect
 fn backslash_r_is_an_escape_on_1_2_only() {
     for command in Command::ALL.into_iter().filter(|command| !EXEMPT.contains(command)) {
         let bytes = format!("{command}\nid:1\nk:a\\rb\n\n\0");
-        let with = |value| whole([frame(command, &[("id", "1"), ("k", value)], b"")]);
-        assert_eq!(either(V1_2, &bytes), with("a\rb"));
+        let with = |value| complete([frame(command, &[("id", "1"), ("k", value)], b"")]);
+        assert_eq!(decode_both(V1_2, &bytes), with("a\rb"));
         let at = bytes.find('\\').unwrap() as u64;
-        assert_eq!(reject(V1_1, &bytes), failed([], InvalidEscape, at));
+        assert_eq!(decode_strict(V1_1, &bytes), failed([], InvalidEscape, at));
         let kept = frame_with_malformed(command, &[("id", "1")], &[b"k:a\\rb"], b"");
-        assert_eq!(keep(V1_1, &bytes), whole([kept]));
-        assert_eq!(either(V1_0, &bytes), with("a\\rb"));
-        assert_eq!(either(None, &bytes), with("a\\rb"));
+        assert_eq!(decode_lenient(V1_1, &bytes), complete([kept]));
+        assert_eq!(decode_both(V1_0, &bytes), with("a\\rb"));
+        assert_eq!(decode_both(None, &bytes), with("a\\rb"));
         let carriage_return = Frame::builder(command).header("k", "a\rb").build();
         assert_eq!(written(&carriage_return, V1_2), Ok(format!("{command}\nk:a\\rb\n\n\0")));
         for version in [V1_0, V1_1] {
@@ -31,14 +31,15 @@ fn unescaped_colons_are_accepted_but_undefined_escapes_are_not() {
     for version in [None, Some(V1_0)] {
         let send = frame(Command::Send, &[destination, ("k", "C:\\temp")], b"x");
         assert_eq!(
-            either(version, "SEND\ndestination:/topic/a:b\nk:C:\\temp\n\nx\0"),
-            whole([send])
+            decode_both(version, "SEND\ndestination:/topic/a:b\nk:C:\\temp\n\nx\0"),
+            complete([send])
         );
     }
     for version in [V1_1, V1_2] {
         for colon in [":", "\\c"] {
-            let outcome = either(version, format!("SEND\ndestination:/topic/a{colon}b\n\nx\0"));
-            assert_eq!(outcome, whole([frame(Command::Send, &[destination], b"x")]));
+            let outcome =
+                decode_both(version, format!("SEND\ndestination:/topic/a{colon}b\n\nx\0"));
+            assert_eq!(outcome, complete([frame(Command::Send, &[destination], b"x")]));
         }
     }
     let at_an_end = [r"k:\", r"k:a\", r"k\:v", r"k:\\\"];
@@ -68,7 +69,7 @@ fn names_and_values_are_unescaped_in_one_pass() {
         ] {
             let bytes = format!("SEND\n{escaped}:{escaped}\n\nx\0");
             let send = frame(Command::Send, &[(plain, plain)], b"x");
-            assert_eq!(either(version, &bytes), whole([send]));
+            assert_eq!(decode_both(version, &bytes), complete([send]));
             let send = Frame::builder(Command::Send).header(plain, plain).build();
             assert_eq!(written(&send, version), Ok(format!("SEND\n{escaped}:{escaped}\n\n\0")));
         }
@@ -80,9 +81,9 @@ fn handshake_frames_have_no_escapes() {
     for command in EXEMPT {
         for passcode in ["p\"w\\9x:y\\c", "a\\tb", "\\", "\\n\\r\\\\", "C:\\temp\\"] {
             let bytes = format!("{command}\nhost:/\npasscode:{passcode}\n\n\0");
-            for version in ANY {
+            for version in ANY_VERSION {
                 let opened = frame(command, &[("host", "/"), ("passcode", passcode)], b"");
-                assert_eq!(either(version, &bytes), whole([opened]));
+                assert_eq!(decode_both(version, &bytes), complete([opened]));
             }
             let opened = Frame::builder(command).header("host", "/").header("passcode", passcode);
             let opened = opened.build();
@@ -99,7 +100,7 @@ fn error_frame_before_the_handshake_is_not_unescaped() {
         let bytes = format!("ERROR\nversion:1.0,1.1,1.2\nmessage:{message}\n\nwhy\\q\0");
         let headers = [("version", "1.0,1.1,1.2"), ("message", message)];
         let error = frame(Command::Error, &headers, b"why\\q");
-        assert_eq!(either(None, &bytes), whole([error]));
+        assert_eq!(decode_both(None, &bytes), complete([error]));
     }
 }
 

@@ -20,12 +20,12 @@ fn shortened_buffer_is_scanned_again() {
 
 #[test]
 fn trailing_line_endings_are_decoded_but_not_encoded() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let counted = [("content-length", "4")];
         for (head, headers) in [("\n\n", &[][..]), ("\ncontent-length:4\n\n", &counted[..])] {
             let bytes = format!("MESSAGE{head}body\0\n\n\r\n");
             let message = frame(Command::Message, headers, b"body");
-            assert_eq!(either(version, &bytes), whole([message, Eol, Eol, Eol]));
+            assert_eq!(decode_both(version, &bytes), complete([message, Eol, Eol, Eol]));
         }
     }
     for version in Version::ALL {
@@ -37,23 +37,23 @@ fn trailing_line_endings_are_decoded_but_not_encoded() {
 #[test]
 fn stray_nuls_between_frames_are_skipped_but_not_before_a_version_is_agreed() {
     let bytes = b"\0\0CONNECT\nhost:/\n\n\0";
-    assert_eq!(either(None, bytes), failed([], UnknownCommand, 0));
+    assert_eq!(decode_both(None, bytes), failed([], UnknownCommand, 0));
     let connect = || frame(Command::Connect, &[("host", "/")], b"");
     let between = b"CONNECT\nhost:/\n\n\0\n\0";
-    assert_eq!(either(None, between), failed([connect(), Eol], UnknownCommand, 18));
+    assert_eq!(decode_both(None, between), failed([connect(), Eol], UnknownCommand, 18));
     for version in Version::ALL {
-        assert_eq!(either(version, bytes), whole([connect()]));
+        assert_eq!(decode_both(version, bytes), complete([connect()]));
         let after = [bytes, &b"\0\0\0\n\0\r\n\0"[..], bytes].concat();
-        assert_eq!(either(version, &after), whole([connect(), Eol, Eol, connect()]));
-        assert_eq!(either(version, [0; 40]), whole([]));
+        assert_eq!(decode_both(version, &after), complete([connect(), Eol, Eol, connect()]));
+        assert_eq!(decode_both(version, [0; 40]), complete([]));
     }
 }
 
 #[test]
 fn lone_line_ending_inside_a_frame_is_not_a_heart_beat() {
     let reads = ["MESSAGE", "\n", "a:1", "\n", "\n", "body", "\n", "\0", "\n"].map(str::as_bytes);
-    let expected = whole([frame(Command::Message, &[("a", "1")], b"body\n"), Eol]);
-    for setup in ANY.map(Setup::of) {
+    let expected = complete([frame(Command::Message, &[("a", "1")], b"body\n"), Eol]);
+    for setup in ANY_VERSION.map(Setup::of) {
         assert_eq!(setup.decode(reads), expected);
         assert_eq!(setup.scan(reads), expected);
     }
@@ -61,13 +61,13 @@ fn lone_line_ending_inside_a_frame_is_not_a_heart_beat() {
 
 #[test]
 fn heart_beat_decodes_as_eol() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for eol in ["\n", "\r\n"] {
-            assert_eq!(either(version, eol), whole([Eol]));
-            assert_eq!(either(version, eol.repeat(64)), whole(vec![Eol; 64]));
+            assert_eq!(decode_both(version, eol), complete([Eol]));
+            assert_eq!(decode_both(version, eol.repeat(64)), complete(vec![Eol; 64]));
             let too_many = failed(vec![Eol; 64], TooManyEols { limit: 64 }, 64 * eol.len() as u64);
-            let expected = if version.is_some() { whole(vec![Eol; 65]) } else { too_many };
-            assert_eq!(either(version, eol.repeat(65)), expected);
+            let expected = if version.is_some() { complete(vec![Eol; 65]) } else { too_many };
+            assert_eq!(decode_both(version, eol.repeat(65)), expected);
         }
     }
 }
@@ -81,8 +81,8 @@ fn crlf_is_accepted_from_the_first_frame() {
             let [a, b, c, d] = eols;
             let bytes = format!("{command}{a}accept-version:1.2{b}host:/{c}{d}\0{a}");
             let opened = frame(command, &[("accept-version", "1.2"), ("host", "/")], b"");
-            for version in ANY {
-                assert_eq!(either(version, &bytes), whole([opened.clone(), Eol]));
+            for version in ANY_VERSION {
+                assert_eq!(decode_both(version, &bytes), complete([opened.clone(), Eol]));
             }
         }
     }
@@ -90,14 +90,14 @@ fn crlf_is_accepted_from_the_first_frame() {
 
 #[test]
 fn a_carriage_return_inside_a_command_line_is_never_dropped() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for (bytes, at) in
             [("SE\rND\n\n\0", 2), ("CONNECT\r\r\n\n\0", 8), ("\rSEND\n\n\0", 1), ("\r\r\n", 1)]
         {
-            assert_eq!(either(version, bytes), failed([], UnknownCommand, at));
+            assert_eq!(decode_both(version, bytes), failed([], UnknownCommand, at));
         }
-        assert_eq!(either(version, b"SEND\r"), waiting([], b"SEND\r", 5), "LF may follow");
-        let alone = either(version, b"\n\r");
+        assert_eq!(decode_both(version, b"SEND\r"), incomplete([], b"SEND\r", 5), "LF may follow");
+        let alone = decode_both(version, b"\n\r");
         assert_eq!((alone.items, alone.rest), (vec![Eol], Ok(b"\r".to_vec())), "LF may follow");
     }
 }
@@ -108,7 +108,7 @@ fn a_carriage_return_inside_a_header_is_data_until_1_1_and_malformed_on_1_2() {
         let bytes = format!("SEND\ndestination:/q\n{line}\n\nx\0");
         for version in [None, Some(V1_0), Some(V1_1)] {
             let send = frame(Command::Send, &[("destination", "/q"), ("k", value)], b"x");
-            assert_eq!(either(version, &bytes), whole([send]));
+            assert_eq!(decode_both(version, &bytes), complete([send]));
         }
         let line = format!("k:{value}");
         assert_malformed(
@@ -129,16 +129,16 @@ fn unexpected_body_is_handled_according_to_the_version() {
         let receipt = || frame(Command::Receipt, &[], b"");
         for version in [V1_1, V1_2] {
             let expected = failed([], UnexpectedBody, head.len() as u64);
-            assert_eq!(either(version, &bytes), expected);
+            assert_eq!(decode_both(version, &bytes), expected);
         }
-        assert_eq!(either(V1_0, &bytes), whole([parsed(b""), receipt()]));
-        assert_eq!(either(None, &bytes), whole([parsed(b"junk"), receipt()]));
+        assert_eq!(decode_both(V1_0, &bytes), complete([parsed(b""), receipt()]));
+        assert_eq!(decode_both(None, &bytes), complete([parsed(b"junk"), receipt()]));
     }
 }
 
 #[test]
 fn commands_are_matched_byte_for_byte() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for (line, at) in [
             ("message", 0),
             ("mESSAGE", 0),
@@ -158,11 +158,11 @@ fn commands_are_matched_byte_for_byte() {
             let bytes = format!("RECEIPT\n\n\0{line}\nid:1\n\nx\0");
             let before = [frame(Command::Receipt, &[], b"")];
             let expected = failed(before, UnknownCommand, 10 + at);
-            assert_eq!(either(version, &bytes), expected, "{line}");
+            assert_eq!(decode_both(version, &bytes), expected, "{line}");
         }
         let shouted = frame(Command::Send, &[("Destination", "/q")], b"");
-        let outcome = either(version, b"SEND\nDestination:/q\n\n\0");
-        assert_eq!(outcome, whole([shouted]), "names are not folded either");
+        let outcome = decode_both(version, b"SEND\nDestination:/q\n\n\0");
+        assert_eq!(outcome, complete([shouted]), "names are not folded either");
     }
 }
 
@@ -185,36 +185,36 @@ fn other_protocols_fail_at_the_first_invalid_byte() {
         (b"<?xml version='1.0'?>", 0),
     ];
     for (greeting, at) in greetings {
-        assert_eq!(either(None, greeting), failed([], UnknownCommand, at));
+        assert_eq!(decode_both(None, greeting), failed([], UnknownCommand, at));
         let shortest = &greeting[..=at.try_into().unwrap()];
-        assert_eq!(either(None, shortest), failed([], UnknownCommand, at), "no byte later");
+        assert_eq!(decode_both(None, shortest), failed([], UnknownCommand, at), "no byte later");
     }
     for version in Version::ALL {
-        let openwire = either(version, b"\0\0\x01\xf0\x01ActiveMQ\0\0");
+        let openwire = decode_both(version, b"\0\0\x01\xf0\x01ActiveMQ\0\0");
         assert_eq!(openwire, failed([], UnknownCommand, 2), "skipped NULs do not hide it");
     }
 }
 
 #[test]
 fn utf_8_character_may_span_reads() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let bytes = "MESSAGE\nk\u{20ac}:\u{20ac}\u{1f600}\n\n\u{20ac}\0";
         let message =
             frame(Command::Message, &[("k\u{20ac}", "\u{20ac}\u{1f600}")], "\u{20ac}".as_bytes());
-        assert_eq!(either(version, bytes), whole([message]), "cut anywhere");
+        assert_eq!(decode_both(version, bytes), complete([message]), "cut anywhere");
     }
 }
 
 #[test]
 fn body_may_contain_arbitrary_bytes() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let gzip = b"\x1f\x8b\x08\0";
         let bytes = [&b"MESSAGE\ncontent-length:4\n\n"[..], gzip, b"\0"].concat();
         let message = frame(Command::Message, &[("content-length", "4")], gzip);
-        assert_eq!(either(version, &bytes), whole([message]));
+        assert_eq!(decode_both(version, &bytes), complete([message]));
         let all: Vec<u8> = (1..=u8::MAX).collect();
         let bytes = [b"ERROR\ncontent-type:text/plain\n\n", &all[..], b"\0"].concat();
         let error = frame(Command::Error, &[("content-type", "text/plain")], &all);
-        assert_eq!(either(version, &bytes), whole([error]));
+        assert_eq!(decode_both(version, &bytes), complete([error]));
     }
 }

@@ -4,32 +4,35 @@ use crate::prelude::*;
 
 #[test]
 fn crlf_ends_a_header_line_in_every_version() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let send = frame(Command::Send, &[("destination", "/queue/a"), ("x", "y")], b"body");
         for bytes in [
             "SEND\ndestination:/queue/a\r\nx:y\r\n\r\nbody\0",
             "SEND\r\ndestination:/queue/a\nx:y\r\n\nbody\0",
             "SEND\ndestination:/queue/a\nx:y\n\r\nbody\0",
         ] {
-            assert_eq!(either(version, bytes), whole([send.clone()]));
+            assert_eq!(decode_both(version, bytes), complete([send.clone()]));
         }
         let body = frame(Command::Send, &[], b"a\r\n");
-        let outcome = either(version, b"SEND\n\na\r\n\0");
-        assert_eq!(outcome, whole([body]), "in a body it is data");
+        let outcome = decode_both(version, b"SEND\n\na\r\n\0");
+        assert_eq!(outcome, complete([body]), "in a body it is data");
     }
 }
 
 #[test]
 fn line_without_a_colon_is_malformed() {
     for line in ["broken", "\r", " ", "content-length"] {
-        assert_malformed(&ANY, line.as_bytes(), MissingColon, line.len());
+        assert_malformed(&ANY_VERSION, line.as_bytes(), MissingColon, line.len());
     }
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in Command::ALL {
             let bytes = format!("{command}\nbroken\n\n\0");
-            assert_eq!(reject(version, &bytes), failed([], MissingColon, bytes.len() as u64 - 3));
+            assert_eq!(
+                decode_strict(version, &bytes),
+                failed([], MissingColon, bytes.len() as u64 - 3)
+            );
             let kept = frame_with_malformed(command, &[], &[b"broken"], b"");
-            assert_eq!(keep(version, bytes), whole([kept]));
+            assert_eq!(decode_lenient(version, bytes), complete([kept]));
         }
     }
 }
@@ -37,18 +40,18 @@ fn line_without_a_colon_is_malformed() {
 #[test]
 fn a_header_without_a_name_is_malformed() {
     for line in [":header-value", ":", "::", ": ", ":content-length:5"] {
-        assert_malformed(&ANY, line.as_bytes(), EmptyName, 0);
+        assert_malformed(&ANY_VERSION, line.as_bytes(), EmptyName, 0);
     }
 }
 
 #[test]
 fn header_value_may_be_empty() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for eol in ["\n", "\r\n"] {
             let bytes = format!("MESSAGE{eol}type:{eol}correlation-id:{eol}{eol}x\0");
             let headers = [("type", ""), ("correlation-id", "")];
             let message = frame(Command::Message, &headers, b"x");
-            assert_eq!(either(version, &bytes), whole([message]));
+            assert_eq!(decode_both(version, &bytes), complete([message]));
         }
     }
 }
@@ -58,12 +61,12 @@ fn whitespace_is_kept_except_before_a_1_0_value() {
     let bytes = b"ERROR\nmessage:malformed frame received\nmy key: \tpadded \t\n\n\0";
     let error = |padded| {
         let headers = [("message", "malformed frame received"), ("my key", padded)];
-        whole([frame(Command::Error, &headers, b"")])
+        complete([frame(Command::Error, &headers, b"")])
     };
     for version in [None, Some(V1_1), Some(V1_2)] {
-        assert_eq!(either(version, bytes), error(" \tpadded \t"));
+        assert_eq!(decode_both(version, bytes), error(" \tpadded \t"));
     }
-    assert_eq!(either(V1_0, bytes), error("padded \t"));
+    assert_eq!(decode_both(V1_0, bytes), error("padded \t"));
 }
 
 #[test]
@@ -71,7 +74,7 @@ fn repeated_headers_are_kept_and_the_first_applies() {
     let bytes =
         b"MESSAGE\nreply-to:/queue/temp.x\nid:1\nreply-to:/temp-queue/local\nreply-to:\n\n\0";
     let all = ["/queue/temp.x", "/temp-queue/local", ""];
-    for version in ANY {
+    for version in ANY_VERSION {
         let message = Setup::of(version).frame(bytes);
         assert_eq!(message.header("reply-to").as_deref(), Some(all[0]));
         assert_eq!(message.headers().get_all("reply-to").collect::<Vec<_>>(), all);
@@ -102,17 +105,17 @@ fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
         (b"\x80:v", 0),
         (b"key\xe2\x82:\xac", 3),
     ] {
-        assert_malformed(&ANY, line, NotUtf8, valid);
+        assert_malformed(&ANY_VERSION, line, NotUtf8, valid);
     }
 }
 
 #[test]
 fn a_line_splits_at_its_first_colon() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for command in Command::ALL {
             let bytes = format!("{command}\nsession:ID:host-1-2:3\nurl::\n\n\0");
             let expected = frame(command, &[("session", "ID:host-1-2:3"), ("url", ":")], b"");
-            assert_eq!(either(version, &bytes), whole([expected]));
+            assert_eq!(decode_both(version, &bytes), complete([expected]));
         }
     }
 }

@@ -7,7 +7,7 @@ const MIB: usize = 1 << 20;
 
 #[test]
 fn every_header_line_counts_towards_max_headers() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for line in ["h1:v\n", "k:\n", "key:value\r\n", "content-length:5\n"] {
             let flood = format!("CONNECT\n{}", line.repeat(129));
             let last = flood.len() - line.len();
@@ -15,7 +15,7 @@ fn every_header_line_counts_towards_max_headers() {
             assert_eq!(outcome, failed([], TooManyHeaders { limit: 128 }, last as u64));
             let end_of_last = &flood.as_bytes()[..flood.len() - 1];
             let waits = Setup::of(version).decode(once(end_of_last));
-            assert_eq!(waits, waiting([], end_of_last, end_of_last.len() as u64));
+            assert_eq!(waits, incomplete([], end_of_last, end_of_last.len() as u64));
         }
         let mut setup = Setup::of(version);
         setup.config.malformed_header = MalformedHeader::Keep;
@@ -23,14 +23,14 @@ fn every_header_line_counts_towards_max_headers() {
         let outcome = setup.outcome(b"SEND\na:1\nnocolon\n:v\nb:2\n\n\0");
         assert_eq!(outcome, failed([], TooManyHeaders { limit: 3 }, 20), "malformed ones count");
         let fits = frame(Command::Send, &[("a", "1"); 3], b"");
-        assert_eq!(setup.outcome(b"SEND\na:1\na:1\na:1\n\n\0"), whole([fits]));
+        assert_eq!(setup.outcome(b"SEND\na:1\na:1\na:1\n\n\0"), complete([fits]));
     }
 }
 
 #[test]
 fn unterminated_head_fails_at_max_head_len() {
-    for version in ANY {
-        let outcome = either(version, b"SENDSENDSENDSENDSENDSENDSENDSENDSENDSENDSEND");
+    for version in ANY_VERSION {
+        let outcome = decode_both(version, b"SENDSENDSENDSENDSENDSENDSENDSENDSENDSENDSEND");
         assert_eq!(outcome, failed([], UnknownCommand, 4));
         let mut setup = Setup::of(version);
         setup.config.limits.max_head_len = 24;
@@ -45,11 +45,11 @@ fn unterminated_head_fails_at_max_head_len() {
             let too_long = failed([], HeadTooLong { limit: 24 }, 24);
             assert_eq!(setup.outcome(flood), too_long);
             assert_eq!(setup.outcome(&flood[..25]), too_long, "no byte later");
-            assert_eq!(setup.outcome(&flood[..24]), waiting([], &flood[..24], 24));
+            assert_eq!(setup.outcome(&flood[..24]), incomplete([], &flood[..24], 24));
         }
         let fits = setup.outcome(b"SEND\nkey:0123456789abc\n\nbody\0");
         let send = frame(Command::Send, &[("key", "0123456789abc")], b"body");
-        assert_eq!(fits, whole([send]), "24 bytes, the blank line among them");
+        assert_eq!(fits, complete([send]), "24 bytes, the blank line among them");
     }
 }
 
@@ -66,7 +66,7 @@ fn pre_handshake_limit_applies_to_head_and_body() {
     let reason = "a".repeat(70_000);
     let error = frame(Command::Error, &[], reason.as_bytes());
     let bytes = format!("ERROR\n\n{reason}\0");
-    assert_eq!(outcome(None, bytes.as_bytes()), whole([error]), "says why there is no login");
+    assert_eq!(outcome(None, bytes.as_bytes()), complete([error]), "says why there is no login");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn default_limits_fit_typical_frames_and_can_be_raised() {
         let token = "a".repeat(len);
         let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
         let headers = [("accept-version", "1.2"), ("host", "/"), ("passcode", &token)];
-        let expected = whole([frame(Command::Connect, &headers, b"")]);
+        let expected = complete([frame(Command::Connect, &headers, b"")]);
         assert_eq!(outcome(None, connect.as_bytes()), expected);
     }
     let body = vec![b'x'; 4 * MIB];
@@ -85,7 +85,7 @@ fn default_limits_fit_typical_frames_and_can_be_raised() {
             [("", &[][..]), ("content-length:4194304\n", &[("content-length", "4194304")][..])]
         {
             let bytes = [format!("SEND\n{line}\n").as_bytes(), &body, b"\0"].concat();
-            let sent = whole([frame(Command::Send, headers, &body)]);
+            let sent = complete([frame(Command::Send, headers, &body)]);
             assert_eq!(setup.decode(bytes.chunks(64 * KIB)), sent);
         }
     }
@@ -95,7 +95,7 @@ fn default_limits_fit_typical_frames_and_can_be_raised() {
     let setup = Setup { version: None, config };
     let bytes = format!("CONNECT\n{}\n\0", "header:of twenty-five bytes\n".repeat(20_000));
     let headers = [("header", "of twenty-five bytes")].repeat(20_000);
-    let expected = whole([frame(Command::Connect, &headers, b"")]);
+    let expected = complete([frame(Command::Connect, &headers, b"")]);
     assert_eq!(setup.decode(once(bytes.as_bytes())), expected);
 }
 

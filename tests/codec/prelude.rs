@@ -6,7 +6,7 @@ pub(crate) use bytes::{Buf, BytesMut};
 pub(crate) use stomp_proto::codec::{self, DecodeErrorKind::*, *};
 pub(crate) use stomp_proto::frame::name;
 pub(crate) use stomp_proto::{Command, Frame, Version};
-pub(crate) use stomp_test::decoding::{Item, Item::Eol, Outcome, Plain, Setup, take_items};
+pub(crate) use stomp_test::decoding::{Item, Item::Eol, Outcome, PlainFrame, Setup, take_items};
 pub(crate) use stomp_test::{expect::*, *};
 
 pub(crate) use crate::errors::assert_malformed;

@@ -281,20 +281,24 @@ fn with_mutated_stream(setup: Setup) -> impl Strategy<Value = (Setup, Vec<u8>)> 
 }
 
 /// A frame with the `content-length` that the encoder adds.
-fn with_length(mut frame: Plain) -> Plain {
+fn with_length(mut frame: PlainFrame) -> PlainFrame {
     if !frame.body.is_empty() && frame.headers.iter().all(|it| it.0 != name::CONTENT_LENGTH) {
         frame.headers.push((name::CONTENT_LENGTH.into(), frame.body.len().to_string()));
     }
     frame
 }
 
-fn only(frame: Plain) -> Outcome {
+fn only(frame: PlainFrame) -> Outcome {
     Outcome { items: vec![Item::Frame(frame)], rest: Ok(Vec::new()), finish: Ok(()) }
 }
 
 /// Returns the error that encoding should report. The frame must not have an unexpected body.
-fn refusal(frame: &Plain, version: Version, content_length: ContentLength) -> Option<EncodeError> {
-    let Plain { command, ref headers, ref body, .. } = *frame;
+fn refusal(
+    frame: &PlainFrame,
+    version: Version,
+    content_length: ContentLength,
+) -> Option<EncodeError> {
+    let PlainFrame { command, ref headers, ref body, .. } = *frame;
     for (name, value) in headers {
         if name.is_empty() {
             return Some(EncodeError::EmptyName);

@@ -100,7 +100,7 @@ pub(crate) fn tight_limits() -> impl Strategy<Value = Limits> {
 }
 
 /// Frames that `version` can carry, with the right `content-length` or without.
-pub(crate) fn carried_frames(version: Version) -> impl Strategy<Value = Plain> {
+pub(crate) fn carried_frames(version: Version) -> impl Strategy<Value = PlainFrame> {
     (any_frames(), any::<bool>()).prop_map(move |(mut frame, announced)| {
         let command = frame.command;
         for (name, value) in &mut frame.headers {
@@ -131,7 +131,7 @@ pub(crate) fn can_carry(version: Version, command: Command, byte: char) -> bool 
 }
 
 /// Frames with arbitrary headers, and a body only if the command allows one.
-pub(crate) fn any_frames() -> impl Strategy<Value = Plain> {
+pub(crate) fn any_frames() -> impl Strategy<Value = PlainFrame> {
     let headers = vec((any_texts(), any_texts()), 0..4);
     let body =
         prop_oneof![Just(Vec::new()), vec(any::<u8>(), 1..12), vec(select(&b"\0\n\\a"[..]), 1..8),];
@@ -139,7 +139,7 @@ pub(crate) fn any_frames() -> impl Strategy<Value = Plain> {
         if !command.may_have_body() {
             body.clear();
         }
-        Plain { command, headers, malformed: Vec::new(), body }
+        PlainFrame { command, headers, malformed: Vec::new(), body }
     })
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn valid_streams(version: Version) -> impl Strategy<Value = Vec<u8>> 
 }
 
 /// Builds the frame that `plain` describes.
-pub(crate) fn built(plain: &Plain) -> Frame {
+pub(crate) fn built(plain: &PlainFrame) -> Frame {
     let frame = Frame::builder(plain.command).body(plain.body.clone());
     let headers = plain.headers.iter();
     headers.fold(frame, |frame, (name, value)| frame.header(name, value)).build()

@@ -18,7 +18,7 @@ fn decode_vectors_hold_for_any_reads() {
         for item in outcome.items {
             let Item::Frame(frame) = item else { continue };
             kept.extend(frame.malformed);
-            found.push(Plain { malformed: Vec::new(), ..frame });
+            found.push(PlainFrame { malformed: Vec::new(), ..frame });
         }
         assert_eq!(found, list(&vector["frames"]).iter().map(plain).collect::<Vec<_>>(), "{id}");
         assert_eq!(kept, list(&vector["kept"]).iter().map(bytes).collect::<Vec<_>>(), "{id}");
@@ -88,11 +88,11 @@ fn version(ver: &Value) -> Option<Version> {
 }
 
 /// Command, headers and body.
-fn plain(frame: &Value) -> Plain {
+fn plain(frame: &Value) -> PlainFrame {
     let command = Command::ALL.into_iter().find(|command| frame[0] == command.as_str()).unwrap();
     let text = |field: &Value| String::from_utf8(bytes(field)).unwrap();
     let headers = list(&frame[1]).iter().map(|it| (text(&it[0]), text(&it[1]))).collect();
-    Plain { command, headers, malformed: Vec::new(), body: bytes(&frame[2]) }
+    PlainFrame { command, headers, malformed: Vec::new(), body: bytes(&frame[2]) }
 }
 
 /// The bytes that a string stands for as Latin-1; none if there is no string.

@@ -12,24 +12,24 @@ use crate::prelude::*;
 fn frame_boundaries_are_independent_of_websocket_messages() {
     let bytes = b"MESSAGE\nmessage-id:21\ncontent-length:1\n\n0\0\n\
         MESSAGE\nmessage-id:22\ncontent-length:1\n\n1\0";
-    for version in ANY {
+    for version in ANY_VERSION {
         let message = |id, body: &[u8]| {
             frame(Command::Message, &[("message-id", id), ("content-length", "1")], body)
         };
-        let expected = whole([message("21", b"0"), Eol, message("22", b"1")]);
-        assert_eq!(either(version, bytes), expected, "messages cut anywhere");
+        let expected = complete([message("21", b"0"), Eol, message("22", b"1")]);
+        assert_eq!(decode_both(version, bytes), expected, "messages cut anywhere");
     }
 }
 
 #[test]
 fn text_and_binary_messages_can_mix_inside_a_frame() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let text = "SEND\ndestination:/q\ncontent-length:4\n\nh\u{e9}".as_bytes();
         let setup = Setup::of(version);
         let outcome = setup.decode([text, &b"\xff"[..], b"\0", b"\n"]);
         let headers = [("destination", "/q"), ("content-length", "4")];
         let send = frame(Command::Send, &headers, b"h\xc3\xa9\xff");
-        assert_eq!(outcome, whole([send, Eol]));
+        assert_eq!(outcome, complete([send, Eol]));
     }
 }
 
@@ -51,11 +51,11 @@ fn only_utf_8_frames_are_sent_as_text() {
 
 #[test]
 fn message_without_nul_is_an_incomplete_frame() {
-    for version in ANY {
+    for version in ANY_VERSION {
         let cut = b"CONNECTED\nversion:1.2\n\n";
-        assert_eq!(either(version, cut), waiting([], cut, cut.len() as u64));
+        assert_eq!(decode_both(version, cut), incomplete([], cut, cut.len() as u64));
         let counted = b"MESSAGE\ncontent-length:2\n\nhi";
-        assert_eq!(either(version, counted), waiting([], counted, counted.len() as u64));
+        assert_eq!(decode_both(version, counted), incomplete([], counted, counted.len() as u64));
     }
 }
 
@@ -93,20 +93,20 @@ fn highest_common_subprotocol_is_selected() {
 
 #[test]
 fn sockjs_framing_is_rejected() {
-    for version in ANY {
+    for version in ANY_VERSION {
         for message in
             ["o", "h", "a[\"CONNECTED\\nversion:1.2\\n\\n\\u0000\"]", "c[3000,\"Go away!\"]"]
         {
-            assert_eq!(either(version, message.as_bytes()), failed([], UnknownCommand, 0));
+            assert_eq!(decode_both(version, message.as_bytes()), failed([], UnknownCommand, 0));
             let after = [b"\n", message.as_bytes()].concat();
-            assert_eq!(either(version, &after), failed([Eol], UnknownCommand, 1));
+            assert_eq!(decode_both(version, &after), failed([Eol], UnknownCommand, 1));
         }
     }
 }
 
 #[test]
 fn line_ending_is_a_heart_beat_but_an_empty_message_is_not() {
-    let mut app = ClientEnd::beating(config().heart_beat(beats(1000, 1000)), "1000,1000");
+    let mut app = ClientEnd::with_heart_beats(config().heart_beat(beats(1000, 1000)), "1000,1000");
     for (turn, message) in (1..).zip([["\n"; 10], ["\r\n"; 10]].concat().into_iter().chain([""; 2]))
     {
         app.feed(message);

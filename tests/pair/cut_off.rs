@@ -54,18 +54,20 @@ fn dialogue() -> Vec<Operation> {
 #[derive(Clone, Copy, Debug)]
 struct Fault {
     cut: Cut,
-    other: Other,
+    other: OtherDirection,
 }
 
 /// One direction ends, and what the other end has to say to it arrives.
-const HALF: Fault = Fault { cut: Cut::End, other: Other::Stays };
+const HALF: Fault = Fault { cut: Cut::End, other: OtherDirection::StaysOpen };
 /// Both ends find out at once, or one of them later.
-const ENDED: Fault = Fault { cut: Cut::End, other: Other::Ends(Cut::End, ms(0)) };
-const RESET: Fault = Fault { cut: Cut::Reset, other: Other::Ends(Cut::Reset, ms(0)) };
-const RESET_LATER: Fault = Fault { cut: Cut::Reset, other: Other::Ends(Cut::Reset, ms(700)) };
+const ENDED: Fault = Fault { cut: Cut::End, other: OtherDirection::Cut(Cut::End, ms(0)) };
+const RESET: Fault = Fault { cut: Cut::Reset, other: OtherDirection::Cut(Cut::Reset, ms(0)) };
+const RESET_LATER: Fault =
+    Fault { cut: Cut::Reset, other: OtherDirection::Cut(Cut::Reset, ms(700)) };
 /// One end, or neither, finds out but by the silence.
-const SILENT: Fault = Fault { cut: Cut::Silence, other: Other::Ends(Cut::Silence, ms(0)) };
-const ENDED_AND_SILENT: Fault = Fault { cut: Cut::End, other: Other::Ends(Cut::Silence, ms(0)) };
+const SILENT: Fault = Fault { cut: Cut::Silence, other: OtherDirection::Cut(Cut::Silence, ms(0)) };
+const ENDED_AND_SILENT: Fault =
+    Fault { cut: Cut::End, other: OtherDirection::Cut(Cut::Silence, ms(0)) };
 
 fn setup(version: Version, chunking: Chunking) -> Setup {
     Setup::new(version, chunking).heart_beats(beats(1000, 1000), beats(1000, 1000))
@@ -80,7 +82,7 @@ fn hold(setup: &Setup, answers: Answers, cuts: Cuts, fault: Fault) -> Player {
     let mut player = Player::new((setup, answers));
     let Pair { up, down, .. } = &mut player.pair;
     for (wire, cut) in [up, down].into_iter().zip(cuts) {
-        (wire.cut, wire.cut_is) = (cut, fault.cut);
+        (wire.cut, wire.cut_kind) = (cut, fault.cut);
     }
     for operation in dialogue() {
         player.play(&operation);
@@ -107,12 +109,12 @@ fn check(player: &mut Player) {
 /// Whether what was asked for has happened, if that can be told by what the broker has.
 fn is_done(asked: &Asked, all: &[Asked], broker: &BrokerApp) -> Option<bool> {
     Some(match &asked.what {
-        What::Send { body, .. } => broker.log.sent.iter().any(|sent| sent == body),
-        What::Settle { nack, .. } => {
+        Request::Send { body, .. } => broker.log.sent.iter().any(|sent| sent == body),
+        Request::Settle { nack, .. } => {
             let done = if *nack { &broker.log.nacked } else { &broker.log.acked };
             done.contains(&asked.settles?)
         }
-        What::Commit(number) => {
+        Request::Commit(number) => {
             let is_part = |it: &&Asked| it.what.transaction() == Some(*number);
             let parts = all.iter().filter(is_part).map(|it| is_done(it, all, broker));
             let parts: Vec<_> = parts.flatten().collect();
@@ -128,14 +130,14 @@ fn is_done(asked: &Asked, all: &[Asked], broker: &BrokerApp) -> Option<bool> {
 fn go_on(player: &mut Player) {
     let (mut owed, mut once) = (Vec::new(), Vec::new());
     for asked in player.asked.iter().filter(|it| it.receipt.is_some()) {
-        let What::Send { body, transaction: None } = &asked.what else { continue };
+        let Request::Send { body, transaction: None } = &asked.what else { continue };
         let (is_owed, has_left) =
             (asked.answer == Answer::Nothing, asked.start < player.pair.up.record().len());
         owed.extend(is_owed.then_some(body.clone()));
         once.extend((!is_owed || !has_left).then_some(body.clone()));
     }
     let pair = &mut player.pair;
-    (pair.setup.other, pair.broker.answers) = (Other::Stays, Answers::AtOnce);
+    (pair.setup.other, pair.broker.answers) = (OtherDirection::StaysOpen, Answers::AtOnce);
     let old = pair.app.messages.len();
     pair.reconnect(pair.setup.client.clone());
     pair.drive();
@@ -170,7 +172,7 @@ fn hold_handshake(setup: &Setup, cuts: Cuts, fault: Fault) {
     let setup = Setup { other: fault.other, ..setup.clone() };
     let mut pair = setup.start();
     for (wire, cut) in [&mut pair.up, &mut pair.down].into_iter().zip(cuts) {
-        (wire.cut, wire.cut_is) = (cut, fault.cut);
+        (wire.cut, wire.cut_kind) = (cut, fault.cut);
     }
     pair.run_for(ms(30_000));
     let (told, broker_told) = (pair.app.events(), pair.broker.events());
@@ -183,7 +185,7 @@ fn hold_handshake(setup: &Setup, cuts: Cuts, fault: Fault) {
     assert!(broker_told.last().unwrap().ends_with("[]"), "{cuts}");
     assert!(pair.client_driver.is_finished() && pair.server_driver.is_finished(), "{cuts}");
     assert_eq!(pair.client.unconfirmed().count(), 0);
-    pair.setup.other = Other::Stays;
+    pair.setup.other = OtherDirection::StaysOpen;
     pair.reconnect(pair.setup.client.clone());
     pair.drive();
     assert_eq!(pair.app.events(), [format!("CONNECTED {}", pair.setup.version)]);

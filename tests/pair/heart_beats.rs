@@ -58,14 +58,14 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
 fn heart_beats_are_a_quarter_early_and_silence_times_out() {
     for mut pair in every_second() {
         pair.run_for(long_time());
-        pair.take_all();
+        pair.clear_history();
         pair.run_for(ms(7500));
         assert_eq!([pair.up.take_written(), pair.down.take_written()], [&*"\n".repeat(10); 2]);
         let read = pair.down.read_len();
         while pair.down.read_len() == read {
             pair.run_for(ms(1));
         }
-        pair.down.fall_silent();
+        pair.down.discard_silently();
         pair.run_for(ms(2499));
         assert_eq!(pair.app.events(), NOTHING);
         pair.run_for(ms(1));
@@ -83,10 +83,10 @@ fn directions_are_negotiated_independently() {
         pair.run_for(long_time());
         assert_eq!(pair.up.take_written(), "", "a client that cannot is not expected to");
         assert_eq!(pair.down.take_written().len(), beats_in_long_time());
-        pair.up.fall_silent();
+        pair.up.discard_silently();
         pair.run_for(long_time());
         assert_eq!(pair.broker.events(), NOTHING);
-        pair.down.fall_silent();
+        pair.down.discard_silently();
         pair.run_for(ms(2500));
         assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
     }

@@ -7,5 +7,5 @@ pub(crate) use stomp_proto::server::{
     AckScope, ConnectResponse, Delivery, ErrorResponse, Responder,
 };
 pub(crate) use stomp_proto::{client::*, *};
-pub(crate) use stomp_test::{broker_app::*, model::What, pair::*, pipe::*, rng::Rng, *};
+pub(crate) use stomp_test::{broker_app::*, model::Request, pair::*, pipe::*, rng::Rng, *};
 pub(crate) use stomp_test::{client_end::ClientEnd, end::End, server_end::ServerEnd};

@@ -79,7 +79,7 @@ fn a_subscribe_is_relayed_with_an_id_of_the_new_session_and_resubscribed() {
     assert_eq!(app.written(), [format!("SUBSCRIBE\n{lines}\n\0")]);
     app.reconnect(client_end::config());
     assert_eq!(app.written().len(), 1, "CONNECT");
-    app.connects("CONNECTED\nversion:1.1\n\n\0");
+    app.receive_connected("CONNECTED\nversion:1.1\n\n\0");
     let lines = lines.replace("q:a", "q\\ca").replace("b:c", "b\\cc");
     assert_eq!(app.written(), [format!("SUBSCRIBE\n{lines}receipt:renewal-1\n\n\0")]);
 }
@@ -113,7 +113,7 @@ fn ack_reports_whether_it_is_cumulative() {
         (V1_0, "client", AckScope::Cumulative),
     ];
     for (version, mode, scope) in cases {
-        let (mut broker, messages) = ServerEnd::with_open(version, mode, 3);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, mode, 3);
         broker.feed(messages[1].ack());
         let Some(server::Event::Ack { frame, deliveries, .. }) = broker.event() else {
             panic!("no ACK")

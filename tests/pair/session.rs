@@ -35,7 +35,8 @@ fn the_highest_version_in_common_is_negotiated_or_none() {
             assert_eq!(pair.app.events(), ["CLOSED by ERROR: unsupported version"]);
             let body =
                 format!("Supported versions are {}\n", spoken.to_string().replace(',', ", "));
-            let error = explained(&format!("version:{spoken}\n"), "unsupported version", &body);
+            let error =
+                error_with_body(&format!("version:{spoken}\n"), "unsupported version", &body);
             assert_eq!(pair.down.take_written(), error);
             assert!(pair.is_finished());
         }
@@ -124,7 +125,7 @@ fn headers_arrive_as_they_were_sent() {
         assert_eq!(message.destination(), "/q:\\");
         let first = [("subscription", "1"), ("message-id", "1"), ("destination", "/q:\\")];
         let expected = [&first, &*sent, &[("content-length", "1")]].concat();
-        let found = words::headers(message.headers());
+        let found = describe::headers(message.headers());
         assert_eq!(found.iter().map(|(k, v)| (&**k, &**v)).collect::<Vec<_>>(), expected);
         assert_eq!(message.headers().get("plain").as_deref(), Some("x"), "the first counts");
     }
@@ -211,7 +212,7 @@ fn close_reason_of_eof_depends_on_the_state() {
                     pair.client.disconnect(pair.now).unwrap();
                 }
                 pair.drive();
-                pair.take_all();
+                pair.clear_history();
                 pair
             });
             first.down.shut_down(first.now);

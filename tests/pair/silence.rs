@@ -28,8 +28,8 @@ proptest! {
         let mut pair = setup.connected();
         pair.run_for(before);
         prop_assert_eq!((pair.app.events(), pair.broker.events()), (vec![], vec![]));
-        pair.up.fall_silent();
-        pair.down.fall_silent();
+        pair.up.discard_silently();
+        pair.down.discard_silently();
         let silent = pair.now;
         let promised = [pair.client.heart_beat().incoming, pair.server.heart_beat().incoming];
         let mut has_closed = [false; 2];

@@ -60,7 +60,7 @@ proptest! {
         pair.drive();
         let message = pair.app.messages.first().expect("delivered");
         prop_assert_eq!(message.body(), &body);
-        let mut received = words::headers(message.headers());
+        let mut received = describe::headers(message.headers());
         received.retain(|(name, _)| !is_owned(name));
         prop_assert_eq!(received, sent);
         prop_assert_eq!(pair.broker.log.dropped_headers, 0);
@@ -89,7 +89,7 @@ proptest! {
         let message = pair.app.messages.first().expect("delivered");
         prop_assert_eq!(message.destination(), destination);
         prop_assert_eq!(message.message_id(), &*id);
-        let mut received = words::headers(message.headers());
+        let mut received = describe::headers(message.headers());
         received.retain(|(name, _)| !is_owned(name));
         prop_assert_eq!(received.len() + pair.broker.log.dropped_headers, headers.len());
         let mut left = headers.iter();

@@ -6,7 +6,8 @@ use crate::prelude::*;
 /// Two subscriptions, each with a delivery under the message-id `m`.
 fn namesakes(version: Version) -> (ServerEnd, [Message; 2]) {
     let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"; 2]);
-    let messages = [broker.send(0, &named("m"), 1), broker.send(1, &named("m"), 2)];
+    let messages =
+        [broker.send(0, &with_message_id("m"), 1), broker.send(1, &with_message_id("m"), 2)];
     (broker, messages)
 }
 
@@ -20,9 +21,9 @@ fn an_ack_in_client_mode_covers_what_was_delivered_before_in_its_subscription() 
             for (index, settled, left) in [(2, "#0 [1, 3]", 2), (3, "#0 [4]", 1), (1, "#1 [2]", 0)]
             {
                 let frame = messages[index].settle(command, "receipt:r\n");
-                assert_eq!(broker.hears(frame), [format!("{command} {settled}")]);
+                assert_eq!(broker.receive(frame), [format!("{command} {settled}")]);
                 assert_eq!((broker.server.unacknowledged(), broker.written()), (left, vec![]));
-                assert_eq!(broker.confirmed(), [receipt("r")]);
+                assert_eq!(broker.confirm_and_write(), [receipt("r")]);
             }
         }
     }
@@ -33,7 +34,8 @@ fn an_ack_in_client_mode_covers_what_was_delivered_before_in_its_subscription() 
 fn an_individual_ack_covers_one_message_in_any_order() {
     for command in ["ACK", "NACK"] {
         for version in [V1_0, V1_1, V1_2] {
-            let (mut broker, messages) = ServerEnd::with_open(version, "client-individual", 4);
+            let (mut broker, messages) =
+                ServerEnd::with_unacknowledged(version, "client-individual", 4);
             for number in [2, 0, 3, 1] {
                 broker.feed(messages[number].settle(command, ""));
                 assert_eq!(broker.events(), [format!("{command} #0 [{}]", number + 1)]);
@@ -46,7 +48,7 @@ fn an_individual_ack_covers_one_message_in_any_order() {
 /// requirement NK-003
 #[test]
 fn nack_covers_earlier_unacknowledged_messages() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_1, "client", 3);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_1, "client", 3);
     broker.feed(messages[0].ack());
     broker.feed(messages[2].settle("NACK", "requeue:false\n"));
     assert_eq!(broker.next_event().as_deref(), Some("ACK #0 [1]"));
@@ -72,8 +74,8 @@ fn each_version_requires_its_own_headers() {
     ] {
         for command in ["ACK", "NACK"] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
-            broker.send(0, &named("m").with_ack_id("t"), 1);
-            broker.misses(format!("{command}\n{lines}receipt:r\n\n\0"), missing);
+            broker.send(0, &with_message_id("m").with_ack_id("t"), 1);
+            broker.refuses_missing_header(format!("{command}\n{lines}receipt:r\n\n\0"), missing);
         }
     }
 }
@@ -128,7 +130,7 @@ fn ack_in_auto_mode_is_ignored_if_the_dialect_writes_ack_ids() {
         broker.feed(format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{ack}\ntransaction:t\n\n\0"));
         assert!(broker.events().is_empty(), "nothing was open");
         assert_eq!(broker.written(), [receipt("a"), receipt("n")]);
-        assert_eq!(broker.hears(open.ack()), ["ACK #1 [2]"]);
+        assert_eq!(broker.receive(open.ack()), ["ACK #1 [2]"]);
         broker.feed("ACK\nid:c9\n\n\0");
         assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"], "never written");
     }
@@ -145,28 +147,28 @@ fn ack_id_in_auto_mode_never_matches_an_unacknowledged_message() {
     broker.send(1, &chosen("c3"), 3);
     let ours = broker.deliver(0, 4);
     assert_eq!(ours.header("ack"), Some("c4"));
-    assert_eq!(broker.hears("ACK\nid:c3\n\n\0"), ["ACK #1 [1, 3]"]);
+    assert_eq!(broker.receive("ACK\nid:c3\n\n\0"), ["ACK #1 [1, 3]"]);
 }
 
 /// requirement M-003: unique within a subscription, not within the connection
 #[test]
 fn subscription_header_disambiguates_a_message_id_on_1_1() {
     let (mut broker, [first, second]) = namesakes(V1_1);
-    assert_eq!(broker.hears(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
+    assert_eq!(broker.receive(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
 }
 
 /// requirement A-012
 #[test]
 fn ack_on_1_0_settles_the_oldest_matching_delivery() {
-    let mut broker = ServerEnd::connected_with(speaking(SPEC), V1_0);
+    let mut broker = ServerEnd::connected_with(with_dialect(SPEC), V1_0);
     broker.subscribe("a", "client");
     broker.subscribe("b", "client");
-    broker.send(1, &named("7"), 1);
-    broker.send(0, &named("7"), 2);
+    broker.send(1, &with_message_id("7"), 1);
+    broker.send(0, &with_message_id("7"), 2);
     let ack = "ACK\nmessage-id:7\nsubscription:a\n\n\0";
-    assert_eq!(broker.hears(ack), ["ACK #1 [1]"], "whatever subscription is named");
-    assert_eq!(broker.hears(ack), ["ACK #0 [2]"]);
-    assert_eq!(broker.hears(ack), ["CLOSED Protocol(UnknownDelivery) []"]);
+    assert_eq!(broker.receive(ack), ["ACK #1 [1]"], "whatever subscription is named");
+    assert_eq!(broker.receive(ack), ["ACK #0 [2]"]);
+    assert_eq!(broker.receive(ack), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
 /// The case: the 1.2 ACK id comes from MESSAGE.ack, not message-id
@@ -177,12 +179,12 @@ fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
     let ours = broker.deliver(0, 1);
     assert_ne!(ours.header("ack"), ours.header("message-id"));
     let uuid = "3f2c:8\\";
-    let delivery = named("ID:A").with_ack_id(uuid);
+    let delivery = with_message_id("ID:A").with_ack_id(uuid);
     let theirs = broker.send(0, &delivery, 2);
     assert_eq!(theirs.header("message-id"), Some("ID\\cA"));
     assert_eq!(theirs.header("ack"), Some("3f2c\\c8\\\\"));
     broker.feed(theirs.ack());
-    assert_eq!(broker.hears(ours.ack()), ["ACK #0 [2]", "ACK #0 [1]"]);
+    assert_eq!(broker.receive(ours.ack()), ["ACK #0 [2]", "ACK #0 [1]"]);
     let third = broker.deliver(0, 3);
     let message_id = third.header("message-id").unwrap();
     broker.feed(format!("ACK\nid:{message_id}\n\n\0"));
@@ -193,8 +195,8 @@ fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
 fn a_peer_that_leaves_a_colon_unescaped_names_the_same_delivery() {
     let mut broker = ServerEnd::connected(V1_1);
     broker.subscribe("a:b", "client-individual");
-    broker.send(0, &named("ID:1"), 1);
-    broker.send(0, &named("ID:2"), 2);
+    broker.send(0, &with_message_id("ID:1"), 1);
+    broker.send(0, &with_message_id("ID:2"), 2);
     broker.feed("ACK\nsubscription:a:b\nmessage-id:ID:1\n\n\0");
     broker.feed("ACK\nsubscription:a\\cb\nmessage-id:ID\\c2\n\n\0");
     assert_eq!(broker.events(), ["ACK #0 [1]", "ACK #0 [2]"]);
@@ -203,16 +205,16 @@ fn a_peer_that_leaves_a_colon_unescaped_names_the_same_delivery() {
 #[test]
 fn chosen_ids_must_be_unique_while_unacknowledged() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"; 2]);
-    let acked_by = |id| named("m").with_ack_id(id);
+    let acked_by = |id| with_message_id("m").with_ack_id(id);
     let first = broker.send(0, &acked_by("t"), 1);
     assert_eq!(broker.cannot_deliver(0, &acked_by("u")), UsageError::DuplicateMessageId.into());
     assert_eq!(broker.cannot_deliver(1, &acked_by("t")), UsageError::DuplicateAckId.into());
     broker.send(1, &acked_by("u"), 4);
     assert_eq!(broker.server.unacknowledged(), 2);
-    assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
+    assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
     broker.send(0, &acked_by("t"), 5);
-    assert_eq!(broker.hears("ACK\nid:t\n\n\0ACK\nid:u\n\n\0"), ["ACK #0 [5]", "ACK #1 [4]"]);
-    let like_ours = named(broker.deliver(0, 6).header("message-id").unwrap());
+    assert_eq!(broker.receive("ACK\nid:t\n\n\0ACK\nid:u\n\n\0"), ["ACK #0 [5]", "ACK #1 [4]"]);
+    let like_ours = with_message_id(broker.deliver(0, 6).header("message-id").unwrap());
     assert_eq!(broker.cannot_deliver(0, &like_ours), UsageError::DuplicateMessageId.into());
     broker.send(1, &like_ours, 7);
 }
@@ -222,7 +224,7 @@ fn generated_ids_avoid_chosen_ids() {
     for version in [V1_1, V1_2] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
         // What another session of ours would call its third delivery, passed on by a bridge.
-        let chosen = named("3-2").with_ack_id("a3-2");
+        let chosen = with_message_id("3-2").with_ack_id("a3-2");
         let chosen = broker.send(0, &chosen, 1);
         let ours: Vec<_> = (2..=4).map(|value| broker.deliver(0, value)).collect();
         for message in &ours {
@@ -231,22 +233,23 @@ fn generated_ids_avoid_chosen_ids() {
                 message.header("ack").is_none() || message.header("ack") != chosen.header("ack")
             );
         }
-        assert_eq!(broker.hears(chosen.ack()), ["ACK #0 [1]"], "{version}");
+        assert_eq!(broker.receive(chosen.ack()), ["ACK #0 [1]"], "{version}");
         for (message, value) in ours.iter().zip(2..) {
-            assert_eq!(broker.hears(message.ack()), [format!("ACK #0 [{value}]")], "{version}");
+            assert_eq!(broker.receive(message.ack()), [format!("ACK #0 [{value}]")], "{version}");
         }
     }
 }
 
 #[test]
 fn tags_are_skipped_only_when_an_id_is_generated() {
-    let both = named("m").with_ack_id("t");
-    let cases = [(0, both, "2"), (0, named("m"), "3"), (0, plain(), "3"), (1, plain(), "2")];
+    let both = with_message_id("m").with_ack_id("t");
+    let cases =
+        [(0, both, "2"), (0, with_message_id("m"), "3"), (0, plain(), "3"), (1, plain(), "2")];
     for (of, delivery, tag) in cases {
         let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual", "auto"]);
-        broker.send(0, &named("2-1").with_ack_id("a2-1"), 1);
+        broker.send(0, &with_message_id("2-1").with_ack_id("a2-1"), 1);
         assert_eq!(broker.try_deliver(of, &delivery, 2).unwrap().tag.to_string(), tag);
-        assert_eq!(broker.hears("ACK\nid:a2-1\n\n\0"), ["ACK #0 [1]"]);
+        assert_eq!(broker.receive("ACK\nid:a2-1\n\n\0"), ["ACK #0 [1]"]);
     }
 }
 
@@ -255,23 +258,23 @@ fn tags_are_skipped_only_when_an_id_is_generated() {
 #[test]
 fn ack_skips_messages_held_by_a_transaction() {
     for (held, other) in [(0, "ACK #1 [2]"), (1, "ACK #0 [1]")] {
-        let hears = |ack: &str| {
+        let receive = |ack: &str| {
             let (mut broker, messages) = namesakes(V1_1);
             broker.feed("BEGIN\ntransaction:t\n\n\0");
-            broker.hears(messages[held].settle("ACK", "transaction:t\n") + ack)
+            broker.receive(messages[held].settle("ACK", "transaction:t\n") + ack)
         };
-        assert_eq!(hears("ACK\nmessage-id:m\n\n\0"), [other]);
+        assert_eq!(receive("ACK\nmessage-id:m\n\n\0"), [other]);
         let of_held = format!("ACK\nsubscription:{held}\nmessage-id:m\n\n\0");
-        assert_eq!(hears(&of_held), ["CLOSED Protocol(UnknownDelivery) [1, 2]"]);
+        assert_eq!(receive(&of_held), ["CLOSED Protocol(UnknownDelivery) [1, 2]"]);
     }
 }
 
 #[test]
 fn id_that_resembles_a_generated_one_does_not_match_it() {
-    let (mut broker, _) = ServerEnd::with_open(V1_0, "client", 1);
+    let (mut broker, _) = ServerEnd::with_unacknowledged(V1_0, "client", 1);
     broker.subscribe("1", "client");
-    let chosen = broker.send(1, &named("01-0"), 2);
-    assert_eq!(broker.hears(chosen.ack()), ["ACK #1 [2]"], "not the older one, which is 1-0");
+    let chosen = broker.send(1, &with_message_id("01-0"), 2);
+    assert_eq!(broker.receive(chosen.ack()), ["ACK #1 [2]"], "not the older one, which is 1-0");
 }
 
 #[test]
@@ -296,8 +299,8 @@ fn message_id_alone_must_be_unambiguous() {
         namesakes(version).0.refuses(ack, error, "unknown ack id");
 
         let (mut broker, [first, _]) = namesakes(version);
-        assert_eq!(broker.hears(first.ack() + ack), ["ACK #0 [1]", "ACK #1 [2]"]);
-        assert_eq!((broker.hears(ack), broker.written()), (vec![], vec![receipt("r")]), "late");
+        assert_eq!(broker.receive(first.ack() + ack), ["ACK #0 [1]", "ACK #1 [2]"]);
+        assert_eq!((broker.receive(ack), broker.written()), (vec![], vec![receipt("r")]), "late");
         broker.refuses_ack(ack.replace("id:m", "id:never"));
     }
 }

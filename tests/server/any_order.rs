@@ -53,7 +53,7 @@ impl Observer {
             }
             "poll" => {
                 if let Some(event) = end.event() {
-                    app.take(&mut end.server, event);
+                    app.process(&mut end.server, event);
                 } else {
                     let is_owed = matches!(app.pending.front(), Some(Pending::Connect(_)));
                     assert!(end.driver().can_wait() || is_owed, "{:?}", end.server);
@@ -88,7 +88,7 @@ impl Observer {
     }
 
     fn drain(&mut self, count: usize) {
-        self.wire.push(self.end.take(count).as_bytes());
+        self.wire.push(self.end.take_bytes(count).as_bytes());
         while let Some(item) = self.wire.next_item().expect("what a server writes is STOMP") {
             let last = self.written.last().map(Frame::command);
             let Item::Frame(frame) = item else {
@@ -138,7 +138,7 @@ proptest! {
         }
         // Whatever happened, the session ends when its transport does.
         while let Some(event) = it.end.event() {
-            it.app.take(&mut it.end.server, event);
+            it.app.process(&mut it.end.server, event);
         }
         assert!(it.app.closed.is_some() && it.end.is_finished() && it.end.written().is_empty());
     }

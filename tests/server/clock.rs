@@ -23,8 +23,8 @@ fn session_works_near_clock_overflow() {
             assert!(!is_due, "not due at once, for ever");
         }
         broker.now = Duration::MAX;
-        assert_eq!(broker.hears("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
-        assert_eq!(broker.confirmed(), [receipt("bye")]);
+        assert_eq!(broker.receive("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
+        assert_eq!(broker.confirm_and_write(), [receipt("bye")]);
         assert_eq!(broker.events(), ["CLOSED Disconnected [1]"]);
         while broker.server.poll_io(broker.now) == Io::CloseWrite {}
         broker.server.handle_eof();
@@ -39,7 +39,7 @@ fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
     broker.feed("BEGIN\ntransaction:t\n\n\0SEND\ndestination:/q\ntransaction:t\n\nx\0");
     // An idle session gives memory back.
     for second in 1..=4 {
-        broker.at(second * 1000);
+        broker.advance_to(second * 1000);
         assert!(broker.event().is_none());
     }
     broker.feed("COMMIT\ntransaction:t\n\n\0UNSUBSCRIBE\nid:a\n\n\0");

@@ -11,14 +11,14 @@ fn counts(broker: &ServerEnd) -> (u64, u64) {
 fn frame_counters_exclude_heart_beats() {
     let mut broker = ServerEnd::default();
     assert_eq!(counts(&broker), (0, 0));
-    broker.hears("\n\n");
+    broker.receive("\n\n");
     assert_eq!(counts(&broker), (0, 0), "line ends are no frames");
 
     let mut broker = ServerEnd::connected(V1_2);
     assert_eq!(counts(&broker), (1, 1), "CONNECT and CONNECTED");
-    broker.hears("\nBEGIN\ntransaction:t\nreceipt:b\n\n\0\nABORT\ntransaction:t\n\n\0\nSEND\n");
+    broker.receive("\nBEGIN\ntransaction:t\nreceipt:b\n\n\0\nABORT\ntransaction:t\n\n\0\nSEND\n");
     assert_eq!(counts(&broker), (3, 2), "what makes no event, and not half a frame");
-    broker.hears("destination:/q\n\n\0");
+    broker.receive("destination:/q\n\n\0");
     assert_eq!(counts(&broker), (4, 2));
     broker.fail(&ErrorResponse::new("x"));
     assert_eq!(counts(&broker), (4, 3), "what is queued counts before it is written");
@@ -29,20 +29,20 @@ fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
     let mut broker = ServerEnd::default();
     assert_eq!(broker.server.stats(), Stats::default());
     let connect = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:0,1000\n\n\0";
-    broker.hears(connect);
+    broker.receive(connect);
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 0)));
     broker.events();
     let connected = broker.written().concat().len();
-    broker.hears("\n");
+    broker.receive("\n");
     broker.subscribe("0", "client");
     for value in 1..=3 {
         broker.try_deliver(0, &plain(), value).unwrap();
     }
     let deliveries = broker.written().concat().len();
-    assert_eq!(broker.hears("ACK\nid:a3-2\n\n\0\n\n"), ["ACK #0 [1, 2, 3]"]);
+    assert_eq!(broker.receive("ACK\nid:a3-2\n\n\0\n\n"), ["ACK #0 [1, 2, 3]"]);
     broker.confirm();
-    broker.at(1);
-    broker.at(1000);
+    broker.advance_to(1);
+    broker.advance_to(1000);
     assert_eq!(broker.written(), ["\n"]);
     let stats = broker.server.stats();
     assert_eq!((stats.frames_received, stats.frames_queued), (3, 4));
@@ -50,7 +50,7 @@ fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
     assert_eq!((stats.line_ends_received, stats.heart_beats_queued), (3, 1));
     assert_eq!((stats.max_outbox_len, stats.max_unacknowledged, stats.errors), (deliveries, 3, 0));
     assert_eq!(stats.max_inbox_len, connect.len());
-    broker.hears("BOGUS\n\n\0");
+    broker.receive("BOGUS\n\n\0");
     let stats = broker.server.stats();
     assert_eq!((stats.errors, stats.max_unacknowledged), (1, 3), "after the end too");
     let sent = connect.len() + "\nSUBSCRIBE\nid:0\ndestination:/q\nack:client\n\n\0".len();

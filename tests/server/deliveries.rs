@@ -174,13 +174,13 @@ fn each_frame_is_one_message_text_or_binary() {
 fn line_ending_after_frames_is_configurable() {
     let config = ServerConfig::new().frame_end(FrameEnd::NulAndEol);
     let mut broker = ServerEnd::new(config);
-    broker.hears("CONNECT\naccept-version:1.2\nhost:h\n\n\0");
+    broker.receive("CONNECT\naccept-version:1.2\nhost:h\n\n\0");
     broker.accept(&ConnectResponse::new("s1"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s1\nheart-beat:0,0\n\n\0\n"]);
     broker.subscribe("0", "auto");
     // Bodies that are copied and that are shared, of a session that gave its memory back before.
     for (minute, body) in [(1, "x"), (2, &"x".repeat(5000))] {
-        broker.at(minute * 60_000);
+        broker.advance_to(minute * 60_000);
         assert_eq!(broker.events_at(minute * 60_000 + 1), NOTHING);
         assert_eq!(broker.written(), NOTHING);
         broker.try_deliver(0, &Delivery::builder("/q").body(body.to_owned()).build(), 1).unwrap();
@@ -222,8 +222,9 @@ fn with_header_changes_that_header_of_a_built_message_and_nothing_else() {
             copied.header("redelivered", "false").build().with_header("redelivered", "true");
         let expected = shared.header("redelivered", "true").build();
         for version in [V1_0, V1_1, V1_2] {
-            let written =
-                |delivery| ServerEnd::with_open(version, "client", 0).0.send(0, delivery, 1).0;
+            let written = |delivery| {
+                ServerEnd::with_unacknowledged(version, "client", 0).0.send(0, delivery, 1).0
+            };
             assert_eq!(written(&changed), written(&expected));
         }
     }
@@ -235,7 +236,7 @@ fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
         let body = Bytes::from(two.repeat(1000));
         let delivery = Delivery::builder("/q").body(body.clone()).build();
         for version in Version::ALL {
-            let (mut broker, _) = ServerEnd::with_open(version, "auto", 0);
+            let (mut broker, _) = ServerEnd::with_unacknowledged(version, "auto", 0);
             broker.try_deliver(0, &delivery.clone(), 1).unwrap();
             let pieces: Vec<_> =
                 core::iter::from_fn(|| broker.server.outbox().next_piece()).collect();
@@ -272,13 +273,13 @@ fn generated_message_ids_start_with_the_configured_prefix() {
             broker.subscribe("0", "client-individual");
             broker.subscribe("1", "auto");
             // The application takes the id that would be generated next.
-            let chosen = broker.send(0, &named(&format!("{written}2-1")), 1);
+            let chosen = broker.send(0, &with_message_id(&format!("{written}2-1")), 1);
             let (generated, consumed) = (broker.deliver(0, 2), broker.deliver(1, 3));
             for (message, id) in [(&chosen, "2-1"), (&generated, "3-1"), (&consumed, "4")] {
                 assert_eq!(message.header("message-id").unwrap(), format!("{written}{id}"));
             }
-            assert_eq!(broker.hears(generated.ack().repeat(2)), ["ACK #0 [2]"]);
-            assert_eq!(broker.hears(chosen.ack()), ["ACK #0 [1]"]);
+            assert_eq!(broker.receive(generated.ack().repeat(2)), ["ACK #0 [2]"]);
+            assert_eq!(broker.receive(chosen.ack()), ["ACK #0 [1]"]);
             broker.refuses_ack("ACK\nid:3-1\nsubscription:0\nmessage-id:3-1\n\n\0");
         }
     }

@@ -39,7 +39,7 @@ fn an_empty_accept_version_means_1_0_or_nothing() {
         for value in ["", " \t"] {
             let connect = format!("CONNECT\naccept-version:{value}\nhost:h\n\n\0");
             let told = if passes { "CONNECT 1.0" } else { &format!("CLOSED Protocol({none}) []") };
-            assert_eq!(ServerEnd::new(speaking(dialect)).hears(connect), [told]);
+            assert_eq!(ServerEnd::new(with_dialect(dialect)).receive(connect), [told]);
         }
     }
 }
@@ -49,12 +49,12 @@ fn an_empty_accept_version_means_1_0_or_nothing() {
 fn dialect_controls_missing_host() {
     for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.missing_host) {
         for version in Version::ALL {
-            let mut broker = ServerEnd::new(speaking(dialect));
+            let mut broker = ServerEnd::new(with_dialect(dialect));
             let connect = format!("CONNECT\naccept-version:{version}\n\n\0");
             if passes || version == V1_0 {
-                assert_eq!(broker.hears(connect), [format!("CONNECT {version}")]);
+                assert_eq!(broker.receive(connect), [format!("CONNECT {version}")]);
             } else {
-                broker.misses(connect, "host");
+                broker.refuses_missing_header(connect, "host");
             }
         }
     }
@@ -65,12 +65,15 @@ fn dialect_controls_missing_host() {
 fn dialect_controls_empty_subscription_id() {
     for (dialect, passes) in row([true, true, false], ACCEPT, |it| &mut it.empty_subscription_id) {
         for version in Version::ALL {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
+            let mut broker = ServerEnd::connected_with(with_dialect(dialect), version);
             if passes || version == V1_0 {
                 broker.subscribe("", "client");
                 broker.unsubscribe("");
             } else {
-                broker.misses("SUBSCRIBE\nid:\ndestination:/q\nack:client\n\n\0", "id");
+                broker.refuses_missing_header(
+                    "SUBSCRIBE\nid:\ndestination:/q\nack:client\n\n\0",
+                    "id",
+                );
             }
         }
     }
@@ -88,11 +91,11 @@ fn client_individual_on_1_0() {
     for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.client_individual_on_1_0)
     {
         ServerEnd::subscribed(dialect, V1_1, &["client-individual"]);
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
+        let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
         if passes {
             broker.subscribe("0", "client-individual");
             let [_, second] = [1, 2].map(|value| broker.deliver(0, value));
-            assert_eq!(broker.hears(second.ack()), ["ACK #0 [2]"], "and it is individual");
+            assert_eq!(broker.receive(second.ack()), ["ACK #0 [2]"], "and it is individual");
         } else {
             let frame = "SUBSCRIBE\ndestination:/q\nack:client-individual\nreceipt:r\n\n\0";
             assert_needs_1_1(broker, frame, "ack mode client-individual");
@@ -107,7 +110,7 @@ fn nack_on_1_0() {
         let mut broker = ServerEnd::subscribed(dialect, V1_0, &["client"]);
         let nack = broker.deliver(0, 1).settle("NACK", "receipt:r\n");
         if passes {
-            assert_eq!(broker.hears(nack), ["NACK #0 [1]"]);
+            assert_eq!(broker.receive(nack), ["NACK #0 [1]"]);
         } else {
             assert_needs_1_1(broker, &nack, "NACK");
         }
@@ -120,7 +123,7 @@ fn heart_beats_on_1_0() {
     let values = [HeartBeatOn1_0::Negotiate, HeartBeatOn1_0::Ignore];
     for (dialect, agrees) in row([false, true, false], values, |it| &mut it.heart_beat_on_1_0) {
         let assert_answers = |theirs: &str, ours: &str, intervals: [Option<u64>; 2]| {
-            let mut broker = ServerEnd::answering(speaking(dialect), V1_0, theirs);
+            let mut broker = ServerEnd::awaiting_accept(with_dialect(dialect), V1_0, theirs);
             broker.accept(&ConnectResponse::new("s").heart_beat(beats(2000, 500)));
             assert_eq!(
                 broker.written(),
@@ -146,8 +149,9 @@ fn dialect_controls_whitespace_in_heart_beat() {
     for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.heart_beat_blanks) {
         for value in ["1000, 3000", " 1000,3000", "1000 ,\t3000\t"] {
             if passes {
-                let it =
-                    ServerEnd::beating(speaking(dialect), value, "2000,500").server.heart_beat();
+                let it = ServerEnd::with_heart_beats(with_dialect(dialect), value, "2000,500")
+                    .server
+                    .heart_beat();
                 assert_eq!((it.outgoing, it.incoming), (Some(ms(3000)), Some(ms(1000))));
             } else {
                 crate::negotiation::assert_invalid_heart_beat(dialect, value);
@@ -163,8 +167,8 @@ fn dialect_controls_subscription_header_on_1_0() {
     for (dialect, has_it) in row([true, true, false], values, |it| &mut it.subscription_on_1_0) {
         let cases = [(V1_0, "", false), (V1_1, "id:s\n", true), (V1_0, "id: s\n", has_it)];
         for (version, id, has_it) in cases {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), version);
-            broker.hears(format!("SUBSCRIBE\n{id}destination:/q\n\n\0"));
+            let mut broker = ServerEnd::connected_with(with_dialect(dialect), version);
+            broker.receive(format!("SUBSCRIBE\n{id}destination:/q\n\n\0"));
             broker.confirm();
             assert_eq!(broker.deliver(0, 1).header("subscription"), has_it.then_some("s"));
         }
@@ -176,26 +180,26 @@ fn dialect_controls_subscription_header_on_1_0() {
 fn dialect_controls_names_of_subscriptions_without_id() {
     let values = [MissingIdOn1_0::Numbered, MissingIdOn1_0::Unnamed];
     for (dialect, is_id) in row([false, false, true], values, |it| &mut it.missing_id_on_1_0) {
-        let hears = |frame: &str| {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
+        let receive = |frame: &str| {
+            let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
             for (number, name) in ["auto-1", "auto-2"].into_iter().enumerate() {
-                broker.hears("SUBSCRIBE\ndestination:/t\n\n\0");
+                broker.receive("SUBSCRIBE\ndestination:/t\n\n\0");
                 broker.confirm();
                 let handle = broker.subscriptions[number];
                 assert_eq!(broker.server.subscription_name(handle).as_deref(), Some(name));
                 assert_eq!(broker.deliver(number, 1).header("subscription"), None);
             }
-            broker.hears(frame)
+            broker.receive(frame)
         };
-        assert_eq!(hears("UNSUBSCRIBE\ndestination:/t\n\n\0"), ["UNSUBSCRIBE #0"], "the first");
+        assert_eq!(receive("UNSUBSCRIBE\ndestination:/t\n\n\0"), ["UNSUBSCRIBE #0"], "the first");
         let unsubscribe = "UNSUBSCRIBE\nid:auto-2\n\n\0";
         let namesake = format!("SUBSCRIBE\nid:auto-2\ndestination:/u\n\n\0{unsubscribe}");
         if is_id {
-            assert_eq!(hears(&namesake), ["CLOSED Protocol(DuplicateSubscription) []"]);
-            assert_eq!(hears(unsubscribe), ["UNSUBSCRIBE #1"]);
+            assert_eq!(receive(&namesake), ["CLOSED Protocol(DuplicateSubscription) []"]);
+            assert_eq!(receive(unsubscribe), ["UNSUBSCRIBE #1"]);
         } else {
-            assert_eq!(hears(&namesake), ["SUBSCRIBE #2 /u auto", "UNSUBSCRIBE #2"]);
-            assert_eq!(hears(unsubscribe), ["CLOSED Protocol(UnknownSubscription) []"]);
+            assert_eq!(receive(&namesake), ["SUBSCRIBE #2 /u auto", "UNSUBSCRIBE #2"]);
+            assert_eq!(receive(unsubscribe), ["CLOSED Protocol(UnknownSubscription) []"]);
         }
     }
 }
@@ -225,7 +229,7 @@ fn dialect_controls_ack_scope_on_1_0() {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
             let [_, second, _] = [1, 2, 3].map(|value| broker.deliver(0, value));
             let all = if is_cumulative || version == V1_1 { "[1, 2]" } else { "[2]" };
-            assert_eq!(broker.hears(second.settle(command, "")), [format!("{command} #0 {all}")]);
+            assert_eq!(broker.receive(second.settle(command, "")), [format!("{command} #0 {all}")]);
         }
     }
 }
@@ -238,13 +242,13 @@ fn dialect_controls_ack_without_subscription() {
     {
         for command in ["ACK", "NACK"] {
             let mut broker = ServerEnd::subscribed(dialect, V1_1, &["client-individual"; 2]);
-            broker.send(1, &named("m"), 1);
-            broker.send(0, &named("m"), 2);
+            broker.send(1, &with_message_id("m"), 1);
+            broker.send(0, &with_message_id("m"), 2);
             let frame = format!("{command}\nmessage-id:m\n\n\0");
             if passes {
-                assert_eq!(broker.hears(frame), [format!("{command} #1 [1]")]);
+                assert_eq!(broker.receive(frame), [format!("{command} #1 [1]")]);
             } else {
-                broker.misses(frame, "subscription");
+                broker.refuses_missing_header(frame, "subscription");
             }
         }
     }
@@ -255,15 +259,15 @@ fn dialect_controls_ack_without_subscription() {
 fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error: &str, why: &str) {
     for &(dialect, passes) in row {
         for command in [Command::Ack, Command::Nack] {
-            for delivery in [plain(), named("ID:A").with_ack_id("ID:B")] {
+            for delivery in [plain(), with_message_id("ID:A").with_ack_id("ID:B")] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"; 2]);
                 broker.deliver(0, 1);
                 let message = broker.send(0, &delivery, 2);
                 let lines = lines.replace("ID", message.header("message-id").unwrap());
                 let frame = format!("{command}\n{lines}receipt:r\n\n\0");
                 if passes {
-                    assert_eq!(broker.hears(frame), [format!("{command} #0 [1, 2]")]);
-                    assert_eq!(broker.confirmed(), [receipt("r")]);
+                    assert_eq!(broker.receive(frame), [format!("{command} #0 [1, 2]")]);
+                    assert_eq!(broker.confirm_and_write(), [receipt("r")]);
                 } else {
                     let error = format!("{error}({command:?})");
                     let body = broker.refuses(frame, &error, "unknown ack id");
@@ -300,12 +304,15 @@ fn dialect_controls_repeated_unsubscribe() {
         for (version, line) in cases {
             let mut broker = ServerEnd::subscribed(dialect, version, &["auto"]);
             let mut frame = format!("UNSUBSCRIBE\n{line}\nreceipt:u\n\n\0");
-            assert_eq!(broker.hears(&frame), ["UNSUBSCRIBE #0"]);
-            assert_eq!(broker.confirmed(), [receipt("u")]);
+            assert_eq!(broker.receive(&frame), ["UNSUBSCRIBE #0"]);
+            assert_eq!(broker.confirm_and_write(), [receipt("u")]);
             if passes {
-                assert_eq!((broker.hears(&frame), broker.written()), (vec![], vec![receipt("u")]));
+                assert_eq!(
+                    (broker.receive(&frame), broker.written()),
+                    (vec![], vec![receipt("u")])
+                );
                 broker.subscribe("0", "auto");
-                assert_eq!(broker.hears(&frame), ["UNSUBSCRIBE #1"], "the name is in use again");
+                assert_eq!(broker.receive(&frame), ["UNSUBSCRIBE #1"], "the name is in use again");
                 frame = format!("UNSUBSCRIBE\n{line}-never\nreceipt:n\n\n\0");
             }
             broker.refuses(frame, "UnknownSubscription", "no such subscription");
@@ -321,12 +328,15 @@ fn dialect_controls_repeated_ack() {
         let no = Tolerance::Refuse;
         let exact = Dialect { ack_by_message_id: no, ack_with_wrong_subscription: no, ..dialect };
         for (dialect, version) in Version::ALL.map(|it| [(dialect, it), (exact, it)]).concat() {
-            for delivery in [plain(), named("m").with_ack_id("t")] {
+            for delivery in [plain(), with_message_id("m").with_ack_id("t")] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 let mut ack = broker.send(0, &delivery, 1).settle("ACK", "receipt:r\n");
-                assert_eq!(broker.hears(&ack), ["ACK #0 [1]"]);
+                assert_eq!(broker.receive(&ack), ["ACK #0 [1]"]);
                 if passes {
-                    assert_eq!((broker.hears(ack), broker.written()), (vec![], vec![receipt("r")]));
+                    assert_eq!(
+                        (broker.receive(ack), broker.written()),
+                        (vec![], vec![receipt("r")])
+                    );
                     ack = "ACK\nid:never\nsubscription:0\nmessage-id:never\n\n\0".into();
                 }
                 broker.refuses_ack(ack);

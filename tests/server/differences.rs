@@ -15,7 +15,7 @@ fn header_with_cr_is_not_relayed_from_1_1_to_1_1() {
 fn empty_destination_is_fatal_in_every_dialect() {
     for dialect in PRESETS {
         for command in ["SEND", "SUBSCRIBE"] {
-            let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
+            let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_2);
             broker.feed(format!("{command}\ndestination:\nid:0\n\n\0"));
             let Some(Event::Closed { reason: CloseReason::Protocol(error), .. }) = broker.event()
             else {
@@ -31,7 +31,7 @@ fn error_names_a_later_receipt_only_if_it_has_arrived() {
     let start = "SEND\nno colon\n";
     for (bytes, is_named) in [(start.to_owned(), false), (format!("{start}receipt:r\n"), true)] {
         let mut broker = ServerEnd::connected(V1_2);
-        broker.hears(bytes);
+        broker.receive(bytes);
         let error = broker.written().concat();
         assert!(error.starts_with("ERROR\n"), "{error}");
         assert_eq!(error.contains("\nreceipt-id:r\n"), is_named, "{error}");

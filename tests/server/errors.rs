@@ -5,10 +5,10 @@ use crate::prelude::*;
 /// The body of the ERROR with that `message`, which is all that a session answers to bad bytes.
 #[track_caller]
 fn explanation(mut broker: ServerEnd, bytes: impl AsRef<[u8]>, message: &str) -> String {
-    let told = broker.hears(bytes);
+    let told = broker.receive(bytes);
     assert!(told.len() == 1 && told[0].starts_with("CLOSED Protocol(Decode("), "{told:?}");
-    assert_eq!(broker.written(), [broker.refusal(message)]);
-    broker.wrong
+    assert_eq!(broker.written(), [broker.expected_error(message)]);
+    broker.error_text
 }
 
 /// requirements F-009 to F-016, F-027, B-002, B-007, B-009, B-011, ER-011
@@ -98,7 +98,7 @@ fn decode_error_reports_where_the_stream_ended() {
     }
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("\n\n\r");
-    assert_eq!(broker.hears_eof(), ["CLOSED Eof []"], "line ends are no frame");
+    assert_eq!(broker.receive_eof(), ["CLOSED Eof []"], "line ends are no frame");
 }
 
 /// As clients sent them: a line without a colon, and an escape that there is not.
@@ -111,8 +111,8 @@ fn a_malformed_frame_is_answered_with_the_receipt_that_it_asked_for() {
         ("BEGIN\ntransaction:t\nreceipt:r\n\nx\0", "must not have one", 67),
     ] {
         let mut broker = ServerEnd::connected(V1_2);
-        broker.hears(bytes);
-        let error = explained("receipt-id:r\n", "malformed frame", &broker.wrong);
+        broker.receive(bytes);
+        let error = error_with_body("receipt-id:r\n", "malformed frame", &broker.error_text);
         assert!(error.ends_with(&format!("{fault} (stream offset {at})\0")), "{error}");
         assert_eq!(broker.written(), [error]);
     }
@@ -140,7 +140,7 @@ fn unexpected_commands_are_rejected() {
         let body = ServerEnd::default().refuses(bytes, "NotConnected(Send)", "not connected");
         assert_eq!(body, "SEND before CONNECT");
     }
-    assert_eq!(ServerEnd::default().hears("STOMP\naccept-version:1.2\n"), NOTHING);
+    assert_eq!(ServerEnd::default().receive("STOMP\naccept-version:1.2\n"), NOTHING);
 }
 
 /// The case: RECEIPT and ERROR for the same frame
@@ -164,8 +164,8 @@ fn missing_header() {
         for &version in versions {
             for dialect in PRESETS {
                 let broker = || ServerEnd::subscribed(dialect, version, &["auto"]);
-                broker().misses(format!("{start}\n\n\0"), name);
-                broker().misses(format!("{start}\nreceipt:r\n\n\0"), name);
+                broker().refuses_missing_header(format!("{start}\n\n\0"), name);
+                broker().refuses_missing_header(format!("{start}\nreceipt:r\n\n\0"), name);
             }
         }
     }
@@ -190,7 +190,7 @@ fn invalid_header() {
         let body = ServerEnd::connected(version).refuses(frame, &error, &format!("invalid {name}"));
         assert_eq!(body, format!("header line {line} ({name}) of {command} is {what}"));
     }
-    let told = ServerEnd::connected(V1_2).hears("SEND\ndestination:/queue/\n\nx\0");
+    let told = ServerEnd::connected(V1_2).receive("SEND\ndestination:/queue/\n\nx\0");
     assert_eq!(told, ["SEND /queue/ \"x\""], "opaque to the session");
 }
 
@@ -207,7 +207,7 @@ fn duplicate_and_unknown_names() {
         ("ACK\nid:nope", "UnknownDelivery", "unknown ack id"),
     ] {
         let mut broker = ServerEnd::connected(V1_2);
-        broker.hears("SUBSCRIBE\nid:0\ndestination:/q\n\n\0BEGIN\ntransaction:t\n\n\0");
+        broker.receive("SUBSCRIBE\nid:0\ndestination:/q\n\n\0BEGIN\ntransaction:t\n\n\0");
         broker.refuses(format!("{start}\nreceipt:r\n\n\0"), error, message);
     }
 }
@@ -245,7 +245,7 @@ fn limit_exceeded() {
     for (set, fits, beyond, kind, max) in cases {
         let mut broker = ServerEnd::connected_with(limited(set), V1_2);
         assert_eq!(
-            broker.hears(fits.split_terminator(", ").map(frames).collect::<String>()),
+            broker.receive(fits.split_terminator(", ").map(frames).collect::<String>()),
             NOTHING
         );
         broker.written();
@@ -268,18 +268,21 @@ fn limit_exceeded() {
 fn timeouts_are_explained() {
     for bytes in ["", "CONNECT\nhost:h\n"] {
         let mut broker = ServerEnd::default();
-        assert_eq!(broker.hears(bytes), NOTHING);
+        assert_eq!(broker.receive(bytes), NOTHING);
         broker.assert_due(10_000, "CLOSED TimedOut []");
-        let error =
-            explained("", "connect timeout", "no complete CONNECT frame arrived within 10000 ms");
+        let error = error_with_body(
+            "",
+            "connect timeout",
+            "no complete CONNECT frame arrived within 10000 ms",
+        );
         assert_eq!(broker.written(), [error]);
     }
-    let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,0", "0,800");
+    let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,0", "0,800");
     assert_eq!(broker.deadline(), Some(2500));
     broker.assert_due(2500, "CLOSED PeerSilent []");
     assert_eq!(broker.deadline(), Some(7500), "for the end of its stream");
     let body = "nothing received for 2500 ms; a heart-beat every 1000 ms was agreed";
-    assert_eq!(broker.written(), [explained("", "heart-beat timeout", body)]);
+    assert_eq!(broker.written(), [error_with_body("", "heart-beat timeout", body)]);
     assert!(broker.has_closed_write());
 }
 
@@ -312,7 +315,7 @@ fn application_headers_are_added_to_an_error() {
 fn headers_of_an_error_before_connected_are_not_escaped() {
     for (version, path) in [("1.0", "path:a\\b\na\\b:c\n"), ("1.2", "")] {
         let mut broker = ServerEnd::default();
-        broker.hears(format!("CONNECT\naccept-version:{version}\n\n\0"));
+        broker.receive(format!("CONNECT\naccept-version:{version}\n\n\0"));
         let response = ErrorResponse::new("expired")
             .header("help", "https://sso.example/login")
             .header("path", "a\\b")
@@ -328,12 +331,12 @@ fn headers_of_an_error_before_connected_are_not_escaped() {
 
 #[test]
 fn an_error_names_one_of_many_frames_by_its_number_without_counting_heart_beats() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 1);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 1);
     broker.feed(messages[0].ack());
     broker.feed("\n\nNACK\nid:nope\n\n\0NACK\nid:neither\n\n\0");
     assert_eq!(broker.events(), ["ACK #0 [1]", "CLOSED Protocol(UnknownDelivery) []"]);
-    let body = format!("NACK (frame 4 of the connection): {}", broker.wrong);
-    assert_eq!(broker.written(), [explained("", "unknown ack id", &body)]);
+    let body = format!("NACK (frame 4 of the connection): {}", broker.error_text);
+    assert_eq!(broker.written(), [error_with_body("", "unknown ack id", &body)]);
 }
 
 #[test]
@@ -342,10 +345,10 @@ fn error_for_a_lower_case_command_names_the_cause() {
         for read_len in [1, typed.len()] {
             for mut broker in [ServerEnd::default(), ServerEnd::connected(V1_2)] {
                 for read in typed.as_bytes().chunks(read_len) {
-                    broker.hears(read);
+                    broker.receive(read);
                 }
-                let body = format!("{}; STOMP commands are upper case", broker.wrong);
-                assert_eq!(broker.written(), [explained("", "unknown command", &body)]);
+                let body = format!("{}; STOMP commands are upper case", broker.error_text);
+                assert_eq!(broker.written(), [error_with_body("", "unknown command", &body)]);
             }
         }
     }

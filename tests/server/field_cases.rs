@@ -7,22 +7,26 @@ use crate::prelude::*;
 #[test]
 fn plain_1_0_client_is_accepted() {
     let mut broker = ServerEnd::default();
-    assert_eq!(broker.hears("CONNECT\nlogin:guest\npasscode:guest\n\n\0"), ["CONNECT 1.0"]);
+    assert_eq!(broker.receive("CONNECT\nlogin:guest\npasscode:guest\n\n\0"), ["CONNECT 1.0"]);
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.0\nsession:s\n\n\0"]);
     assert_eq!((broker.events(), broker.deadline()), (vec![], None), "no heart-beats");
-    assert_eq!(broker.hears("SEND\ndestination:/q\\n\n\nx\0"), ["SEND /q\\n \"x\""], "no escapes");
+    assert_eq!(
+        broker.receive("SEND\ndestination:/q\\n\n\nx\0"),
+        ["SEND /q\\n \"x\""],
+        "no escapes"
+    );
 }
 
 /// The case: STOMP command as alias of CONNECT
 #[test]
 fn stomp_is_handled_as_connect_is() {
     for command in ["CONNECT", "STOMP"] {
-        let told = ServerEnd::default().hears(format!("{command}\n\n\0"));
+        let told = ServerEnd::default().receive(format!("{command}\n\n\0"));
         assert_eq!(told, [format!("{command} 1.0")]);
         let mut broker = ServerEnd::default();
         let frame = format!("{command}\naccept-version:1.1,1.2\nhost:/\npasscode:a\\tb\n\n\0");
-        assert_eq!(broker.hears(frame), [format!("{command} 1.2")], "no escape is undefined");
+        assert_eq!(broker.receive(frame), [format!("{command} 1.2")], "no escape is undefined");
         broker.accept(&ConnectResponse::new("s"));
         assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
     }
@@ -35,8 +39,8 @@ fn connect_timeout_covers_the_whole_frame() {
 
     let mut slow = ServerEnd::default();
     for (number, byte) in connect.as_bytes().iter().enumerate().take(10) {
-        slow.at(1000 * number as u64);
-        assert_eq!(slow.hears([*byte]), NOTHING);
+        slow.advance_to(1000 * number as u64);
+        assert_eq!(slow.receive([*byte]), NOTHING);
         assert_eq!(slow.deadline(), Some(10_000), "not put off");
     }
     assert_eq!(slow.events_at(10_000), ["CLOSED TimedOut []"]);
@@ -50,7 +54,7 @@ fn connect_timeout_covers_the_whole_frame() {
 /// The case: missing header means 0,0
 #[test]
 fn no_heart_beat_header_no_heart_beats() {
-    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:1000,1000\n\n\0"]);
     assert_eq!(broker.server.heart_beat(), HeartBeatIntervals::default());
@@ -60,18 +64,18 @@ fn no_heart_beat_header_no_heart_beats() {
 /// The case: receiver without an error margin; sender too late
 #[test]
 fn late_heart_beats_are_tolerated_and_ours_are_sent_early() {
-    let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
+    let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,1000", "1000,1000");
     assert_eq!(broker.written_at(750), ["\n"]);
     for at in [1005, 2010, 4000, 6490] {
-        broker.at(at);
-        assert_eq!(broker.hears("\n"), NOTHING, "{at}");
+        broker.advance_to(at);
+        assert_eq!(broker.receive("\n"), NOTHING, "{at}");
     }
 }
 
 /// The case: what counts as activity
 #[test]
 fn partial_frame_counts_as_activity_and_directions_are_timed_separately() {
-    let mut broker = ServerEnd::beating(ServerConfig::new(), "1000,1000", "1000,1000");
+    let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,1000", "1000,1000");
     broker.feed("SEND\ndestination:/q\ncontent-length:100000\n\n");
     let mut beats = 0;
     for turn in 1..=20 {
@@ -105,11 +109,11 @@ fn nothing_is_consumed_on_a_transport_that_is_dead() {
 /// The case: NACK on 1.0 and meaning of NACK
 #[test]
 fn nack_needs_1_1_and_the_application_decides_its_effect() {
-    let mut strict = ServerEnd::connected_with(speaking(SPEC), V1_0);
+    let mut strict = ServerEnd::connected_with(with_dialect(SPEC), V1_0);
     let error = r#"NotInVersion { what: "NACK", since: V1_1, version: V1_0 }"#;
     strict.refuses("NACK\nmessage-id:1\nreceipt:n\n\n\0", error, "NACK on STOMP 1.0");
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
-    broker.send(0, &named("m").with_ack_id("1"), 1);
+    broker.send(0, &with_message_id("m").with_ack_id("1"), 1);
     broker.feed("NACK\nid:1\nrequeue:false\n\n\0");
     let Some(Event::Nack { frame, deliveries, .. }) = broker.event() else { panic!("no NACK") };
     assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"));
@@ -121,11 +125,11 @@ fn nack_needs_1_1_and_the_application_decides_its_effect() {
 #[test]
 fn a_delivery_is_settled_once_and_others_are_left_alone() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
-    let named = |ack: &str| Delivery::builder("/q").ack_id(ack).body("x").build();
-    broker.send(0, &named("1"), 1);
-    broker.send(0, &named("2"), 2);
+    let with_ack_id = |ack: &str| Delivery::builder("/q").ack_id(ack).body("x").build();
+    broker.send(0, &with_ack_id("1"), 1);
+    broker.send(0, &with_ack_id("2"), 2);
     broker.feed("BEGIN\ntransaction:t\n\n\0ACK\nid:1\ntransaction:t\n\n\0");
-    assert_eq!(broker.hears("ACK\nid:2\n\n\0"), ["ACK #0 [2]"], "outside of the transaction");
+    assert_eq!(broker.receive("ACK\nid:2\n\n\0"), ["ACK #0 [2]"], "outside of the transaction");
     broker.feed("NACK\nid:1\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:c\n\n\0");
     assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "settled by the first");
 }
@@ -136,9 +140,9 @@ fn transaction_size_is_limited() {
     let mut broker = ServerEnd::connected(V1_2);
     let body = "x".repeat(8 << 20);
     let send = format!("SEND\ndestination:/q\ntransaction:t\ncontent-length:8388608\n\n{body}\0");
-    assert_eq!(broker.hears(format!("BEGIN\ntransaction:t\n\n\0{send}")), NOTHING);
+    assert_eq!(broker.receive(format!("BEGIN\ntransaction:t\n\n\0{send}")), NOTHING);
     let limit = "LimitExceeded(LimitExceeded { kind: TransactionBytes, max: 16777216 })";
-    assert_eq!(broker.hears(send), [format!("CLOSED Protocol({limit}) []")], "heads count too");
+    assert_eq!(broker.receive(send), [format!("CLOSED Protocol({limit}) []")], "heads count too");
 }
 
 /// The case: smaller budget before login
@@ -149,9 +153,9 @@ fn header_limit_applies_before_the_head_is_complete() {
     for (line, fit, kind) in [("h:v\n", 128, "TooManyHeaders"), (&long, 16, "HeadTooLong")] {
         let mut broker = ServerEnd::default();
         broker.feed("CONNECT\n");
-        (0..fit).for_each(|_| assert_eq!(broker.hears(line), NOTHING));
-        assert!(broker.hears(line)[0].contains(kind));
-        assert_eq!(broker.written(), [broker.refusal("head too large")]);
+        (0..fit).for_each(|_| assert_eq!(broker.receive(line), NOTHING));
+        assert!(broker.receive(line)[0].contains(kind));
+        assert_eq!(broker.written(), [broker.expected_error("head too large")]);
     }
 }
 

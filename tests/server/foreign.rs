@@ -93,9 +93,9 @@ fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
         let mut broker = ServerEnd::default();
         let mut told = Vec::new();
         for read in bytes.chunks(len) {
-            told.extend(broker.hears(read));
+            told.extend(broker.receive(read));
         }
-        told.extend(broker.hears_eof());
+        told.extend(broker.receive_eof());
         (told, broker.written())
     };
     let mut rng = Rng::new(1);
@@ -118,7 +118,7 @@ fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
 #[test]
 fn ambiguous_prefix_is_classified_at_the_connect_timeout() {
     let mut broker = ServerEnd::default();
-    assert_eq!((broker.hears("P"), broker.deadline()), (vec![], Some(10_000)));
+    assert_eq!((broker.receive("P"), broker.deadline()), (vec![], Some(10_000)));
     assert_eq!(broker.events_at(10_000), ["CLOSED Protocol(Foreign(Http)) []"]);
 }
 
@@ -164,7 +164,7 @@ fn near_match_of_another_protocol_is_an_unknown_command() {
 fn protocol_detection_stops_after_connect() {
     for (bytes, foreign) in CLIENTS {
         let mut broker = ServerEnd::connected(V1_2);
-        let told = broker.hears(bytes).concat();
+        let told = broker.receive(bytes).concat();
         assert!(!told.contains("Foreign"), "{foreign:?}: {told}");
     }
 }
@@ -183,12 +183,12 @@ fn rejected_bytes_are_available_but_never_displayed() {
     assert_eq!(broker.server.rejected_bytes(), b"x".repeat(128), "no more than that");
 
     let mut broker = ServerEnd::connected(V1_2);
-    broker.hears("SEND\ndestination:/q\ncontent-length:1\n\nx\0rest of a body\0");
+    broker.receive("SEND\ndestination:/q\ncontent-length:1\n\nx\0rest of a body\0");
     assert_eq!(broker.server.rejected_bytes(), b"rest of a body\0");
 
     for connect in ["CONNECT\npasscode:secret\nx\n\n\0", "CONNECT\npasscode:sec\0"] {
         let mut broker = ServerEnd::default();
-        assert_eq!(broker.hears(connect).len(), 1);
+        assert_eq!(broker.receive(connect).len(), 1);
         assert_eq!(broker.server.rejected_bytes(), b"", "half a frame may hold a passcode");
     }
     assert_eq!(ServerEnd::connected(V1_2).server.rejected_bytes(), b"");
@@ -200,7 +200,7 @@ fn foreign_protocol_is_detected_early_and_gets_no_reply() {
     let http = ["GET ", "POST /x", "PUT ", "HEAD ", "OPTIONS *", "PATCH ", "DELETE ", "TRACE "];
     for (bytes, foreign) in http.map(|it| (it, "Http")).into_iter().chain([("\x16\x03", "Tls")]) {
         let mut broker = ServerEnd::default();
-        assert_eq!(broker.hears(bytes), [format!("CLOSED Protocol(Foreign({foreign})) []")]);
+        assert_eq!(broker.receive(bytes), [format!("CLOSED Protocol(Foreign({foreign})) []")]);
         assert_eq!((broker.written(), broker.has_closed_write()), (vec![], true));
     }
 }
@@ -212,5 +212,5 @@ fn a_stream_that_ends_in_its_first_byte_is_cut_off_and_not_foreign() {
     broker.server.handle_eof();
     let truncated = "DecodeError { kind: Truncated, offset: 1, position: CommandLine { byte: 2 } }";
     assert_eq!(broker.events(), [format!("CLOSED Protocol(Decode({truncated})) []")]);
-    assert_eq!(broker.written(), [broker.refusal("malformed frame")]);
+    assert_eq!(broker.written(), [broker.expected_error("malformed frame")]);
 }

@@ -5,7 +5,7 @@ use crate::prelude::*;
 const BEAT: [&str; 1] = ["\n"];
 
 fn lenient(theirs: &str, ours: &str) -> ServerEnd {
-    ServerEnd::beating(ServerConfig::default(), theirs, ours)
+    ServerEnd::with_heart_beats(ServerConfig::default(), theirs, ours)
 }
 
 /// The case: server rounds or clamps the interval
@@ -51,7 +51,7 @@ fn idle_server_sends_heart_beats_a_quarter_interval_early() {
 fn any_frame_resets_the_heart_beat_timeout() {
     let mut broker = lenient("0,1000", "1000,0");
     broker.subscribe("0", "auto");
-    broker.at(700);
+    broker.advance_to(700);
     broker.deliver(0, 1);
     assert_eq!(broker.written_at(750), NOTHING);
     assert_eq!(broker.deadline(), Some(1450), "750 after it left");
@@ -69,16 +69,16 @@ fn timing(set: impl FnOnce(&mut HeartBeatTiming)) -> ServerConfig {
 fn a_beat_never_lands_inside_a_frame() {
     for beats in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
         let config = timing(|timing| timing.policy = beats);
-        let mut broker = ServerEnd::beating(config, "0,1000", "1000,0");
+        let mut broker = ServerEnd::with_heart_beats(config, "0,1000", "1000,0");
         broker.subscribe("0", "auto");
         let delivery = Delivery::builder("/q").body("x".repeat(5000)).build();
         broker.try_deliver(0, &delivery, 1).unwrap();
-        let mut bytes = broker.take(10);
-        broker.at(750);
-        bytes += &broker.take(4000);
-        broker.at(1500);
+        let mut bytes = broker.take_bytes(10);
+        broker.advance_to(750);
+        bytes += &broker.take_bytes(4000);
+        broker.advance_to(1500);
         let rest = broker.server.outbox().remaining();
-        bytes += &broker.take(rest);
+        bytes += &broker.take_bytes(rest);
         let body = "x".repeat(5000);
         let head = "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:5000\n\n";
         // One, though two were due: they do not pile up for a peer that does not read.
@@ -92,14 +92,14 @@ fn a_beat_never_lands_inside_a_frame() {
 /// requirement HB-012
 #[test]
 fn there_is_no_beat_before_connected() {
-    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "heart-beat:100,100\n");
+    let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "heart-beat:100,100\n");
     for at in [100, 1000, 10_000, 100_000] {
         assert_eq!(broker.written_at(at), NOTHING);
         assert_eq!(broker.deadline(), None);
     }
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(100, 100)));
-    broker.at(100_010);
-    broker.at(100_090);
+    broker.advance_to(100_010);
+    broker.advance_to(100_090);
     let written = broker.written();
     assert_eq!(written.len(), 1);
     assert!(written[0].starts_with("CONNECTED\n"), "and none while it waits to be written");
@@ -110,7 +110,7 @@ fn there_is_no_beat_before_connected() {
 fn there_is_no_beat_after_the_last_frame() {
     for last in ["ACK\nid:nope\n\n\0", "DISCONNECT\nreceipt:d\n\n\0"] {
         let mut broker = lenient("1000,1000", "1000,1000");
-        if broker.hears(last) == ["DISCONNECT"] {
+        if broker.receive(last) == ["DISCONNECT"] {
             broker.confirm();
             assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
         }
@@ -123,10 +123,10 @@ fn there_is_no_beat_after_the_last_frame() {
 #[test]
 fn server_can_send_heart_beats_in_every_interval() {
     let config = timing(|timing| timing.policy = HeartBeatPolicy::Always);
-    let mut broker = ServerEnd::beating(config, "0,1000", "1000,0");
+    let mut broker = ServerEnd::with_heart_beats(config, "0,1000", "1000,0");
     broker.subscribe("0", "auto");
     for turn in 1..=3 {
-        broker.at(750 * turn - 50);
+        broker.advance_to(750 * turn - 50);
         broker.deliver(0, turn);
         assert_eq!(broker.written_at(750 * turn), BEAT, "although a frame just left");
     }
@@ -143,11 +143,11 @@ fn input_found_by_a_late_poll_prevents_a_timeout() {
 #[test]
 fn no_heart_beat_timeout_while_reading_is_paused() {
     let config = limited(|it| it.max_inbox_len = 10);
-    let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
+    let mut broker = ServerEnd::with_heart_beats(config, "1000,0", "0,1000");
     broker.feed(SEND);
     assert!(!broker.wants_read());
     for at in [3000, 6000, 9000] {
-        broker.at(at);
+        broker.advance_to(at);
         assert!(!broker.has_closed_write());
         assert_eq!(broker.deadline(), Some(u128::from(at) + 2500));
     }
@@ -163,7 +163,7 @@ fn eof_is_not_a_heart_beat_timeout() {
     broker.feed(SEND);
     broker.server.handle_eof();
     for at in [100, 2600, 60_000] {
-        broker.at(at);
+        broker.advance_to(at);
     }
     assert_eq!(broker.deadline(), None);
     assert_eq!(broker.events(), ["SEND /q \"x\"", "CLOSED Eof []"]);
@@ -174,9 +174,9 @@ fn eof_is_not_a_heart_beat_timeout() {
 #[test]
 fn detected_timeout_is_reported_despite_a_full_outbox() {
     let config = limited(|it| it.max_outbox_len = 100);
-    let mut broker = ServerEnd::beating(config, "1000,0", "0,1000");
+    let mut broker = ServerEnd::with_heart_beats(config, "1000,0", "0,1000");
     broker.subscribe("0", "auto");
-    broker.at(2500);
+    broker.advance_to(2500);
     let delivery = Delivery::builder("/q").body("x".repeat(200)).build();
     broker.try_deliver(0, &delivery, 1).unwrap();
     assert!(!broker.server.has_room());
@@ -187,15 +187,15 @@ fn detected_timeout_is_reported_despite_a_full_outbox() {
 #[test]
 fn no_heart_beat_timeout_after_the_client_left() {
     let mut broker = lenient("1000,1000", "1000,1000");
-    assert_eq!(broker.hears("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
+    assert_eq!(broker.receive("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     for at in [750, 1500, 2500, 5000, 60_000] {
         let written = broker.written_at(at);
         assert!(written.is_empty() || written == BEAT, "the client still watches: {written:?}");
     }
-    assert_eq!(broker.confirmed(), [receipt("d")]);
+    assert_eq!(broker.confirm_and_write(), [receipt("d")]);
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     let mut broker = lenient("1000,0", "0,1000");
-    assert_eq!(broker.hears("DISCONNECT\n\n\0"), ["DISCONNECT"]);
+    assert_eq!(broker.receive("DISCONNECT\n\n\0"), ["DISCONNECT"]);
     assert_eq!(broker.deadline(), None, "nothing to wake up for");
 }
 
@@ -205,7 +205,7 @@ fn beats_that_were_not_agreed_do_no_harm() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("\n\r\n\n");
     assert_eq!((broker.events(), broker.written(), broker.deadline()), (vec![], vec![], None));
-    assert_eq!(broker.hears(SEND), ["SEND /q \"x\""]);
+    assert_eq!(broker.receive(SEND), ["SEND /q \"x\""]);
 }
 
 #[test]
@@ -217,12 +217,16 @@ fn heart_beat_timing_is_configurable() {
         timeout_grace: ms(0),
         policy: HeartBeatPolicy::WhenIdle,
     });
-    assert_eq!(ServerEnd::beating(config.clone(), "0,1000", "1000,0").deadline(), Some(900));
-    assert_eq!(ServerEnd::beating(config.clone(), "0,100", "1,0").deadline(), Some(50));
-    assert_eq!(ServerEnd::beating(config, "1000,0", "0,1").deadline(), Some(3000));
+    assert_eq!(
+        ServerEnd::with_heart_beats(config.clone(), "0,1000", "1000,0").deadline(),
+        Some(900)
+    );
+    assert_eq!(ServerEnd::with_heart_beats(config.clone(), "0,100", "1,0").deadline(), Some(50));
+    assert_eq!(ServerEnd::with_heart_beats(config, "1000,0", "0,1").deadline(), Some(3000));
 
     let config = timing(|it| (it.timeout_intervals, it.timeout_grace) = (1, ms(0)));
-    ServerEnd::beating(config, "1000,0", "0,1000").assert_due(1000, "CLOSED PeerSilent []");
+    ServerEnd::with_heart_beats(config, "1000,0", "0,1000")
+        .assert_due(1000, "CLOSED PeerSilent []");
 }
 
 /// Every driver is late, if only by a little.
@@ -236,7 +240,7 @@ fn always_late_driver_still_detects_a_timeout() {
             for _ in 0..3 {
                 assert_eq!(broker.deadline(), Some(deadline.into()), "asking changes nothing");
             }
-            broker.at(deadline + late);
+            broker.advance_to(deadline + late);
             deadline += late + 100;
         }
         assert_eq!(broker.events(), ["CLOSED PeerSilent []"], "{late} ms late");
@@ -252,7 +256,7 @@ fn handled_deadline_is_replaced_by_a_later_one() {
             let config = timing(|timing| {
                 (timing.send_margin_divisor, timing.policy) = (send_margin_divisor, beats);
             });
-            let mut broker = ServerEnd::beating(config, "1,1", "1,1");
+            let mut broker = ServerEnd::with_heart_beats(config, "1,1", "1,1");
             let mut last = ms(0);
             while let Io::Wait { deadline: Some(deadline), .. } = broker.io() {
                 assert!(

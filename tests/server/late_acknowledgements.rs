@@ -7,10 +7,10 @@ use crate::prelude::*;
 fn settled_message_id_is_not_an_ack_id_on_1_2() {
     let chosen = Delivery::builder("/q").message_id("m").ack_id("t").build();
     let dialect = Dialect { ack_by_message_id: Tolerance::Refuse, ..LENIENT };
-    for delivery in [named("m"), chosen] {
+    for delivery in [with_message_id("m"), chosen] {
         let mut broker = ServerEnd::subscribed(dialect, V1_2, &["client"]);
         let message = broker.send(0, &delivery, 1);
-        assert_eq!(broker.hears(message.ack()), ["ACK #0 [1]"]);
+        assert_eq!(broker.receive(message.ack()), ["ACK #0 [1]"]);
         broker.refuses_ack("ACK\nid:m\nreceipt:r\n\n\0");
     }
 }
@@ -20,15 +20,15 @@ fn settled_message_id_is_not_an_ack_id_on_1_2() {
 #[test]
 fn a_late_ack_settles_in_the_mode_of_its_delivery() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, old) = ServerEnd::with_open(version, "client", 3);
+        let (mut broker, old) = ServerEnd::with_unacknowledged(version, "client", 3);
         broker.unsubscribe("0");
         broker.subscribe("0", "client-individual");
         let new: Vec<_> = (4..=5).map(|value| broker.deliver(1, value)).collect();
-        assert_eq!(broker.hears(new[1].ack()), ["ACK #1 [5]"], "{version}: one");
+        assert_eq!(broker.receive(new[1].ack()), ["ACK #1 [5]"], "{version}: one");
         broker.feed(old[1].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: cumulative, and not across");
         broker.feed(new[0].ack());
-        assert_eq!(broker.hears(old[2].ack()), ["ACK #1 [4]", "ACK #0 [3]"]);
+        assert_eq!(broker.receive(old[2].ack()), ["ACK #1 [4]", "ACK #0 [3]"]);
         assert_eq!(broker.server.unacknowledged(), 0);
     }
 }
@@ -39,13 +39,13 @@ fn ack_on_1_1_prefers_the_active_subscription_then_the_newest() {
     let mut broker = ServerEnd::connected(V1_1);
     for value in 1..=3 {
         broker.subscribe("0", "client");
-        broker.send(usize::try_from(value).unwrap() - 1, &named("m"), value);
+        broker.send(usize::try_from(value).unwrap() - 1, &with_message_id("m"), value);
         if value < 3 {
             broker.unsubscribe("0");
         }
     }
     for told in ["ACK #2 [3]", "ACK #1 [2]", "ACK #0 [1]"] {
-        assert_eq!(broker.hears("ACK\nsubscription:0\nmessage-id:m\n\n\0"), [told]);
+        assert_eq!(broker.receive("ACK\nsubscription:0\nmessage-id:m\n\n\0"), [told]);
     }
 }
 
@@ -80,7 +80,7 @@ fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
             for id in ["m", "1-7", "a1-7"] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 for (command, value) in [("NACK", 1), ("ACK", 2)] {
-                    broker.send(0, &named(id), value);
+                    broker.send(0, &with_message_id(id), value);
                     broker.feed(format!("{command}\n{lines}:{id}\n\n\0"));
                     assert_eq!(
                         broker.events(),
@@ -100,10 +100,10 @@ fn a_second_ack_does_not_settle_the_copy_of_another_subscription() {
     {
         for version in [V1_1, V1_2] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client"; 2]);
-            let first = broker.send(0, &named("m").with_ack_id("m"), 1);
-            broker.send(1, &named("m"), 2);
-            assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
-            assert_eq!(broker.hears(first.ack()), then, "{version}");
+            let first = broker.send(0, &with_message_id("m").with_ack_id("m"), 1);
+            broker.send(1, &with_message_id("m"), 2);
+            assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
+            assert_eq!(broker.receive(first.ack()), then, "{version}");
         }
     }
 }
@@ -113,11 +113,11 @@ fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
     for (version, header) in [(V1_0, "message-id"), (V1_2, "id")] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &["client"]);
         for id in (0..4096).chain([0, 4096]).map(|id| id.to_string()) {
-            broker.send(0, &named(&id).with_ack_id(&id), 1);
+            broker.send(0, &with_message_id(&id).with_ack_id(&id), 1);
             broker.release(0);
         }
         for (id, told) in [(0, &[][..]), (2, &[]), (1, &["CLOSED Protocol(UnknownDelivery) []"])] {
-            assert_eq!(broker.hears(format!("ACK\n{header}:{id}\n\n\0")), told, "{version} {id}");
+            assert_eq!(broker.receive(format!("ACK\n{header}:{id}\n\n\0")), told, "{version} {id}");
         }
     }
 }
@@ -125,14 +125,14 @@ fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
 /// A proxy passes on the ids of another session of this crate, which begin anew with each connection.
 #[test]
 fn chosen_ack_id_may_equal_a_generated_one_that_is_settled() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 1);
-    let relayed = named("m").with_ack_id(messages[0].header("ack").unwrap());
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 1);
+    let relayed = with_message_id("m").with_ack_id(messages[0].header("ack").unwrap());
     for value in 1..=3 {
         assert_eq!(
             broker.cannot_deliver(0, &Delivery::builder("/q").ack_id("a1-0").build()),
             UsageError::DuplicateAckId.into()
         );
-        assert_eq!(broker.hears(messages[0].ack()), [format!("ACK #0 [{value}]")]);
+        assert_eq!(broker.receive(messages[0].ack()), [format!("ACK #0 [{value}]")]);
         broker.send(0, &relayed, value + 1);
     }
 }
@@ -140,7 +140,7 @@ fn chosen_ack_id_may_equal_a_generated_one_that_is_settled() {
 #[test]
 fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
     let dialect = Dialect { missing_id_on_1_0: MissingIdOn1_0::Numbered, ..LENIENT };
-    let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
+    let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
     broker.feed("SUBSCRIBE\ndestination:/q\n\n\0UNSUBSCRIBE\nid:auto-1\n\n\0");
     broker.feed("UNSUBSCRIBE\nid:auto-1\nreceipt:r\n\n\0");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0"]);
@@ -151,12 +151,12 @@ fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
 fn an_ack_of_a_consumed_delivery_is_ignored_though_a_settled_one_had_its_id() {
     for ack_by_message_id in [Tolerance::Accept, Tolerance::Refuse] {
         let dialect = Dialect { ack_by_message_id, ..KUBEMQ };
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_2);
+        let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_2);
         for (mode, told) in [("client", &["ACK #0 [1]"][..]), ("auto", &[])] {
             broker.responders.clear();
             let subscription = broker.subscribe(mode, mode);
-            let message = broker.send(subscription, &named("m").with_ack_id("t"), 1);
-            assert_eq!(broker.hears(message.ack()), told);
+            let message = broker.send(subscription, &with_message_id("m").with_ack_id("t"), 1);
+            assert_eq!(broker.receive(message.ack()), told);
         }
     }
 }
@@ -167,13 +167,13 @@ fn repeated_ack_does_not_settle_a_redelivery_under_the_generated_message_id() {
         for version in [V1_1, V1_2] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client-individual"; 2]);
             let first = broker.deliver(0, 1);
-            assert_eq!(broker.hears(first.settle("NACK", "")), ["NACK #0 [1]"]);
-            let again = broker.send(1, &named(first.header("message-id").unwrap()), 2);
+            assert_eq!(broker.receive(first.settle("NACK", "")), ["NACK #0 [1]"]);
+            let again = broker.send(1, &with_message_id(first.header("message-id").unwrap()), 2);
             let repeats = first.settle("NACK", "") + &first.ack();
-            assert_eq!(broker.hears(&repeats), NOTHING);
+            assert_eq!(broker.receive(&repeats), NOTHING);
             broker.unsubscribe("0");
-            assert_eq!(broker.hears(&repeats), NOTHING);
-            assert_eq!(broker.hears(again.ack()), ["ACK #1 [2]"]);
+            assert_eq!(broker.receive(&repeats), NOTHING);
+            assert_eq!(broker.receive(again.ack()), ["ACK #1 [2]"]);
         }
     }
 }

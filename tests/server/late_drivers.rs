@@ -102,14 +102,15 @@ impl Driver {
 
 /// A server with heart-beats in both directions, which has received `start` behind CONNECT.
 fn server(start: &str) -> ServerEnd {
-    let mut broker = ServerEnd::beating(ServerConfig::new(), "5000,5000", "5000,5000");
+    let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "5000,5000", "5000,5000");
     broker.feed(start);
     broker
 }
 
 /// The same for a client.
 fn client(start: &str) -> ClientEnd {
-    let mut app = ClientEnd::beating(config().heart_beat(HeartBeat::every(INTERVAL)), "5000,5000");
+    let mut app =
+        ClientEnd::with_heart_beats(config().heart_beat(HeartBeat::every(INTERVAL)), "5000,5000");
     app.feed(start);
     app
 }

@@ -23,9 +23,9 @@ fn a_frame_is_bounded_after_login() {
         (&default, body(0), counted((16 << 20) + 1), "BodyTooLong { limit: 16777216 }", "body"),
     ] {
         let mut broker = ServerEnd::connected_with(config.clone(), V1_2);
-        let told = broker.hears(format!("{fits}\0{beyond}"));
+        let told = broker.receive(format!("{fits}\0{beyond}"));
         assert!(told.len() == 2 && told[1].contains(kind), "{told:?}");
-        assert_eq!(broker.written(), [broker.refusal(&format!("{part} too large"))]);
+        assert_eq!(broker.written(), [broker.expected_error(&format!("{part} too large"))]);
         assert!(broker.has_closed_write());
     }
 }
@@ -35,12 +35,12 @@ fn limits_are_smaller_before_login() {
     let config = limited(|it| it.max_connect_head_len = 200);
     // With this line the head of CONNECT has 200 bytes.
     let line = format!("x-pad:{}\n", "p".repeat(158));
-    let mut broker = ServerEnd::answering(config.clone(), V1_2, &line);
+    let mut broker = ServerEnd::awaiting_accept(config.clone(), V1_2, &line);
     broker.accept(&ConnectResponse::new("s"));
-    assert_eq!(broker.hears(format!("SEND\ndestination:/q\n{line}{line}\n\0")), ["SEND /q \"\""]);
+    assert_eq!(broker.receive(format!("SEND\ndestination:/q\n{line}{line}\n\0")), ["SEND /q \"\""]);
 
     let told =
-        ServerEnd::new(config).hears(format!("CONNECT\naccept-version:1.2\nhost:hh\n{line}\n"));
+        ServerEnd::new(config).receive(format!("CONNECT\naccept-version:1.2\nhost:hh\n{line}\n"));
     assert!(told[0].contains("HeadTooLong { limit: 200 }"), "{told:?}");
 }
 
@@ -48,14 +48,17 @@ fn limits_are_smaller_before_login() {
 #[test]
 fn line_endings_before_connect_are_counted() {
     let mut broker = ServerEnd::new(limited(|it| it.max_idle_eols = 3));
-    assert_eq!(broker.hears("\n\r\n\nCONNECT\naccept-version:1.2\nhost:h\n\n\0"), ["CONNECT 1.2"]);
+    assert_eq!(
+        broker.receive("\n\r\n\nCONNECT\naccept-version:1.2\nhost:h\n\n\0"),
+        ["CONNECT 1.2"]
+    );
     broker.accept(&ConnectResponse::new("s"));
     broker.written();
-    assert_eq!(broker.hears("\n".repeat(1000)), NOTHING, "afterwards they are heart-beats");
+    assert_eq!(broker.receive("\n".repeat(1000)), NOTHING, "afterwards they are heart-beats");
     let mut broker = ServerEnd::new(limited(|it| it.max_idle_eols = 3));
-    let told = broker.hears("\n\n\n\n");
+    let told = broker.receive("\n\n\n\n");
     assert!(told[0].contains("TooManyEols { limit: 3 }"), "{told:?}");
-    assert_eq!(broker.written(), [broker.refusal("malformed frame")]);
+    assert_eq!(broker.written(), [broker.expected_error("malformed frame")]);
 }
 
 /// requirement L-005
@@ -69,7 +72,7 @@ fn subscription_limit_counts_ended_ones_with_unacknowledged_messages() {
     broker.unsubscribe("2");
     broker.subscribe("3", "client");
     broker.unsubscribe("1");
-    assert_eq!(broker.hears(message.ack()), ["ACK #0 [1]"]);
+    assert_eq!(broker.receive(message.ack()), ["ACK #0 [1]"]);
     broker.subscribe("4", "client");
     broker.deliver(2, 2);
     broker.unsubscribe("3");
@@ -89,7 +92,7 @@ fn unacknowledged_limit_excludes_auto_mode() {
     assert_eq!(broker.cannot_deliver(0, &delivery), RequestError::Full(limit));
     assert_eq!(broker.written(), NOTHING);
     broker.deliver(1, 4);
-    assert_eq!(broker.hears(first.ack()), ["ACK #0 [1]"]);
+    assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
     broker.deliver(0, 5);
     assert_eq!(broker.server.unacknowledged(), 2);
 }
@@ -125,9 +128,9 @@ fn an_application_that_does_not_poll_stops_the_reading() {
     assert_eq!(broker.events().len(), 3, "what was received is not lost");
     // One frame may be larger than that: what was looked at does not count.
     for _ in 0..20 {
-        assert_eq!(broker.hears(format!("SEND\ndestination:/q\nk:{}", "v".repeat(50))), NOTHING);
+        assert_eq!(broker.receive(format!("SEND\ndestination:/q\nk:{}", "v".repeat(50))), NOTHING);
         assert!(broker.wants_read());
-        assert_eq!(broker.hears("\n\nx\0").len(), 1);
+        assert_eq!(broker.receive("\n\nx\0").len(), 1);
     }
 }
 

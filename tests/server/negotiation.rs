@@ -5,20 +5,20 @@ use crate::prelude::*;
 /// The version that a CONNECT with these header lines agrees on, or the ERROR that it gets.
 fn connect(config: &ServerConfig, lines: &str) -> Result<Version, String> {
     let mut broker = ServerEnd::new(config.clone());
-    broker.hears(format!("CONNECT\n{lines}\n\0"));
+    broker.receive(format!("CONNECT\n{lines}\n\0"));
     let error = broker.written().concat();
     assert_eq!(broker.has_closed_write(), !error.is_empty());
     broker.server.version().ok_or(error)
 }
 
 fn unsupported(versions: &str, body: &str) -> Result<Version, String> {
-    Err(explained(&format!("version:{versions}\n"), "unsupported version", body))
+    Err(error_with_body(&format!("version:{versions}\n"), "unsupported version", body))
 }
 
 /// These bytes as the application gets them.
 fn frame_of(connect_escapes: ConnectEscapes, bytes: &str) -> ConnectFrame {
-    let mut broker = ServerEnd::new(speaking(Dialect { connect_escapes, ..LENIENT }));
-    broker.hears(bytes);
+    let mut broker = ServerEnd::new(with_dialect(Dialect { connect_escapes, ..LENIENT }));
+    broker.receive(bytes);
     broker.client.unwrap()
 }
 
@@ -41,7 +41,7 @@ fn the_highest_common_version_is_negotiated() {
             ("accept-version: 1.0 \t,9.9\nhost:h\n", V1_0),
             ("accept-version:1.1\naccept-version:1.2\nhost:h\n", V1_1),
         ] {
-            assert_eq!(connect(&speaking(dialect), lines), Ok(version), "{lines}");
+            assert_eq!(connect(&with_dialect(dialect), lines), Ok(version), "{lines}");
         }
     }
 }
@@ -53,7 +53,7 @@ fn no_common_version_is_an_error_that_lists_ours() {
     let all = unsupported("1.0,1.1,1.2", "Supported versions are 1.0, 1.1, 1.2\n");
     for offer in ["2.1", "2.0,2.1", "1.2;1.1", "1"] {
         for dialect in PRESETS {
-            assert_eq!(connect(&speaking(dialect), &format!("accept-version:{offer}\n")), all);
+            assert_eq!(connect(&with_dialect(dialect), &format!("accept-version:{offer}\n")), all);
         }
     }
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2]));
@@ -96,7 +96,7 @@ fn an_error_about_a_subprotocol_names_what_this_connection_can_speak_and_why() {
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2])).subprotocol(V1_0);
     let body = "CONNECT offers STOMP 1.0,1.2; subprotocol v10.stomp was agreed, which this server \
         is not configured for";
-    let error = explained("", "unsupported version", body);
+    let error = error_with_body("", "unsupported version", body);
     assert_eq!(connect(&config, "accept-version:1.0,1.2\n"), Err(error), "no version at all");
 }
 
@@ -162,7 +162,7 @@ fn connected_has_the_exact_expected_bytes() {
     for (version, beats) in
         [(V1_0, ""), (V1_1, "heart-beat:10000,0\n"), (V1_2, "heart-beat:10000,0\n")]
     {
-        let mut broker = ServerEnd::answering(ServerConfig::new(), version, "");
+        let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), version, "");
         broker.accept(&accept);
         let connected = format!(
             "CONNECTED\nversion:{version}\nsession:s:1\\\nserver:broker/1.0 (test)\n{beats}\
@@ -175,7 +175,7 @@ fn connected_has_the_exact_expected_bytes() {
 
 #[test]
 fn invalid_connect_response_returns_the_responder() {
-    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     let mut responder = broker.connect.take().unwrap();
     let (command, version, accept) = (Command::Connected, V1_2, || ConnectResponse::new("s"));
     let cannot = |name: &str| EncodeError::Unrepresentable { name: name.into(), command, version };
@@ -229,7 +229,7 @@ fn leading_whitespace_is_significant_since_1_1() {
 #[test]
 fn a_refused_login_is_an_error_that_any_version_reads_alike() {
     for version in [V1_0, V1_1, V1_2] {
-        let mut broker = ServerEnd::answering(ServerConfig::new(), version, "");
+        let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), version, "");
         let responder = broker.connect.take().unwrap();
         broker.server.fail(responder, &ErrorResponse::new("access refused: u\\v\nno"));
         assert_eq!(broker.events(), ["CLOSED Failed: access refused  u v no []"]);
@@ -243,12 +243,12 @@ fn a_refused_login_is_an_error_that_any_version_reads_alike() {
 /// requirement C-031
 #[test]
 fn connect_has_no_receipt() {
-    let mut broker = ServerEnd::answering(ServerConfig::new(), V1_2, "receipt:r\n");
+    let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "receipt:r\n");
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
-    let mut broker = ServerEnd::new(speaking(SPEC));
-    broker.hears("CONNECT\naccept-version:1.2\nreceipt:r\n\n\0");
-    assert_eq!(broker.written(), [broker.refusal("missing host")]);
+    let mut broker = ServerEnd::new(with_dialect(SPEC));
+    broker.receive("CONNECT\naccept-version:1.2\nreceipt:r\n\n\0");
+    assert_eq!(broker.written(), [broker.expected_error("missing host")]);
 }
 
 /// requirement HB-001
@@ -269,5 +269,8 @@ pub(crate) fn assert_invalid_heart_beat(dialect: Dialect, value: &str) {
     let error = r#"InvalidHeader { command: Connect, name: "heart-beat", line: 3 }"#;
     let body =
         "header line 3 (heart-beat) of CONNECT is not two numbers of milliseconds, as in 0,0";
-    assert_eq!(ServerEnd::new(speaking(dialect)).refuses(frame, error, "invalid heart-beat"), body);
+    assert_eq!(
+        ServerEnd::new(with_dialect(dialect)).refuses(frame, error, "invalid heart-beat"),
+        body
+    );
 }

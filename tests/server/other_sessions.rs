@@ -8,7 +8,7 @@ fn a_responder_of_another_session_is_ignored() {
     for start in ["SEND", "SUBSCRIBE\nid:0", "DISCONNECT"] {
         let [mut ours, mut second, mut third] = [(); 3].map(|()| {
             let mut broker = ServerEnd::connected(V1_2);
-            broker.hears(format!("{start}\ndestination:/q\nreceipt:r\n\n\0"));
+            broker.receive(format!("{start}\ndestination:/q\nreceipt:r\n\n\0"));
             broker
         });
         ours.server.confirm(second.responders.remove(0));
@@ -20,7 +20,7 @@ fn a_responder_of_another_session_is_ignored() {
         ours.fail(&ErrorResponse::new("no"));
         assert_eq!(ours.written(), [error_for("r", "no")]);
     }
-    let answering = |()| ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    let answering = |()| ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     let [mut ours, second, third] = [(); 3].map(answering);
     assert_eq!(ours.server.accept(second.connect.unwrap(), &ConnectResponse::new("s")), Ok(()));
     ours.server.fail(third.connect.unwrap(), &ErrorResponse::new("no"));
@@ -32,7 +32,8 @@ fn a_responder_of_another_session_is_ignored() {
 /// requirement SE-003
 #[test]
 fn a_subscription_of_another_session_is_stale_and_names_nothing() {
-    let [mut ours, mut theirs] = [(); 2].map(|()| ServerEnd::with_open(V1_2, "client", 2).0);
+    let [mut ours, mut theirs] =
+        [(); 2].map(|()| ServerEnd::with_unacknowledged(V1_2, "client", 2).0);
     let (known, strange) = (ours.subscriptions[0], theirs.subscriptions[0]);
     assert_ne!(known, strange, "though both are the first of their session");
     let delivery = plain();
@@ -48,10 +49,10 @@ fn a_subscription_of_another_session_is_stale_and_names_nothing() {
 /// requirement SE-003
 #[test]
 fn responders_and_ids_of_a_dropped_session_have_no_effect() {
-    let connecting = || ServerEnd::answering(ServerConfig::new(), V1_2, "");
+    let connecting = || ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     let working = || {
-        let mut broker = ServerEnd::with_open(V1_2, "client", 1).0;
-        broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0".repeat(2));
+        let mut broker = ServerEnd::with_unacknowledged(V1_2, "client", 1).0;
+        broker.receive("SEND\ndestination:/q\nreceipt:r\n\n\0".repeat(2));
         broker
     };
     for _ in 0..20 {

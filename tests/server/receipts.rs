@@ -6,7 +6,7 @@ use crate::prelude::*;
 #[test]
 fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 2);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 2);
         let asks = "receipt:r\n";
         broker.feed(format!("SEND\ndestination:/q\n{asks}\nx\0"));
         broker.feed(format!("SUBSCRIBE\nid:1\ndestination:/q\n{asks}\n\0"));
@@ -15,10 +15,10 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
         broker.feed(messages[1].settle("NACK", asks));
         broker.feed("BEGIN\ntransaction:t\n\n\0");
         broker.feed(format!("COMMIT\ntransaction:t\n{asks}\n\0"));
-        assert_eq!(broker.hears(format!("DISCONNECT\n{asks}\n\0")).len(), 7);
+        assert_eq!(broker.receive(format!("DISCONNECT\n{asks}\n\0")).len(), 7);
         for _ in 0..7 {
             assert_eq!((broker.written(), broker.has_closed_write()), (vec![], false));
-            assert_eq!(broker.confirmed(), [receipt("r")]);
+            assert_eq!(broker.confirm_and_write(), [receipt("r")]);
         }
     }
 }
@@ -28,7 +28,7 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
 fn receipt_id_echoes_the_raw_value() {
     let assert_echo = |version, asked: &str, id: &str| {
         let mut broker = ServerEnd::connected(version);
-        assert_eq!(broker.hears(format!("BEGIN\ntransaction:t\nreceipt:{asked}\n\n\0")), NOTHING);
+        assert_eq!(broker.receive(format!("BEGIN\ntransaction:t\nreceipt:{asked}\n\n\0")), NOTHING);
         assert_eq!(broker.written(), [receipt(id)], "{version}");
     };
     for id in ["", "77", "a:b", " padded ", "ü", "with blanks", "a\\cb\\nc\\\\d", "\\c"] {
@@ -81,7 +81,7 @@ fn an_error_has_one_line_and_may_explain_in_a_body() {
         [(V1_0, "a:b\\c\u{e9}  d"), (V1_1, "a\\cb\\\\c\u{e9}  d"), (V1_2, "a\\cb\\\\c\u{e9}  d")]
     {
         let mut broker = ServerEnd::connected(version);
-        assert_eq!(broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0"), ["SEND /q \"\""]);
+        assert_eq!(broker.receive("SEND\ndestination:/q\nreceipt:r\n\n\0"), ["SEND /q \"\""]);
         let failure = ErrorResponse::new(" \ta:b\\c\u{e9}\r\nd").explanation("more\nof: it\0");
         broker.fail(&failure);
         let expected = format!(
@@ -97,7 +97,7 @@ fn confirm_with_adds_headers_to_the_receipt() {
     for (version, line) in [(V1_0, "k:a:b"), (V1_1, "k:a\\cb"), (V1_2, "k:a\\cb")] {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SEND\ndestination:/q\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0");
-        assert_eq!(broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0").len(), 3);
+        assert_eq!(broker.receive("SEND\ndestination:/q\nreceipt:r\n\n\0").len(), 3);
         for responder in broker.responders.drain(..) {
             broker.server.confirm_with(responder, &[("k", "a:b"), ("n", "1")]).unwrap();
         }
@@ -105,7 +105,7 @@ fn confirm_with_adds_headers_to_the_receipt() {
         assert_eq!(broker.written(), ["s", "r"].map(receipt_with_headers));
         assert_eq!(broker.deliver(0, 1).header("subscription"), Some("0"));
 
-        broker.hears("DISCONNECT\nreceipt:d\n\n\0");
+        broker.receive("DISCONNECT\nreceipt:d\n\n\0");
         broker.server.confirm_with(broker.responders.remove(0), &[]).unwrap();
         assert_eq!(broker.written(), [receipt("d")]);
         assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
@@ -124,7 +124,7 @@ fn refused_confirm_with_changes_nothing() {
         (("", "v"), EncodeError::EmptyName.into()),
     ] {
         let mut broker = ServerEnd::connected(V1_0);
-        broker.hears("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r\n\n\0");
+        broker.receive("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r\n\n\0");
         let responder = broker.responders.remove(0);
         let refused = broker.server.confirm_with(responder, &[("a", "1"), header]).unwrap_err();
         assert_eq!((refused.error, broker.written()), (expected, vec![]));

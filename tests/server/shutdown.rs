@@ -20,11 +20,11 @@ fn error_is_written_before_the_stream_is_closed() {
     assert_eq!(broker.events(), ["CLOSED Failed: going down []"]);
     for byte in error("going down").chars() {
         assert!(!broker.has_closed_write() && !broker.is_finished());
-        assert_eq!(broker.take(1), byte.to_string());
+        assert_eq!(broker.take_bytes(1), byte.to_string());
     }
     assert!(broker.has_closed_write() && !broker.is_finished());
     assert!(broker.wants_read(), "until the peer ends its stream");
-    assert_eq!(broker.hears(SEND), NOTHING);
+    assert_eq!(broker.receive(SEND), NOTHING);
     broker.server.handle_eof();
     assert!(broker.is_finished() && !broker.wants_read());
 }
@@ -37,9 +37,9 @@ fn peer_that_never_closes_gets_the_close_timeout() {
     assert_eq!(broker.events(), ["CLOSED Failed: x []"]);
     assert_eq!(broker.written(), [error("x")]);
     assert_eq!(broker.deadline(), Some(800));
-    broker.at(799);
+    broker.advance_to(799);
     assert!(!broker.is_finished());
-    broker.at(800);
+    broker.advance_to(800);
     assert!(broker.is_finished());
     assert_eq!(broker.deadline(), None);
 }
@@ -53,7 +53,7 @@ fn close_timeout_starts_with_the_closed_event() {
         (ServerEnd::new(limited(|it| it.connect_timeout = ms(300))), ""),
     ] {
         assert_eq!(broker.events_at(299), NOTHING);
-        broker.at(300);
+        broker.advance_to(300);
         broker.feed(bytes);
         assert!(broker.next_event().unwrap().starts_with("CLOSED"));
         assert_eq!(broker.deadline(), Some(5300));
@@ -64,7 +64,7 @@ fn close_timeout_starts_with_the_closed_event() {
 fn session_finishes_after_eof_once_output_is_written() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
-    assert_eq!(broker.hears_eof(), ["CLOSED Eof []"]);
+    assert_eq!(broker.receive_eof(), ["CLOSED Eof []"]);
     assert!(!broker.is_finished(), "the receipt is still to be written");
     assert_eq!(broker.written(), [receipt("b")]);
     assert!(broker.is_finished() && broker.has_closed_write());
@@ -99,7 +99,7 @@ fn lost_transport_discards_output() {
     broker.server.handle_lost();
     assert_eq!(broker.written(), NOTHING);
     assert_eq!(broker.next_event().as_deref(), Some("SEND /q \"x\""), "what came before counts");
-    assert_eq!(broker.confirmed(), NOTHING, "the peer is gone");
+    assert_eq!(broker.confirm_and_write(), NOTHING, "the peer is gone");
     assert_eq!(broker.events(), ["CLOSED Lost [1]"]);
     assert!(broker.is_finished() && !broker.has_closed_write());
     assert_eq!(broker.written(), NOTHING);
@@ -117,7 +117,7 @@ fn first_close_reason_wins() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.server.handle_eof();
     broker.server.handle_lost();
-    assert_eq!(broker.hears_eof(), ["CLOSED Lost []"]);
+    assert_eq!(broker.receive_eof(), ["CLOSED Lost []"]);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn closed_is_reported_once_and_last() {
         broker.feed("SEND\ndestination:/q\n\nx\0CONNECT\n\n\0\u{ff}");
         broker.server.handle_eof();
         broker.server.handle_lost();
-        broker.at(turn * 10_000);
+        broker.advance_to(turn * 10_000);
         assert_eq!((broker.events(), broker.written(), broker.deadline()), (vec![], vec![], None));
         assert!(broker.is_finished());
         assert_eq!(broker.server.unacknowledged(), 0);
@@ -149,7 +149,7 @@ fn closed_lists_unacknowledged_deliveries_in_order() {
     let first: Vec<_> = [(0, 1), (1, 2), (2, 3), (1, 4), (0, 5)]
         .map(|(of, value)| broker.deliver(of, value))
         .into();
-    assert_eq!(broker.hears(first[0].ack()), ["ACK #0 [1]"]);
+    assert_eq!(broker.receive(first[0].ack()), ["ACK #0 [1]"]);
     broker.unsubscribe("a");
     broker.deliver(0, 6);
     broker.feed("ACK\nid:nope\n\n\0");
@@ -158,7 +158,7 @@ fn closed_lists_unacknowledged_deliveries_in_order() {
 
 #[test]
 fn debug_shows_the_current_state() {
-    let (broker, _) = ServerEnd::with_open(V1_2, "client", 2);
+    let (broker, _) = ServerEnd::with_unacknowledged(V1_2, "client", 2);
     let server = "Server { state: Connected(V1_2), subscriptions: 1, unacknowledged: 2, .. }";
     assert_eq!(format!("{:?}", broker.server), server);
     let delivery = Delivery::builder("/q").message_id("m").header("k", "v").body("four").build();
@@ -176,8 +176,8 @@ fn a_client_that_has_ended_its_stream_gets_late_answers() {
     broker
         .feed("CONNECT\naccept-version:1.2\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:1\n\n\0");
     broker.feed("BEGIN\ntransaction:t\nreceipt:0\n\n\0SEND\ndestination:/q\nreceipt:2\n\nx\0");
-    assert_eq!(broker.hears_eof(), ["CONNECT 1.2"]);
-    broker.at(1000);
+    assert_eq!(broker.receive_eof(), ["CONNECT 1.2"]);
+    broker.advance_to(1000);
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.deadline(), Some(1000), "the driver is told to poll");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", r#"SEND /q "x""#]);
@@ -202,7 +202,7 @@ fn answers_after_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
         (ServerEnd::connected(V1_2), "DISCONNECT\nreceipt:r\n\n\0", "CLOSED Disconnected []"),
     ] {
         broker.feed(frame);
-        assert_eq!(broker.hears_eof().len(), 1);
+        assert_eq!(broker.receive_eof().len(), 1);
         assert_eq!(broker.deadline(), Some(5000));
         assert_eq!(broker.events_at(5000), [closed]);
         assert_eq!(broker.written(), NOTHING);
@@ -214,7 +214,7 @@ fn a_write_that_fails_after_the_end_of_the_stream_does_not_change_the_reason() {
     for (last, reason) in [("SEND\ndestination:/q", "Eof"), ("DISCONNECT", "Disconnected")] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(format!("SEND\ndestination:/q\nreceipt:1\n\n\0{last}\nreceipt:2\n\n\0"));
-        assert_eq!(broker.hears_eof().len(), 2);
+        assert_eq!(broker.receive_eof().len(), 2);
         broker.confirm();
         broker.server.handle_write_failed();
         assert_eq!(broker.events(), [format!("CLOSED {reason} []")]);

@@ -24,15 +24,15 @@ impl State {
             return ServerEnd::default();
         }
         if self == Self::Answering {
-            return ServerEnd::answering(ServerConfig::new(), V1_2, "");
+            return ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
         }
         let mut broker = ServerEnd::connected(V1_2);
         let subscription = broker.subscribe("0", "client-individual");
-        let delivery = named("m").with_ack_id("a");
+        let delivery = with_message_id("m").with_ack_id("a");
         broker.send(subscription, &delivery, 7);
-        assert_eq!(broker.hears("BEGIN\ntransaction:t\n\n\0"), NOTHING);
+        assert_eq!(broker.receive("BEGIN\ntransaction:t\n\n\0"), NOTHING);
         if self == Self::Closing {
-            assert_eq!(broker.hears("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
+            assert_eq!(broker.receive("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
         }
         if self == Self::Closed {
             broker.server.fail(None::<Responder>, &ErrorResponse::new("enough"));
@@ -71,7 +71,7 @@ fn nothing_but_connect_or_stomp_opens_a_session() {
     for command in Command::ALL {
         let mut broker = State::AwaitConnect.broker();
         if matches!(command, Command::Connect | Command::Stomp) {
-            assert_eq!(broker.hears(frame(command)), [format!("{command} 1.2")]);
+            assert_eq!(broker.receive(frame(command)), [format!("{command} 1.2")]);
             assert_eq!((broker.written(), broker.wants_read()), (vec![], false));
         } else {
             broker.refuses(frame(command), &format!("NotConnected({command:?})"), "not connected");
@@ -83,13 +83,13 @@ fn nothing_but_connect_or_stomp_opens_a_session() {
 fn whatever_follows_connect_waits_for_its_answer() {
     for frame in Command::ALL.map(frame) {
         let mut broker = State::Answering.broker();
-        assert_eq!((broker.hears(&frame), broker.written()), (vec![], vec![]), "{frame}");
+        assert_eq!((broker.receive(&frame), broker.written()), (vec![], vec![]), "{frame}");
         assert!(!broker.wants_read());
         broker.accept(&ConnectResponse::new("s1"));
         assert!(broker.wants_read());
         // Only now is it judged, as on any connected session.
         let mut connected = ServerEnd::connected(V1_2);
-        assert_eq!(broker.events(), connected.hears(frame));
+        assert_eq!(broker.events(), connected.receive(frame));
         assert_eq!(broker.written()[1..], connected.written());
     }
 }
@@ -112,13 +112,13 @@ fn a_connected_session_does_what_each_frame_asks_for() {
             Command::Stomp => "CLOSED Protocol(AlreadyConnected(Stomp)) [7]",
             _ => &format!("CLOSED Protocol(ServerCommand({command:?})) [7]"),
         };
-        assert_eq!(broker.hears(frame(command)).concat(), told);
+        assert_eq!(broker.receive(frame(command)).concat(), told);
         let written = broker.written();
         assert_eq!(broker.has_closed_write(), told.starts_with("CLOSED"));
         match told {
             "" => assert_eq!(written, [receipt("r")]),
             _ if told.starts_with("CLOSED") => assert!(written[0].starts_with("ERROR\n")),
-            _ => assert_eq!((written, broker.confirmed()), (vec![], vec![receipt("r")])),
+            _ => assert_eq!((written, broker.confirm_and_write()), (vec![], vec![receipt("r")])),
         }
     }
 }
@@ -129,7 +129,7 @@ fn what_follows_disconnect_or_the_end_is_not_read() {
         for command in Command::ALL {
             let mut broker = state.broker();
             broker.feed(frame(command));
-            assert_eq!(broker.hears("no frame at all"), NOTHING, "{state:?} {command}");
+            assert_eq!(broker.receive("no frame at all"), NOTHING, "{state:?} {command}");
             assert_eq!(broker.written(), state.unwritten(), "{state:?} {command}");
         }
     }
@@ -151,7 +151,7 @@ fn the_end_of_the_stream_ends_every_state() {
         assert!(!ended.wants_read() && !lost.wants_read());
         if matches!(state, State::Answering | State::Closing) {
             assert_eq!(ended.events(), NOTHING, "{state:?}: the client waits for an answer");
-            ended.at(5000);
+            ended.advance_to(5000);
         }
         assert_eq!((ended.written(), lost.written()), (state.unwritten(), vec![]));
         assert_eq!([ended.events().concat(), lost.events().concat()], [by_eof, by_loss]);
@@ -165,7 +165,7 @@ fn only_a_session_that_waits_for_connect_or_for_the_end_has_a_deadline() {
         let mut broker = state.broker();
         assert_eq!(broker.deadline(), deadline, "{state:?}");
         // A driver that woke late looks at its socket first.
-        broker.at(3_600_000);
+        broker.advance_to(3_600_000);
         let told = Vec::from_iter((state == State::AwaitConnect).then_some("CLOSED TimedOut []"));
         assert_eq!(broker.events_at(3_600_100), told);
         assert_eq!(broker.written().len(), told.len(), "{state:?}: an ERROR, or nothing any more");
@@ -188,7 +188,11 @@ fn result_of_each_call_depends_on_the_state() {
         (broker.connect, broker.responders) = (early.connect.take(), late.responders.split_off(0));
         broker.subscriptions.push(late.subscriptions[0]);
         broker.accept(&ConnectResponse::new("s"));
-        assert_eq!((broker.confirmed(), broker.events()), (state.unwritten(), vec![]), "{state:?}");
+        assert_eq!(
+            (broker.confirm_and_write(), broker.events()),
+            (state.unwritten(), vec![]),
+            "{state:?}"
+        );
         assert_eq!(broker.try_deliver(0, &plain(), 8).err().map(|it| it.error), error);
         assert_eq!(broker.release(0), released, "{state:?}");
     }
@@ -199,7 +203,7 @@ fn fail_closes_the_session_unless_already_closed() {
     for state in STATES {
         let mut broker = state.broker();
         if state == State::Connected {
-            assert_eq!(broker.hears("SEND\ndestination:/q\nreceipt:r\n\n\0"), ["SEND /q \"\""]);
+            assert_eq!(broker.receive("SEND\ndestination:/q\nreceipt:r\n\n\0"), ["SEND /q \"\""]);
         }
         let responder = match broker.connect.take() {
             Some(responder) => responder.into(),

@@ -12,18 +12,18 @@ fn messages_flow_from_the_confirmation_to_the_end_of_a_subscription() {
         broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r\n\n\0");
         assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto"]);
         assert_eq!(broker.cannot_deliver(0, &plain()), UsageError::UnknownSubscription.into());
-        assert_eq!(broker.confirmed(), [receipt("r")]);
+        assert_eq!(broker.confirm_and_write(), [receipt("r")]);
         let message = broker.deliver(0, 1);
         let expected =
             "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:1\n\nx\0";
         assert_eq!(message.0, expected);
-        assert_eq!(broker.hears("UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0"), ["UNSUBSCRIBE #0"]);
+        assert_eq!(broker.receive("UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0"), ["UNSUBSCRIBE #0"]);
         assert_eq!(
             broker.cannot_deliver(0, &plain()),
             UsageError::UnknownSubscription.into(),
             "though not confirmed yet"
         );
-        assert_eq!(broker.confirmed(), [receipt("u")]);
+        assert_eq!(broker.confirm_and_write(), [receipt("u")]);
     }
 }
 
@@ -31,7 +31,7 @@ fn messages_flow_from_the_confirmation_to_the_end_of_a_subscription() {
 #[test]
 fn on_1_0_subscriptions_without_an_id_end_by_destination_oldest_first() {
     for dialect in PRESETS {
-        let mut broker = ServerEnd::connected_with(speaking(dialect), V1_0);
+        let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
         for _ in 0..2 {
             broker.feed("SUBSCRIBE\ndestination:/q\n\n\0");
         }
@@ -58,7 +58,7 @@ fn unsubscribe_on_1_0_prefers_id_to_destination() {
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", "SUBSCRIBE #1 /q auto"]);
     broker.feed("UNSUBSCRIBE\nid:b\ndestination:/q\n\n\0UNSUBSCRIBE\ndestination:/q\n\n\0");
     assert_eq!(broker.events(), ["UNSUBSCRIBE #1", "UNSUBSCRIBE #0"]);
-    broker.misses("UNSUBSCRIBE\n\n\0", "destination");
+    broker.refuses_missing_header("UNSUBSCRIBE\n\n\0", "destination");
 }
 
 /// The case: subscription ids: missing, empty, duplicate
@@ -88,7 +88,7 @@ fn subscription_name_is_available_until_all_is_settled() {
     let message = broker.deliver(0, 1);
     broker.unsubscribe("a\\cb");
     assert_eq!(broker.server.subscription_name(handle).unwrap(), "a:b", "something is open");
-    assert_eq!(broker.hears(message.ack()), ["ACK #0 [1]"]);
+    assert_eq!(broker.receive(message.ack()), ["ACK #0 [1]"]);
     assert_eq!(broker.server.subscription_name(handle), None);
 }
 
@@ -99,7 +99,10 @@ fn there_are_three_modes_and_auto_is_the_default() {
     for version in Version::ALL {
         let modes = ["auto", "client", "client-individual"];
         let mut broker = ServerEnd::subscribed(LENIENT, version, &modes);
-        assert_eq!(broker.hears("SUBSCRIBE\nid:3\ndestination:/q\n\n\0"), ["SUBSCRIBE #3 /q auto"]);
+        assert_eq!(
+            broker.receive("SUBSCRIBE\nid:3\ndestination:/q\n\n\0"),
+            ["SUBSCRIBE #3 /q auto"]
+        );
         for mode in ["", "foo", "Client", "client ", "auto,client"] {
             let frame = format!("SUBSCRIBE\nid:0\ndestination:/q\nack:{mode}\n\n\0");
             let error = r#"InvalidHeader { command: Subscribe, name: "ack", line: 3 }"#;
@@ -111,7 +114,7 @@ fn there_are_three_modes_and_auto_is_the_default() {
 /// requirements SU-008, SU-009, SU-017, T-002, T-012
 #[test]
 fn subscribe_headers_reach_the_application() {
-    let mut broker = ServerEnd::connected_with(speaking(SPEC), V1_2);
+    let mut broker = ServerEnd::connected_with(with_dialect(SPEC), V1_2);
     broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nselector:a > 1\ntransaction:zz\n\n\0");
     let Some(Event::Subscribe { frame, responder }) = broker.event() else {
         panic!("no SUBSCRIBE")
@@ -130,9 +133,13 @@ fn subscribe_headers_reach_the_application() {
 fn a_subscription_may_end_before_it_was_confirmed() {
     let mut broker = ServerEnd::connected(V1_2);
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0";
-    let told = broker.hears([subscribe, "UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0", subscribe].concat());
+    let told =
+        broker.receive([subscribe, "UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0", subscribe].concat());
     assert_eq!(told, ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0", "SUBSCRIBE #1 /q auto"]);
-    assert_eq!([broker.confirmed(), broker.confirmed()], [[receipt("s")], [receipt("u")]]);
+    assert_eq!(
+        [broker.confirm_and_write(), broker.confirm_and_write()],
+        [[receipt("s")], [receipt("u")]]
+    );
     // The late answer does not confirm the subscription that has taken its place.
     for of in [0, 1] {
         assert_eq!(broker.cannot_deliver(of, &plain()), UsageError::UnknownSubscription.into());
@@ -143,7 +150,7 @@ fn a_subscription_may_end_before_it_was_confirmed() {
 fn unsubscribe_on_1_0_needs_a_known_id_or_destination() {
     for line in ["destination:/a", "id:auto-1"] {
         let mut broker = ServerEnd::connected(V1_0);
-        broker.hears(
+        broker.receive(
             "SUBSCRIBE\ndestination:/q\n\n\0".repeat(2) + "UNSUBSCRIBE\ndestination:/q\n\n\0",
         );
         let frame = format!("UNSUBSCRIBE\n{line}\n\n\0");

@@ -13,7 +13,7 @@ fn leaving() -> ServerEnd {
     for value in 0..10 {
         broker.try_deliver(0, &delivery, value).unwrap();
     }
-    assert_eq!(broker.hears("DISCONNECT\nreceipt:77\n\n\0"), ["DISCONNECT"]);
+    assert_eq!(broker.receive("DISCONNECT\nreceipt:77\n\n\0"), ["DISCONNECT"]);
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     broker
@@ -24,8 +24,8 @@ fn a_client_that_reads_slowly_gets_everything_to_the_last_receipt() {
     let mut broker = leaving();
     let mut bytes = String::new();
     for second in 1.. {
-        broker.at(4000 * second);
-        bytes += &broker.take(KIB);
+        broker.advance_to(4000 * second);
+        bytes += &broker.take_bytes(KIB);
         assert_eq!(broker.events(), NOTHING);
         if !broker.server.outbox().has_remaining() {
             break;
@@ -41,11 +41,11 @@ fn a_client_that_reads_slowly_gets_everything_to_the_last_receipt() {
 #[test]
 fn close_timeout_starts_when_the_client_stops_reading() {
     let mut broker = leaving();
-    broker.at(4000);
-    broker.take(KIB);
-    broker.at(8000);
+    broker.advance_to(4000);
+    broker.take_bytes(KIB);
+    broker.advance_to(8000);
     assert_eq!(broker.deadline(), Some(9000), "since it was last seen to read");
-    broker.at(9000);
+    broker.advance_to(9000);
     assert!(broker.is_finished());
 }
 
@@ -57,7 +57,7 @@ fn departed_client_that_never_reads_times_out() {
     let delivery = Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build();
     broker.try_deliver(0, &delivery, 1).unwrap();
     broker.feed("SEND\ndestination:/q\n\nlast\0");
-    assert_eq!(broker.hears_eof(), NOTHING, "a RECEIPT would find no room");
+    assert_eq!(broker.receive_eof(), NOTHING, "a RECEIPT would find no room");
     assert_eq!(broker.deadline(), Some(5000));
     assert_eq!(broker.events_at(5000), ["SEND /q \"last\"", "CLOSED Lost [1]"]);
     assert!(broker.is_finished());
@@ -68,7 +68,7 @@ fn departed_client_that_never_reads_times_out() {
 fn buffered_frames_are_delivered_before_a_heart_beat_timeout() {
     let mut broker = beating(ServerConfig::new());
     broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0");
-    broker.at(1);
+    broker.advance_to(1);
     let told = broker.events_at(2501);
     assert_eq!(told, ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent []"]);
 }
@@ -114,7 +114,7 @@ fn huge_timeouts_do_not_overflow_the_clock() {
 
 /// A client that promised a byte a second.
 fn beating(config: ServerConfig) -> ServerEnd {
-    ServerEnd::beating(config, "1000,0", "0,1000")
+    ServerEnd::with_heart_beats(config, "1000,0", "0,1000")
 }
 
 /// Such a client, with a full outbox.
@@ -132,7 +132,7 @@ fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout
     assert!(!broker.wants_read());
     assert_eq!(broker.events_at(59_999), NOTHING);
     // The reason stays, however often the driver asks.
-    broker.at(60_000);
+    broker.advance_to(60_000);
     assert_eq!(broker.events_at(60_001), ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
     assert_eq!((broker.written(), broker.is_finished()), (vec![], true));
 }
@@ -142,8 +142,8 @@ fn each_written_byte_restarts_the_write_timeout() {
     let mut broker = not_reading(|config| config.write_timeout(Duration::from_secs(7)));
     broker.feed("SEND\ndestination:/q\n\nlast\0");
     for at in (0..=60_000).step_by(6000) {
-        broker.at(at);
-        broker.take(1);
+        broker.advance_to(at);
+        broker.take_bytes(1);
         assert_eq!((broker.events(), broker.wants_read()), (vec![], false));
     }
     assert_eq!((broker.events_at(66_999).len(), broker.events_at(67_000).len()), (0, 2));
@@ -153,19 +153,19 @@ fn each_written_byte_restarts_the_write_timeout() {
 fn client_that_does_not_read_survives_while_its_heart_beats_arrive() {
     let mut broker = not_reading(|config| config);
     for second in 0..600 {
-        broker.at(second * 1000);
-        assert_eq!((broker.hears("\n"), broker.wants_read()), (vec![], true));
+        broker.advance_to(second * 1000);
+        assert_eq!((broker.receive("\n"), broker.wants_read()), (vec![], true));
     }
 }
 
 /// A subscriber with one small message waiting, after a write of about `written` bytes.
 fn strictly_watched(config: ServerConfig, heart_beat: &str, written: usize) -> ServerEnd {
     let mut broker =
-        ServerEnd::beating(config.strict_write_timeout(ms(7000)), heart_beat, "0,1000");
+        ServerEnd::with_heart_beats(config.strict_write_timeout(ms(7000)), heart_beat, "0,1000");
     broker.subscribe("0", "client");
-    broker.at(0);
+    broker.advance_to(0);
     broker.send(0, &Delivery::builder("/q").body(vec![b'x'; written]).build(), 1);
-    broker.at(0);
+    broker.advance_to(0);
     broker.try_deliver(0, &plain(), 2).unwrap();
     broker
 }
@@ -177,10 +177,10 @@ fn strict_write_timeout_closes_a_subscriber_that_does_not_read() {
     {
         let mut broker = strictly_watched(ServerConfig::new(), heart_beat, written);
         for second in 0..seconds {
-            broker.at(second * 1000);
-            assert_eq!(broker.hears("\n"), NOTHING);
+            broker.advance_to(second * 1000);
+            assert_eq!(broker.receive("\n"), NOTHING);
         }
-        broker.at(seconds * 1000);
+        broker.advance_to(seconds * 1000);
         assert_eq!(broker.events_at(seconds * 1000 + 100), ["CLOSED TimedOut [1, 2]"]);
         assert!(broker.is_finished());
     }
@@ -189,8 +189,8 @@ fn strict_write_timeout_closes_a_subscriber_that_does_not_read() {
 #[test]
 fn strict_write_timeout_starts_when_a_heart_beat_is_queued() {
     let config = ServerConfig::new().strict_write_timeout(ms(7000));
-    let mut broker = ServerEnd::beating(config, "0,60000", "60000,0");
-    broker.at(0);
+    let mut broker = ServerEnd::with_heart_beats(config, "0,60000", "60000,0");
+    broker.advance_to(0);
     assert_eq!(broker.deadline(), Some(55_000));
     // The driver cannot write the heart-beat, and waits for the deadline of this one call.
     let io = broker.server.poll_io(ms(55_000));
@@ -202,8 +202,8 @@ fn strict_write_timeout_starts_when_a_heart_beat_is_queued() {
 fn strict_write_timeout_spares_a_slow_reader_and_an_idle_client() {
     let mut broker = strictly_watched(ServerConfig::new(), "0,0", 10);
     for at in (0..=60_000).step_by(6000) {
-        broker.at(at);
-        assert_eq!((broker.take(1).len(), broker.events()), (1, vec![]));
+        broker.advance_to(at);
+        assert_eq!((broker.take_bytes(1).len(), broker.events()), (1, vec![]));
     }
     broker.written();
     assert_eq!((broker.events(), broker.deadline()), (vec![], None));
@@ -220,11 +220,11 @@ fn ignored_input_after_disconnect_does_not_delay_the_end_after_a_failed_write() 
 
 #[test]
 fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 2);
     broker.server.handle_write_failed();
     assert_eq!((broker.events(), broker.wants_read()), (vec![], true));
     broker.feed(messages[0].ack());
-    assert_eq!(broker.hears_eof(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
+    assert_eq!(broker.receive_eof(), ["ACK #0 [1]", "CLOSED Lost [2]"]);
     assert!(broker.is_finished());
 }
 
@@ -234,7 +234,7 @@ fn the_write_timeout_does_not_run_for_an_application_that_only_does_not_poll() {
     broker.written();
     broker.feed("SEND\ndestination:/q\n\nlast\0");
     for at in [0, 60_000, 120_000] {
-        broker.at(at);
+        broker.advance_to(at);
     }
     assert_eq!(broker.events(), ["SEND /q \"last\""]);
 }

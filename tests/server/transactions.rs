@@ -11,7 +11,7 @@ const IN_T: &str = "transaction:t\n";
 #[test]
 fn commit_reports_all_operations_in_order() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 3);
         broker.feed("BEGIN\ntransaction:t\nreceipt:b\n\n\0");
         broker.feed("SEND\ndestination:/a\ntransaction:t\nreceipt:s1\n\none\0");
         broker.feed(messages[1].settle("ACK", "transaction:t\nreceipt:s2\n"));
@@ -26,7 +26,7 @@ fn commit_reports_all_operations_in_order() {
         assert_eq!(broker.events(), [commit]);
         assert_eq!(broker.server.unacknowledged(), 0);
         assert_eq!(broker.written(), NOTHING, "its receipt waits for its effect");
-        assert_eq!(broker.confirmed(), [receipt("c")]);
+        assert_eq!(broker.confirm_and_write(), [receipt("c")]);
     }
 }
 
@@ -49,11 +49,11 @@ fn the_frames_of_a_transaction_keep_their_headers() {
 #[test]
 fn abort_drops_the_sends_and_gives_the_deliveries_back() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 2);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
         broker.feed(messages[0].settle("ACK", IN_T));
-        assert_eq!(broker.hears(ABORT), NOTHING, "the application never sees it");
+        assert_eq!(broker.receive(ABORT), NOTHING, "the application never sees it");
         assert_eq!(broker.written(), [receipt("a")]);
         broker.feed(messages[1].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: both are open again");
@@ -70,7 +70,7 @@ fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
                 let [message, later] = [1, 2].map(|value| broker.deliver(0, value));
                 broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
                 broker.feed(later.settle("ACK", "transaction:u\n"));
-                assert_eq!(broker.hears(message.settle("ACK", IN_T)), NOTHING);
+                assert_eq!(broker.receive(message.settle("ACK", IN_T)), NOTHING);
                 broker.refuses_ack(message.settle(command, &format!("{lines}receipt:r\n")));
             }
         }
@@ -79,26 +79,26 @@ fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
 
 #[test]
 fn cumulative_ack_skips_messages_held_by_a_transaction() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 5);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 5);
     broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
     broker.feed(messages[1].settle("ACK", IN_T));
     broker.feed(messages[2].settle("NACK", "transaction:u\n"));
-    assert_eq!(broker.hears(messages[3].ack()), ["ACK #0 [4]"]);
+    assert_eq!(broker.receive(messages[3].ack()), ["ACK #0 [4]"]);
     broker.feed("ABORT\ntransaction:u\n\n\0");
-    assert_eq!(broker.hears(messages[4].ack()), ["ACK #0 [3, 5]"], "not 1 and 2");
-    assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [1, 2]"]);
+    assert_eq!(broker.receive(messages[4].ack()), ["ACK #0 [3, 5]"], "not 1 and 2");
+    assert_eq!(broker.receive(COMMIT), ["COMMIT t: ACK #0 [1, 2]"]);
 }
 
 #[test]
 fn abort_restores_delivery_order() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 6);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 6);
         broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
         broker.feed(messages[0].settle("ACK", IN_T));
         broker.feed(messages[1].settle("ACK", "transaction:u\n"));
         broker.feed(messages[3].settle("ACK", IN_T));
         broker.feed(messages[4].settle("ACK", "transaction:u\n"));
-        assert_eq!(broker.hears("ABORT\ntransaction:u\n\n\0ABORT\ntransaction:t\n\n\0"), NOTHING);
+        assert_eq!(broker.receive("ABORT\ntransaction:u\n\n\0ABORT\ntransaction:t\n\n\0"), NOTHING);
         broker.feed(messages[2].ack());
         broker.feed(messages[5].ack());
         assert_eq!(broker.events(), ["ACK #0 [1, 2, 3]", "ACK #0 [4, 5, 6]"], "{version}");
@@ -108,12 +108,12 @@ fn abort_restores_delivery_order() {
 /// requirement U-008
 #[test]
 fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
-    let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", 3);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client-individual", 3);
     broker.feed(BEGIN);
-    assert_eq!(broker.hears(messages[1].settle("ACK", IN_T)), NOTHING);
+    assert_eq!(broker.receive(messages[1].settle("ACK", IN_T)), NOTHING);
     assert_eq!(broker.release(0), [1, 3], "all but that which the transaction settles");
     broker.unsubscribe("0");
-    assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [2]"]);
+    assert_eq!(broker.receive(COMMIT), ["COMMIT t: ACK #0 [2]"]);
     assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
 }
 
@@ -122,7 +122,7 @@ fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
 #[test]
 fn unknown_transaction_is_an_error() {
     for version in Version::ALL {
-        let open = || ServerEnd::with_open(version, "client", 2);
+        let open = || ServerEnd::with_unacknowledged(version, "client", 2);
         let (_, messages) = open();
         for frame in [
             "COMMIT\ntransaction:u\n\n\0",
@@ -134,11 +134,11 @@ fn unknown_transaction_is_an_error() {
             &messages[0].settle("ACK", "transaction:u\n"),
         ] {
             let (mut broker, _) = open();
-            assert_eq!(broker.hears(messages[0].ack() + BEGIN), ["ACK #0 [1]"]);
+            assert_eq!(broker.receive(messages[0].ack() + BEGIN), ["ACK #0 [1]"]);
             broker.refuses(frame, "UnknownTransaction", "no such transaction");
         }
         for command in ["BEGIN", "COMMIT", "ABORT"] {
-            open().0.misses(format!("{command}\nreceipt:r\n\n\0"), "transaction");
+            open().0.refuses_missing_header(format!("{command}\nreceipt:r\n\n\0"), "transaction");
         }
     }
 }
@@ -150,7 +150,7 @@ fn transaction_id_is_reusable_after_it_ends() {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(BEGIN);
         broker.feed(end);
-        assert_eq!(broker.hears(BEGIN), told);
+        assert_eq!(broker.receive(BEGIN), told);
         broker.written();
         broker.refuses(
             "BEGIN\ntransaction:t\nreceipt:r\n\n\0",
@@ -165,7 +165,7 @@ fn transaction_id_is_reusable_after_it_ends() {
 fn transacted_frame_is_validated_immediately() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(BEGIN);
-    broker.misses("SEND\ntransaction:t\nreceipt:r\n\nx\0", "destination");
+    broker.refuses_missing_header("SEND\ntransaction:t\nreceipt:r\n\nx\0", "destination");
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(BEGIN);
     broker.feed("ACK\nid:nope\ntransaction:t\n\n\0");
@@ -194,24 +194,24 @@ fn concurrent_transactions_are_independent() {
 #[test]
 fn closing_returns_deliveries_held_by_transactions() {
     let begun = || {
-        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client", 2);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
-        assert_eq!(broker.hears(messages[0].settle("ACK", IN_T)), NOTHING);
+        assert_eq!(broker.receive(messages[0].settle("ACK", IN_T)), NOTHING);
         broker
     };
     let mut broker = begun();
-    assert_eq!(broker.hears("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
+    assert_eq!(broker.receive("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     assert_eq!(broker.release(0), [1, 2], "aborted, and open again");
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     assert_eq!(broker.written(), [receipt("d")]);
 
     let mut broker = begun();
-    assert_eq!(broker.hears_eof(), ["CLOSED Eof [1, 2]"]);
+    assert_eq!(broker.receive_eof(), ["CLOSED Eof [1, 2]"]);
 
     let mut broker = begun();
-    assert_eq!(broker.hears(COMMIT), [r#"COMMIT t: SEND /a "one", ACK #0 [1]"#]);
+    assert_eq!(broker.receive(COMMIT), [r#"COMMIT t: SEND /a "one", ACK #0 [1]"#]);
     broker.fail(&ErrorResponse::new("disk full"));
     assert_eq!(
         broker.events(),
@@ -224,13 +224,13 @@ fn closing_returns_deliveries_held_by_transactions() {
 #[test]
 fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
     for version in [V1_0, V1_1, V1_2] {
-        let (mut broker, messages) = ServerEnd::with_open(version, "client", 3);
+        let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 3);
         broker.feed(BEGIN);
         for message in [1, 0, 1] {
             broker.feed(messages[message].settle("ACK", "transaction:t\nreceipt:r\n"));
         }
         broker.feed(messages[0].settle("ACK", IN_T).replace("subscription:0", "subscription:x"));
-        assert_eq!(broker.hears(COMMIT), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
+        assert_eq!(broker.receive(COMMIT), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
         assert_eq!(broker.written(), ["r"; 3].map(receipt));
     }
 }
@@ -238,7 +238,7 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
 /// A session whose subscription `#0` was ended and released while transaction `t` has an ACK of
 /// delivery 2 and a NACK of delivery 4.
 fn released_during_transaction(version: Version) -> ServerEnd {
-    let (mut broker, messages) = ServerEnd::with_open(version, "client-individual", 4);
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client-individual", 4);
     broker.feed([BEGIN, "SEND\ndestination:/a\ntransaction:t\n\none\0"].concat());
     broker.feed(messages[1].settle("ACK", IN_T));
     broker.feed(messages[3].settle("NACK", "transaction:t\nrequeue:false\n"));
@@ -258,9 +258,9 @@ fn release_leaves_transacted_deliveries_to_commit_or_abort() {
             let mut broker = released_during_transaction(version);
             broker.subscribe("0", "client");
             let new = [5, 6].map(|value| broker.deliver(1, value));
-            assert_eq!(broker.hears(end), events);
+            assert_eq!(broker.receive(end), events);
             assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
-            assert_eq!(broker.hears(new[1].ack()), ["ACK #1 [5, 6]"]);
+            assert_eq!(broker.receive(new[1].ack()), ["ACK #1 [5, 6]"]);
             assert_eq!(broker.server.unacknowledged(), 0);
         }
     }
@@ -281,10 +281,10 @@ fn nack_after_abort_is_marked_and_has_no_header_of_the_client() {
 
 #[test]
 fn end_of_session_returns_transacted_deliveries_of_a_released_subscription_once() {
-    assert_eq!(released_during_transaction(V1_2).hears_eof(), ["CLOSED Eof [2, 4]"]);
+    assert_eq!(released_during_transaction(V1_2).receive_eof(), ["CLOSED Eof [2, 4]"]);
 
     let mut broker = released_during_transaction(V1_2);
-    assert_eq!(broker.hears("DISCONNECT\n\n\0"), ["DISCONNECT"]);
+    assert_eq!(broker.receive("DISCONNECT\n\n\0"), ["DISCONNECT"]);
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected [2, 4]"]);
 
@@ -298,11 +298,12 @@ fn end_of_session_returns_transacted_deliveries_of_a_released_subscription_once(
 #[test]
 fn aborted_deliveries_can_be_acknowledged_individually() {
     for (count, acked, left) in [(1, &[1][..], &[][..]), (9, &[5, 2, 9, 6], &[1, 3, 4, 7, 8])] {
-        let (mut broker, messages) = ServerEnd::with_open(V1_2, "client-individual", count);
+        let (mut broker, messages) =
+            ServerEnd::with_unacknowledged(V1_2, "client-individual", count);
         let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();
-        broker.hears([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat());
+        broker.receive([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat());
         for number in acked {
-            assert_eq!(broker.hears(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
+            assert_eq!(broker.receive(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
         }
         assert_eq!(broker.release(0), left);
     }

@@ -1,55 +1,59 @@
-//! A day of life on a virtual clock: thousands of sessions that beat, work, lose their connection and
-//! connect again. Nothing drifts, nothing leaks, nothing is settled twice or never.
+//! Simulates a day of thousands of sessions that send heart-beats and messages, lose their connection
+//! and reconnect. Checks that timers do not drift, memory does not grow, and each message is settled
+//! exactly once.
 //!
-//! One thread and one loop of timers drive all sessions; the allocator counts what they hold.
+//! One thread and one timer queue drive all sessions. A counting allocator measures their memory.
 
 #![cfg(test)]
 
 extern crate alloc;
 
 mod broker;
-#[expect(dead_code, reason = "what is held is of interest here, not every allocation")]
+#[expect(dead_code, reason = "this suite only measures retained memory")]
 #[path = "../allocations/counting.rs"]
 mod counting;
 mod pair;
 mod plan;
 mod prelude;
-mod work;
+mod workload;
 mod world;
 
 use crate::prelude::*;
 
 use world::World;
 
-/// Pairs of a client and a server, if `STOMP_LIFE_PAIRS` does not say otherwise.
+/// The number of client-server pairs in a full run. `STOMP_LIFE_PAIRS` overrides it.
 const PAIRS: u64 = 1500;
 
-/// What an idle session may hold, the session itself included.
-const IDLE: isize = 2560;
+/// The memory budget of an idle session, including the struct itself.
+const IDLE_BUDGET: isize = 2560;
 
-/// What all sessions together may hold more or less at the end of an hour than at the end of the
-/// first: that of a few, which have a node of a map more or less than those before them, …
-const FEW: isize = 32 << 10;
-/// … and so much of each pair.
-const EACH: isize = 16;
+/// How far total memory may differ from its level after the first hour. A few sessions differ by a map node.
+const TOLERANCE: isize = 32 << 10;
+/// The additional tolerance for each pair.
+const TOLERANCE_PER_PAIR: isize = 16;
 
 #[test]
 fn a_day_passes_without_memory_growth_or_leaks() {
     let pairs = std::env::var("STOMP_LIFE_PAIRS").ok().and_then(|pairs| pairs.parse().ok());
     let pairs = pairs.unwrap_or(stomp_test::quick_or_full(PAIRS / 10, PAIRS));
-    let (mut live, mut world) = held(|| World::new(pairs));
-    live += held(|| world.run_until(HOUR)).0;
+    let (mut live, mut world) = retained(|| World::new(pairs));
+    live += retained(|| world.run_until(HOUR)).0;
     let first = live;
-    live += held(|| world.watch_beats()).0;
-    let most = FEW + EACH * isize::try_from(pairs).expect("a number that a machine can hold");
+    live += retained(|| world.record_beat_baseline()).0;
+    let tolerance = TOLERANCE
+        + TOLERANCE_PER_PAIR * isize::try_from(pairs).expect("a count that fits in memory");
     for hour in 2..=24 {
-        live += held(|| world.run_until(hour * HOUR)).0;
-        let more = live - first;
-        assert!(more.abs() <= most, "{more} bytes more after hour {hour} than after the first");
+        live += retained(|| world.run_until(hour * HOUR)).0;
+        let growth = live - first;
+        assert!(
+            growth.abs() <= tolerance,
+            "{growth} bytes more after hour {hour} than after the first"
+        );
     }
     world.check_beats(23 * HOUR);
-    world.check_that_it_was_a_day();
-    live += held(|| world.check_sessions(IDLE)).0;
-    live += held(|| drop(world)).0;
-    assert_eq!(live, 0, "bytes are leaked");
+    world.check_coverage();
+    live += retained(|| world.check_session_sizes(IDLE_BUDGET)).0;
+    live += retained(|| drop(world)).0;
+    assert_eq!(live, 0, "memory leaked");
 }

@@ -1,9 +1,9 @@
-//! Both ends of a session over a day: their driver, what happens to them, and the sessions after it.
+//! Drives one client and its server through the day, including faults and reconnects.
 
 use crate::prelude::*;
-use crate::work::Work;
+use crate::workload::Workload;
 
-/// Behind so much of every hour nothing new happens until the next.
+/// Actions start only in this first part of each hour, so that all pairs are idle at the full hour.
 const ACTIVE: Duration = Duration::from_secs(45 * 60);
 
 #[derive(Debug)]
@@ -14,35 +14,32 @@ pub(crate) struct Pair {
     client_driver: Driver,
     pub(crate) server: Server,
     server_driver: Driver,
-    pub(crate) work: Work,
+    pub(crate) workload: Workload,
     pub(crate) broker: Broker,
     /// From the client to the server.
     pub(crate) up: Pipe,
     pub(crate) down: Pipe,
-    /// When something happens next.
-    happens: Duration,
-    /// The application takes no events before.
+    next_action_at: Duration,
+    /// The client's application polls no events until this time.
     paused_until: Option<Duration>,
     reconnect_at: Option<Duration>,
     is_silenced: bool,
-    /// Sessions that ended.
-    pub(crate) ended: u64,
-    /// Ends because the peer was silent.
-    pub(crate) silence_ends: u64,
-    /// The pace of either direction at an earlier time.
-    pub(crate) watched: [Option<Pace>; 2],
+    pub(crate) closed_sessions: u64,
+    pub(crate) heart_beat_timeouts: u64,
+    /// The heart-beat counters of both directions after the first hour.
+    pub(crate) baseline: [Option<HeartBeatCheck>; 2],
 }
 
 impl Pair {
     pub(crate) fn new(number: u64, now: Duration) -> Self {
         let plan = Plan::new(number);
         let mut rng = Rng::new(number.wrapping_mul(0xD134_2543_DE82_EF95));
-        let client = Client::new(config(&plan), now).expect("a sound configuration");
+        let client = Client::new(config(&plan), now).expect("a valid configuration");
         let server = Server::new(server_config(&plan), now);
         let [up, down] = pipes(&plan, &mut rng);
-        let (broker, work) = (Broker::new(&plan), Work::new(&plan));
-        // All have their first messages in the first minutes.
-        let happens = now + ms(1000 + rng.below(600_000));
+        let (broker, workload) = (Broker::new(&plan), Workload::new(&plan));
+        // Every pair sends its first messages within about ten minutes.
+        let next_action_at = now + ms(1000 + rng.below(600_000));
         Self {
             plan,
             rng,
@@ -50,43 +47,43 @@ impl Pair {
             client_driver: Driver::NEW,
             server,
             server_driver: Driver::NEW,
-            work,
+            workload,
             broker,
             up,
             down,
-            happens,
+            next_action_at,
             paused_until: None,
             reconnect_at: None,
             is_silenced: false,
-            ended: 0,
-            silence_ends: 0,
-            watched: [None; 2],
+            closed_sessions: 0,
+            heart_beat_timeouts: 0,
+            baseline: [None; 2],
         }
     }
 
-    /// Does all that can be done at this time; when there will be more to do.
+    /// Does everything that is due, and returns when to call it again.
     pub(crate) fn step(&mut self, now: Duration) -> Duration {
         if self.reconnect_at.is_some_and(|at| at <= now) {
             self.reconnect(now);
         }
         if self.paused_until.is_some_and(|at| at <= now) {
             self.paused_until = None;
-            self.work.is_paused = false;
+            self.workload.is_paused = false;
         }
-        if self.work.flush_at.is_some_and(|at| at <= now) {
-            self.work.flush(&mut self.client);
+        if self.workload.flush_at.is_some_and(|at| at <= now) {
+            self.workload.flush(&mut self.client);
         }
-        if self.happens <= now {
-            self.happen(now);
+        if self.next_action_at <= now {
+            self.act(now);
         }
-        while self.turn_of_client(now) | self.turn_of_server(now) {}
-        let is_over = self.work.app.closed.is_some() && self.broker.app.closed.is_some();
+        while self.client_turn(now) | self.server_turn(now) {}
+        let is_over = self.workload.app.closed.is_some() && self.broker.app.closed.is_some();
         if is_over && self.reconnect_at.is_none() {
-            self.ended += 1;
+            self.closed_sessions += 1;
             self.reconnect_at = Some(now + ms(1 + self.rng.below(5000)));
         }
         let next = self.next();
-        assert!(next > now, "at {now:?} something is left to be done at {next:?}");
+        assert!(next > now, "at {now:?} work is still due at {next:?}");
         next
     }
 
@@ -94,116 +91,119 @@ impl Pair {
         let up = self.up.next_arrival().filter(|_| self.server_driver.wants_read());
         let down = self.down.next_arrival().filter(|_| self.client_driver.wants_read());
         let deadlines = [self.client_driver.deadline(), self.server_driver.deadline()];
-        let own = [self.paused_until, self.reconnect_at, self.work.flush_at];
+        let own = [self.paused_until, self.reconnect_at, self.workload.flush_at];
         let others = [up, down].into_iter().chain(deadlines).chain(own);
-        others.flatten().fold(self.happens, Duration::min)
+        others.flatten().fold(self.next_action_at, Duration::min)
     }
 
-    fn turn_of_client(&mut self, now: Duration) -> bool {
-        let (was_connected, was_closed) = (self.work.is_connected, self.work.app.closed.is_some());
-        let Self { client, client_driver, work, up, down, .. } = self;
-        let is_busy = turn(client, client_driver, work, down, up, now);
-        if let Some(reason) = self.work.app.closed.clone().filter(|_| !was_closed) {
-            self.check_end_of_client(&reason, now);
+    fn client_turn(&mut self, now: Duration) -> bool {
+        let (was_connected, was_closed) =
+            (self.workload.is_connected, self.workload.app.closed.is_some());
+        let Self { client, client_driver, workload, up, down, .. } = self;
+        let is_busy = turn(client, client_driver, workload, down, up, now);
+        if let Some(reason) = self.workload.app.closed.clone().filter(|_| !was_closed) {
+            self.check_client_close(&reason, now);
         }
-        if self.work.is_connected && !was_connected {
+        if self.workload.is_connected && !was_connected {
             let interval = self.client.heart_beat().outgoing;
-            self.up.pace = interval.map(|interval| Pace::new(interval, now));
+            self.up.heart_beat_check = interval.map(|interval| HeartBeatCheck::new(interval, now));
         }
         is_busy
     }
 
-    fn turn_of_server(&mut self, now: Duration) -> bool {
+    fn server_turn(&mut self, now: Duration) -> bool {
         let was_closed = self.broker.app.closed.is_some();
         let Self { server, server_driver, broker, up, down, .. } = self;
         let is_busy = turn(server, server_driver, broker, up, down, now);
         for number in self.broker.count() {
-            assert!(self.work.has_settled(number), "nobody settled {number}");
+            assert!(self.workload.has_settled(number), "the client did not settle {number}");
         }
         if self.broker.app.client.take().is_some() {
             let interval = self.server.heart_beat().outgoing;
-            self.down.pace = interval.map(|interval| Pace::new(interval, now));
+            self.down.heart_beat_check =
+                interval.map(|interval| HeartBeatCheck::new(interval, now));
         }
         if let Some(reason) = self.broker.app.closed.as_ref().filter(|_| !was_closed) {
             if *reason == CloseReason::PeerSilent {
                 let interval = self.server.heart_beat().incoming;
                 check_silence(&self.up, interval, self.is_silenced, now);
-                self.silence_ends += 1;
+                self.heart_beat_timeouts += 1;
             }
-            self.down.pace = None;
+            self.down.heart_beat_check = None;
         }
         is_busy
     }
 
-    fn check_end_of_client(&mut self, reason: &CloseReason, now: Duration) {
+    fn check_client_close(&mut self, reason: &CloseReason, now: Duration) {
         if *reason == CloseReason::PeerSilent {
             let interval = self.client.heart_beat().incoming;
             check_silence(&self.down, interval, self.is_silenced, now);
-            self.silence_ends += 1;
+            self.heart_beat_timeouts += 1;
         }
-        for row in [0, 1] {
-            let first = self.work.not_written[row].take().unwrap_or(u64::MAX);
-            assert!(first > self.broker.highest[row], "{first} arrived but was not written");
+        for series in [0, 1] {
+            let first = self.workload.not_written[series].take().unwrap_or(u64::MAX);
+            assert!(first > self.broker.highest[series], "{first} arrived but was not written");
         }
-        self.up.pace = None;
+        self.up.heart_beat_check = None;
     }
 
-    // ---- what happens
+    // ---- actions
 
-    fn happen(&mut self, now: Duration) {
-        self.happens = self.later(now);
-        if !self.work.is_connected || self.paused_until.is_some() {
+    fn act(&mut self, now: Duration) {
+        self.next_action_at = self.pick_action_time(now);
+        if !self.workload.is_connected || self.paused_until.is_some() {
             return;
         }
-        self.work.send(&mut self.client);
+        self.workload.send(&mut self.client);
         match self.rng.below(8) {
-            _ if self.plan.renews => (0..9).for_each(|of| {
-                self.work.renew(&mut self.client, of % 3);
+            _ if self.plan.resubscribes => (0..9).for_each(|index| {
+                self.workload.resubscribe(&mut self.client, index % 3);
             }),
             1..=3 if self.plan.is_slow => {
                 for _ in 0..8 {
-                    self.work.send(&mut self.client);
+                    self.workload.send(&mut self.client);
                 }
                 self.paused_until = Some(now + Duration::from_secs(10 + self.rng.below(110)));
-                self.work.is_paused = true;
+                self.workload.is_paused = true;
             }
-            4..=7 if self.plan.is_flaky => self.lose(now),
+            4..=7 if self.plan.is_flaky => self.end_session(now),
             _ => {}
         }
     }
 
-    /// When something happens next, which is in the first part of an hour.
-    fn later(&mut self, now: Duration) -> Duration {
-        let Some(mut pace) = self.plan.pace else { return Duration::MAX };
+    /// Picks the time of the next action, within the active part of an hour.
+    fn pick_action_time(&mut self, now: Duration) -> Duration {
+        let Some(mut action_interval) = self.plan.action_interval else { return Duration::MAX };
         if self.plan.chooses_ids && now < HOUR {
-            // Until as many ids are remembered as ever will be.
-            pace /= 20;
+            // Fill the server's table of remembered ids during the first hour, so that it does not count
+            // as growth.
+            action_interval /= 20;
         }
-        let part = u32::try_from(500 + self.rng.below(1000)).expect("small");
-        let at = now + pace * part / 1000;
-        let into = ms(u64::try_from(at.as_millis()).expect("small") % 3_600_000);
-        if into < ACTIVE {
+        let per_mille = u32::try_from(500 + self.rng.below(1000)).expect("small");
+        let at = now + action_interval * per_mille / 1000;
+        let into_hour = ms(u64::try_from(at.as_millis()).expect("small") % 3_600_000);
+        if into_hour < ACTIVE {
             return at;
         }
-        at.saturating_sub(into) + HOUR + ms(self.rng.below(600_000))
+        at.saturating_sub(into_hour) + HOUR + ms(self.rng.below(600_000))
     }
 
-    /// The connection is lost, one way or the other, or the client leaves.
-    fn lose(&mut self, now: Duration) {
-        // Some of it has left, and some of it has come.
-        self.turn_of_client(now);
+    /// Ends the session with a disconnect or one of several kinds of connection loss.
+    fn end_session(&mut self, now: Duration) {
+        // Write first, so that frames are in flight when the connection ends.
+        self.client_turn(now);
         match self.rng.below(4) {
-            0 => self.work.leave(&mut self.client, now),
-            1 | 3 if self.plan.may_fall_silent => {
+            0 => self.workload.disconnect(&mut self.client, now),
+            1 | 3 if self.plan.may_lose_silently => {
                 self.is_silenced = true;
-                self.up.fall_silent();
-                self.down.fall_silent();
+                self.up.discard_silently();
+                self.down.discard_silently();
             }
             2 => {
-                self.work.send(&mut self.client);
+                self.workload.send(&mut self.client);
                 self.client.handle_lost();
                 self.up.cut_in_half(now, Cut::Reset);
-                self.down.fall_silent();
+                self.down.discard_silently();
             }
             _ => {
                 let cut = if self.rng.below(2) == 0 { Cut::Reset } else { Cut::End };
@@ -214,47 +214,51 @@ impl Pair {
     }
 
     fn reconnect(&mut self, now: Duration) {
-        self.client.reconnect(config(&self.plan), now).expect("a sound configuration");
+        self.client.reconnect(config(&self.plan), now).expect("a valid configuration");
         self.server = Server::new(server_config(&self.plan), now);
-        (self.client_driver, self.server_driver) = (Driver::NEW, Driver::NEW);
+        self.client_driver = Driver::NEW;
+        self.server_driver = Driver::NEW;
         [self.up, self.down] = pipes(&self.plan, &mut self.rng);
         self.broker.app.start_session();
-        (self.work.app.closed, self.reconnect_at, self.is_silenced) = (None, None, false);
+        self.workload.app.closed = None;
+        self.reconnect_at = None;
+        self.is_silenced = false;
     }
 
-    // ---- at rest
+    // ---- checks
 
-    /// Nothing is under way and nothing is owed; both ends agree on what was settled.
-    pub(crate) fn rest(&mut self, now: Duration) {
+    /// Asserts that nothing is in flight or pending, and that both ends agree on what was settled.
+    pub(crate) fn check_idle(&mut self, now: Duration) {
         assert!(self.client.poll_event(now).is_none() && self.server.poll_event(now).is_none());
         assert!(self.client.outbox().is_empty() && self.server.outbox().is_empty());
-        assert!(self.work.is_connected && self.paused_until.is_none(), "{self:?}");
+        assert!(self.workload.is_connected && self.paused_until.is_none(), "{self:?}");
         assert_eq!((self.client.unconfirmed().count(), self.server.unacknowledged()), (0, 0));
         for pipe in [&mut self.up, &mut self.down] {
-            pipe.rest();
-            let is_on_time = pipe.pace.is_none_or(|pace| now <= pace.last + pace.after);
+            pipe.shrink_when_idle();
+            let is_on_time =
+                pipe.heart_beat_check.is_none_or(|check| now <= check.last + check.after);
             assert!(is_on_time, "a heart-beat is missing");
         }
-        self.broker.rest();
-        let [sent, received, settled] = self.work.rest();
-        let Counts { taken, again, delivered, acked, nacked, .. } = self.broker.counts;
-        assert_eq!(sent + again, taken, "{:?}", self.plan);
+        self.broker.check_idle();
+        let [sent, consumed, settled] = self.workload.check_idle();
+        let Counts { received, duplicates, delivered, acked, nacked, .. } = self.broker.counts;
+        assert_eq!(sent + duplicates, received, "{:?}", self.plan);
         assert_eq!(settled, acked + nacked, "{:?}", self.plan);
-        assert!(received <= delivered && (self.ended > 0 || received == delivered));
+        assert!(consumed <= delivered && (self.closed_sessions > 0 || consumed == delivered));
     }
 }
 
-/// A silent peer is noticed exactly when two intervals and half a second have passed.
+/// Asserts that the timeout came exactly two intervals and half a second after the last read.
 fn check_silence(pipe: &Pipe, interval: Option<Duration>, is_silenced: bool, now: Duration) {
-    assert!(is_silenced, "no peer was silent until {now:?}");
+    assert!(is_silenced, "heart-beat timeout at {now:?} on a working connection");
     let interval = interval.expect("heart-beats were agreed on");
     assert_eq!(now, pipe.last_read() + 2 * interval + ms(500));
 }
 
 fn config(plan: &Plan) -> ClientConfig {
     let mut limits = limits(plan);
-    if plan.renews {
-        // As many subscriptions that have ended are remembered.
+    if plan.resubscribes {
+        // This also limits how many ended subscriptions the client remembers.
         limits.max_subscriptions = 8;
     }
     ClientConfig::new("h").versions(plan.version).heart_beat(plan.client).limits(limits)

@@ -1,30 +1,29 @@
-//! What a session is like: version, heart-beats, latency, and how much happens in it.
+//! The configuration and behaviour of each pair.
 
 use crate::prelude::*;
 
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "each says what may happen, by itself")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct Plan {
     pub(crate) version: Version,
     pub(crate) client: HeartBeat,
     pub(crate) server: HeartBeat,
     pub(crate) latency: Duration,
-    /// Milliseconds.
+    /// In milliseconds.
     pub(crate) jitter: u64,
-    /// How long it is from one happening to the next, on average. `None`: nothing happens but at the
-    /// start.
-    pub(crate) pace: Option<Duration>,
-    /// Whether the connection is lost now and then, and whether that may go unnoticed.
+    /// The mean time between actions. With `None`, the pair acts only once.
+    pub(crate) action_interval: Option<Duration>,
+    /// Whether the connection is lost from time to time.
     pub(crate) is_flaky: bool,
-    pub(crate) may_fall_silent: bool,
-    /// Whether subscriptions end and others begin.
-    pub(crate) renews: bool,
-    /// Whether the client does not read at times, and little fits on its way.
+    /// Whether a loss may be detectable only by heart-beats.
+    pub(crate) may_lose_silently: bool,
+    pub(crate) resubscribes: bool,
+    /// Whether the client pauses reading, and buffers are small.
     pub(crate) is_slow: bool,
     pub(crate) chooses_ids: bool,
 }
 
-/// One in so many beats so often; the others at any interval from 5 to 60 minutes, if at all.
+/// `(n, interval)`: one pair in `n` uses this heart-beat interval. The others use 5 to 60 minutes, or none.
 const MOST_OFTEN: (u64, u32) = (400, 10_000);
 const OFTEN: (u64, u32) = (20, 60_000);
 
@@ -50,15 +49,15 @@ impl Plan {
             server,
             latency: Duration::from_millis(1 + rng.below(150)),
             jitter: rng.below(200),
-            pace: match number % 8 {
+            action_interval: match number % 8 {
                 _ if chooses_ids => minutes(1),
                 0..=4 => None,
                 5 | 6 => minutes(240),
                 _ => minutes(120),
             },
             is_flaky: number % 4 == 3 || beats_often,
-            may_fall_silent: beats_often,
-            renews: number % 16 == 5,
+            may_lose_silently: beats_often,
+            resubscribes: number % 16 == 5,
             is_slow: number % 16 == 15,
             chooses_ids,
         }

@@ -1,13 +1,15 @@
-//! What the files of this suite use.
+//! Imports shared by this suite.
 
 pub(crate) use core::time::Duration;
 
 pub(crate) use stomp_proto::server::{ConnectResponse, Delivery};
 pub(crate) use stomp_proto::{client::*, *};
-pub(crate) use stomp_test::{broker_app::BrokerApp, client_app::ClientApp, driver::*, pace::Pace};
+pub(crate) use stomp_test::{
+    broker_app::BrokerApp, client_app::ClientApp, driver::*, heart_beat_check::HeartBeatCheck,
+};
 pub(crate) use stomp_test::{ms, pipe::*, rng::Rng};
 
-pub(crate) use crate::{broker::*, counting::held, plan::Plan};
+pub(crate) use crate::{broker::*, counting::retained, plan::Plan};
 
 pub(crate) type Client = stomp_proto::Client<Duration>;
 pub(crate) type Server = stomp_proto::Server<Duration, u64>;

@@ -1,15 +1,15 @@
-//! All pairs, and the one loop of timers that drives them.
+//! All pairs, and the timer queue that drives them.
 
 use crate::pair::Pair;
 use crate::prelude::*;
 use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
 
-/// What the ids may take that a server remembers, of deliveries that were settled: 4096.
-const IDS: isize = 400 << 10;
+/// The budget for the 4,096 ids of settled deliveries that a server remembers.
+const REMEMBERED_IDS_BUDGET: isize = 400 << 10;
 
-/// What the subscriptions may take that a client remembers, of those that have ended: 8.
-const SUBSCRIPTIONS: isize = 1 << 10;
+/// The budget for the 8 ended subscriptions that a client remembers.
+const ENDED_SUBSCRIPTIONS_BUDGET: isize = 1 << 10;
 
 #[derive(Debug)]
 pub(crate) struct World {
@@ -20,7 +20,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(pairs: u64) -> Self {
-        let count = usize::try_from(pairs).expect("a number that a machine can hold");
+        let count = usize::try_from(pairs).expect("a count that fits in memory");
         let mut world =
             Self { pairs: Vec::with_capacity(count), timers: BinaryHeap::with_capacity(count) };
         for number in 0..pairs {
@@ -32,7 +32,7 @@ impl World {
         world
     }
 
-    /// Lets all happen until that time, when all are at rest.
+    /// Runs until `end`, and asserts that all pairs are idle then.
     pub(crate) fn run_until(&mut self, end: Duration) {
         while let Some(mut next) = self.timers.peek_mut() {
             let Reverse((now, at)) = *next;
@@ -42,26 +42,30 @@ impl World {
             *next = Reverse((self.pairs[at].step(now), at));
             drop(next);
         }
-        // A driver looks after sessions that have nothing to do, once in a while.
-        for early in [Duration::from_micros(2), Duration::from_micros(1)] {
+        // Idle sessions free their buffers when they are polled twice at later times.
+        for delay in [Duration::from_micros(2), Duration::from_micros(1)] {
             for pair in &mut self.pairs {
-                pair.rest(end + early);
+                pair.check_idle(end + delay);
             }
         }
     }
 
-    /// Notes what has beaten so far where nothing but beats will be said.
-    pub(crate) fn watch_beats(&mut self) {
-        for pair in self.pairs.iter_mut().filter(|pair| pair.plan.pace.is_none()) {
-            pair.watched = [pair.up.pace, pair.down.pace];
+    /// Records the heart-beat counters of the pairs that will send nothing else.
+    pub(crate) fn record_beat_baseline(&mut self) {
+        for pair in self.pairs.iter_mut().filter(|pair| pair.plan.action_interval.is_none()) {
+            pair.baseline = [pair.up.heart_beat_check, pair.down.heart_beat_check];
         }
     }
 
-    /// As many beats as the time has room for, and no other, since they were watched.
+    /// Asserts that those pairs sent exactly the number of heart-beats that fit into `time`.
     pub(crate) fn check_beats(&self, time: Duration) {
         let mut checked = 0;
-        for pair in self.pairs.iter().filter(|pair| pair.plan.pace.is_none()) {
-            for (before, after) in pair.watched.into_iter().zip([pair.up.pace, pair.down.pace]) {
+        for pair in self.pairs.iter().filter(|pair| pair.plan.action_interval.is_none()) {
+            for (before, after) in pair
+                .baseline
+                .into_iter()
+                .zip([pair.up.heart_beat_check, pair.down.heart_beat_check])
+            {
                 let (Some(before), Some(after)) = (before, after) else { continue };
                 let beats =
                     (HOUR + time).saturating_sub(before.last).as_nanos() / before.after.as_nanos();
@@ -72,39 +76,39 @@ impl World {
         assert!(checked > 0, "no heart-beat was counted");
     }
 
-    /// What can happen has happened.
-    pub(crate) fn check_that_it_was_a_day(&self) {
+    /// Asserts that each kind of event occurred often enough for the run to be meaningful.
+    pub(crate) fn check_coverage(&self) {
         let sum = |count: fn(&Pair) -> u64| self.pairs.iter().map(count).sum::<u64>();
-        let taken = sum(|pair| pair.broker.counts.taken);
-        assert!(taken > 10 * self.pairs.len() as u64, "{taken} messages");
+        let received = sum(|pair| pair.broker.counts.received);
+        assert!(received > 10 * self.pairs.len() as u64, "{received} messages");
         for (count, what) in [
-            (sum(|pair| pair.ended), "sessions that ended"),
-            (sum(|pair| pair.silence_ends), "ends because the peer was silent"),
-            (sum(|pair| pair.broker.counts.settled_at_once), "messages of the mode auto"),
+            (sum(|pair| pair.closed_sessions), "sessions that ended"),
+            (sum(|pair| pair.heart_beat_timeouts), "heart-beat timeouts"),
+            (sum(|pair| pair.broker.counts.auto_acked), "messages in auto mode"),
             (sum(|pair| pair.broker.counts.acked), "messages with ACK"),
             (sum(|pair| pair.broker.counts.nacked), "messages with NACK"),
             (sum(|pair| pair.broker.counts.returned), "messages that were returned"),
-            (sum(|pair| pair.broker.counts.again), "messages that were sent again"),
-            (sum(|pair| pair.broker.counts.was_full), "times that a client did not read"),
+            (sum(|pair| pair.broker.counts.duplicates), "messages that were sent again"),
+            (sum(|pair| pair.broker.counts.full_count), "times that a client did not read"),
         ] {
             assert!(count > self.pairs.len() as u64 / 20, "{count} {what}");
         }
     }
 
-    /// Each session holds so much at the most. Then it is gone.
-    pub(crate) fn check_sessions(&mut self, most: isize) {
+    /// Drops each session, and asserts that it held at most `budget` bytes.
+    pub(crate) fn check_session_sizes(&mut self, budget: isize) {
         for pair in self.pairs.drain(..) {
             let Pair { client, server, plan, .. } = pair;
             let sizes = [size_of_val(&client), size_of_val(&server)];
-            let heaps = [held(|| drop(client)).0, held(|| drop(server)).0];
+            let heaps = [retained(|| drop(client)).0, retained(|| drop(server)).0];
             for (size, heap) in sizes.into_iter().zip(heaps) {
                 let held = isize::try_from(size).expect("small") - heap;
                 let remembered = match plan {
-                    _ if plan.chooses_ids => IDS,
-                    _ if plan.renews => SUBSCRIPTIONS,
+                    _ if plan.chooses_ids => REMEMBERED_IDS_BUDGET,
+                    _ if plan.resubscribes => ENDED_SUBSCRIPTIONS_BUDGET,
                     _ => 0,
                 };
-                assert!(held <= most + remembered, "{held} bytes, {plan:?}");
+                assert!(held <= budget + remembered, "{held} bytes, {plan:?}");
             }
         }
     }

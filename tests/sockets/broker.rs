@@ -1,4 +1,4 @@
-//! The broker of the tests on a real socket, with the blocking driver.
+//! Runs the test broker on a real socket, with the blocking driver.
 
 use core::time::Duration;
 use std::net::TcpStream;
@@ -20,7 +20,7 @@ pub(crate) const FORBIDDEN: &str = "/queue/forbidden";
 pub(crate) const PASSCODE: &str = "hush";
 
 /// Limits that no test reaches.
-pub(crate) fn patient() -> Limits {
+pub(crate) fn generous_limits() -> Limits {
     const LONG: Duration = Duration::from_secs(3600);
     let mut limits = Limits::SERVER;
     limits.max_outbox_len = usize::MAX;
@@ -30,9 +30,8 @@ pub(crate) fn patient() -> Limits {
     limits
 }
 
-/// Creates a server session with these limits.
 pub(crate) fn server() -> Server<Instant, u64> {
-    let config = ServerConfig::new().limits(patient());
+    let config = ServerConfig::new().limits(generous_limits());
     Server::new(config, Instant::now())
 }
 
@@ -52,7 +51,7 @@ pub(crate) fn serve(mut broker: BrokerApp, socket: TcpStream) -> Outcome<BrokerA
 }
 
 pub(crate) fn handle(broker: &mut BrokerApp, event: Event<u64>, server: &mut Server<Instant, u64>) {
-    let needs_answer = broker.take(server, event);
+    let needs_answer = broker.process(server, event);
     let Some(request) = broker.log.frames.last().filter(|_| needs_answer) else { return };
     let has = |name, value| request.header(name).as_deref() == Some(value);
     let refused = ErrorResponse::new("access refused");
@@ -70,8 +69,8 @@ pub(crate) fn handle(broker: &mut BrokerApp, event: Event<u64>, server: &mut Ser
 
 /// The destination and the body of each SEND.
 pub(crate) fn sent(broker: &BrokerApp) -> Vec<(String, Bytes)> {
-    let sends = broker.log.frames.iter().filter(|it| it.command() == Command::Send);
+    let sends = broker.log.frames.iter().filter(|frame| frame.command() == Command::Send);
     sends
-        .map(|it| (it.header("destination").unwrap_or_default().into(), it.body().clone()))
+        .map(|frame| (frame.header("destination").unwrap_or_default().into(), frame.body().clone()))
         .collect()
 }

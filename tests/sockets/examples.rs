@@ -18,24 +18,24 @@ use stomp_proto::CloseReason;
 use stomp_proto::frame::Header;
 use stomp_proto::server::Delivery;
 use stomp_test::broker_app::BrokerApp;
-use stomp_test::peer::{self, Failing, Leave, Point};
+use stomp_test::peer::{self, CloseKind, Failing, SessionStage};
 use stomp_test::server_end::plain;
 
 use crate::broker::{self, FORBIDDEN, PASSCODE};
-use crate::{Outcome, in_time, join};
+use crate::{Outcome, join, with_timeout};
 
 const QUEUE: &str = "/queue/a";
 const SUBSCRIBE: &str = "ADDR subscribe /queue/a";
 const STDIN: &[u8] = b"a\0\xff\n";
 
-/// The exit status, standard output, and the complaint.
-type Ending = (u8, String, String);
+/// The exit status, standard output and error message of a run.
+type Exit = (u8, String, String);
 
 #[test]
 fn tour_output_matches_the_snapshot() -> Outcome<()> {
-    let mut shown = Vec::new();
-    tour::run(&mut shown).map_err(|trouble| trouble.to_string())?;
-    assert_eq!(String::from_utf8(shown)?, include_str!("../data/tour.txt"));
+    let mut stdout = Vec::new();
+    tour::run(&mut stdout).map_err(|error| error.to_string())?;
+    assert_eq!(String::from_utf8(stdout)?, include_str!("../data/tour.txt"));
     Ok(())
 }
 
@@ -44,9 +44,9 @@ fn send_ends_when_the_message_is_confirmed() {
     for (args, body) in [("héllo", "héllo".as_bytes()), ("-- -5", b"-5"), ("--", STDIN)] {
         for versions in ["1.0", "1.0,1.1", "1.2", "1.2,1.1,1.0"] {
             let args = format!("--versions {versions} ADDR send {QUEUE} {args}");
-            let (ending, seen) = served(broker::empty(), &args, client);
-            assert_eq!(ending, printed(""));
-            assert_eq!(broker::sent(&seen), [(QUEUE.into(), body.into())]);
+            let (exit, server) = run_with_broker(broker::empty(), &args, client);
+            assert_eq!(exit, printed(""));
+            assert_eq!(broker::sent(&server), [(QUEUE.into(), body.into())]);
         }
     }
 }
@@ -58,30 +58,39 @@ fn options_become_connect_headers() {
     let nameless = format!("{plain} login: passcode:hush heart-beat:1,2");
     for (options, variable, expected) in [
         ("--", None, plain),
-        ("--", Some("of no use"), plain),
+        ("--", Some("unused"), plain),
         ("--login alice --versions 1.2,1.1 --host /", Some(PASSCODE), alice),
-        ("--heart-beat 1,2 --login= --passcode hush", Some("second to the option"), &nameless),
+        ("--heart-beat 1,2 --login= --passcode hush", Some("overridden"), &nameless),
     ] {
         let run = move |args: &str| run(args, variable, &mut io::sink());
-        let (ending, seen) = served(broker::empty(), &format!("{options} ADDR send /q x"), run);
-        let headers = seen.log.frames[0].headers().iter();
-        let headers: Vec<_> = headers.map(|it| [it.name(), it.value()].join(":")).collect();
-        assert_eq!((ending, &*headers.join(" ")), (printed(""), expected));
+        let (exit, server) =
+            run_with_broker(broker::empty(), &format!("{options} ADDR send /q x"), run);
+        let headers = server.log.frames[0].headers().iter();
+        let headers: Vec<_> =
+            headers.map(|header| [header.name(), header.value()].join(":")).collect();
+        assert_eq!((exit, &*headers.join(" ")), (printed(""), expected));
     }
 }
 
 /// requirements A-001 to A-003
 #[test]
-fn subscribe_acknowledges_in_the_form_of_version_and_mode() {
+fn subscribe_acknowledges_according_to_version_and_mode() {
     let forms = [("1.0", "message-id"), ("1.1", "subscription message-id"), ("1.2", "id")];
     for (version, names) in forms {
-        for (mode, acked, open) in [("auto", 0, 0), ("client", 2, 1), ("client-individual", 2, 1)] {
+        for (mode, acked, unacked) in
+            [("auto", 0, 0), ("client", 2, 1), ("client-individual", 2, 1)]
+        {
             let args = format!("{SUBSCRIBE} --versions {version} --ack {mode} --count 2 --json");
-            let ((status, shown, complaint), seen) = served(holding(&plain(), 3), &args, client);
-            assert_eq!((status, shown.lines().count(), &*complaint), (0, 2, ""), "{args}");
-            assert_eq!(seen.closed, Some(CloseReason::Disconnected));
-            assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (acked, open), "{args}");
-            for (ack, _) in seen.log.settled {
+            let ((status, stdout, stderr), server) =
+                run_with_broker(broker_with(&plain(), 3), &args, client);
+            assert_eq!((status, stdout.lines().count(), &*stderr), (0, 2, ""), "{args}");
+            assert_eq!(server.closed, Some(CloseReason::Disconnected));
+            assert_eq!(
+                (server.log.settled.len(), server.log.returned.len()),
+                (acked, unacked),
+                "{args}"
+            );
+            for (ack, _) in server.log.settled {
                 assert!(ack.headers().iter().map(Header::name).eq(names.split(' ')), "{ack:?}");
             }
         }
@@ -98,7 +107,7 @@ fn messages_are_printed_as_json_or_plain_text() {
         r#""body":"\\xc3\\xa9\\x00\\n\\xff\\\"b"}"#,
         "\n"
     );
-    let shown = r#"
+    let stdout = r#"
 MESSAGE
     subscription: 1
     message-id: m-1
@@ -111,22 +120,23 @@ MESSAGE
     �"b
 
 "#;
-    for (options, shown) in [("--json --ack client", line), ("--versions 1.1", shown.trim_start())]
+    for (options, stdout) in
+        [("--json --ack client", line), ("--versions 1.1", stdout.trim_start())]
     {
         let args = format!("{SUBSCRIBE} --count 1 {options}");
-        let (ending, seen) = served(holding(&odd, 1), &args, client);
-        assert_eq!((ending, seen.log.returned), (printed(shown), vec![]));
+        let (exit, server) = run_with_broker(broker_with(&odd, 1), &args, client);
+        assert_eq!((exit, server.log.returned), (printed(stdout), vec![]));
     }
 }
 
 #[test]
-fn what_was_not_printed_is_not_acknowledged() {
+fn unprinted_message_is_not_acknowledged() {
     let other = failed(1, "standard output: other error");
     for (kind, expected) in [(ErrorKind::BrokenPipe, printed("")), (ErrorKind::Other, other)] {
         let run = move |args: &str| run(args, None, &mut Failing(kind));
-        let (ending, seen) =
-            served(holding(&plain(), 2), &format!("{SUBSCRIBE} --ack client"), run);
-        assert_eq!((ending, seen.log.settled.len(), seen.log.returned.len()), (expected, 0, 2));
+        let (exit, server) =
+            run_with_broker(broker_with(&plain(), 2), &format!("{SUBSCRIBE} --ack client"), run);
+        assert_eq!((exit, server.log.settled.len(), server.log.returned.len()), (expected, 0, 2));
     }
 }
 
@@ -136,13 +146,13 @@ fn broker_error_is_printed_on_one_line() {
     let unwritable = "header \"destination\" of SEND cannot be written on STOMP 1.0: it must not \
                       contain a line ending or NUL, a colon in its name, or whitespace at the \
                       start of its value";
-    for (args, status, complaint) in [
+    for (args, status, stderr) in [
         (&*format!("ADDR send {FORBIDDEN} x"), 1, &*format!(r"{refused}: not for you:\nleave")),
         ("--login alice --passcode wrong ADDR subscribe /q", 1, refused),
-        // What the session refuses is a fault of the command line.
+        // A request that the session refuses counts as a usage error.
         ("--versions 1.0 ADDR send /q\n x", 2, unwritable),
     ] {
-        assert_eq!(served(broker::empty(), args, client).0, failed(status, complaint));
+        assert_eq!(run_with_broker(broker::empty(), args, client).0, failed(status, stderr));
     }
 }
 
@@ -151,14 +161,14 @@ fn session_failure_is_printed_on_one_line() {
     const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1,0\n\n\0";
     let send = "ADDR send /q x";
     let gone = format!("{CONNECTED}ERROR\nmessage:gone\n\nfor good\0");
-    for (args, bytes, complaint) in [
+    for (args, bytes, stderr) in [
         (send, "", "peer closed the connection"),
         (SUBSCRIBE, "", "peer closed the connection"),
         (send, CONNECTED, "peer closed the connection"),
         (send, "ERROR\nmessage:no\\nway\n\n\x1b[2J\0", r#"broker reported "no\nway": \u{1b}[2J"#),
         (SUBSCRIBE, &gone, r#"broker reported "gone": for good"#),
     ] {
-        assert_eq!(answered(bytes, args), failed(1, complaint));
+        assert_eq!(run_with_reply(bytes, args), failed(1, stderr));
     }
     let unknown =
         r#"unknown command at byte 1 of its line (stream offset 0): the peer sent "hi\r\n""#;
@@ -171,14 +181,14 @@ fn session_failure_is_printed_on_one_line() {
         (send, "RECEIPT\nreceipt-id:1\n\n\0", "unexpected RECEIPT"),
         (SUBSCRIBE, "CONNECTED\nversion:1.2\n\n\0MESSAGE\n", cut),
     ] {
-        assert_eq!(answered(bytes, args), failed(1, &format!("protocol error: {error}")));
+        assert_eq!(run_with_reply(bytes, args), failed(1, &format!("protocol error: {error}")));
     }
-    let (ending, _) = against("--heart-beat 0,1 ADDR subscribe /q", client, |mut socket| {
+    let (exit, _) = run_with_peer("--heart-beat 0,1 ADDR subscribe /q", client, |mut socket| {
         socket.write_all(CONNECTED.as_bytes())?;
         Ok(io::copy(&mut socket, &mut io::sink()))
     });
     assert_eq!(
-        ending,
+        exit,
         failed(1, "heart-beat timeout: the peer sent nothing within the agreed interval")
     );
 }
@@ -187,21 +197,22 @@ fn session_failure_is_printed_on_one_line() {
 fn messages_are_printed_until_the_broker_ends() {
     let session = "CONNECTED\nversion:1.1\n\n\0MESSAGE\nsubscription:1\nmessage-id:7\n\nhi\0\n";
     let line = r#"{"headers":[["subscription","1"],["message-id","7"]],"body":"hi"}"#;
-    for (more, options, status, complaint) in [
-        // The ordinary end of one that takes all there is, but not of one that waits for more.
+    for (more, options, status, stderr) in [
+        // EOF is a normal end, unless `--count` still expects messages.
         ("", "--", 0, ""),
         ("", "--count 1", 0, ""),
         ("", "--count 2", 1, "peer closed the connection"),
-        // What was to be printed is, but the acknowledgement has failed.
+        // The message is printed, but an ERROR means that its ACK may have failed.
         ("ERROR\n\nno\0", "--count 1", 0, ""),
         ("ERROR\n\nno\0", "--count 1 --ack client", 1, "broker reported an error: no"),
     ] {
-        let ending = answered(&[session, more].concat(), &format!("{SUBSCRIBE} --json {options}"));
-        assert_eq!(ending, (status, format!("{line}\n"), complaint.into()), "{more:?} {options}");
+        let exit =
+            run_with_reply(&[session, more].concat(), &format!("{SUBSCRIBE} --json {options}"));
+        assert_eq!(exit, (status, format!("{line}\n"), stderr.into()), "{more:?} {options}");
     }
     // EOF counts as the reply to DISCONNECT only if it comes after that frame.
     let args = format!("{SUBSCRIBE} --json --count 1 --ack client");
-    let (ending, ()) = against(&args, client, |mut socket| {
+    let (exit, ()) = run_with_peer(&args, client, |mut socket| {
         peer::read_frame(&mut socket)?;
         socket.write_all(session.as_bytes())?;
         for _frame in ["SUBSCRIBE", "ACK", "DISCONNECT"] {
@@ -209,7 +220,7 @@ fn messages_are_printed_until_the_broker_ends() {
         }
         Ok(())
     });
-    assert_eq!(ending, printed(&format!("{line}\n")));
+    assert_eq!(exit, printed(&format!("{line}\n")));
 }
 
 #[test]
@@ -218,7 +229,7 @@ fn misleading_characters_are_printed_as_escapes() {
         MESSAGE\nsubscription:1\nmessage-id:7\ndestination:/queue/a\n\
         \u{202e}k:\u{2028}\u{2066}\u{feff}\nmalformed\u{202e}\n\n\
         a\u{202e}b\u{2029}c\u{85}d\u{200b}e\u{61c}f\u{e0041}\0";
-    let shown = r"
+    let stdout = r"
 MESSAGE
     subscription: 1
     message-id: 7
@@ -229,7 +240,7 @@ MESSAGE
     a\u{202e}b\u{2029}c\u{85}d\u{200b}e\u{61c}f\u{e0041}
 
 ";
-    assert_eq!(answered(SESSION, SUBSCRIBE), printed(shown.trim_start()));
+    assert_eq!(run_with_reply(SESSION, SUBSCRIBE), printed(stdout.trim_start()));
     let line = concat!(
         r#"{"headers":[["subscription","1"],["message-id","7"],["destination","/queue/a"],"#,
         r#"["\u202ek","\u2028\u2066\ufeff"]],"#,
@@ -237,16 +248,16 @@ MESSAGE
         r#""malformed":["malformed\\xe2\\x80\\xae"]}"#,
         "\n"
     );
-    assert_eq!(answered(SESSION, &format!("{SUBSCRIBE} --json")), printed(line));
-    let ending = answered("ERROR\nmessage:\u{202e}no\n\nway\u{2028}\u{2066}out\0", SUBSCRIBE);
-    assert_eq!(ending, failed(1, r#"broker reported "\u{202e}no": way\u{2028}\u{2066}out"#));
+    assert_eq!(run_with_reply(SESSION, &format!("{SUBSCRIBE} --json")), printed(line));
+    let exit = run_with_reply("ERROR\nmessage:\u{202e}no\n\nway\u{2028}\u{2066}out\0", SUBSCRIBE);
+    assert_eq!(exit, failed(1, r#"broker reported "\u{202e}no": way\u{2028}\u{2066}out"#));
 }
 
 #[test]
 fn invalid_arguments_fail_before_connecting() {
     let (listener, address) = listen();
     listener.set_nonblocking(true).unwrap();
-    for (args, complaint) in [
+    for (args, stderr) in [
         ("subscribe ''", "DESTINATION is empty"),
         ("send '' x", "DESTINATION is empty"),
         (
@@ -255,37 +266,37 @@ fn invalid_arguments_fail_before_connecting() {
              ending or NUL, or a colon in its name",
         ),
     ] {
-        assert_eq!(client(&format!("{address} {args}")), failed(2, complaint));
+        assert_eq!(client(&format!("{address} {args}")), failed(2, stderr));
     }
     assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
 }
 
-/// Other systems may throw away what was not read before the connection was reset.
+/// Other systems may discard unread input when the connection is reset.
 #[cfg(target_os = "linux")]
 #[test]
 fn connection_lost_after_a_message_is_reported() {
     const MESSAGE: &[u8] = b"MESSAGE\nsubscription:1\nmessage-id:7\nack:7\ndestination:/q\n\nhi\0";
-    let ((print, is_printing), (leave, has_left)) = (mpsc::channel(), mpsc::channel());
-    let run = |args: &str| run(args, None, &mut Paused { print: Some(print), has_left });
-    let (ending, ()) = against("ADDR subscribe /q --ack client", run, move |mut socket| {
-        // What waits for an acknowledgement would go down with the connection.
+    let ((print, is_printing), (closed, has_closed)) = (mpsc::channel(), mpsc::channel());
+    let run = |args: &str| run(args, None, &mut Paused { print: Some(print), has_closed });
+    let (exit, ()) = run_with_peer("ADDR subscribe /q --ack client", run, move |mut socket| {
+        // The reset would discard bytes that Nagle's algorithm has delayed.
         socket.set_nodelay(true)?;
-        peer::play(&mut socket, Point::Connected)?;
+        peer::play(&mut socket, SessionStage::Connected)?;
         peer::read_frame(&mut socket)?;
         socket.write_all(MESSAGE)?;
         is_printing.recv()?;
         socket.write_all(MESSAGE)?;
-        peer::leave(socket, Leave::Reset)?;
-        Ok(leave.send(())?)
+        peer::close_as(socket, CloseKind::Reset)?;
+        Ok(closed.send(())?)
     });
-    assert!(ending.0 == 1 && ending.2.starts_with("connection was lost"), "{ending:?}");
+    assert!(exit.0 == 1 && exit.2.starts_with("connection was lost"), "{exit:?}");
 }
 
-/// An output that takes its first message when the broker has left.
+/// An output whose first flush blocks until the broker has closed.
 #[cfg(target_os = "linux")]
 struct Paused {
     print: Option<mpsc::Sender<()>>,
-    has_left: mpsc::Receiver<()>,
+    has_closed: mpsc::Receiver<()>,
 }
 
 #[cfg(target_os = "linux")]
@@ -297,51 +308,46 @@ impl Write for Paused {
     fn flush(&mut self) -> io::Result<()> {
         if let Some(print) = self.print.take() {
             print.send(()).map_err(io::Error::other)?;
-            self.has_left.recv().map_err(io::Error::other)?;
+            self.has_closed.recv().map_err(io::Error::other)?;
         }
         Ok(())
     }
 }
 
 #[test]
-fn client_ends_wherever_its_broker_leaves() {
+fn client_exits_whenever_the_broker_closes() {
     thread::scope(|scope| {
-        for point in peer::POINTS {
-            for how in peer::LEAVES {
-                scope.spawn(move || leave(point, how));
+        for stage in peer::SESSION_STAGES {
+            for how in peer::CLOSE_KINDS {
+                scope.spawn(move || check_broker_closing(stage, how));
             }
         }
     });
 }
 
-/// The client, whose broker leaves at `point`.
-fn leave(point: Point, how: Leave) {
+/// Runs the client against a broker that stops at `stage`.
+fn check_broker_closing(stage: SessionStage, how: CloseKind) {
     let args = "--heart-beat 1000,1000 ADDR send /q x";
-    let ((status, shown, complaint), mut held) = against(args, client, move |mut socket| {
-        peer::play(&mut socket, point)?;
-        Ok(peer::leave(socket, how)?)
+    let ((status, stdout, stderr), mut held) = run_with_peer(args, client, move |mut socket| {
+        peer::play(&mut socket, stage)?;
+        Ok(peer::close_as(socket, how)?)
     });
-    let case = format!("{point:?}, {how:?}: {complaint:?}");
-    assert_eq!((status, &*shown, complaint.lines().count()), (1, "", 1), "{case}");
-    // A reset may come so early that there is no session yet to be lost.
-    let is_early = point == Point::Accepted && complaint.contains("127.0.0.1:");
-    peer::assert_reason(
-        if is_early { "connection was lost" } else { &complaint },
-        point,
-        how,
-        &case,
-    );
+    let case = format!("{stage:?}, {how:?}: {stderr:?}");
+    assert_eq!((status, &*stdout, stderr.lines().count()), (1, "", 1), "{case}");
+    // A reset may come so early that connecting itself fails.
+    let is_early = stage == SessionStage::Accepted && stderr.contains("127.0.0.1:");
+    peer::assert_reason(if is_early { "connection was lost" } else { &stderr }, stage, how, &case);
     held.iter_mut().for_each(peer::assert_ended);
 }
 
 #[test]
 fn connection_failure_is_printed_on_one_line() {
-    // A port that is taken, and that nobody listens on.
+    // The port is in use, but nothing listens on it.
     let (near, _far) = peer::sockets();
     let taken = near.local_addr().unwrap();
-    let (status, shown, complaint) = client(&format!("{taken} send /q x"));
-    assert_eq!((status, &*shown, complaint.lines().count()), (1, "", 1));
-    assert!(complaint.starts_with(&format!("{taken}: ")), "{complaint}");
+    let (status, stdout, stderr) = client(&format!("{taken} send /q x"));
+    assert_eq!((status, &*stdout, stderr.lines().count()), (1, "", 1));
+    assert!(stderr.starts_with(&format!("{taken}: ")), "{stderr}");
 }
 
 #[test]
@@ -373,8 +379,8 @@ fn usage_errors_are_one_line() {
         ("--versions 1.2,", r#"cannot parse argument "1.2,": not a list of 1.0, 1.1 and 1.2"#),
         ("--heart-beat 5", r#"cannot parse argument "5": not OUT,IN in milliseconds"#),
     ];
-    for (args, complaint) in cases {
-        assert_eq!(client(args), failed(2, complaint), "{args:?}");
+    for (args, stderr) in cases {
+        assert_eq!(client(args), failed(2, stderr), "{args:?}");
     }
 }
 
@@ -384,20 +390,21 @@ fn count_leaves_the_other_messages_or_warns() {
     for version in ["1.0", "1.1", "1.2"] {
         for (option, left, expected) in [("--", 4, ""), ("--ack auto", 0, lost)] {
             let args = format!("{SUBSCRIBE} --versions {version} --count 1 {option}");
-            let ((.., warnings), seen) = served(holding(&plain(), 5), &args, |args| {
-                let mut warnings = String::new();
-                let warn = &mut |it: &str| warnings.push_str(it);
-                client::run_with_warnings(
-                    args.split(' '),
-                    None,
-                    &mut &*STDIN,
-                    &mut io::sink(),
-                    warn,
-                )
-                .unwrap();
-                (0, String::new(), warnings)
-            });
-            assert_eq!((seen.log.returned.len(), &*warnings), (left, expected), "{args}");
+            let ((.., warnings), server) =
+                run_with_broker(broker_with(&plain(), 5), &args, |args| {
+                    let mut warnings = String::new();
+                    let warn = &mut |warning: &str| warnings.push_str(warning);
+                    client::run_with_warnings(
+                        args.split(' '),
+                        None,
+                        &mut &*STDIN,
+                        &mut io::sink(),
+                        warn,
+                    )
+                    .unwrap();
+                    (0, String::new(), warnings)
+                });
+            assert_eq!((server.log.returned.len(), &*warnings), (left, expected), "{args}");
         }
     }
 }
@@ -407,8 +414,8 @@ fn count_prints_a_message_that_cannot_be_acknowledged() {
     for version in ["1.0", "1.1", "1.2"] {
         let bytes =
             format!("CONNECTED\nversion:{version}\n\n\0MESSAGE\ndestination:{QUEUE}\n\nhello\0");
-        let (status, shown, complaint) = answered(&bytes, &format!("{SUBSCRIBE} --count 1"));
-        assert!(status == 0 && shown.contains("hello"), "{version}: {complaint}");
+        let (status, stdout, stderr) = run_with_reply(&bytes, &format!("{SUBSCRIBE} --count 1"));
+        assert!(status == 0 && stdout.contains("hello"), "{version}: {stderr}");
     }
 }
 
@@ -416,8 +423,8 @@ fn count_prints_a_message_that_cannot_be_acknowledged() {
 fn header_option_applies_to_send_and_subscribe() {
     for action in ["send /q x", "subscribe /queue/a --count 1"] {
         let args = format!("ADDR {action} --header url:a:b --header empty:");
-        let ((status, ..), seen) = served(holding(&plain(), 1), &args, client);
-        let values = ["url", "empty"].map(|name| seen.log.frames[1].header(name).unwrap());
+        let ((status, ..), server) = run_with_broker(broker_with(&plain(), 1), &args, client);
+        let values = ["url", "empty"].map(|name| server.log.frames[1].header(name).unwrap());
         assert_eq!((status, values), (0, ["a:b".into(), "".into()]));
     }
 }
@@ -432,8 +439,8 @@ fn password_in_a_mistyped_address_is_not_printed() {
         "localhost/?passcode=hush",
     ] {
         for args in ["ADDR send /q x", "127.0.0.1:1 ADDR send /q", "127.0.0.1:1 send /q x ADDR"] {
-            let (status, _, complaint) = client(&args.replace("ADDR", address));
-            assert!(status == 2 && !complaint.contains("hush"), "{complaint}");
+            let (status, _, stderr) = client(&args.replace("ADDR", address));
+            assert!(status == 2 && !stderr.contains("hush"), "{stderr}");
         }
     }
 }
@@ -451,55 +458,56 @@ fn password_that_is_not_utf_8_is_not_printed() {
 
 #[test]
 fn help_exits_with_success() {
-    let (status, shown, complaint) = client("h:1 --help");
-    assert_eq!((status, &*complaint), (0, ""));
-    assert!(shown.contains("Usage: client [OPTIONS] ADDR send DESTINATION [BODY]"), "{shown}");
+    let (status, stdout, stderr) = client("h:1 --help");
+    assert_eq!((status, &*stderr), (0, ""));
+    assert!(stdout.contains("Usage: client [OPTIONS] ADDR send DESTINATION [BODY]"), "{stdout}");
 }
 
-/// Runs the example. Blanks separate the arguments, and `''` is an empty one.
-fn client(args: &str) -> Ending {
+/// Runs the example. Spaces separate the arguments, and `''` is an empty one.
+fn client(args: &str) -> Exit {
     let mut out = Vec::new();
-    let (status, _, complaint) = run(args, None, &mut out);
-    (status, String::from_utf8_lossy(&out).into(), complaint)
+    let (status, _, stderr) = run(args, None, &mut out);
+    (status, String::from_utf8_lossy(&out).into(), stderr)
 }
 
-/// The same with the variable for the passcode, and another output.
-fn run(args: &str, passcode: Option<&str>, out: &mut dyn Write) -> Ending {
-    let args = args.split_terminator(' ').map(|it| it.trim_matches('\''));
+/// Like `client`, with a value for `STOMP_PASSCODE` and a custom output.
+fn run(args: &str, passcode: Option<&str>, out: &mut dyn Write) -> Exit {
+    let args = args.split_terminator(' ').map(|arg| arg.trim_matches('\''));
     let result = client::run(args, passcode.map(Into::into), &mut &*STDIN, out);
     result.map_or_else(|failure| failed(failure.status, &failure.to_string()), |()| printed(""))
 }
 
-fn printed(shown: &str) -> Ending {
-    (0, shown.to_owned(), String::new())
+fn printed(stdout: &str) -> Exit {
+    (0, stdout.to_owned(), String::new())
 }
 
-fn failed(status: u8, complaint: &str) -> Ending {
-    (status, String::new(), complaint.to_owned())
+fn failed(status: u8, stderr: &str) -> Exit {
+    (status, String::new(), stderr.to_owned())
 }
 
 /// Runs a client and its peer. `ADDR` in the arguments stands for the address of the peer.
-fn against<T: Send + 'static>(
+fn run_with_peer<T: Send + 'static>(
     args: &str,
-    client: impl FnOnce(&str) -> Ending + Send + 'static,
+    client: impl FnOnce(&str) -> Exit + Send + 'static,
     peer: impl FnOnce(TcpStream) -> Outcome<T> + Send + 'static,
-) -> (Ending, T) {
+) -> (Exit, T) {
     let (listener, address) = listen();
     let args = args.replace("ADDR", &address);
     let peer = thread::spawn(move || peer(listener.accept()?.0));
-    in_time(move || Ok((client(&args), join(peer)?))).unwrap()
+    with_timeout(move || Ok((client(&args), join(peer)?))).unwrap()
 }
 
-fn served(
+/// Runs the client against `broker`, and returns the broker for inspection.
+fn run_with_broker(
     broker: BrokerApp,
     args: &str,
-    client: impl FnOnce(&str) -> Ending + Send + 'static,
-) -> (Ending, BrokerApp) {
-    against(args, client, |socket| broker::serve(broker, socket))
+    client: impl FnOnce(&str) -> Exit + Send + 'static,
+) -> (Exit, BrokerApp) {
+    run_with_peer(args, client, |socket| broker::serve(broker, socket))
 }
 
-/// The peer answers CONNECT with these bytes, and ends its stream.
-fn answered(bytes: &str, args: &str) -> Ending {
+/// Runs the client against a peer that answers CONNECT with `bytes` and shuts down its write side.
+fn run_with_reply(bytes: &str, args: &str) -> Exit {
     let bytes = bytes.to_owned();
     let peer = move |mut socket: TcpStream| {
         peer::read_frame(&mut socket)?;
@@ -508,7 +516,7 @@ fn answered(bytes: &str, args: &str) -> Ending {
         // This may fail: a client that drops what it did not read resets the connection.
         Ok(io::copy(&mut socket, &mut io::sink()))
     };
-    against(args, client, peer).0
+    run_with_peer(args, client, peer).0
 }
 
 fn listen() -> (TcpListener, String) {
@@ -517,7 +525,7 @@ fn listen() -> (TcpListener, String) {
     (listener, address)
 }
 
-fn holding(message: &Delivery, count: usize) -> BrokerApp {
+fn broker_with(message: &Delivery, count: usize) -> BrokerApp {
     let mut broker = broker::empty();
     (0..count).for_each(|_| broker.publish(QUEUE, message.clone()));
     broker

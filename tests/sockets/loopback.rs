@@ -17,11 +17,11 @@ use stomp_proto::{
     Client, ClientConfig, CloseReason, Io, ProtocolError, Server, ServerConfig, Session,
 };
 use stomp_test::broker_app::BrokerApp;
+use stomp_test::describe;
 use stomp_test::peer::sockets;
-use stomp_test::words;
 
-use crate::broker::{self, FORBIDDEN, patient};
-use crate::{Outcome, Thread, in_time, join};
+use crate::broker::{self, FORBIDDEN, generous_limits};
+use crate::{Outcome, Thread, join, with_timeout};
 
 const QUEUE: &str = "/queue/a";
 
@@ -31,38 +31,38 @@ const MEGABYTES: u8 = 48;
 /// Two drivers that did not read during a blocked write would deadlock here.
 #[test]
 fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
-    in_time(|| {
-        // However early the client disconnects, that receipt comes after all messages.
-        for leaves_at in [0, MEGABYTES - 1] {
+    with_timeout(|| {
+        // However early the client disconnects, the receipt for DISCONNECT follows all messages.
+        for disconnect_at in [0, MEGABYTES - 1] {
             let (mut driver, broker) = connected()?;
             driver.session().subscribe(&SubscribeRequest::new(QUEUE))?;
             send_megabytes(driver.session())?;
             for number in 0..MEGABYTES {
-                if number == leaves_at {
+                if number == disconnect_at {
                     driver.session().disconnect(Instant::now())?;
                 }
                 let Some(Event::Message(message)) = driver.next_event() else { panic!("{number}") };
                 assert!(message.body() == &megabyte(number), "message {number}");
             }
-            assert_eq!(rest(&mut driver), ["CLOSED Disconnected"]);
+            assert_eq!(remaining_events(&mut driver), ["CLOSED Disconnected"]);
             assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
         }
         Ok(())
     })
 }
 
-/// The session has no deadline and the broker says nothing, so only the waker can end the wait.
+/// The session has no deadline and the broker sends nothing, so only the waker can end the wait.
 #[test]
 fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (mut driver, broker) = connected()?;
-        let ((to_loop, jobs), (tell, taken)) = (mpsc::channel(), mpsc::channel());
+        let ((to_loop, jobs), (sent_tx, sent_rx)) = (mpsc::channel(), mpsc::channel());
         let waker = driver.waker();
         thread::spawn(move || -> Option<()> {
             loop {
                 to_loop.send("job").ok()?;
                 waker.wake();
-                taken.recv().ok()?;
+                sent_rx.recv().ok()?;
             }
         });
         for _ in 0..100 {
@@ -71,22 +71,23 @@ fn another_thread_wakes_the_loop_for_each_message() -> Outcome<()> {
             while !driver.session().outbox().is_empty() {
                 assert!(driver.complete_io());
             }
-            tell.send(())?;
+            sent_tx.send(())?;
         }
-        // The reader waits in a read, and the broker still sees the end.
+        // The broker must see EOF although the driver's reader is blocked in a read.
         assert_eq!(driver.into_session().stats().frames_queued, 101);
-        let seen = join(broker)?;
-        assert_eq!((seen.log.sent.len(), seen.closed), (100, Some(CloseReason::Eof)));
+        let server = join(broker)?;
+        assert_eq!((server.log.sent.len(), server.closed), (100, Some(CloseReason::Eof)));
         Ok(())
     })
 }
 
-/// A paused loop learns through its work that it can resume, but work stops with the connection.
+/// A paused loop normally resumes through its work source. That stops with the connection, so the waker
+/// must do it.
 #[test]
 fn paused_loop_is_woken_after_the_connection_has_failed() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (near, mut far) = sockets();
-        let client = Client::new(ClientConfig::new("/").limits(patient()), Instant::now())?;
+        let client = Client::new(ClientConfig::new("/").limits(generous_limits()), Instant::now())?;
         let mut driver = Driver::new(client, near)?;
         driver.flush()?;
         far.write_all(b"CONNECTED\nversion:1.2\n\n\0RECEIPT\nreceipt-id:last\n\n\0")?;
@@ -104,14 +105,14 @@ fn paused_loop_is_woken_after_the_connection_has_failed() -> Outcome<()> {
     })
 }
 
-/// A server whose outbox is full reads no further frame, and goes on when it has been written.
+/// A server stops processing frames while its outbox is full.
 #[test]
 fn server_resumes_after_a_full_outbox() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (mut near, far) = sockets();
         let broker = thread::spawn(move || {
-            let config =
-                ServerConfig::new().limits(stomp_proto::Limits { max_outbox_len: 0, ..patient() });
+            let config = ServerConfig::new()
+                .limits(stomp_proto::Limits { max_outbox_len: 0, ..generous_limits() });
             let mut driver = Driver::new(Server::new(config, Instant::now()), far)?;
             let mut broker = broker::empty();
             while let Some(event) = driver.next_event() {
@@ -129,7 +130,7 @@ fn server_resumes_after_a_full_outbox() -> Outcome<()> {
         near.read_to_string(&mut answer)?;
         drop(near);
         let commands: Vec<_> =
-            answer.split_terminator('\0').filter_map(|it| it.lines().next()).collect();
+            answer.split_terminator('\0').filter_map(|frame| frame.lines().next()).collect();
         assert_eq!(commands, ["CONNECTED", "RECEIPT", "MESSAGE", "RECEIPT", "RECEIPT"]);
         assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
         Ok(())
@@ -138,7 +139,7 @@ fn server_resumes_after_a_full_outbox() -> Outcome<()> {
 
 #[test]
 fn session_works_when_transferred_byte_by_byte() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (mut near, mut far) = sockets();
         let broker = thread::spawn(move || -> Outcome<BrokerApp> {
             let mut broker = broker::empty();
@@ -163,16 +164,16 @@ fn session_works_when_transferred_byte_by_byte() -> Outcome<()> {
                 "CLOSED Disconnected"
             ]
         );
-        let seen = join(broker)?;
-        let sent = broker::sent(&seen);
+        let server = join(broker)?;
+        let sent = broker::sent(&server);
         let sent: Vec<_> = sent.iter().map(|(to, body)| (&**to, &body[..])).collect();
         assert_eq!(sent, [(QUEUE, &b"a\0\n\xff"[..]), ("/queue/b", b"answer")]);
-        assert_eq!((seen.log.settled.len(), seen.log.returned.len()), (1, 0));
+        assert_eq!((server.log.settled.len(), server.log.returned.len()), (1, 0));
         Ok(())
     })
 }
 
-/// Asks for a message, sends it, and answers it in a transaction.
+/// Subscribes, sends itself a message, and answers it in a transaction.
 fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
     match event {
         Event::Connected(_) => {
@@ -197,14 +198,13 @@ fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
 }
 
 fn describe(event: &Event) -> String {
-    words::client_event(event, |message| message.body().escape_ascii().to_string())
+    describe::client_event(event, |message| message.body().escape_ascii().to_string())
 }
 
-/// STOMP 1.2, "Connection Lingering": a socket that is closed with input unread takes back what was
-/// written last.
+/// Closing a socket with unread input resets it and can discard the ERROR (STOMP 1.2, "Connection Lingering").
 #[test]
 fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (mut socket, broker) = connect();
         socket.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0BOGUS\n\n\0")?;
         for number in 0..MEGABYTES {
@@ -226,13 +226,13 @@ fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> 
 }
 
 #[test]
-fn an_error_reaches_a_client_that_has_much_to_write() -> Outcome<()> {
-    in_time(|| {
+fn error_reaches_a_client_with_a_large_outbox() -> Outcome<()> {
+    with_timeout(|| {
         let (mut driver, broker) = connected()?;
         let receipt = driver.session().next_receipt();
         driver.session().send(&SendRequest::new(FORBIDDEN).receipt(receipt))?;
         send_megabytes(driver.session())?;
-        assert_eq!(rest(&mut driver), ["CLOSED by ERROR about 1: access refused"]);
+        assert_eq!(remaining_events(&mut driver), ["CLOSED by ERROR about 1: access refused"]);
         assert!(matches!(join(broker)?.closed, Some(CloseReason::Failed { .. })));
         Ok(())
     })
@@ -240,12 +240,12 @@ fn an_error_reaches_a_client_that_has_much_to_write() -> Outcome<()> {
 
 #[test]
 fn reset_is_reported_as_lost() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (near, far) = sockets();
         let mut driver = Driver::new(client()?, near)?;
         let broker = thread::spawn(move || Ok(far.peek(&mut [0])?));
-        let events = rest(&mut driver);
-        // It left CONNECT unread.
+        let events = remaining_events(&mut driver);
+        // The broker closed with CONNECT unread, which resets the connection.
         assert_eq!(join(broker)?, 1);
         assert_eq!(events, ["CLOSED Lost"]);
         assert!(driver.error().is_some());
@@ -253,41 +253,41 @@ fn reset_is_reported_as_lost() -> Outcome<()> {
     })
 }
 
-/// Other systems may throw away what was not read before the connection was reset.
+/// Other systems may discard unread input when the connection is reset.
 #[cfg(target_os = "linux")]
 #[test]
 fn error_frame_is_read_after_a_reset() -> Outcome<()> {
-    in_time(|| {
+    with_timeout(|| {
         let (near, mut far) = sockets();
         // The reset would discard bytes that Nagle's algorithm has delayed.
         far.set_nodelay(true)?;
         let mut driver = Driver::new(client()?, near)?;
         let receipt = driver.session().next_receipt();
-        let (go_on, is_time) = mpsc::channel();
+        let (proceed_tx, proceed_rx) = mpsc::channel();
         let broker = thread::spawn(move || {
             BufReader::new(&far).read_until(0, &mut Vec::new())?;
             far.write_all(b"CONNECTED\nversion:1.2\n\n\0")?;
             far.peek(&mut [0])?;
             far.write_all(b"RECEIPT\nreceipt-id:1\n\n\0")?;
-            is_time.recv()?;
+            proceed_rx.recv()?;
             far.write_all(b"ERROR\nmessage:enough\n\n\0")?;
-            // With input unread, which resets the connection.
+            // Closing with unread input resets the connection.
             drop(far);
             Ok(())
         });
         assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
         driver.session().send(&SendRequest::new(QUEUE).receipt(receipt))?;
         assert_eq!(driver.next_event(), Some(Event::Receipt(receipt)));
-        go_on.send(())?;
+        proceed_tx.send(())?;
         join(broker)?;
         driver.session().send(&SendRequest::new(QUEUE).body("to nobody"))?;
-        assert_eq!(rest(&mut driver), ["CLOSED by ERROR: enough"]);
+        assert_eq!(remaining_events(&mut driver), ["CLOSED by ERROR: enough"]);
         assert!(driver.error().is_some(), "the reset is kept as the I/O error");
         Ok(())
     })
 }
 
-/// Drives a session in the plainest way, one byte a time.
+/// A minimal driver that reads one byte at a time.
 fn trickle<S: Session<Instant = Instant>>(
     session: &mut S,
     socket: &mut TcpStream,
@@ -311,7 +311,7 @@ fn trickle<S: Session<Instant = Instant>>(
 }
 
 fn client() -> Outcome<Client<Instant>> {
-    let config = ClientConfig::new("localhost").limits(patient());
+    let config = ClientConfig::new("localhost").limits(generous_limits());
     Ok(Client::new(config, Instant::now())?)
 }
 
@@ -326,13 +326,13 @@ fn megabyte(number: u8) -> Bytes {
     vec![number; 1 << 20].into()
 }
 
-/// A socket to a broker, which has a thread of its own.
+/// Returns a socket to a broker that runs in its own thread.
 fn connect() -> (TcpStream, Thread<BrokerApp>) {
     let (near, far) = sockets();
     (near, thread::spawn(move || broker::serve(broker::empty(), far)))
 }
 
-/// A client that has got CONNECTED from such a broker.
+/// Like `connect`, with a client that has received CONNECTED.
 fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
     let (socket, broker) = connect();
     let mut driver = Driver::new(client()?, socket)?;
@@ -340,7 +340,6 @@ fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
     Ok((driver, broker))
 }
 
-/// The events up to the end of the session.
-fn rest(driver: &mut Driver<Client>) -> Vec<String> {
+fn remaining_events(driver: &mut Driver<Client>) -> Vec<String> {
     core::iter::from_fn(|| driver.next_event()).map(|event| describe(&event)).collect()
 }

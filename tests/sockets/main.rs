@@ -13,25 +13,27 @@ use std::thread::{self, JoinHandle};
 
 type Outcome<T> = Result<T, Box<dyn core::error::Error + Send + Sync>>;
 
-/// Longer than any test takes on any machine.
-const LIMIT: Duration = Duration::from_secs(120);
+/// Only a hanging test reaches this timeout.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 type Thread<T> = JoinHandle<Outcome<T>>;
 
-/// Runs a test in a thread of its own, which is left behind if it does not end.
-fn in_time<T: Send + 'static>(test: impl FnOnce() -> Outcome<T> + Send + 'static) -> Outcome<T> {
-    let (ends, has_ended) = mpsc::channel::<()>();
+/// Runs a test in its own thread, and fails if it hangs.
+fn with_timeout<T: Send + 'static>(
+    test: impl FnOnce() -> Outcome<T> + Send + 'static,
+) -> Outcome<T> {
+    let (done_tx, done_rx) = mpsc::channel::<()>();
     let thread = thread::spawn(move || {
-        // Dropped when the test ends, however it does.
-        let _ends = ends;
+        // Dropping the sender signals the end of the test, even after a panic.
+        let _done_tx = done_tx;
         test()
     });
-    let hangs = has_ended.recv_timeout(LIMIT) == Err(RecvTimeoutError::Timeout);
+    let hangs = done_rx.recv_timeout(TIMEOUT) == Err(RecvTimeoutError::Timeout);
     assert!(!hangs, "the test hangs");
     join(thread)
 }
 
-/// Waits for what a thread comes to.
+/// Joins a thread and propagates its panic.
 fn join<T>(thread: Thread<T>) -> Outcome<T> {
     thread.join().unwrap_or_else(|cause| panic::resume_unwind(cause))
 }

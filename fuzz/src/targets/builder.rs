@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use stomp_proto::codec::{ContentLength, FrameWriter, encode};
 use stomp_proto::frame::name;
 use stomp_proto::{Command, Frame, Version};
-use stomp_test::decoding::{Item, Plain, Setup};
+use stomp_test::decoding::{Item, PlainFrame, Setup};
 
 /// Checks one input, and panics if it finds a fault.
 pub fn run(input: &[u8]) {
@@ -47,12 +47,12 @@ pub fn run(input: &[u8]) {
 }
 
 /// A command, then names and values by turns that FF ends, the last of which is the body.
-fn plain(bytes: &[u8]) -> Option<Plain> {
+fn plain(bytes: &[u8]) -> Option<PlainFrame> {
     let (command, rest) = bytes.split_first()?;
     let command = Command::ALL[usize::from(*command) % Command::ALL.len()];
     let mut texts: Vec<_> = rest.split(|byte| *byte == 0xff).collect();
     let body = texts.pop()?.to_vec();
     let text = |bytes: &&[u8]| String::from_utf8(bytes.to_vec()).ok();
     let headers = texts.chunks_exact(2).map(|pair| Some((text(&pair[0])?, text(&pair[1])?)));
-    Some(Plain { command, headers: headers.collect::<Option<_>>()?, malformed: vec![], body })
+    Some(PlainFrame { command, headers: headers.collect::<Option<_>>()?, malformed: vec![], body })
 }

@@ -90,7 +90,7 @@ fn listen<'a>(
             None => client.handle_eof(),
         }
         while let Some(event) = client.poll_event(Duration::ZERO) {
-            app.take(event);
+            app.process(event);
         }
     }
     (app.frames, app.closed)

@@ -7,9 +7,9 @@ use stomp_proto::server::{Delivery, Dialect};
 use stomp_proto::{Command, Frame, OutgoingFrame, Version};
 use stomp_test::choices::Choices;
 use stomp_test::client_end::ClientEnd;
-use stomp_test::decoding::{Item, Plain, Setup};
+use stomp_test::decoding::{Item, PlainFrame, Setup};
 use stomp_test::server_end::ServerEnd;
-use stomp_test::{naive, words};
+use stomp_test::{describe, naive};
 
 use super::rules::is_representable;
 
@@ -37,7 +37,7 @@ pub fn run(input: &[u8]) {
     decoder.push(bytes);
     let Ok(Some(codec::Item::Frame(frame))) = decoder.next_item() else { return };
 
-    let headers = words::headers(frame.headers());
+    let headers = describe::headers(frame.headers());
     let mut texts = Vec::from(TEXTS);
     texts.extend(headers.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]));
     let edits: Vec<_> = (0..choices.below(7)).map(|_| Edit::choose(&texts, &mut choices)).collect();
@@ -118,7 +118,7 @@ impl<'a> Model<'a> {
     }
 
     /// Returns the expected frame, without the headers that `version` cannot represent.
-    fn frame(&self, command: Command, version: Version, has_length: bool) -> Plain {
+    fn frame(&self, command: Command, version: Version, has_length: bool) -> PlainFrame {
         let all = [&[("destination", self.destination)], &self.headers[..]].concat();
         let carried = all.into_iter().filter(|header| can_carry(version, *header));
         let mut headers: Vec<_> =
@@ -126,7 +126,7 @@ impl<'a> Model<'a> {
         if has_length || self.body.contains(&0) {
             headers.push(("content-length".into(), self.body.len().to_string()));
         }
-        Plain { command, headers, malformed: Vec::new(), body: self.body.to_vec() }
+        PlainFrame { command, headers, malformed: Vec::new(), body: self.body.to_vec() }
     }
 }
 
@@ -211,7 +211,7 @@ fn check_message<'a>(
     }
 }
 
-fn decode(written: &OutgoingFrame, version: Version) -> Plain {
+fn decode(written: &OutgoingFrame, version: Version) -> PlainFrame {
     assert_eq!(written.is_text, core::str::from_utf8(&written.bytes).is_ok());
     let mut setup = Setup::of(version);
     // The edits can add headers to a frame that was at the limit.

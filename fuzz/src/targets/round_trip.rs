@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use stomp_proto::Version;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, EncodeError, Item, encode};
 use stomp_proto::frame::name;
-use stomp_test::decoding::{self, Plain, Setup};
+use stomp_test::decoding::{self, PlainFrame, Setup};
 
 use super::rules::is_representable;
 
@@ -40,12 +40,12 @@ pub fn run(input: &[u8]) {
 }
 
 /// Returns whether every `content-length` is the length of the body, in digits only.
-fn has_exact_length(frame: &Plain) -> bool {
+fn has_exact_length(frame: &PlainFrame) -> bool {
     let mut lengths = frame.headers.iter().filter(|(name, _)| name == name::CONTENT_LENGTH);
     lengths.all(|(_, value)| !value.starts_with('+') && value.parse() == Ok(frame.body.len()))
 }
 
-fn decoded(version: Version, bytes: &[u8]) -> Plain {
+fn decoded(version: Version, bytes: &[u8]) -> PlainFrame {
     let mut setup = Setup { version: Some(version), ..Setup::default() };
     // With the `content-length` that was added there may be one more than before.
     setup.config.limits.max_headers += 1;
@@ -58,7 +58,7 @@ fn decoded(version: Version, bytes: &[u8]) -> Plain {
     }
 }
 
-fn with_length(mut frame: Plain) -> Plain {
+fn with_length(mut frame: PlainFrame) -> PlainFrame {
     let announced = frame.headers.iter().any(|(name, _)| name == name::CONTENT_LENGTH);
     if !announced && !frame.body.is_empty() {
         frame.headers.push((name::CONTENT_LENGTH.into(), frame.body.len().to_string()));

@@ -52,14 +52,14 @@ struct Broker<'a> {
 
 impl Application<Session> for Broker<'_> {
     fn handle(&mut self, server: &mut Session, event: server::Event<u64>, _: Duration) -> String {
-        let mut line = words::server_event(&event, &mut |subscription| {
+        let mut line = describe::server_event(&event, &mut |subscription| {
             let id = match &event {
                 server::Event::Subscribe { frame, .. } => header(frame.as_frame(), name::ID),
                 _ => self.app.subscribers[self.app.index(subscription)].id.clone(),
             };
             id.unwrap_or_else(|| "without-id".to_owned())
         });
-        self.app.take(server, event);
+        self.app.process(server, event);
         if let Some(frame) = self.app.client.take() {
             let host = frame.host().map(|host| format!(" host={host}")).unwrap_or_default();
             line = format!("{line}{host} heart-beat={}", frame.heart_beat());

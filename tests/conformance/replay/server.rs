@@ -182,7 +182,7 @@ fn written(recording: &Recording, outcome: &Outcome, command: Command) -> Vec<Fr
 /// which not every broker writes, and what `RabbitMQ` copies out of a SEND.
 fn without_extras(message: &Frame) -> (Vec<(String, String)>, &[u8]) {
     let extras = [name::CONTENT_LENGTH, name::RECEIPT, name::TRANSACTION];
-    let mut headers = words::headers(message.headers());
+    let mut headers = describe::headers(message.headers());
     headers.retain(|(name, _)| !extras.contains(&&**name));
     headers.sort();
     (headers, message.body())

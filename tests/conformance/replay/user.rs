@@ -81,8 +81,8 @@ struct User {
 
 impl Application<Session> for User {
     fn handle(&mut self, client: &mut Session, event: Event, now: Duration) -> String {
-        let mut line = words::client_event(&event, |message| self.name(message));
-        self.app.take(event);
+        let mut line = describe::client_event(&event, |message| self.name(message));
+        self.app.process(event);
         if let Some(connected) = self.app.connected.take() {
             self.outcome.agreement = connected.heart_beat();
             let waiting = core::mem::take(&mut self.waiting);
@@ -132,7 +132,7 @@ impl User {
             None => "of-none",
         };
         let by_client = if message.token().is_some() { " to-acknowledge" } else { "" };
-        format!("{of}{by_client} {}", words::body(message.body()))
+        format!("{of}{by_client} {}", describe::body(message.body()))
     }
 
     fn subscribe(&mut self, client: &mut Session, frame: &Frame) -> Result<(), RequestError> {
@@ -211,6 +211,6 @@ fn renamed(frame: &Frame) -> Frame {
 fn headers_but(frame: &Frame, own: &[&str]) -> Vec<(String, String)> {
     // A receipt is the session's to name, and Ruby's client counts the bytes of no body.
     let never = [name::RECEIPT, name::CONTENT_LENGTH];
-    let headers = words::headers(frame.headers()).into_iter();
+    let headers = describe::headers(frame.headers()).into_iter();
     headers.filter(|(name, _)| !own.contains(&&**name) && !never.contains(&&**name)).collect()
 }

@@ -39,7 +39,7 @@ pub(crate) fn start(end: &Value, subprotocol: Option<Version>) -> (Client, OfCli
 impl Translator<Client> for OfClient {
     fn tell(&mut self, _: &mut Client, event: Event) -> Value {
         let app = &mut self.app;
-        app.take(event);
+        app.process(event);
         let Some(frame) = app.frames.pop() else {
             return json!({ "closed": app.closed.as_ref().map(because) });
         };

@@ -73,7 +73,7 @@ impl OfServer {
 impl Translator<Server> for OfServer {
     fn tell(&mut self, server: &mut Server, event: Event<u64>) -> Value {
         let known = self.app.log.frames.len();
-        self.app.take(server, event);
+        self.app.process(server, event);
         if let Some(reason) = &self.app.closed {
             let open = self.field("message-id", &self.app.log.returned);
             return json!({ "closed": { "because": because(reason), "unacknowledged": open } });

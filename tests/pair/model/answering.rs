@@ -73,7 +73,7 @@ impl Player {
     }
 
     pub(super) fn lose(&mut self) {
-        self.pair.lose();
+        self.pair.lose_connection();
         self.pair.turn();
         self.expected.clear();
         if self.server != Stage::Closed {

@@ -7,7 +7,7 @@ use stomp_proto::client::{
 };
 use stomp_proto::{RequestError, UsageError};
 use stomp_test::With;
-use stomp_test::model::What;
+use stomp_test::model::Request;
 
 use super::endings::{Answer, Asked};
 use super::operations::{MODES, NAMES};
@@ -18,7 +18,7 @@ impl Player {
     fn asked<T>(
         &mut self,
         asked: Result<T, RequestError>,
-        what: What,
+        what: Request,
         receipt: Option<ReceiptId>,
     ) -> Option<T> {
         let refusal = match (self.has_client_closed, self.disconnected) {
@@ -28,7 +28,8 @@ impl Player {
         };
         assert_eq!(asked.as_ref().err(), refusal.as_ref(), "{what:?}");
         let value = asked.ok()?;
-        let is_settled = |it: &&Token| matches!(&what, What::Settle { ids, .. } if it.ids == *ids);
+        let is_settled =
+            |it: &&Token| matches!(&what, Request::Settle { ids, .. } if it.ids == *ids);
         let settles = self.tokens.iter().find(is_settled).map(|token| token.number);
         let (start, end) = (self.start, self.said());
         let answer = Answer::Nothing;
@@ -73,7 +74,8 @@ impl Player {
             assert_eq!(asked, Err(UsageError::DuplicateSubscription.into()));
             return;
         }
-        let what = What::Subscribe { name: text.clone(), destination: destination.clone(), mode };
+        let what =
+            Request::Subscribe { name: text.clone(), destination: destination.clone(), mode };
         if let Some(id) = self.asked(asked, what, receipt) {
             self.subscriptions.push(Subscribed { id, name: text, mode, is_live: true });
             self.pair.app.subscriptions.push(id);
@@ -90,7 +92,7 @@ impl Player {
             assert_eq!(asked, Err(UsageError::UnknownSubscription.into()));
             return;
         }
-        if self.asked(asked, What::Unsubscribe { name }, receipt).is_some() {
+        if self.asked(asked, Request::Unsubscribe { name }, receipt).is_some() {
             self.subscriptions[place].is_live = false;
         }
     }
@@ -138,7 +140,7 @@ impl Player {
         let transaction = transaction.map(|it| it.0);
         let asked = self.pair.client.send(&request);
         drop(request);
-        self.asked(asked, What::Send { body, transaction }, receipt);
+        self.asked(asked, Request::Send { body, transaction }, receipt);
     }
 
     /// With the unchecked, any token that ever was: also one that was used, of an ended subscription …
@@ -162,7 +164,7 @@ impl Player {
         let transaction = transaction.map(|it| it.0);
         let client = &mut self.pair.client;
         let asked = if nack { client.nack(request) } else { client.ack(request) };
-        if self.asked(asked, What::Settle { nack, ids, transaction }, receipt).is_some() {
+        if self.asked(asked, Request::Settle { nack, ids, transaction }, receipt).is_some() {
             self.note_usage(token, transaction.map_or(Usage::Full, Usage::In));
         }
     }
@@ -185,7 +187,7 @@ impl Player {
         }
         let number = self.begun + 1;
         let asked = self.pair.client.begin();
-        if let Some(transaction) = self.asked(asked, What::Begin(number), None) {
+        if let Some(transaction) = self.asked(asked, Request::Begin(number), None) {
             self.begun = number;
             self.transactions.push((number, transaction));
         }
@@ -198,7 +200,7 @@ impl Player {
         let request = EndTransaction::new(transaction).with(receipt, EndTransaction::receipt);
         let client = &mut self.pair.client;
         let asked = if commit { client.commit(request) } else { client.abort(request) };
-        let what = if commit { What::Commit(number) } else { What::Abort(number) };
+        let what = if commit { Request::Commit(number) } else { Request::Abort(number) };
         let asked = asked.map_err(|refused| {
             self.transactions.insert(place, (number, refused.value));
             refused.error
@@ -215,7 +217,7 @@ impl Player {
         let now = self.pair.now;
         self.start = self.said();
         let asked = self.pair.client.disconnect(now);
-        if self.asked(asked, What::Disconnect, None).is_some() {
+        if self.asked(asked, Request::Disconnect, None).is_some() {
             self.disconnected = Some(now);
         }
     }

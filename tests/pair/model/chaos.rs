@@ -58,13 +58,13 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "turn" => _ = pair.turn(),
         "run" => pair.run_for(time),
         "stall" => pair.now += time * 4,
-        "silence" => wire.fall_silent(),
+        "silence" => wire.discard_silently(),
         "cut" => wire.cut = Some(wire.record().len() + number / 2),
         "partial input" if is_even => client.handle_partial_input(),
         "partial input" => server.handle_partial_input(),
         "write fails" if is_even => client.handle_write_failed(),
         "write fails" => server.handle_write_failed(),
-        "lose" => pair.lose(),
+        "lose" => pair.lose_connection(),
         "reconnect" => {
             end(pair);
             pair.app.messages.clear();
@@ -79,7 +79,7 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
 /// Ends the session at once, if it has not ended. Neither end may have broken the protocol.
 fn end(pair: &mut Pair) {
     (pair.app.events_per_turn, pair.broker.is_paused) = (None, false);
-    pair.lose();
+    pair.lose_connection();
     pair.turn();
     assert!(pair.is_finished());
     for closed in [&pair.app.closed, &pair.broker.closed] {

@@ -2,7 +2,7 @@
 //! then.
 
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
-use stomp_test::model::What;
+use stomp_test::model::Request;
 use stomp_test::ms;
 use stomp_test::pipe::Pipe;
 
@@ -11,7 +11,7 @@ use super::player::{Effect, Player, Stage};
 /// A request of the client's that was taken.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
-    pub(crate) what: What,
+    pub(crate) what: Request,
     /// The message that it settles.
     pub(crate) settles: Option<u64>,
     pub(crate) receipt: Option<ReceiptId>,
@@ -137,7 +137,8 @@ impl Player {
         };
         let is_untracked = last.starts_with(b"RECEIPT\nreceipt-id:untracked");
         if last.starts_with(b"RECEIPT") && !is_untracked && !self.asked.iter().any(is_of_another) {
-            let disconnect = self.asked.iter_mut().find(|it| matches!(it.what, What::Disconnect));
+            let disconnect =
+                self.asked.iter_mut().find(|it| matches!(it.what, Request::Disconnect));
             disconnect.expect("DISCONNECT").answer = Answer::Receipt;
         }
     }

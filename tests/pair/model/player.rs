@@ -7,7 +7,7 @@ use bytes::Buf;
 use stomp_proto::client::{AckMode, AckToken, Message, SubscriptionHandle, Transaction};
 use stomp_proto::server::Dialect;
 use stomp_test::broker_app::Answers;
-use stomp_test::model::{Ids, Model, Outcome, What};
+use stomp_test::model::{Ids, Model, Outcome, Request};
 use stomp_test::pair::{Pair, Setup};
 use stomp_test::{V1_0, ms};
 
@@ -218,23 +218,23 @@ impl Player {
     fn process(&mut self, request: &Asked) {
         let place = self.reference.subscriptions.len();
         match self.reference.process(&request.what) {
-            Outcome::Silent => self.apply(request.confirmation(), Effect::Nothing),
+            Outcome::NoEvent => self.apply(request.confirmation(), Effect::Nothing),
             Outcome::Aborted(events) => {
                 self.expected_events.extend(events);
                 self.apply(request.confirmation(), Effect::Nothing);
             }
             Outcome::Malformed => panic!("a client wrote {request:?}"),
-            Outcome::Fault(reason, message) => {
+            Outcome::Rejected(reason, message) => {
                 let about = request.receipt.map(|receipt| format!(" about {receipt}"));
                 let about = about.unwrap_or_default();
                 self.expect(format!("CLOSED by ERROR{about}: {message}"));
                 self.close_server(&format!("Protocol({reason})"));
             }
-            Outcome::Told(words) => {
+            Outcome::Event(words) => {
                 self.expected_events.push(words);
                 let effect = match request.what {
-                    What::Subscribe { .. } => Effect::Live(place),
-                    What::Disconnect => Effect::End,
+                    Request::Subscribe { .. } => Effect::Live(place),
+                    Request::Disconnect => Effect::End,
                     _ => Effect::Nothing,
                 };
                 if effect == Effect::End {

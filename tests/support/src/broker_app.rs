@@ -1,6 +1,6 @@
-//! The application behind a server: a broker in memory, with a queue for each destination.
+//! An in-memory broker with one queue per destination, used as the application of a `Server`.
 //!
-//! Wherever it runs, it checks that each delivery comes back exactly once: settled, released, or at the end.
+//! It asserts that the session returns each delivery exactly once: by ACK or NACK, by `release`, or on close.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
@@ -13,8 +13,8 @@ use stomp_proto::server::{
 };
 use stomp_proto::{AckMode, CloseReason, Command, Frame, Instant, RequestError};
 
+use crate::describe;
 use crate::driver::Application;
-use crate::words;
 
 /// The value of a delivery is the number of its message.
 type Server<I> = stomp_proto::Server<I, u64>;
@@ -23,9 +23,9 @@ type Server<I> = stomp_proto::Server<I, u64>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answers {
     AtOnce,
-    /// When the test says so.
+    /// When the test calls `confirm` or `fail`.
     Later,
-    /// With ERROR.
+    /// With an ERROR that has this message.
     Failing(&'static str),
 }
 
@@ -41,7 +41,7 @@ pub enum Pending {
 #[derive(Debug)]
 pub struct Subscriber {
     pub subscription: SubscriptionId,
-    /// The `id` that the client gave.
+    /// The `id` header of the SUBSCRIBE.
     pub id: Option<String>,
     pub destination: String,
     pub mode: AckMode,
@@ -49,54 +49,54 @@ pub struct Subscriber {
     pub has_ended: bool,
 }
 
-/// What has happened, in its order. The broker only writes it, so a test may empty it.
+/// A record of what happened, in order. The broker never reads it, so a test may clear it.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// The frames of all events; those of a transaction stand behind its COMMIT.
+    /// The frames of all events. The frames of a transaction follow its COMMIT.
     pub frames: Vec<Frame>,
     /// The body of each SEND.
     pub sent: Vec<Bytes>,
     /// Each ACK and NACK, with the messages that it settled.
     pub settled: Vec<(Frame, Vec<u64>)>,
-    /// Messages, as often as they were delivered.
+    /// Message numbers, one entry per delivery.
     pub delivered: Vec<u64>,
     /// Messages that were acknowledged, or delivered in the mode `auto`.
     pub acked: Vec<u64>,
     pub nacked: Vec<u64>,
-    /// Messages that were released, or open at the end.
+    /// Messages that were released, or still unacknowledged when the session closed.
     pub returned: Vec<u64>,
-    /// How many headers of deliveries the version could not carry.
+    /// How many delivery headers were dropped because the version cannot encode them.
     pub dropped_headers: usize,
-    /// How often the session had no room for a delivery.
-    pub was_full: u64,
-    told: Vec<String>,
+    /// How many deliveries were refused with `RequestError::Full`.
+    pub full_count: u64,
+    descriptions: Vec<String>,
 }
 
 #[derive(Debug)]
 pub struct BrokerApp {
     pub accept: ConnectResponse,
     pub answers: Answers,
-    /// Whether it takes no events.
+    /// Whether the broker has stopped polling events.
     pub is_paused: bool,
     /// Whether the message of a SEND goes to the queue of its destination.
     pub relays: bool,
-    /// Whether UNSUBSCRIBE returns the open deliveries to the queue.
+    /// Whether UNSUBSCRIBE requeues the unacknowledged messages.
     pub returns_on_unsubscribe: bool,
     /// The CONNECT of this session.
     pub client: Option<ConnectFrame>,
     /// The requests that wait for an answer, oldest first.
     pub pending: VecDeque<Pending>,
-    /// Of this session, in the order of their SUBSCRIBE; `#0` is the first.
+    /// The subscribers of this session, in order of SUBSCRIBE. Event descriptions call the first `#0`.
     pub subscribers: Vec<Subscriber>,
     pub closed: Option<CloseReason>,
     pub log: Log,
     published: u64,
-    /// By number, the published messages that are not settled, with their destinations.
+    /// Each unsettled message and its destination, by message number.
     messages: BTreeMap<u64, (String, Delivery)>,
     /// By destination, the messages that wait for a subscriber.
     queues: BTreeMap<String, VecDeque<u64>>,
-    /// The messages that the session has to give back.
-    open: BTreeSet<u64>,
+    /// The messages that were delivered and that the session has not yet returned.
+    unacked: BTreeSet<u64>,
 }
 
 impl BrokerApp {
@@ -115,19 +115,19 @@ impl BrokerApp {
             published: 0,
             messages: BTreeMap::new(),
             queues: BTreeMap::new(),
-            open: BTreeSet::new(),
+            unacked: BTreeSet::new(),
         }
     }
 
-    /// The events since the last call, in words.
+    /// Returns descriptions of the events since the last call.
     pub fn events(&mut self) -> Vec<String> {
-        core::mem::take(&mut self.log.told)
+        core::mem::take(&mut self.log.descriptions)
     }
 
     pub fn start_session(&mut self) {
         self.pending.clear();
         self.subscribers.clear();
-        self.open.clear();
+        self.unacked.clear();
         self.closed = None;
     }
 
@@ -136,17 +136,16 @@ impl BrokerApp {
         self.subscribers[index].subscription
     }
 
-    /// The index of the subscriber, also of one whose SUBSCRIBE is the next event.
+    /// Returns the subscriber's index. An unknown subscription gets the next free index.
     pub fn index(&self, subscription: SubscriptionId) -> usize {
-        let index = self.subscribers.iter().position(|it| it.subscription == subscription);
+        let index = self.subscribers.iter().position(|known| known.subscription == subscription);
         index.unwrap_or(self.subscribers.len())
     }
 
     // ---- requests
 
-    /// Does what an event asks for. Returns whether it needs an answer, and is therefore the last
-    /// of `pending`.
-    pub fn take<I: Instant>(&mut self, server: &mut Server<I>, event: Event<u64>) -> bool {
+    /// Acts on an event. Returns whether it needs an answer, in which case it was appended to `pending`.
+    pub fn process<I: Instant>(&mut self, server: &mut Server<I>, event: Event<u64>) -> bool {
         assert_eq!(self.closed, None, "{event:?} after the last event");
         let pending = match event {
             Event::Connect { frame, responder } => {
@@ -176,12 +175,12 @@ impl BrokerApp {
                 Pending::Other(responder)
             }
             Event::Send { frame, responder } => {
-                self.carry_out(TransactionOperation::Send(frame));
+                self.apply(TransactionOperation::Send(frame));
                 Pending::Other(responder)
             }
             Event::Ack { frame, deliveries, responder } => {
                 assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
-                self.carry_out(TransactionOperation::Ack { frame, deliveries });
+                self.apply(TransactionOperation::Ack { frame, deliveries });
                 Pending::Other(responder)
             }
             Event::Nack { frame, deliveries, responder } if frame.is_from_abort() => {
@@ -191,14 +190,14 @@ impl BrokerApp {
             }
             Event::Nack { frame, deliveries, responder } => {
                 assert!(!deliveries.is_empty(), "{frame:?} settles nothing");
-                self.carry_out(TransactionOperation::Nack { frame, deliveries });
+                self.apply(TransactionOperation::Nack { frame, deliveries });
                 Pending::Other(responder)
             }
             Event::Commit { transaction, operations, responder } => {
                 let commit = Frame::builder(Command::Commit);
                 self.log.frames.push(commit.header(name::TRANSACTION, &transaction).build());
                 for operation in operations {
-                    self.carry_out(operation);
+                    self.apply(operation);
                 }
                 Pending::Other(responder)
             }
@@ -209,24 +208,25 @@ impl BrokerApp {
             Event::Closed { reason, open } => {
                 self.closed = Some(reason);
                 self.return_to_queue(&open);
-                assert!(self.open.is_empty(), "never came back: {:?}", self.open);
+                assert!(self.unacked.is_empty(), "never returned: {:?}", self.unacked);
                 assert_eq!(server.unacknowledged(), 0);
                 return false;
             }
         };
-        assert_eq!(server.unacknowledged(), self.open.len());
+        assert_eq!(server.unacknowledged(), self.unacked.len());
         self.pending.push_back(pending);
         true
     }
 
-    fn carry_out(&mut self, operation: TransactionOperation<u64>) {
+    fn apply(&mut self, operation: TransactionOperation<u64>) {
         let (frame, deliveries, list) = match operation {
             TransactionOperation::Send(frame) => {
                 if self.relays {
                     self.publish(&frame.destination(), Delivery::relay(&frame).build());
                 }
                 self.log.sent.push(frame.body().clone());
-                return self.log.frames.push(frame.into_frame());
+                self.log.frames.push(frame.into_frame());
+                return;
             }
             TransactionOperation::Ack { frame, deliveries } => {
                 (frame, deliveries, &mut self.log.acked)
@@ -235,8 +235,8 @@ impl BrokerApp {
                 (frame, deliveries, &mut self.log.nacked)
             }
         };
-        list.extend(words::values(&deliveries));
-        let numbers = self.come_back(&deliveries);
+        list.extend(describe::values(&deliveries));
+        let numbers = self.mark_returned(&deliveries);
         for number in &numbers {
             self.messages.remove(number);
         }
@@ -244,36 +244,38 @@ impl BrokerApp {
         self.log.settled.push((frame.into_frame(), numbers));
     }
 
-    /// Confirms the oldest request that waits.
+    /// Confirms the oldest pending request.
     pub fn confirm<I: Instant>(&mut self, server: &mut Server<I>) {
         assert!(self.try_confirm(server, 0), "refused");
     }
 
-    /// Confirms the request at that place. `false`: CONNECTED cannot carry what `accept` has.
-    pub fn try_confirm<I: Instant>(&mut self, server: &mut Server<I>, place: usize) -> bool {
-        match self.pending.remove(place).expect("a request that waits") {
+    /// Confirms the pending request at `index`. Returns `false` if `accept` cannot be encoded as CONNECTED.
+    pub fn try_confirm<I: Instant>(&mut self, server: &mut Server<I>, index: usize) -> bool {
+        match self.pending.remove(index).expect("a pending request") {
             Pending::Connect(responder) => return server.accept(responder, &self.accept).is_ok(),
-            Pending::Subscribe(responder, index) => {
+            Pending::Subscribe(responder, subscriber) => {
                 server.confirm(responder);
-                self.subscribers[index].is_confirmed = true;
+                self.subscribers[subscriber].is_confirmed = true;
             }
             Pending::Other(responder) => server.confirm(responder),
         }
         true
     }
 
-    /// Ends the session with ERROR, which answers the oldest request if one waits.
+    /// Ends the session with an ERROR, which answers the oldest pending request if there is one.
     pub fn fail<I: Instant>(&mut self, server: &mut Server<I>, error: &ErrorResponse) {
         match self.pending.pop_front() {
             Some(Pending::Connect(responder)) => server.fail(responder, error),
-            Some(Pending::Subscribe(it, _) | Pending::Other(it)) => server.fail(it, error),
+            Some(Pending::Subscribe(responder, _) | Pending::Other(responder)) => {
+                server.fail(responder, error)
+            }
             None => server.fail(None::<Responder>, error),
         }
     }
 
     // ---- messages
 
-    /// Adds a message to a queue. Messages are numbered from 1 on.
+    /// Adds a message to a queue. Messages are numbered from 1.
     pub fn publish(&mut self, destination: &str, delivery: Delivery) {
         self.published += 1;
         self.messages.insert(self.published, (destination.to_owned(), delivery));
@@ -297,12 +299,14 @@ impl BrokerApp {
         self.queues.get(destination).into_iter().flatten().copied().collect()
     }
 
-    /// Delivers what waits, to the subscribers of each queue in turn, while the session has room.
+    /// Delivers queued messages round-robin to each queue's subscribers, until the session is full.
     pub fn deliver_waiting<I: Instant>(&mut self, server: &mut Server<I>) {
         for destination in self.queues.keys().cloned().collect::<Vec<_>>() {
             let is_ready = |index: &usize| {
-                let it = &self.subscribers[*index];
-                it.is_confirmed && !it.has_ended && it.destination == destination
+                let subscriber = &self.subscribers[*index];
+                subscriber.is_confirmed
+                    && !subscriber.has_ended
+                    && subscriber.destination == destination
             };
             let ready: Vec<_> = (0..self.subscribers.len()).filter(is_ready).collect();
             while let Some(&number) = self.queues.get(&destination).and_then(VecDeque::front) {
@@ -317,7 +321,7 @@ impl BrokerApp {
         }
     }
 
-    /// Delivers a message that waits to one subscriber.
+    /// Delivers a queued message to one subscriber.
     pub fn deliver_to<I: Instant>(
         &mut self,
         server: &mut Server<I>,
@@ -345,7 +349,7 @@ impl BrokerApp {
         let delivered = server.deliver(self.subscription(index), delivery, number);
         let delivered = delivered.map_err(|refused| {
             assert_eq!(refused.value, number);
-            self.log.was_full += u64::from(matches!(refused.error, RequestError::Full(_)));
+            self.log.full_count += u64::from(matches!(refused.error, RequestError::Full(_)));
             refused.error
         })?;
         self.log.delivered.push(number);
@@ -355,19 +359,22 @@ impl BrokerApp {
             self.messages.remove(&number);
             self.log.acked.push(number);
         } else {
-            assert!(self.open.insert(number), "{number} is open twice");
+            assert!(
+                self.unacked.insert(number),
+                "{number} was delivered again while unacknowledged"
+            );
         }
         Ok(())
     }
 
-    /// Takes the open deliveries of a subscriber back.
+    /// Releases and requeues a subscriber's unacknowledged messages, and returns their numbers.
     pub fn release<I: Instant>(&mut self, server: &mut Server<I>, index: usize) -> Vec<u64> {
         self.return_to_queue(&server.release(self.subscription(index)))
     }
 
     /// Returns messages to the front of their queues, for the next subscriber.
     fn return_to_queue(&mut self, open: &[UnackedDelivery<u64>]) -> Vec<u64> {
-        let numbers = self.come_back(open);
+        let numbers = self.mark_returned(open);
         for number in numbers.iter().rev() {
             if let Some((destination, _)) = self.messages.get(number) {
                 self.queues.entry(destination.clone()).or_default().push_front(*number);
@@ -377,12 +384,15 @@ impl BrokerApp {
         numbers
     }
 
-    fn come_back(&mut self, deliveries: &[UnackedDelivery<u64>]) -> Vec<u64> {
-        assert!(deliveries.is_sorted_by_key(|it| it.tag), "{deliveries:?}");
+    fn mark_returned(&mut self, deliveries: &[UnackedDelivery<u64>]) -> Vec<u64> {
+        assert!(deliveries.is_sorted_by_key(|delivery| delivery.tag), "{deliveries:?}");
         for delivery in deliveries {
-            assert!(self.open.remove(&delivery.value), "{delivery:?} came back, but was not open");
+            assert!(
+                self.unacked.remove(&delivery.value),
+                "{delivery:?} was returned but not outstanding"
+            );
         }
-        words::values(deliveries)
+        describe::values(deliveries)
     }
 }
 
@@ -391,14 +401,14 @@ impl Application<Server<Duration>> for BrokerApp {
         !self.is_paused
     }
 
-    fn owes_answer(&self) -> bool {
+    fn has_pending_request(&self) -> bool {
         !self.pending.is_empty()
     }
 
     fn handle(&mut self, server: &mut Server<Duration>, event: Event<u64>, _: Duration) {
-        let told = words::server_event(&event, &mut |it| format!("#{}", self.index(it)));
-        self.log.told.push(words::without_position(&told));
-        if !self.take(server, event) {
+        let description = describe::server_event(&event, &mut |id| format!("#{}", self.index(id)));
+        self.log.descriptions.push(describe::without_position(&description));
+        if !self.process(server, event) {
             return;
         }
         match self.answers {

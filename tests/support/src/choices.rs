@@ -1,12 +1,12 @@
-//! The bytes of a fuzz input as choices.
+//! Turns the bytes of a fuzz input into choices.
 
 /// How many bytes of an input are choices if the rest is data.
 const SCRIPT_LEN: usize = 32;
 
-/// The name of something that happens, and a number that decides its details.
+/// The name of an operation, and a number from which it derives its parameters.
 pub type Step = (&'static str, usize);
 
-/// A list in which each name stands as often as its weight says.
+/// Returns a list that repeats each name according to its weight.
 pub fn weighted(weights: &[(usize, &[&'static str])]) -> Vec<&'static str> {
     weights.iter().flat_map(|(weight, names)| names.repeat(*weight)).collect()
 }
@@ -19,12 +19,12 @@ pub struct Choices<'a> {
 }
 
 impl<'a> Choices<'a> {
-    /// All of an input. When it is used up, [`next`](Self::next) is `None`.
+    /// Uses the whole input for choices. After its last byte, [`next`](Self::next) returns `None`.
     pub fn all(bytes: &'a [u8]) -> Self {
         Self { bytes, taken: 0 }
     }
 
-    /// The start of an input, and the rest of it as data. `None`: the input is too short.
+    /// Uses the start of an input for choices, and returns the rest as data. `None` if the input is too short.
     pub fn and_data(input: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (bytes, data) = input.split_at_checked(SCRIPT_LEN)?;
         Some((Self { bytes, taken: 0 }, data))
@@ -38,11 +38,11 @@ impl<'a> Choices<'a> {
         Some(usize::from(*byte))
     }
 
-    /// A number below `count`. Bytes that are used up are used again, each changed by one.
+    /// Returns a number below `count`. An exhausted input is reused, with each byte incremented per pass.
     pub fn below(&mut self, count: usize) -> usize {
-        let mut choice = self.again();
+        let mut choice = self.next_cyclic();
         if count > 256 {
-            choice = choice << 8 | self.again();
+            choice = choice << 8 | self.next_cyclic();
         }
         choice % count
     }
@@ -65,7 +65,7 @@ impl<'a> Choices<'a> {
         self.flip().then(|| self.below(count))
     }
 
-    fn again(&mut self) -> usize {
+    fn next_cyclic(&mut self) -> usize {
         let (len, taken) = (self.bytes.len().max(1), self.taken);
         self.taken += 1;
         let byte = self.bytes.get(taken % len).copied().unwrap_or(0);

@@ -1,4 +1,4 @@
-//! The application behind a client: it keeps what it is told, and puts it in words.
+//! The application of a `Client` in tests. It records events and their descriptions.
 
 use core::time::Duration;
 
@@ -8,29 +8,29 @@ use stomp_proto::client::{
 use stomp_proto::frame::name;
 use stomp_proto::{Client, CloseReason, Command, Frame, RequestError};
 
+use crate::describe;
 use crate::driver::Application;
-use crate::words;
 
 #[derive(Debug, Default)]
 pub struct ClientApp {
-    /// How many events it takes in one turn. `None`: all.
+    /// The maximum number of events to poll per turn. `None` means no limit.
     pub events_per_turn: Option<usize>,
     taken: usize,
-    /// In the order in which they were made; `#0` is the first.
+    /// In order of creation. Event descriptions call the first `#0`.
     pub subscriptions: Vec<SubscriptionHandle>,
     pub connected: Option<Connected>,
     pub messages: Vec<Message>,
     pub receipts: Vec<ReceiptId>,
     pub closed: Option<CloseReason>,
-    /// The frames of all events; of a RECEIPT only its id.
+    /// The frames of all events. A RECEIPT is rebuilt with only its `receipt-id`.
     pub frames: Vec<Frame>,
-    told: Vec<String>,
+    descriptions: Vec<String>,
 }
 
 impl ClientApp {
-    /// The events since the last call, in words.
+    /// Returns descriptions of the events since the last call.
     pub fn events(&mut self) -> Vec<String> {
-        core::mem::take(&mut self.told)
+        core::mem::take(&mut self.descriptions)
     }
 
     pub fn start_turn(&mut self) {
@@ -42,8 +42,8 @@ impl ClientApp {
         self.connected = None;
     }
 
-    /// Keeps what an event says.
-    pub fn take(&mut self, event: Event) {
+    /// Records an event.
+    pub fn process(&mut self, event: Event) {
         assert_eq!(self.closed, None, "{event:?} after the last event");
         let receipt = |id: &str| Frame::builder(Command::Receipt).header(name::RECEIPT_ID, id);
         match event {
@@ -98,15 +98,15 @@ impl ClientApp {
 
 impl Application<Client<Duration>> for ClientApp {
     fn takes_events(&self) -> bool {
-        self.events_per_turn.is_none_or(|most| self.taken < most)
+        self.events_per_turn.is_none_or(|limit| self.taken < limit)
     }
 
     fn handle(&mut self, _: &mut Client<Duration>, event: Event, _: Duration) {
         self.taken += 1;
-        let words = words::client_event(&event, |message| {
-            format!("{} {}", self.name(message.subscription()), words::body(message.body()))
+        let description = describe::client_event(&event, |message| {
+            format!("{} {}", self.name(message.subscription()), describe::body(message.body()))
         });
-        self.told.push(words::without_position(&words));
-        self.take(event);
+        self.descriptions.push(describe::without_position(&description));
+        self.process(event);
     }
 }

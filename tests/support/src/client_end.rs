@@ -1,4 +1,4 @@
-//! A client alone, moved call by call, with a clock that moves on request.
+//! A `Client` that a test drives call by call, on a virtual clock.
 
 use core::time::Duration;
 
@@ -10,9 +10,9 @@ use stomp_proto::codec::{DecodeErrorKind, Limits};
 use stomp_proto::{Client, ClientConfig, CloseReason, ProtocolError, Version, VersionSet};
 
 use crate::NOTHING;
+use crate::describe::client_event;
 use crate::driver::Driver;
 use crate::end::End;
-use crate::words::client_event;
 
 /// A configuration for the host `h`.
 pub fn config() -> ClientConfig {
@@ -29,7 +29,7 @@ pub fn limited(set: impl FnOnce(&mut Limits)) -> ClientConfig {
     config().limits(limits)
 }
 
-/// A MESSAGE with the headers of all versions: subscription, message-id, ack.
+/// Returns a MESSAGE with the headers that any version needs: `subscription`, `message-id` and `ack`.
 pub fn message(subscription: &str, id: &str) -> String {
     format!(
         "MESSAGE\nsubscription:{subscription}\nmessage-id:{id}\nack:ack-{id}\ndestination:/q\n\nx\0"
@@ -67,7 +67,7 @@ impl ClientEnd {
         Self::of(Client::new(config, Duration::ZERO).unwrap())
     }
 
-    /// Opens the next session with a new driver; the unconfirmed requests of this one.
+    /// Starts the next session with a new driver, and returns the unconfirmed requests of this one.
     pub fn reconnect(&mut self, config: ClientConfig) -> Vec<Unconfirmed> {
         self.driver = Driver::NEW;
         self.client.reconnect(config, self.now).unwrap()
@@ -77,7 +77,7 @@ impl ClientEnd {
         Self { client, now: Duration::ZERO, driver: Driver::NEW }
     }
 
-    /// A session of that version, with nothing to write.
+    /// A connected session with an empty outbox.
     pub fn connected(version: Version) -> Self {
         Self::connected_with(config(), version)
     }
@@ -96,38 +96,38 @@ impl ClientEnd {
         app
     }
 
-    /// A session of 1.2 whose CONNECTED had that `heart-beat` header.
-    pub fn beating(config: ClientConfig, theirs: &str) -> Self {
+    /// A STOMP 1.2 session whose CONNECTED had `theirs` as its `heart-beat` header.
+    pub fn with_heart_beats(config: ClientConfig, theirs: &str) -> Self {
         let mut app = Self::new(config);
         let connected = format!("CONNECTED\nversion:1.2\nheart-beat:{theirs}\n\n\0");
-        assert_eq!(app.hears(connected), ["CONNECTED 1.2"]);
+        assert_eq!(app.receive(connected), ["CONNECTED 1.2"]);
         app
     }
 
-    /// The reason with which these bytes end the session.
-    pub fn ends(&mut self, bytes: impl AsRef<[u8]>) -> CloseReason {
+    /// Receives `bytes`, asserts that they close the session, and returns the reason.
+    pub fn close_reason(&mut self, bytes: impl AsRef<[u8]>) -> CloseReason {
         self.feed(bytes);
-        let Some(Event::Closed(reason)) = self.event() else { panic!("does not end") };
-        assert_eq!(self.events(), NOTHING, "the end is the last event");
+        let Some(Event::Closed(reason)) = self.event() else { panic!("the session did not close") };
+        assert_eq!(self.events(), NOTHING, "`Closed` must be the last event");
         reason
     }
 
-    /// The kind of decoding error with which these bytes end the session.
-    pub fn defect(&mut self, bytes: impl AsRef<[u8]>) -> DecodeErrorKind {
-        match self.ends(bytes) {
+    /// Receives `bytes`, asserts that they fail to decode, and returns the kind of error.
+    pub fn decode_error(&mut self, bytes: impl AsRef<[u8]>) -> DecodeErrorKind {
+        match self.close_reason(bytes) {
             CloseReason::Protocol(ProtocolError::Decode(error)) => error.kind,
             reason => panic!("{reason:?}"),
         }
     }
 
-    /// The CONNECTED event of these bytes; later events are not polled.
-    pub fn connects(&mut self, bytes: impl AsRef<[u8]>) -> Connected {
+    /// Receives `bytes` and returns the `Connected` event. Later events are not polled.
+    pub fn receive_connected(&mut self, bytes: impl AsRef<[u8]>) -> Connected {
         self.feed(bytes);
         let Some(Event::Connected(connected)) = self.event() else { panic!("not connected") };
         connected
     }
 
-    /// The message of these bytes, which is the only event.
+    /// Receives `bytes`, asserts that a message is the only event, and returns it.
     pub fn message(&mut self, bytes: impl AsRef<[u8]>) -> Message {
         self.feed(bytes);
         let Some(Event::Message(message)) = self.event() else { panic!("no message") };
@@ -135,12 +135,12 @@ impl ClientEnd {
         message
     }
 
-    /// The token of the message of these bytes.
+    /// Receives a MESSAGE and returns its acknowledgement token.
     pub fn token(&mut self, bytes: impl AsRef<[u8]>) -> AckToken {
-        self.message(bytes).token().expect("acknowledged by the client")
+        self.message(bytes).token().expect("a message that needs an acknowledgement")
     }
 
-    /// Subscribes to `/q`; the SUBSCRIBE has been taken from the outbox.
+    /// Subscribes to `/q` and takes the SUBSCRIBE from the outbox.
     pub fn subscribe(&mut self, id: &str, ack: AckMode) -> SubscriptionHandle {
         let request = SubscribeRequest::new("/q").id(id).ack_mode(ack);
         let subscription = self.client.subscribe(&request).unwrap();
@@ -148,13 +148,13 @@ impl ClientEnd {
         subscription
     }
 
-    /// Subscribes under a number; the SUBSCRIBE is still to be written.
+    /// Subscribes with a generated id, and leaves the SUBSCRIBE in the outbox.
     pub fn subscribe_to(&mut self, destination: &str, ack: AckMode) -> SubscriptionHandle {
         self.client.subscribe(&SubscribeRequest::new(destination).ack_mode(ack)).unwrap()
     }
 
-    /// Makes a subscription and ends it. Both frames are taken from the outbox.
-    pub fn subscribe_and_end(&mut self, id: &str, ack: AckMode) {
+    /// Subscribes and unsubscribes, and takes both frames from the outbox.
+    pub fn subscribe_and_unsubscribe(&mut self, id: &str, ack: AckMode) {
         let subscription = self.subscribe(id, ack);
         self.client.unsubscribe(subscription).unwrap();
         self.written();
@@ -167,15 +167,15 @@ impl ClientEnd {
         receipt
     }
 
-    /// Queues that many, and takes all frames from the outbox.
-    pub fn ask(&mut self, count: usize) {
+    /// Queues `count` SENDs that ask for receipts, and empties the outbox.
+    pub fn send_with_receipts(&mut self, count: usize) {
         for _ in 0..count {
             self.send_with_receipt();
         }
         self.written();
     }
 
-    /// Disconnects and takes DISCONNECT from the outbox; the receipt that it asks for.
+    /// Disconnects, takes the DISCONNECT from the outbox, and returns its `receipt` header.
     pub fn disconnect(&mut self) -> String {
         self.client.disconnect(self.now).unwrap();
         let written = self.written().concat();

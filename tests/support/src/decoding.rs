@@ -1,36 +1,36 @@
-//! Decodes a stream in every way there is, and says in plain types what became of it.
+//! Decodes a stream with each API and each chunking, and returns the result as comparable values.
 
 use core::iter::once;
 
 use stomp_proto::codec::{self, DecodeError, Decoder, DecoderConfig, Scanner, Step};
 use stomp_proto::{Command, Frame, FrameRef, Version};
 
-/// Under which rules a stream is decoded.
+/// The settings with which a stream is decoded.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
     pub version: Option<Version>,
     pub config: DecoderConfig,
 }
 
-/// What became of a stream.
+/// The result of decoding a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub items: Vec<Item>,
-    /// The bytes that wait for more, or the error.
+    /// The bytes of an incomplete frame, or the error.
     pub rest: Result<Vec<u8>, DecodeError>,
-    /// What it means if the stream ends there.
+    /// The result of `finish` at the end of the stream.
     pub finish: Result<(), DecodeError>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
     Eol,
-    Frame(Plain),
+    Frame(PlainFrame),
 }
 
-/// A frame read out: names and values unescaped, malformed header lines raw.
+/// An owned frame with unescaped names and values, and raw malformed header lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plain {
+pub struct PlainFrame {
     pub command: Command,
     pub headers: Vec<(String, String)>,
     pub malformed: Vec<Vec<u8>>,
@@ -40,7 +40,7 @@ pub struct Plain {
 impl From<FrameRef<'_>> for Item {
     fn from(frame: FrameRef<'_>) -> Self {
         let headers = frame.headers().iter();
-        Self::Frame(Plain {
+        Self::Frame(PlainFrame {
             command: frame.command(),
             headers: headers.map(|h| (h.name().into_owned(), h.value().into_owned())).collect(),
             malformed: frame.malformed_headers().map(<[u8]>::to_vec).collect(),
@@ -54,7 +54,7 @@ impl Setup {
         Self { version: version.into(), ..Self::default() }
     }
 
-    /// The frame with which these bytes begin.
+    /// Decodes the first frame of `bytes`.
     pub fn frame(&self, bytes: impl AsRef<[u8]>) -> Frame {
         let mut decoder = self.decoder();
         decoder.push(bytes.as_ref());
@@ -78,8 +78,8 @@ impl Setup {
         scanner
     }
 
-    /// What becomes of `bytes`, which must be the same whole, cut in two anywhere and byte by
-    /// byte, through [`Decoder`] and through [`Scanner`].
+    /// Decodes `bytes` with [`Decoder`] and [`Scanner`]: at once, split at each position, and byte by
+    /// byte. Asserts that all results are equal.
     pub fn outcome(&self, bytes: &[u8]) -> Outcome {
         let whole = self.decode(once(bytes));
         assert_eq!(self.scan(once(bytes)), whole, "Scanner, whole: {self:?}");
@@ -93,7 +93,7 @@ impl Setup {
         whole
     }
 
-    /// What becomes of `chunks` in a [`Decoder`], copied in and read in by turns.
+    /// Decodes `chunks` with a [`Decoder`], alternating between `push` and appending to its buffer.
     pub fn decode<'a>(&self, chunks: impl IntoIterator<Item = &'a [u8]>) -> Outcome {
         let mut decoder = self.decoder();
         let mut items = Vec::new();
@@ -105,7 +105,7 @@ impl Setup {
             }
             if let Err(error) = take_items(&mut decoder, &mut items) {
                 decoder.push(b"\n");
-                assert_eq!(decoder.next_item(), Err(error), "the error stays");
+                assert_eq!(decoder.next_item(), Err(error), "the error must be sticky");
                 return Outcome { items, rest: Err(error), finish: decoder.finish() };
             }
             assert_eq!(decoder.command(), command_of(decoder.buffer()));
@@ -115,7 +115,7 @@ impl Setup {
         Outcome { items, rest: Ok(rest), finish: decoder.finish() }
     }
 
-    /// What becomes of `chunks` in a [`Scanner`].
+    /// Decodes `chunks` with a [`Scanner`].
     pub fn scan<'a>(&self, chunks: impl IntoIterator<Item = &'a [u8]>) -> Outcome {
         let mut scanner = self.scanner();
         let mut items = Vec::new();
@@ -136,7 +136,7 @@ impl Setup {
                     }
                     Err(error) => {
                         let again = scanner.advance(b"\n").map(|_| ());
-                        assert_eq!(again, Err(error), "the error stays");
+                        assert_eq!(again, Err(error), "the error must be sticky");
                         return Outcome { items, rest: Err(error), finish: scanner.finish(&rest) };
                     }
                 };
@@ -148,7 +148,7 @@ impl Setup {
     }
 }
 
-/// Takes what is whole out of a decoder.
+/// Moves all complete items from the decoder to `items`.
 pub fn take_items(decoder: &mut Decoder, items: &mut Vec<Item>) -> Result<(), DecodeError> {
     while let Some(item) = decoder.next_item()? {
         items.push(match item {
@@ -159,7 +159,7 @@ pub fn take_items(decoder: &mut Decoder, items: &mut Vec<Item>) -> Result<(), De
     Ok(())
 }
 
-/// The command of a frame that is not whole, if its line is.
+/// Returns the command of an incomplete frame, if its command line is complete.
 fn command_of(rest: &[u8]) -> Option<Command> {
     let line = rest.split_inclusive(|byte| *byte == b'\n').next()?.strip_suffix(b"\n")?;
     let name = line.strip_suffix(b"\r").unwrap_or(line);

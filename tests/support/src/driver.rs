@@ -1,7 +1,6 @@
-//! The driver loop, and what must hold of each answer of a session.
+//! A driver loop for simulated connections, which also checks each result of `poll_io`.
 //!
-//! [`turn`] is a driver. One for a real socket does the same; it only waits instead of asking when
-//! there will be something to do.
+//! A driver for a real socket does the same as [`turn`], but blocks when there is nothing to do.
 
 use core::time::Duration;
 
@@ -9,24 +8,24 @@ use stomp_proto::{Io, Session};
 
 use crate::pipe::{Pipe, Read};
 
-/// What a session has told its driver.
+/// The state that a driver keeps between calls of `poll_io`.
 ///
-/// Invariant: once it is finished it stays so, and our stream is closed at most once.
+/// Asserts that a finished session stays finished, and that `CloseWrite` comes at most once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Driver {
-    /// The last answer that was not to close our stream.
+    /// The last result other than `CloseWrite`.
     last: Io<Duration>,
     has_closed_write: bool,
 }
 
 impl Driver {
-    /// Of a session that was not asked yet.
+    /// The state before the first `poll_io`.
     pub const NEW: Self = Self {
         last: Io::Wait { read: true, write: true, deadline: None },
         has_closed_write: false,
     };
 
-    /// Asks what to do next. That our stream is to be closed is noted, and asked again.
+    /// Calls `poll_io`. On `CloseWrite`, records it and polls again.
     pub fn io<S: Session<Instant = Duration>>(
         &mut self,
         session: &mut S,
@@ -39,17 +38,15 @@ impl Driver {
                 self.last = io;
                 return io;
             }
-            assert!(!self.has_closed_write, "our stream was closed twice");
+            assert!(!self.has_closed_write, "`CloseWrite` was returned twice");
             self.has_closed_write = true;
         }
     }
 
-    /// Whether the last answer was to read.
     pub fn wants_read(self) -> bool {
         matches!(self.last, Io::Wait { read: true, .. })
     }
 
-    /// The deadline of the last answer.
     pub fn deadline(self) -> Option<Duration> {
         match self.last {
             Io::Wait { deadline, .. } => deadline,
@@ -57,41 +54,40 @@ impl Driver {
         }
     }
 
-    /// Whether the last answer named something to wait for, or was to drop the socket.
+    /// Whether the session is finished or has something to wait for.
     pub fn can_wait(self) -> bool {
         !matches!(self.last, Io::Wait { read: false, write: false, deadline: None })
     }
 
-    /// Whether the session has told to end our stream.
+    /// Whether the session has returned `CloseWrite`.
     pub fn has_closed_write(self) -> bool {
         self.has_closed_write
     }
 
-    /// Whether the session has told to drop the socket.
     pub fn is_finished(self) -> bool {
         self.last == Io::Finished
     }
 }
 
-/// What acts on the events of a session.
+/// Handles the events of a session.
 pub trait Application<S: Session> {
-    /// Whether it takes another event in this turn.
+    /// Whether to poll another event in this turn.
     fn takes_events(&self) -> bool {
         true
     }
 
     fn handle(&mut self, session: &mut S, event: S::Event, now: Duration);
 
-    /// Whether the session waits for an answer of the application.
-    fn owes_answer(&self) -> bool {
+    /// Whether a request still needs the application's answer.
+    fn has_pending_request(&self) -> bool {
         false
     }
 
-    /// Does what waits for room in the session.
+    /// Retries work that was waiting for capacity in the session.
     fn resume(&mut self, _session: &mut S) {}
 }
 
-/// One turn of a driver: does everything that can be done now. `false`: there was nothing to do.
+/// Runs the driver until it can make no more progress. Returns whether it made any.
 pub fn turn<S: Session<Instant = Duration>>(
     session: &mut S,
     driver: &mut Driver,
@@ -102,10 +98,10 @@ pub fn turn<S: Session<Instant = Duration>>(
 ) -> bool {
     let mut was_busy = false;
     loop {
-        // Reading comes before the deadlines: a driver that wakes up late may find a sign of life.
+        // Read before checking deadlines: the peer's data may have arrived while the driver slept.
         let mut is_busy = read(session, *driver, incoming, now);
-        if is_busy && incoming.is_at_its_end(now) {
-            // A driver reads until the socket has nothing more.
+        if is_busy && incoming.is_end_next(now) {
+            // A real driver reads until it would block, so it also sees the end of the stream.
             read(session, *driver, incoming, now);
         }
         while application.takes_events() {
@@ -119,7 +115,7 @@ pub fn turn<S: Session<Instant = Duration>>(
             outgoing.shut_down(now);
         }
         if let Io::Wait { write, deadline, .. } = io {
-            // A deadline that has passed already: there is something to poll.
+            // An expired deadline calls for another poll.
             is_busy |= deadline.is_some_and(|deadline| deadline <= now);
             if write {
                 if let Some(count) = outgoing.write(session.outbox(), now) {
@@ -138,18 +134,18 @@ pub fn turn<S: Session<Instant = Duration>>(
     if driver.is_finished() {
         incoming.close();
     }
-    assert!(driver.can_wait() || application.owes_answer() || !application.takes_events());
+    assert!(driver.can_wait() || application.has_pending_request() || !application.takes_events());
     was_busy
 }
 
-/// Reads once. `false`: there is nothing to read, or the session does not want it.
+/// Reads once. Returns `false` if there is nothing to read or the session does not want input.
 fn read<S: Session>(session: &mut S, driver: Driver, incoming: &mut Pipe, now: Duration) -> bool {
     if !driver.wants_read() {
         incoming.leave_unread();
         return false;
     }
     match incoming.read(now) {
-        // The two ways in: copying, here a single byte, or reading into the inbox.
+        // Covers both input paths: `receive` for a single byte, and the inbox otherwise.
         Read::Bytes(bytes) if bytes.len() == 1 => session.receive(&bytes),
         Read::Bytes(bytes) => session.buffers().0.extend_from_slice(&bytes),
         Read::End => session.handle_eof(),

@@ -1,4 +1,4 @@
-//! What a client alone and a server alone have in common: a test is their peer, driver and clock.
+//! Methods shared by `ClientEnd` and `ServerEnd`. The test acts as the session's peer, driver and clock.
 
 use core::time::Duration;
 
@@ -14,7 +14,7 @@ pub trait End {
     /// The session, its driver, and the time.
     fn parts(&mut self) -> (&mut Self::Session, &mut Driver, &mut Duration);
 
-    /// The next event, in words.
+    /// Polls one event and returns its description.
     fn next_event(&mut self) -> Option<String>;
 
     fn event(&mut self) -> Option<<Self::Session as Session>::Event> {
@@ -22,36 +22,36 @@ pub trait End {
         session.poll_event(*now)
     }
 
-    /// All events, in words.
+    /// Polls all events and returns their descriptions.
     fn events(&mut self) -> Vec<String> {
         core::iter::from_fn(|| self.next_event()).collect()
     }
 
-    /// Hands in bytes of the peer.
+    /// Passes input to the session without polling.
     fn feed(&mut self, bytes: impl AsRef<[u8]>) {
         self.parts().0.receive(bytes.as_ref());
     }
 
-    /// The events after these bytes.
-    fn hears(&mut self, bytes: impl AsRef<[u8]>) -> Vec<String> {
+    /// Passes input to the session and returns the resulting events.
+    fn receive(&mut self, bytes: impl AsRef<[u8]>) -> Vec<String> {
         self.feed(bytes);
         self.events()
     }
 
-    /// The events after the end of the peer's stream.
-    fn hears_eof(&mut self) -> Vec<String> {
+    /// Reports the end of the peer's stream and returns the resulting events.
+    fn receive_eof(&mut self) -> Vec<String> {
         self.parts().0.handle_eof();
         self.events()
     }
 
-    /// Moves the clock. The session acts on the deadlines that have passed.
-    fn at(&mut self, milliseconds: u64) {
+    /// Sets the clock and polls, so that the session acts on expired deadlines.
+    fn advance_to(&mut self, milliseconds: u64) {
         *self.parts().2 = ms(milliseconds);
         self.driver();
     }
 
     fn events_at(&mut self, milliseconds: u64) -> Vec<String> {
-        self.at(milliseconds);
+        self.advance_to(milliseconds);
         self.events()
     }
 
@@ -68,25 +68,25 @@ pub trait End {
         frames.map(|frame| String::from_utf8(frame.bytes.to_vec()).expect("text")).collect()
     }
 
-    /// What is written at that time, at which no event may come.
+    /// Advances the clock, asserts that there are no events, and takes all frames from the outbox.
     #[track_caller]
     fn written_at(&mut self, milliseconds: u64) -> Vec<String> {
         assert_eq!(self.events_at(milliseconds), crate::NOTHING);
         self.written()
     }
 
-    /// Takes at most that many bytes from the outbox.
-    fn take(&mut self, count: usize) -> String {
+    /// Takes up to `count` bytes from the outbox.
+    fn take_bytes(&mut self, count: usize) -> String {
         String::from_utf8(self.parts().0.outbox().copy_to_bytes(count).to_vec()).expect("text")
     }
 
-    /// What the driver does next. `CloseWrite` is done here.
+    /// Calls `poll_io`. A `CloseWrite` is recorded for `has_closed_write` and skipped.
     fn io(&mut self) -> Io<Duration> {
         let (session, driver, now) = self.parts();
         driver.io(session, *now)
     }
 
-    /// The driver, after it has asked what to do next.
+    /// Calls `poll_io` and returns the driver's state.
     fn driver(&mut self) -> Driver {
         let _ = self.io();
         *self.parts().1

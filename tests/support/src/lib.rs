@@ -1,15 +1,15 @@
-//! The test harness: what the tests, the fuzz targets and the tests of the examples stand on.
+//! The harness shared by the test suites, the fuzz targets and the tests of the examples.
 //!
-//! | file | what it is | who uses it |
+//! | module | contents | used by |
 //! |---|---|---|
 //! | `rng` | seeded random numbers | `pipe`, `pair`, `soak` |
-//! | `choices` | the bytes of a fuzz input as choices; weighted steps | fuzz targets, properties |
-//! | `driver` | the driver loop, and what must hold of each answer of a session | all below, `replay`, fuzz targets |
-//! | `pipe`, `pace` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
-//! | `words` | events and ends as lines of text | all below, `replay` |
-//! | `end`, `client_end`, `server_end` | one end alone, moved call by call | `client`, `server`, `every_order` |
-//! | `client_app`, `broker_app` | the client and the broker of the tests | `pair`, `soak`, `replay`, `transcripts`, `sockets` |
-//! | `model` | what a server does with deliveries, on plain lists | `pair`, `every_order` |
+//! | `choices` | choices made from a fuzz input; weighted steps | fuzz targets, properties |
+//! | `driver` | a driver loop that checks each result of `poll_io` | all below, `replay`, fuzz targets |
+//! | `pipe`, `heart_beat_check` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
+//! | `describe` | events and close reasons as text | all below, `replay` |
+//! | `end`, `client_end`, `server_end` | one session, driven call by call | `client`, `server`, `every_order` |
+//! | `client_app`, `broker_app` | applications for a client and a server | `pair`, `soak`, `replay`, `transcripts`, `sockets` |
+//! | `model` | a reference model of the server | `pair`, `every_order` |
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
 //! | `peer` | a scripted peer on a real socket | `drive`, `sockets`, `programs` |
@@ -21,18 +21,18 @@ pub mod choices;
 pub mod client_app;
 pub mod client_end;
 pub mod decoding;
+pub mod describe;
 pub mod driver;
 pub mod end;
 pub mod expect;
+pub mod heart_beat_check;
 pub mod model;
 pub mod naive;
-pub mod pace;
 pub mod pair;
 pub mod peer;
 pub mod pipe;
 pub mod rng;
 pub mod server_end;
-pub mod words;
 
 use core::time::Duration;
 
@@ -43,7 +43,7 @@ pub const V1_0: Version = Version::V1_0;
 pub const V1_1: Version = Version::V1_1;
 pub const V1_2: Version = Version::V1_2;
 
-/// The dialects that have a name.
+/// The predefined dialects.
 pub const PRESETS: [Dialect; 3] = [Dialect::SPEC, Dialect::LENIENT, Dialect::KUBEMQ];
 
 /// No events, or no frames.
@@ -74,13 +74,13 @@ pub trait With: Sized {
 
 impl<B> With for B {}
 
-/// A RECEIPT.
+/// Returns a RECEIPT frame.
 pub fn receipt(id: &str) -> String {
     format!("RECEIPT\nreceipt-id:{id}\n\n\0")
 }
 
-/// An ERROR that a server writes by itself; `receipt` is a header line or nothing.
-pub fn explained(receipt: &str, message: &str, body: &str) -> String {
+/// Returns an ERROR frame as the session generates it. `receipt` is a header line or empty.
+pub fn error_with_body(receipt: &str, message: &str, body: &str) -> String {
     let len = body.len();
     format!(
         "ERROR\n{receipt}message:{message}\ncontent-type:text/plain\ncontent-length:{len}\n\n{body}\0"

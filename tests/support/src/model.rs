@@ -1,4 +1,4 @@
-//! What a server does with each request, as rules over plain lists. It shares no code with the crate.
+//! A reference model of the server, built on plain lists. It shares no code with the library.
 
 use stomp_proto::client::AckMode;
 use stomp_proto::server::{AckInAuto, Dialect};
@@ -6,9 +6,9 @@ use stomp_proto::{Command, UsageError, Version};
 
 use crate::{V1_0, V1_1, V1_2};
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Clone, Debug)]
-pub enum What {
+pub enum Request {
     Send { body: String, transaction: Option<u64> },
     Subscribe { name: String, destination: String, mode: AckMode },
     Unsubscribe { name: String },
@@ -19,7 +19,7 @@ pub enum What {
     Disconnect,
 }
 
-impl What {
+impl Request {
     pub fn command(&self) -> Command {
         match self {
             Self::Send { .. } => Command::Send,
@@ -34,7 +34,7 @@ impl What {
         }
     }
 
-    /// The transaction that it is done in.
+    /// The transaction that the request is part of.
     pub fn transaction(&self) -> Option<u64> {
         match self {
             Self::Send { transaction, .. } | Self::Settle { transaction, .. } => *transaction,
@@ -43,7 +43,7 @@ impl What {
     }
 }
 
-/// What a MESSAGE says about itself; empty what it does not say.
+/// The identifying headers of a MESSAGE. A missing header is an empty string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ids {
     pub subscription: String,
@@ -51,38 +51,38 @@ pub struct Ids {
     pub ack: String,
 }
 
-/// What a request does.
+/// The expected effect of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The application gets an event, and answers.
-    Told(String),
-    /// The session answers it by itself.
-    Silent,
+    /// The application gets an event with this description.
+    Event(String),
+    /// The session handles the request without an event.
+    NoEvent,
     /// The session confirms an ABORT by itself, and returns deliveries in these NACK events.
     Aborted(Vec<String>),
-    /// The session ends: its reason, and what the ERROR says.
-    Fault(&'static str, &'static str),
+    /// The session closes with this protocol error and this ERROR `message`.
+    Rejected(&'static str, &'static str),
     /// The session ends because of a request that a `Client` never writes.
     Malformed,
 }
 
-const UNKNOWN: Outcome = Outcome::Fault("UnknownDelivery", "unknown ack id");
+const UNKNOWN_ACK_ID: Outcome = Outcome::Rejected("UnknownDelivery", "unknown ack id");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     Open,
-    /// A transaction settles it.
+    /// Acknowledged in a transaction that is still open.
     Held,
-    Gone,
+    Settled,
 }
 
-/// A delivery in a client mode.
+/// A delivery that needs an acknowledgement.
 #[derive(Clone, Debug)]
-struct Made {
+struct DeliveryRecord {
     number: u64,
-    /// The place of its subscription.
-    of: usize,
-    /// As far as they were chosen, or the client has them.
+    /// An index into `Model::subscriptions`.
+    owner: usize,
+    /// The ids are known once the application has chosen them or the client has received them.
     message_id: Option<String>,
     ack: Option<String>,
     state: State,
@@ -102,7 +102,7 @@ pub struct Subscription {
 #[derive(Clone, Debug)]
 enum Held {
     Send(String),
-    Settle { nack: bool, of: usize, places: Vec<usize> },
+    Settle { nack: bool, owner: usize, indexes: Vec<usize> },
 }
 
 #[derive(Clone, Debug)]
@@ -110,65 +110,76 @@ pub struct Model {
     pub version: Version,
     pub dialect: Dialect,
     pub subscriptions: Vec<Subscription>,
-    /// In the order in which they were made.
-    made: Vec<Made>,
+    /// In order of delivery.
+    records: Vec<DeliveryRecord>,
     /// The numbers of the deliveries that were settled or released, in that order.
-    pub gone: Vec<u64>,
-    /// The chosen `ack` ids that were written in the mode `auto`.
-    consumed: Vec<String>,
+    pub settled: Vec<u64>,
+    /// The `ack` ids that the application chose for deliveries in `auto` mode.
+    auto_ack_ids: Vec<String>,
     transactions: Vec<(u64, Vec<Held>)>,
 }
 
 impl Model {
     pub fn new(version: Version, dialect: Dialect) -> Self {
-        let (subscriptions, made, gone, consumed, transactions) = Default::default();
-        Self { version, dialect, subscriptions, made, gone, consumed, transactions }
+        Self {
+            version,
+            dialect,
+            subscriptions: Vec::new(),
+            records: Vec::new(),
+            settled: Vec::new(),
+            auto_ack_ids: Vec::new(),
+            transactions: Vec::new(),
+        }
     }
 
-    pub fn process(&mut self, what: &What) -> Outcome {
-        match what {
-            What::Send { body, transaction: None } => told(format!("SEND /sent {body:?}")),
-            What::Send { body, transaction: Some(transaction) } => {
+    pub fn process(&mut self, request: &Request) -> Outcome {
+        match request {
+            Request::Send { body, transaction: None } => event(format!("SEND /sent {body:?}")),
+            Request::Send { body, transaction: Some(transaction) } => {
                 self.hold(*transaction, Held::Send(body.clone()))
             }
-            What::Subscribe { name, destination, mode } => self.subscribe(name, destination, *mode),
-            What::Unsubscribe { name } => {
-                let is_it = |it: &Subscription| !it.has_ended && it.name == *name;
-                let Some(place) = self.subscriptions.iter().position(is_it) else {
-                    // STOMP does not say what a second UNSUBSCRIBE is.
+            Request::Subscribe { name, destination, mode } => {
+                self.subscribe(name, destination, *mode)
+            }
+            Request::Unsubscribe { name } => {
+                let is_named = |known: &Subscription| !known.has_ended && known.name == *name;
+                let Some(index) = self.subscriptions.iter().position(is_named) else {
+                    // The specification does not define a repeated UNSUBSCRIBE.
                     let is_lenient = self.dialect == Dialect::LENIENT;
-                    return if is_lenient { Outcome::Silent } else { Outcome::Malformed };
+                    return if is_lenient { Outcome::NoEvent } else { Outcome::Malformed };
                 };
-                self.subscriptions[place].has_ended = true;
-                told(format!("UNSUBSCRIBE #{place}"))
+                self.subscriptions[index].has_ended = true;
+                event(format!("UNSUBSCRIBE #{index}"))
             }
-            What::Settle { nack, ids, transaction } => self.settle(*nack, ids, *transaction),
-            What::Begin(it) if self.has_transaction(*it) => Outcome::Malformed,
-            What::Commit(it) | What::Abort(it) if !self.has_transaction(*it) => Outcome::Malformed,
-            What::Begin(transaction) => {
+            Request::Settle { nack, ids, transaction } => self.settle(*nack, ids, *transaction),
+            Request::Begin(id) if self.has_transaction(*id) => Outcome::Malformed,
+            Request::Commit(id) | Request::Abort(id) if !self.has_transaction(*id) => {
+                Outcome::Malformed
+            }
+            Request::Begin(transaction) => {
                 self.transactions.push((*transaction, Vec::new()));
-                Outcome::Silent
+                Outcome::NoEvent
             }
-            What::Commit(transaction) => {
+            Request::Commit(transaction) => {
                 let held = self.end(*transaction);
-                let work: Vec<_> = held.into_iter().map(|held| self.carry_out(held)).collect();
-                told(format!("COMMIT {transaction}: {}", work.join(", ")))
+                let work: Vec<_> = held.into_iter().map(|held| self.apply(held)).collect();
+                event(format!("COMMIT {transaction}: {}", work.join(", ")))
             }
-            What::Abort(transaction) => {
+            Request::Abort(transaction) => {
                 let mut events = Vec::new();
                 for held in self.end(*transaction) {
-                    let Held::Settle { of, places, .. } = held else { continue };
-                    if self.subscriptions[of].is_released {
-                        events.push(self.carry_out(Held::Settle { nack: true, of, places }));
+                    let Held::Settle { owner, indexes, .. } = held else { continue };
+                    if self.subscriptions[owner].is_released {
+                        events.push(self.apply(Held::Settle { nack: true, owner, indexes }));
                     } else {
-                        self.set(&places, State::Open);
+                        self.set(&indexes, State::Open);
                     }
                 }
                 Outcome::Aborted(events)
             }
-            What::Disconnect => {
+            Request::Disconnect => {
                 self.abort_all();
-                told("DISCONNECT".to_owned())
+                event("DISCONNECT".to_owned())
             }
         }
     }
@@ -179,7 +190,7 @@ impl Model {
 
     /// The numbers of the deliveries in that state, oldest first.
     pub fn deliveries(&self, state: State) -> impl Iterator<Item = u64> {
-        self.made.iter().filter(move |made| made.state == state).map(|made| made.number)
+        self.records.iter().filter(move |record| record.state == state).map(|record| record.number)
     }
 
     pub fn allows_name(&self, name: &str) -> bool {
@@ -198,17 +209,17 @@ impl Model {
     fn subscribe(&mut self, name: &str, destination: &str, mode: AckMode) -> Outcome {
         if !self.allows_name(name) {
             let reason = "MissingHeader { command: Subscribe, name: \"id\" }";
-            return Outcome::Fault(reason, "invalid subscription");
+            return Outcome::Rejected(reason, "invalid subscription");
         }
         if !self.allows_mode(mode) {
             let reason = "NotInVersion { what: \"ack mode client-individual\", since: V1_1, \
                           version: V1_0 }";
-            return Outcome::Fault(reason, "ack mode client-individual on STOMP 1.0");
+            return Outcome::Rejected(reason, "ack mode client-individual on STOMP 1.0");
         }
-        if self.subscriptions.iter().any(|it| !it.has_ended && it.name == name) {
+        if self.subscriptions.iter().any(|known| !known.has_ended && known.name == name) {
             return Outcome::Malformed;
         }
-        let place = self.subscriptions.len();
+        let index = self.subscriptions.len();
         self.subscriptions.push(Subscription {
             name: name.to_owned(),
             destination: destination.to_owned(),
@@ -217,160 +228,168 @@ impl Model {
             has_ended: false,
             is_released: false,
         });
-        told(format!("SUBSCRIBE #{place} {destination} {mode}"))
+        event(format!("SUBSCRIBE #{index} {destination} {mode}"))
     }
 
-    /// STOMP 1.2, "ACK": what it names, and in a cumulative mode all before it.
+    /// Settles the named delivery, and in a cumulative mode all earlier ones (STOMP 1.2, "ACK").
     fn settle(&mut self, nack: bool, ids: &Ids, transaction: Option<u64>) -> Outcome {
         let (is_1_0, is_lenient) = (self.version == V1_0, self.dialect == Dialect::LENIENT);
         if nack && !self.allows_nack() {
             let reason = "NotInVersion { what: \"NACK\", since: V1_1, version: V1_0 }";
-            return Outcome::Fault(reason, "NACK on STOMP 1.0");
+            return Outcome::Rejected(reason, "NACK on STOMP 1.0");
         }
-        let mut named = self.named(self.version, ids);
-        if named.is_empty() && is_lenient {
+        let mut matching = self.matching(self.version, ids);
+        if matching.is_empty() && is_lenient {
             // A wrong subscription on 1.1, or a message-id in the `id` of 1.2.
             let id = if self.version == V1_2 { &ids.ack } else { &ids.message_id };
-            named = self.named(V1_0, &Ids { message_id: id.clone(), ..ids.clone() });
+            matching = self.matching(V1_0, &Ids { message_id: id.clone(), ..ids.clone() });
         }
-        if named.is_empty() {
+        if matching.is_empty() {
             return Outcome::Malformed;
         }
-        named.retain(|place| self.made[*place].state != State::Gone);
-        if named.is_empty() && self.consumed.contains(&ids.ack) {
-            return Outcome::Silent;
+        matching.retain(|index| self.records[*index].state != State::Settled);
+        if matching.is_empty() && self.auto_ack_ids.contains(&ids.ack) {
+            return Outcome::NoEvent;
         }
-        let Some(&place) = named.iter().find(|place| self.made[**place].state == State::Open)
+        let Some(&index) = matching.iter().find(|index| self.records[**index].state == State::Open)
         else {
-            // Made it was: the client got it. A transaction may settle it by now.
+            // The client received this delivery, so it is either settled or held by a transaction.
             let own = self.transactions.iter().filter(|open| Some(open.0) == transaction);
             let is_repeated = own.flat_map(|open| &open.1).any(|held| match held {
-                Held::Settle { places, .. } => places.iter().any(|place| named.contains(place)),
+                Held::Settle { indexes, .. } => {
+                    indexes.iter().any(|index| matching.contains(index))
+                }
                 Held::Send(_) => false,
             });
-            let is_settled = named.is_empty() || is_repeated;
-            // A strict dialect remembers no settled id, and sees only an open delivery that is misnamed.
+            let is_settled = matching.is_empty() || is_repeated;
+            // A strict dialect forgets settled ids, so it only diagnoses a wrong id for an unsettled delivery.
             let (id, reasons) = match self.version {
                 V1_2 => (&ids.ack, ["AckByMessageId(Ack)", "AckByMessageId(Nack)"]),
                 _ => (&ids.message_id, ["WrongSubscription(Ack)", "WrongSubscription(Nack)"]),
             };
-            let is_namesake = |it: &Made| is_open(it) && it.message_id.as_ref() == Some(id);
-            if named.is_empty() && !is_lenient && self.made.iter().any(is_namesake) {
-                return Outcome::Fault(reasons[usize::from(nack)], "unknown ack id");
+            let has_same_message_id =
+                |record: &DeliveryRecord| is_open(record) && record.message_id.as_ref() == Some(id);
+            if matching.is_empty() && !is_lenient && self.records.iter().any(has_same_message_id) {
+                return Outcome::Rejected(reasons[usize::from(nack)], "unknown ack id");
             }
-            return if is_settled && is_lenient { Outcome::Silent } else { UNKNOWN };
+            return if is_settled && is_lenient { Outcome::NoEvent } else { UNKNOWN_ACK_ID };
         };
-        let of = self.made[place].of;
+        let owner = self.records[index].owner;
         let is_cumulative =
-            self.subscriptions[of].mode == AckMode::Client && (!is_1_0 || is_lenient);
-        let is_covered = |it: &usize| {
-            let made = &self.made[*it];
-            *it == place || (is_cumulative && *it < place && made.of == of && is_open(made))
+            self.subscriptions[owner].mode == AckMode::Client && (!is_1_0 || is_lenient);
+        let is_covered = |other: &usize| {
+            let record = &self.records[*other];
+            *other == index
+                || (is_cumulative && *other < index && record.owner == owner && is_open(record))
         };
-        let places: Vec<_> = (0..self.made.len()).filter(is_covered).collect();
-        let held = Held::Settle { nack, of, places };
+        let indexes: Vec<_> = (0..self.records.len()).filter(is_covered).collect();
+        let held = Held::Settle { nack, owner, indexes };
         match transaction {
             Some(transaction) => self.hold(transaction, held),
-            None => Outcome::Told(self.carry_out(held)),
+            None => Outcome::Event(self.apply(held)),
         }
     }
 
-    /// The deliveries that answer to these ids on a version, the one that is meant first.
-    fn named(&self, version: Version, ids: &Ids) -> Vec<usize> {
-        let is_named = |place: &usize| {
-            let made = &self.made[*place];
+    /// Returns the indexes of the deliveries that match `ids` in `version`, best match first.
+    fn matching(&self, version: Version, ids: &Ids) -> Vec<usize> {
+        let is_match = |index: &usize| {
+            let record = &self.records[*index];
             match version {
-                V1_0 => made.message_id.as_ref() == Some(&ids.message_id),
+                V1_0 => record.message_id.as_ref() == Some(&ids.message_id),
                 V1_1 => {
-                    made.message_id.as_ref() == Some(&ids.message_id)
-                        && self.subscriptions[made.of].name == ids.subscription
+                    record.message_id.as_ref() == Some(&ids.message_id)
+                        && self.subscriptions[record.owner].name == ids.subscription
                 }
-                V1_2 => made.ack.as_ref() == Some(&ids.ack),
+                V1_2 => record.ack.as_ref() == Some(&ids.ack),
             }
         };
-        let mut named: Vec<_> = (0..self.made.len()).filter(is_named).collect();
+        let mut matching: Vec<_> = (0..self.records.len()).filter(is_match).collect();
         if version == V1_1 {
-            // The live subscription of that name before those that ended, the newest first.
-            let of = |place: &usize| self.made[*place].of;
-            named.sort_by_key(|place| {
-                (self.subscriptions[of(place)].has_ended, usize::MAX - of(place))
+            // Prefer the active subscription with that id, then the most recently ended one.
+            let owner = |index: &usize| self.records[*index].owner;
+            matching.sort_by_key(|index| {
+                (self.subscriptions[owner(index)].has_ended, usize::MAX - owner(index))
             });
         }
-        named
+        matching
     }
 
     fn hold(&mut self, transaction: u64, held: Held) -> Outcome {
-        if let Held::Settle { places, .. } = &held {
-            self.set(places, State::Held);
+        if let Held::Settle { indexes, .. } = &held {
+            self.set(indexes, State::Held);
         }
         let open = self.transactions.iter_mut().find(|open| open.0 == transaction);
         open.expect("an open transaction").1.push(held);
-        Outcome::Silent
+        Outcome::NoEvent
     }
 
-    fn carry_out(&mut self, held: Held) -> String {
+    fn apply(&mut self, held: Held) -> String {
         match held {
             Held::Send(body) => format!("SEND /sent {body:?}"),
-            Held::Settle { nack, of, places } => {
-                self.set(&places, State::Gone);
+            Held::Settle { nack, owner, indexes } => {
+                self.set(&indexes, State::Settled);
                 let command = if nack { "NACK" } else { "ACK" };
-                format!("{command} #{of} {:?}", self.numbers(&places))
+                format!("{command} #{owner} {:?}", self.numbers(&indexes))
             }
         }
     }
 
-    fn give_back(&mut self, held: Vec<Held>) {
+    fn undo(&mut self, held: Vec<Held>) {
         for held in held {
-            if let Held::Settle { places, .. } = held {
-                self.set(&places, State::Open);
+            if let Held::Settle { indexes, .. } = held {
+                self.set(&indexes, State::Open);
             }
         }
     }
 
     fn end(&mut self, transaction: u64) -> Vec<Held> {
-        let place = self.transactions.iter().position(|open| open.0 == transaction);
-        self.transactions.remove(place.expect("an open transaction")).1
+        let index = self.transactions.iter().position(|open| open.0 == transaction);
+        self.transactions.remove(index.expect("an open transaction")).1
     }
 
     fn abort_all(&mut self) {
         for (_, held) in core::mem::take(&mut self.transactions) {
-            self.give_back(held);
+            self.undo(held);
         }
     }
 
-    // ---- what the application does
+    // ---- calls of the application
 
-    /// Makes a delivery, or says why not.
+    /// Records a delivery, or returns the error that the server must return.
     pub fn deliver(
         &mut self,
-        of: usize,
+        owner: usize,
         number: u64,
         message_id: Option<&str>,
         ack_id: Option<&str>,
     ) -> Result<(), UsageError> {
-        let subscription = &self.subscriptions[of];
+        let subscription = &self.subscriptions[owner];
         if !subscription.is_confirmed || subscription.has_ended {
             return Err(UsageError::UnknownSubscription);
         }
         let ack_id = ack_id.filter(|_| self.version == V1_2);
         if subscription.mode == AckMode::Auto {
             let is_written = self.dialect.ack_in_auto == AckInAuto::Written && ack_id.is_some();
-            let mut there = self.made.iter().filter(|made| made.state != State::Gone);
-            let is_taken = is_written && there.any(|made| made.ack.as_deref() == ack_id);
-            self.consumed.extend(ack_id.filter(|_| is_written && !is_taken).map(ToOwned::to_owned));
+            let mut unsettled = self.records.iter().filter(|record| record.state != State::Settled);
+            let is_taken = is_written && unsettled.any(|record| record.ack.as_deref() == ack_id);
+            if is_written && !is_taken {
+                self.auto_ack_ids.extend(ack_id.map(ToOwned::to_owned));
+            }
             return if is_taken { Err(UsageError::DuplicateAckId) } else { Ok(()) };
         }
-        let mut there = self.made.iter().filter(|made| made.state != State::Gone);
-        let is_taken = |made: &Made| made.of == of && made.message_id.as_deref() == message_id;
-        if message_id.is_some() && there.clone().any(is_taken) {
+        let mut unsettled = self.records.iter().filter(|record| record.state != State::Settled);
+        let is_taken = |record: &DeliveryRecord| {
+            record.owner == owner && record.message_id.as_deref() == message_id
+        };
+        if message_id.is_some() && unsettled.clone().any(is_taken) {
             return Err(UsageError::DuplicateMessageId);
         }
-        if ack_id.is_some() && there.any(|made| made.ack.as_deref() == ack_id) {
+        if ack_id.is_some() && unsettled.any(|record| record.ack.as_deref() == ack_id) {
             return Err(UsageError::DuplicateAckId);
         }
-        self.made.push(Made {
+        self.records.push(DeliveryRecord {
             number,
-            of,
+            owner,
             message_id: message_id.map(ToOwned::to_owned),
             ack: ack_id.map(ToOwned::to_owned),
             state: State::Open,
@@ -378,47 +397,48 @@ impl Model {
         Ok(())
     }
 
-    /// The client has a message, and with it the ids that the session gave it.
+    /// Records the ids that the session generated, once the client has received the message.
     pub fn learn(&mut self, number: u64, ids: &Ids) {
-        if let Some(made) = self.made.iter_mut().find(|made| made.number == number) {
-            made.message_id = Some(ids.message_id.clone());
-            made.ack = Some(ids.ack.clone());
+        if let Some(record) = self.records.iter_mut().find(|record| record.number == number) {
+            record.message_id = Some(ids.message_id.clone());
+            record.ack = Some(ids.ack.clone());
         }
     }
 
-    /// Takes back the deliveries of a subscription that no transaction holds.
-    pub fn release(&mut self, of: usize) -> Vec<u64> {
-        self.subscriptions[of].is_released = self.subscriptions[of].has_ended;
-        let is_free = |place: &usize| self.made[*place].of == of && is_open(&self.made[*place]);
-        let places: Vec<_> = (0..self.made.len()).filter(is_free).collect();
-        self.set(&places, State::Gone);
-        self.numbers(&places)
+    /// Releases a subscription's deliveries, except those held by a transaction.
+    pub fn release(&mut self, owner: usize) -> Vec<u64> {
+        self.subscriptions[owner].is_released = self.subscriptions[owner].has_ended;
+        let is_free =
+            |index: &usize| self.records[*index].owner == owner && is_open(&self.records[*index]);
+        let indexes: Vec<_> = (0..self.records.len()).filter(is_free).collect();
+        self.set(&indexes, State::Settled);
+        self.numbers(&indexes)
     }
 
-    /// The session is over: all that is not settled, also by what was held.
+    /// Returns the deliveries that `Closed` must report: all unsettled ones, including held ones.
     pub fn close(&self) -> Vec<u64> {
-        let left = self.made.iter().filter(|made| made.state != State::Gone);
-        left.map(|made| made.number).collect()
+        let left = self.records.iter().filter(|record| record.state != State::Settled);
+        left.map(|record| record.number).collect()
     }
 
-    fn numbers(&self, places: &[usize]) -> Vec<u64> {
-        places.iter().map(|place| self.made[*place].number).collect()
+    fn numbers(&self, indexes: &[usize]) -> Vec<u64> {
+        indexes.iter().map(|index| self.records[*index].number).collect()
     }
 
-    fn set(&mut self, places: &[usize], state: State) {
-        if state == State::Gone {
-            self.gone.extend(self.numbers(places));
+    fn set(&mut self, indexes: &[usize], state: State) {
+        if state == State::Settled {
+            self.settled.extend(self.numbers(indexes));
         }
-        for place in places {
-            self.made[*place].state = state;
+        for index in indexes {
+            self.records[*index].state = state;
         }
     }
 }
 
-fn is_open(made: &Made) -> bool {
-    made.state == State::Open
+fn is_open(record: &DeliveryRecord) -> bool {
+    record.state == State::Open
 }
 
-fn told(words: String) -> Outcome {
-    Outcome::Told(words)
+fn event(description: String) -> Outcome {
+    Outcome::Event(description)
 }

@@ -1,14 +1,14 @@
 //! A simple and slow reference decoder, which the real one is compared with.
 //!
-//! It has all bytes at once and reads them one by one, from left to right. It reports the error that the
-//! earliest byte causes. An error in a header line is reported when its LF is read.
+//! It reads the whole input byte by byte, and reports the error that the earliest byte causes. An error
+//! in a header line is reported when its LF is read.
 
 use stomp_proto::codec::{DecodeError, DecodeErrorKind, MalformedHeader, Position};
 use stomp_proto::{Command, Version};
 
-use crate::decoding::{Item, Outcome, Plain, Setup};
+use crate::decoding::{Item, Outcome, PlainFrame, Setup};
 
-/// What becomes of `bytes`.
+/// Decodes `bytes`.
 pub fn decode(bytes: &[u8], setup: &Setup) -> Outcome {
     let mut reader = Reader { bytes, setup, at: 0, eols: 0 };
     let mut items = Vec::new();
@@ -37,10 +37,10 @@ pub fn decode(bytes: &[u8], setup: &Setup) -> Outcome {
     }
 }
 
-/// Why nothing more is read.
+/// The reason that decoding stopped.
 enum Stop {
     NeedMore,
-    /// What is wrong, and at which byte.
+    /// An error at the byte with index `at`.
     Failed {
         kind: DecodeErrorKind,
         at: usize,
@@ -51,7 +51,7 @@ fn fail<T>(kind: DecodeErrorKind, at: usize) -> Result<T, Stop> {
     Err(Stop::Failed { kind, at })
 }
 
-/// Where in its frame the byte at `at` is: line by line from the start, the command line first.
+/// Returns the position of byte `at` within its frame.
 fn position(frame: &[u8], at: usize) -> Position {
     let (mut start, mut number) = (0, 0);
     for line in frame.split_inclusive(|byte| *byte == b'\n') {
@@ -64,16 +64,16 @@ fn position(frame: &[u8], at: usize) -> Position {
         }
         (start, number) = (end, number + 1);
     }
-    place(frame.get(start..at).unwrap_or_default(), number)
+    position_in_line(frame.get(start..at).unwrap_or_default(), number)
 }
 
-/// Behind those bytes of a line.
-fn place(before: &[u8], line: usize) -> Position {
+/// Returns the position that follows the bytes `before` in line number `line`.
+fn position_in_line(before: &[u8], line: usize) -> Position {
     let byte = before.len() + 1;
     if line == 0 {
         return Position::CommandLine { byte };
     }
-    // The names of the STOMP texts. Any other could be a part of a secret.
+    // Only the specification's header names are reported. Any other name could be part of a secret.
     let names = "accept-version ack content-length content-type destination heart-beat host id login \
         message message-id passcode receipt receipt-id selector server session subscription \
         transaction version";
@@ -85,9 +85,9 @@ fn place(before: &[u8], line: usize) -> Position {
 struct Reader<'a> {
     bytes: &'a [u8],
     setup: &'a Setup,
-    /// The byte that is read next.
+    /// The index of the next byte.
     at: usize,
-    /// Line ends in a row before a version is set.
+    /// Consecutive line endings, which are limited until a version is set.
     eols: usize,
 }
 
@@ -100,7 +100,7 @@ impl Reader<'_> {
         self.setup.version
     }
 
-    /// What comes next; `None`: a NUL between frames.
+    /// Reads the next item. Returns `None` for a NUL between frames.
     fn item(&mut self) -> Result<Option<Item>, Stop> {
         let start = self.at;
         match self.byte()? {
@@ -131,7 +131,7 @@ impl Reader<'_> {
         }
     }
 
-    fn frame(&mut self) -> Result<Plain, Stop> {
+    fn frame(&mut self) -> Result<PlainFrame, Stop> {
         let start = self.at;
         let command = self.command(start)?;
         let mut head = Head { command, headers: Vec::new(), malformed: Vec::new(), length: None };
@@ -144,7 +144,7 @@ impl Reader<'_> {
             self.header(&mut head, &line, line_start)?;
         }
         let body = self.body(command, head.length)?;
-        Ok(Plain { command, headers: head.headers, malformed: head.malformed, body })
+        Ok(PlainFrame { command, headers: head.headers, malformed: head.malformed, body })
     }
 
     /// Takes a byte of the head that starts at `start`.
@@ -198,11 +198,11 @@ impl Reader<'_> {
         Ok(line)
     }
 
-    /// Judges a header line: its form, then the number of lines, then `content-length`.
+    /// Checks a header line: its syntax, then the number of lines, then `content-length`.
     fn header(&self, head: &mut Head, line: &[u8], start: usize) -> Result<(), Stop> {
-        let sound = self.split(head.command, line);
+        let parsed = self.split(head.command, line);
         let keeps = self.setup.config.malformed_header == MalformedHeader::Keep;
-        if let (Err((kind, at)), false) = (&sound, keeps) {
+        if let (Err((kind, at)), false) = (&parsed, keeps) {
             return fail(*kind, start + at);
         }
         let limit = self.setup.config.limits.max_headers;
@@ -212,14 +212,14 @@ impl Reader<'_> {
         if let Some(value) = line.strip_prefix(b"content-length:") {
             self.content_length(head, value, start + b"content-length:".len())?;
         }
-        match sound {
+        match parsed {
             Ok(header) => head.headers.push(header),
             Err(_) => head.malformed.push(line.to_vec()),
         }
         Ok(())
     }
 
-    /// The name and value of a header line, or what is wrong with it and where.
+    /// Returns the name and value of a header line, or the error and its offset in the line.
     fn split(
         &self,
         command: Command,
@@ -250,7 +250,7 @@ impl Reader<'_> {
         Ok((name, value))
     }
 
-    /// `text` without its escapes, or where one is that means nothing.
+    /// Returns `text` unescaped, or the offset of an invalid escape.
     fn unescape(&self, command: Command, text: &str) -> Result<String, usize> {
         let exempt = matches!(command, Command::Connect | Command::Stomp | Command::Connected);
         let version = self.version().filter(|version| *version != Version::V1_0 && !exempt);
@@ -275,7 +275,7 @@ impl Reader<'_> {
         Ok(plain)
     }
 
-    /// Takes a `content-length` into account, the value of which stands at `at`.
+    /// Checks and records a `content-length` whose value starts at offset `at`.
     fn content_length(&self, head: &mut Head, value: &[u8], at: usize) -> Result<(), Stop> {
         let keeps = self.setup.config.malformed_header == MalformedHeader::Keep;
         if keeps && head.length.is_some() {
@@ -290,7 +290,7 @@ impl Reader<'_> {
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return fail(DecodeErrorKind::InvalidContentLength, at);
         }
-        // Digits that are no number are too many of them.
+        // Parsing can only fail by overflow here.
         let bytes = digits.parse().unwrap_or(u64::MAX);
         match head.length {
             Some((first, _)) if first != bytes => {
@@ -304,7 +304,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Takes the body and the NUL behind it.
+    /// Reads the body and its terminating NUL.
     fn body(&mut self, command: Command, length: Option<(u64, usize)>) -> Result<Vec<u8>, Stop> {
         let may_have_body = matches!(command, Command::Send | Command::Message | Command::Error);
         let limits = &self.setup.config.limits;
@@ -312,7 +312,7 @@ impl Reader<'_> {
             None if command != Command::Error => limits.max_connect_head_len,
             _ => limits.max_body_len,
         };
-        let counted = length.filter(|_| may_have_body);
+        let counted = if may_have_body { length } else { None };
         if let Some((bytes, at)) = counted {
             if bytes > limit as u64 {
                 return fail(DecodeErrorKind::BodyTooLong { limit }, at);
@@ -345,11 +345,11 @@ impl Reader<'_> {
     }
 }
 
-/// A head as far as it was read.
+/// The part of a head that has been read.
 struct Head {
     command: Command,
     headers: Vec<(String, String)>,
     malformed: Vec<Vec<u8>>,
-    /// The first `content-length`, and where its value stands.
+    /// The first `content-length`, and the offset of its value.
     length: Option<(u64, usize)>,
 }

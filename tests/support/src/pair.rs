@@ -1,4 +1,4 @@
-//! Both ends of a session, the network between them, and a clock that moves on request.
+//! A client and a server, connected by a simulated network, on a virtual clock.
 
 use core::time::Duration;
 
@@ -14,14 +14,13 @@ use crate::pipe::{CHUNKINGS, Chunking, Cut, Pipe};
 
 /// What happens to one direction when the other is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Other {
-    /// Nothing: its bytes arrive.
-    Stays,
-    /// It is cut too, and its reader learns it so much later than the other one.
-    Ends(Cut, Duration),
+pub enum OtherDirection {
+    /// It keeps delivering bytes.
+    StaysOpen,
+    /// It is cut too, after this delay.
+    Cut(Cut, Duration),
 }
 
-/// How a pair is set up.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub version: Version,
@@ -31,12 +30,12 @@ pub struct Setup {
     /// The dialect of `server`, which cannot be read back from it.
     pub dialect: Dialect,
     pub accept: ConnectResponse,
-    /// From the client to the server, and back.
+    /// The latency from client to server, and from server to client.
     pub latencies: [Duration; 2],
-    /// The bytes that fit into the sockets of each direction.
+    /// The size of the socket buffers in each direction, in bytes.
     pub capacity: usize,
     /// What happens to the other direction when one is cut.
-    pub other: Other,
+    pub other: OtherDirection,
 }
 
 impl Setup {
@@ -50,7 +49,7 @@ impl Setup {
             accept: ConnectResponse::new("s1"),
             latencies: [ms(20), ms(30)],
             capacity: 64 << 10,
-            other: Other::Stays,
+            other: OtherDirection::StaysOpen,
         }
     }
 
@@ -75,7 +74,7 @@ impl Setup {
         Self { client: self.client.heart_beat(client), accept, ..self }
     }
 
-    /// Both ends have these limits on their inbox and outbox.
+    /// Sets these inbox and outbox limits on both ends.
     pub fn buffers(self, max_inbox_len: usize, max_outbox_len: usize) -> Self {
         let limits = || Limits { max_inbox_len, max_outbox_len, ..Limits::SERVER };
         Self { client: self.client.limits(limits()), server: self.server.limits(limits()), ..self }
@@ -84,9 +83,9 @@ impl Setup {
     /// A pair with CONNECT still to be written.
     pub fn start(self) -> Pair {
         let now = Duration::ZERO;
-        let client = Client::new(self.client.clone(), now).expect("a sound configuration");
+        let client = Client::new(self.client.clone(), now).expect("a valid configuration");
         let server = Server::new(self.server.clone(), now);
-        let [up, down] = self.wires();
+        let [up, down] = self.pipes();
         let (broker, app) = (BrokerApp::new(self.accept.clone()), ClientApp::default());
         let (client_driver, server_driver) = (Driver::NEW, Driver::NEW);
         Pair {
@@ -103,31 +102,33 @@ impl Setup {
         }
     }
 
-    /// A pair that is connected, without events or bytes that were not taken.
+    /// Returns a connected pair, with the events and bytes of the handshake already taken.
     pub fn connected(self) -> Pair {
         let version = self.version;
         let mut pair = self.start();
         pair.drive();
         assert_eq!(pair.broker.events(), [format!("CONNECT {version}")]);
         assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
-        pair.take_all();
+        pair.clear_history();
         pair
     }
 
-    fn wires(&self) -> [Pipe; 2] {
+    fn pipes(&self) -> [Pipe; 2] {
         self.latencies.map(|latency| Pipe::new(latency, self.capacity, self.chunking))
     }
 }
 
-/// Cuts one direction if the other was cut and the setup says so.
-fn cut_with(one: &Pipe, other: &mut Pipe, then: Other) {
-    match (one.end().filter(|_| one.is_cut()), then) {
-        (Some(end), Other::Ends(cut, later)) if !other.is_cut() => other.cut_at(end + later, cut),
+/// Applies `then` to the `other` direction once `one` has been cut.
+fn cut_with(one: &Pipe, other: &mut Pipe, then: OtherDirection) {
+    match (one.end(), then) {
+        (Some(end), OtherDirection::Cut(cut, later)) if one.is_cut() && !other.is_cut() => {
+            other.cut_at(end + later, cut)
+        }
         _ => {}
     }
 }
 
-/// Both ends of a session.
+/// A client and a server, their applications, and the connection between them.
 #[derive(Debug)]
 pub struct Pair {
     pub setup: Setup,
@@ -136,9 +137,9 @@ pub struct Pair {
     pub client_driver: Driver,
     pub server: Server<Duration, u64>,
     pub server_driver: Driver,
-    /// The application behind the client.
+    /// The client's application.
     pub app: ClientApp,
-    /// The application behind the server.
+    /// The server's application.
     pub broker: BrokerApp,
     /// From the client to the server.
     pub up: Pipe,
@@ -147,7 +148,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Both ends take a turn. `false`: neither had anything to do.
+    /// Runs each driver once. Returns whether either made progress.
     pub fn turn(&mut self) -> bool {
         let Self { client, client_driver, app, up, down, now, .. } = self;
         app.start_turn();
@@ -160,7 +161,7 @@ impl Pair {
         client_was_busy || server_was_busy
     }
 
-    /// Runs until nothing is under way.
+    /// Runs until no bytes are in flight.
     pub fn drive(&mut self) {
         loop {
             if self.turn() {
@@ -172,7 +173,7 @@ impl Pair {
         }
     }
 
-    /// Runs for that long.
+    /// Runs for `time` on the virtual clock.
     pub fn run_for(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
@@ -192,15 +193,15 @@ impl Pair {
         self.client_driver.is_finished() && self.server_driver.is_finished()
     }
 
-    /// Takes all events and all bytes that were written.
-    pub fn take_all(&mut self) {
+    /// Discards the events and written bytes recorded so far.
+    pub fn clear_history(&mut self) {
         self.app.events();
         self.broker.events();
         self.up.take_written();
         self.down.take_written();
     }
 
-    /// When an end that wants to read will find something to read.
+    /// Returns when input next arrives at an end that wants to read.
     fn next_arrival(&self) -> Option<Duration> {
         let up = self.up.next_arrival().filter(|_| self.server_driver.wants_read());
         let down = self.down.next_arrival().filter(|_| self.client_driver.wants_read());
@@ -212,20 +213,21 @@ impl Pair {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Loses the connection with everything that was under way; both ends notice.
-    pub fn lose(&mut self) {
-        self.up.fall_silent();
-        self.down.fall_silent();
+    /// Drops the connection and all bytes in flight, and reports the loss to both ends.
+    pub fn lose_connection(&mut self) {
+        self.up.discard_silently();
+        self.down.discard_silently();
         self.client.handle_lost();
         self.server.handle_lost();
     }
 
     /// Reconnects the client, to a new server.
     pub fn reconnect(&mut self, client: ClientConfig) {
-        self.client.reconnect(client, self.now).expect("a sound configuration");
+        self.client.reconnect(client, self.now).expect("a valid configuration");
         self.server = Server::new(self.setup.server.clone(), self.now);
-        (self.client_driver, self.server_driver) = (Driver::NEW, Driver::NEW);
-        [self.up, self.down] = self.setup.wires();
+        self.client_driver = Driver::NEW;
+        self.server_driver = Driver::NEW;
+        [self.up, self.down] = self.setup.pipes();
         self.broker.start_session();
         self.app.start_session();
     }
@@ -247,8 +249,8 @@ impl Drop for Pair {
         if std::thread::panicking() {
             let Self { setup: Setup { version, chunking, .. }, now, app, broker, .. } = self;
             eprintln!("in {version} under {chunking:?} at {now:?}: {app:?}, {broker:?}");
-            for (arrow, wire) in [('>', &self.up), ('<', &self.down)] {
-                let record = wire.record();
+            for (arrow, pipe) in [('>', &self.up), ('<', &self.down)] {
+                let record = pipe.record();
                 eprintln!("{arrow} {}", record[record.len().saturating_sub(2000)..].escape_ascii());
             }
         }

@@ -1,4 +1,4 @@
-//! A peer of a client that stops at a chosen point of a session, in a chosen way.
+//! A scripted broker on a real socket. It runs a session up to a chosen stage, then closes in a chosen way.
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
@@ -6,12 +6,12 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use socket2::SockRef;
 
-/// Longer than any program may take for anything.
+/// The timeout for any single step. Only a hanging test reaches it.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// How far the peer goes.
+/// The stage of the session at which the peer stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Point {
+pub enum SessionStage {
     Accepted,
     ConnectRead,
     Connected,
@@ -19,25 +19,31 @@ pub enum Point {
     MidFrame,
 }
 
-/// What the peer does there.
+/// The way in which the peer stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leave {
+pub enum CloseKind {
     /// Closes its socket.
     Close,
     /// Closes its socket with a reset.
     Reset,
-    /// Ends its stream and keeps the socket.
+    /// Shuts down its write side and keeps the socket.
     HalfClose,
     /// Neither reads nor writes any more, and keeps the socket.
     Silence,
 }
 
-pub const POINTS: [Point; 5] =
-    [Point::Accepted, Point::ConnectRead, Point::Connected, Point::SendRead, Point::MidFrame];
+pub const SESSION_STAGES: [SessionStage; 5] = [
+    SessionStage::Accepted,
+    SessionStage::ConnectRead,
+    SessionStage::Connected,
+    SessionStage::SendRead,
+    SessionStage::MidFrame,
+];
 
-pub const LEAVES: [Leave; 4] = [Leave::Close, Leave::Reset, Leave::HalfClose, Leave::Silence];
+pub const CLOSE_KINDS: [CloseKind; 4] =
+    [CloseKind::Close, CloseKind::Reset, CloseKind::HalfClose, CloseKind::Silence];
 
-/// What a broker that agrees on heart-beats answers to CONNECT.
+/// A CONNECTED frame that agrees to heart-beats.
 pub const CONNECTED: &[u8] = b"CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 
 /// Both ends of a connection.
@@ -46,41 +52,41 @@ pub fn sockets() -> (TcpStream, TcpStream) {
     (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0)
 }
 
-/// Plays the broker up to `point`.
-pub fn play(socket: &mut TcpStream, point: Point) -> io::Result<()> {
+/// Acts as the broker until the session reaches `stage`.
+pub fn play(socket: &mut TcpStream, stage: SessionStage) -> io::Result<()> {
     socket.set_read_timeout(Some(LIMIT))?;
-    if point >= Point::ConnectRead {
+    if stage >= SessionStage::ConnectRead {
         assert!(read_frame(socket)?.starts_with("CONNECT\n"));
     }
-    if point >= Point::Connected {
+    if stage >= SessionStage::Connected {
         socket.write_all(CONNECTED)?;
     }
-    if point >= Point::SendRead {
+    if stage >= SessionStage::SendRead {
         assert!(read_frame(socket)?.starts_with("SEND\n"));
     }
-    if point >= Point::MidFrame {
+    if stage >= SessionStage::MidFrame {
         socket.write_all(b"RECEIPT\nreceip")?;
     }
     Ok(())
 }
 
-/// Leaves; the socket, if the peer keeps it.
-pub fn leave(socket: TcpStream, how: Leave) -> io::Result<Option<TcpStream>> {
+/// Stops in the given way. Returns the socket if it must stay open.
+pub fn close_as(socket: TcpStream, how: CloseKind) -> io::Result<Option<TcpStream>> {
     match how {
-        Leave::Close => Ok(None),
-        Leave::Reset => {
+        CloseKind::Close => Ok(None),
+        CloseKind::Reset => {
             SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
             Ok(None)
         }
-        Leave::HalfClose => {
+        CloseKind::HalfClose => {
             socket.shutdown(Shutdown::Write)?;
             Ok(Some(socket))
         }
-        Leave::Silence => Ok(Some(socket)),
+        CloseKind::Silence => Ok(Some(socket)),
     }
 }
 
-/// Reads up to the NUL of a frame, byte by byte; heart-beats before it are left out.
+/// Reads one frame byte by byte, skipping heart-beats. The result omits the NUL.
 pub fn read_frame(socket: &mut impl Read) -> io::Result<String> {
     let (mut frame, mut byte) = (Vec::new(), [0]);
     loop {
@@ -93,7 +99,7 @@ pub fn read_frame(socket: &mut impl Read) -> io::Result<String> {
     }
 }
 
-/// Reads what is left; the other end must have ended its stream or dropped its socket.
+/// Reads the remaining input, and asserts that the other end has shut down or closed its socket.
 pub fn assert_ended(socket: &mut TcpStream) {
     // macOS refuses to set options on a socket that was reset. Reading it does not block.
     if let Err(error) = socket.set_read_timeout(Some(Duration::from_secs(10))) {
@@ -106,27 +112,28 @@ pub fn assert_ended(socket: &mut TcpStream) {
     }
 }
 
-/// Asserts that this is how a session ends whose peer has left so.
-pub fn assert_reason(reason: &str, point: Point, how: Leave, case: &str) {
+/// Asserts that `reason` is the right close reason for a peer that stopped this way at `stage`.
+pub fn assert_reason(reason: &str, stage: SessionStage, how: CloseKind, case: &str) {
     const EOF: &str = "peer closed the connection";
-    // The end of a stream in the middle of a frame.
-    const CUT_OFF: &str = "protocol error: stream ended inside a frame";
+    const TRUNCATED: &str = "protocol error: stream ended inside a frame";
     const LOST: &str = "connection was lost";
     let reasons: &[&str] = match how {
-        Leave::Close | Leave::HalfClose if point == Point::MidFrame => &[CUT_OFF],
+        CloseKind::Close | CloseKind::HalfClose if stage == SessionStage::MidFrame => &[TRUNCATED],
         // A socket that is closed with input unread resets the connection.
-        Leave::Close => &[EOF, LOST],
-        Leave::Reset => &[LOST],
-        Leave::HalfClose => &[EOF],
-        Leave::Silence if point < Point::Connected => {
+        CloseKind::Close => &[EOF, LOST],
+        CloseKind::Reset => &[LOST],
+        CloseKind::HalfClose => &[EOF],
+        CloseKind::Silence if stage < SessionStage::Connected => {
             &["peer timed out (see connect_timeout, disconnect_timeout or write_timeout)"]
         }
-        Leave::Silence => &["heart-beat timeout: the peer sent nothing within the agreed interval"],
+        CloseKind::Silence => {
+            &["heart-beat timeout: the peer sent nothing within the agreed interval"]
+        }
     };
-    assert!(reasons.iter().any(|it| reason.starts_with(it)), "{case}: {reason}");
+    assert!(reasons.iter().any(|prefix| reason.starts_with(prefix)), "{case}: {reason}");
 }
 
-/// An output that fails in one way.
+/// A writer that always fails with this kind of error.
 pub struct Failing(pub io::ErrorKind);
 
 impl Write for Failing {

@@ -1,5 +1,4 @@
-//! One direction of a connection: latency, sockets of bounded size, how much a read takes, and how the
-//! connection is cut.
+//! One direction of a simulated connection, with latency, bounded buffers, chunked reads and failures.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -7,10 +6,10 @@ use core::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use stomp_proto::Outbox;
 
-use crate::pace::Pace;
+use crate::heart_beat_check::HeartBeatCheck;
 use crate::rng::Rng;
 
-/// How the stream is cut into reads.
+/// How the stream is split into reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Chunking {
     /// A read takes everything that has arrived.
@@ -37,7 +36,7 @@ pub enum Read {
     Nothing,
 }
 
-/// What the reader of a stream that is cut sees.
+/// What the reader sees when the stream is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
     /// The end of the stream, as if the writer had ended it.
@@ -48,41 +47,41 @@ pub enum Cut {
     Silence,
 }
 
-/// What becomes of the bytes that are written.
+/// What happens to bytes that are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum WriteOutcome {
     /// They arrive.
     Arrive,
-    /// They are lost, and neither end sees it.
+    /// They are lost, and neither end notices.
     Lost,
     /// They cannot be written: the reader has closed its socket.
     Refused,
 }
 
-/// How many writes fit into the queue of a pipe that is idle.
+/// The capacity, in writes, that an idle pipe's queue keeps.
 const IDLE_CAPACITY: usize = 8;
 
 /// One direction of a connection.
 ///
-/// Invariant: `waiting` is the number of bytes in `under_way`.
+/// Invariant: `waiting` is the number of bytes in `in_flight`.
 #[derive(Debug)]
 pub struct Pipe {
     pub latency: Duration,
-    /// What is added to the latency at most, at random.
+    /// The maximum random delay added to the latency.
     jitter: Duration,
-    /// How many bytes may be under way or wait to be read: the buffers of both sockets together.
+    /// The maximum number of unread bytes. It models the buffers of both sockets.
     pub capacity: usize,
-    /// The stream ends after so many bytes, whatever is written.
+    /// The stream is cut after this many bytes.
     pub cut: Option<usize>,
-    /// What the reader sees then.
-    pub cut_is: Cut,
+    /// What the reader sees at the cut.
+    pub cut_kind: Cut,
     /// Checks the heart-beats, if it is set.
-    pub pace: Option<Pace>,
+    pub heart_beat_check: Option<HeartBeatCheck>,
     chunking: Chunking,
     rng: Rng,
-    fate: Fate,
-    /// With the time at which they arrive.
-    under_way: VecDeque<(Duration, Bytes)>,
+    write_outcome: WriteOutcome,
+    /// Unread writes, each with its arrival time.
+    in_flight: VecDeque<(Duration, Bytes)>,
     waiting: usize,
     /// When the end of the stream arrives.
     end: Option<Duration>,
@@ -93,7 +92,7 @@ pub struct Pipe {
     /// When bytes were last read.
     last_read: Duration,
     /// Whether the reader has left input unread, or the writer could not write everything.
-    is_held_up: bool,
+    is_stalled: bool,
     /// All bytes that were written, unless they are not recorded.
     record: Option<Vec<u8>>,
     /// How much of the record [`take_written`](Self::take_written) has returned.
@@ -108,19 +107,19 @@ impl Pipe {
             jitter: Duration::ZERO,
             capacity,
             cut: None,
-            cut_is: Cut::End,
-            pace: None,
+            cut_kind: Cut::End,
+            heart_beat_check: None,
             chunking,
             rng: Rng::new(seed),
-            fate: Fate::Arrive,
-            under_way: VecDeque::with_capacity(IDLE_CAPACITY),
+            write_outcome: WriteOutcome::Arrive,
+            in_flight: VecDeque::with_capacity(IDLE_CAPACITY),
             waiting: 0,
             end: None,
             end_was_read: false,
             written: 0,
             read: 0,
             last_read: Duration::ZERO,
-            is_held_up: false,
+            is_stalled: false,
             record: Some(Vec::new()),
             taken: 0,
         }
@@ -128,11 +127,12 @@ impl Pipe {
 
     /// Adds at most `jitter` to the latency of each write.
     pub fn jitter(mut self, jitter: Duration, seed: u64) -> Self {
-        (self.jitter, self.rng) = (jitter, Rng::new(seed));
+        self.jitter = jitter;
+        self.rng = Rng::new(seed);
         self
     }
 
-    /// Keeps no record of what is written, which would take memory for as long as the pipe lives.
+    /// Disables the record of written bytes, which grows without bound.
     pub fn without_record(mut self) -> Self {
         self.record = None;
         self
@@ -140,20 +140,20 @@ impl Pipe {
 
     // ---- the writer
 
-    /// Writes as much as the sockets take; how much that was. `None`: the socket is broken.
+    /// Writes as much as fits, and returns the number of bytes. Returns `None` if the socket is broken.
     pub fn write(&mut self, outbox: &mut Outbox, now: Duration) -> Option<usize> {
         let len = outbox.remaining();
-        if self.fate == Fate::Refused && len > 0 {
+        if self.write_outcome == WriteOutcome::Refused && len > 0 {
             return None;
         }
         let count = len.min(self.capacity.saturating_sub(self.waiting));
         let is_beat = len == 1 && outbox.chunk() == b"\n";
-        if let Some(pace) = self.pace.as_mut().filter(|_| len > 0) {
+        if let Some(check) = self.heart_beat_check.as_mut().filter(|_| len > 0) {
             if count > 0 {
-                pace.check_write(is_beat, now);
+                check.check_write(is_beat, now);
             }
-            pace.set_blocked(count < len);
-            self.is_held_up |= count < len;
+            check.set_blocked(count < len);
+            self.is_stalled |= count < len;
         }
         if count > 0 {
             // A heart-beat needs no allocation.
@@ -173,7 +173,7 @@ impl Pipe {
 
     /// Ends the stream after what was written.
     pub fn shut_down(&mut self, now: Duration) {
-        if self.end.is_none() && self.fate == Fate::Arrive {
+        if self.end.is_none() && self.write_outcome == WriteOutcome::Arrive {
             self.end = Some(self.arrival(now));
         }
     }
@@ -185,16 +185,16 @@ impl Pipe {
         let until_cut = self.cut.map_or(usize::MAX, |cut| cut.saturating_sub(self.written));
         self.written += bytes.len();
         bytes.truncate(until_cut);
-        if self.fate == Fate::Arrive && self.end.is_none() && !bytes.is_empty() {
+        if self.write_outcome == WriteOutcome::Arrive && self.end.is_none() && !bytes.is_empty() {
             let arrival = self.arrival(now);
             self.waiting += bytes.len();
-            self.under_way.push_back((arrival, bytes));
+            self.in_flight.push_back((arrival, bytes));
         }
     }
 
-    /// When what is written now arrives: never before what was written earlier.
+    /// Returns the arrival time of a write made now. Writes never overtake each other.
     fn arrival(&mut self, now: Duration) -> Duration {
-        let last = self.under_way.back().map_or(Duration::ZERO, |(at, _)| *at);
+        let last = self.in_flight.back().map_or(Duration::ZERO, |(at, _)| *at);
         let jitter = u64::try_from(self.jitter.as_millis()).expect("small");
         let jitter = if jitter == 0 { 0 } else { self.rng.below(jitter + 1) };
         last.max(now + self.latency + Duration::from_millis(jitter))
@@ -202,9 +202,9 @@ impl Pipe {
 
     // ---- the reader
 
-    /// Takes what one read takes.
+    /// Performs one read.
     pub fn read(&mut self, now: Duration) -> Read {
-        let Some((at, bytes)) = self.under_way.front_mut() else {
+        let Some((at, bytes)) = self.in_flight.front_mut() else {
             if self.next_arrival().is_none_or(|at| at > now) {
                 return Read::Nothing;
             }
@@ -224,89 +224,89 @@ impl Pipe {
         };
         let mut chunk = bytes.split_to(count);
         if bytes.is_empty() {
-            self.under_way.pop_front();
+            self.in_flight.pop_front();
         }
-        if self.chunking == Chunking::Whole && !self.under_way.is_empty() {
-            chunk = self.with_the_rest(chunk, now);
+        if self.chunking == Chunking::Whole && !self.in_flight.is_empty() {
+            chunk = self.append_arrived(chunk, now);
         }
         self.waiting -= chunk.len();
         self.read += chunk.len();
-        let was_held_up = core::mem::take(&mut self.is_held_up);
-        if let Some(pace) = self.pace.filter(|_| !was_held_up) {
-            pace.check_read(self.last_read, self.jitter, now);
+        let was_stalled = core::mem::take(&mut self.is_stalled);
+        if let Some(check) = self.heart_beat_check.filter(|_| !was_stalled) {
+            check.check_read(self.last_read, self.jitter, now);
         }
         self.last_read = now;
         Read::Bytes(chunk)
     }
 
-    fn with_the_rest(&mut self, first: Bytes, now: Duration) -> Bytes {
+    fn append_arrived(&mut self, first: Bytes, now: Duration) -> Bytes {
         let mut all = BytesMut::from(first);
-        while self.under_way.front().is_some_and(|(at, _)| *at <= now) {
-            let (_, bytes) = self.under_way.pop_front().expect("there is one");
+        while self.in_flight.front().is_some_and(|(at, _)| *at <= now) {
+            let (_, bytes) = self.in_flight.pop_front().expect("a front entry");
             all.extend_from_slice(&bytes);
         }
         all.freeze()
     }
 
-    /// The reader does not read now.
+    /// Records that the reader is not reading, which excuses a gap between reads.
     pub fn leave_unread(&mut self) {
-        self.is_held_up = true;
+        self.is_stalled = true;
     }
 
     /// The reader closes its socket.
     pub fn close(&mut self) {
-        self.drop_under_way();
-        self.fate = Fate::Refused;
+        self.drop_in_flight();
+        self.write_outcome = WriteOutcome::Refused;
     }
 
     // ---- the network
 
-    /// From here on nothing arrives, and neither end sees it.
-    pub fn fall_silent(&mut self) {
-        self.drop_under_way();
-        self.fate = Fate::Lost;
+    /// Discards all unread and future bytes, without either end noticing.
+    pub fn discard_silently(&mut self) {
+        self.drop_in_flight();
+        self.write_outcome = WriteOutcome::Lost;
         self.end = self.end.filter(|_| self.end_was_read);
     }
 
-    /// Cuts the stream at that time: what is written from here on, and what would have arrived later,
-    /// does not arrive.
+    /// Cuts the stream at time `at`. Future writes are lost, as are bytes that would arrive after `at`.
     pub fn cut_at(&mut self, at: Duration, cut: Cut) {
-        (self.cut, self.cut_is) = (Some(self.written), cut);
+        self.cut = Some(self.written);
+        self.cut_kind = cut;
         self.end = Some(self.end.map_or(at, |end| end.min(at)));
-        self.under_way.retain(|(arrival, _)| *arrival <= at);
-        self.waiting = self.under_way.iter().map(|(_, bytes)| bytes.len()).sum();
+        self.in_flight.retain(|(arrival, _)| *arrival <= at);
+        self.waiting = self.in_flight.iter().map(|(_, bytes)| bytes.len()).sum();
     }
 
-    /// Cuts the stream now: half of what is under way arrives.
+    /// Cuts the stream now, so that only half of the bytes in flight arrive.
     pub fn cut_in_half(&mut self, now: Duration, cut: Cut) {
         let mut left = self.waiting / 2;
-        for (_, bytes) in &mut self.under_way {
+        for (_, bytes) in &mut self.in_flight {
             bytes.truncate(left);
             left -= bytes.len();
         }
-        self.under_way.retain(|(_, bytes)| !bytes.is_empty());
+        self.in_flight.retain(|(_, bytes)| !bytes.is_empty());
         let at = self.arrival(now);
         self.cut_at(at, cut);
     }
 
-    fn drop_under_way(&mut self) {
-        self.under_way.clear();
+    fn drop_in_flight(&mut self) {
+        self.in_flight.clear();
         self.waiting = 0;
     }
 
-    // ---- what a test asks
+    // ---- queries
 
-    /// Whether a read that takes everything finds the end after it.
-    pub fn is_at_its_end(&self, now: Duration) -> bool {
-        let is_next = self.under_way.is_empty() && self.chunking == Chunking::Whole;
+    /// Whether the next read returns the end of the stream. Only `Chunking::Whole` reports this.
+    pub fn is_end_next(&self, now: Duration) -> bool {
+        let is_next = self.in_flight.is_empty() && self.chunking == Chunking::Whole;
         is_next && self.next_arrival().is_some_and(|at| at <= now)
     }
 
-    /// When there is something to read next; the end of the stream is something to read.
+    /// Returns when the next bytes, or the end of the stream, can be read.
     pub fn next_arrival(&self) -> Option<Duration> {
-        let is_silent = self.is_cut() && self.cut_is == Cut::Silence;
+        let is_silent = self.is_cut() && self.cut_kind == Cut::Silence;
         let end = self.end.filter(|_| !is_silent && !self.end_was_read);
-        self.under_way.front().map(|(at, _)| *at).or(end)
+        self.in_flight.front().map(|(at, _)| *at).or(end)
     }
 
     /// The bytes that were written since the last call, as text.
@@ -336,14 +336,14 @@ impl Pipe {
         self.last_read
     }
 
-    /// How many bytes are under way or wait to be read.
+    /// How many bytes were written but not yet read.
     pub fn waiting(&self) -> usize {
         self.waiting
     }
 
     /// Whether the reader has closed its socket.
     pub fn is_closed(&self) -> bool {
-        self.fate == Fate::Refused
+        self.write_outcome == WriteOutcome::Refused
     }
 
     /// Whether the stream was cut.
@@ -353,7 +353,7 @@ impl Pipe {
 
     /// Whether the reader finds a broken socket after what arrives.
     pub fn is_reset(&self) -> bool {
-        self.is_cut() && self.cut_is == Cut::Reset
+        self.is_cut() && self.cut_kind == Cut::Reset
     }
 
     /// When the end arrives, or would arrive if the reader could see it.
@@ -366,9 +366,12 @@ impl Pipe {
         self.end_was_read
     }
 
-    /// Checks that only heart-beats are under way, and frees the memory that was needed for more.
-    pub fn rest(&mut self) {
-        assert!(self.under_way.iter().all(|(_, bytes)| bytes == "\n"), "bytes are under way");
-        self.under_way.shrink_to(IDLE_CAPACITY);
+    /// Asserts that only heart-beats are in flight, and frees the queue's spare capacity.
+    pub fn shrink_when_idle(&mut self) {
+        assert!(
+            self.in_flight.iter().all(|(_, bytes)| bytes == "\n"),
+            "frames are still in flight"
+        );
+        self.in_flight.shrink_to(IDLE_CAPACITY);
     }
 }

@@ -1,4 +1,4 @@
-//! A server alone, moved call by call, with a clock that moves on request.
+//! A `Server` that a test drives call by call, on a virtual clock.
 
 use core::time::Duration;
 
@@ -9,12 +9,12 @@ use stomp_proto::server::{
 };
 use stomp_proto::{CloseReason, HeartBeat, Refused, RequestError, Server, ServerConfig, Version};
 
+use crate::describe::{server_event, values};
 use crate::driver::Driver;
 use crate::end::End;
-use crate::words::{server_event, values};
-use crate::{NOTHING, V1_0, V1_1, V1_2, explained};
+use crate::{NOTHING, V1_0, V1_1, V1_2, error_with_body};
 
-pub fn speaking(dialect: Dialect) -> ServerConfig {
+pub fn with_dialect(dialect: Dialect) -> ServerConfig {
     ServerConfig::new().dialect(dialect)
 }
 
@@ -24,17 +24,16 @@ pub fn limited(set: impl FnOnce(&mut Limits)) -> ServerConfig {
     ServerConfig::new().limits(limits)
 }
 
-/// A message that gets its ids from the session.
+/// A delivery whose ids the session generates.
 pub fn plain() -> Delivery {
     Delivery::builder("/q").body("x").build()
 }
 
-/// A message under that `message-id`.
-pub fn named(message_id: &str) -> Delivery {
+pub fn with_message_id(message_id: &str) -> Delivery {
     Delivery::builder("/q").message_id(message_id).body("x").build()
 }
 
-/// An ERROR of the application, without a body, that is not about a frame with a receipt.
+/// Returns an ERROR frame with only a `message` header.
 pub fn error(message: &str) -> String {
     format!("ERROR\nmessage:{message}\n\n\0")
 }
@@ -47,15 +46,15 @@ pub fn error_for(receipt: &str, message: &str) -> String {
 pub struct ServerEnd {
     pub server: Server<Duration, u64>,
     pub now: Duration,
-    /// In the order in which they came; `#0` is the first.
+    /// In order of SUBSCRIBE. Event descriptions call the first `#0`.
     pub subscriptions: Vec<SubscriptionId>,
     pub connect: Option<ConnectResponder>,
     /// The CONNECT of the client.
     pub client: Option<ConnectFrame>,
     pub responders: Vec<Responder>,
     driver: Driver,
-    /// The text of the error with which the session has ended.
-    pub wrong: String,
+    /// The text of the protocol error that closed the session.
+    pub error_text: String,
 }
 
 /// A MESSAGE as it was written, and the version of its session.
@@ -69,12 +68,12 @@ impl Message {
         headers.find(|header| header.0 == name).map(|header| header.1)
     }
 
-    /// Its ACK, in the form of the version.
+    /// Returns the ACK for this message, with the headers that the version requires.
     pub fn ack(&self) -> String {
         self.settle("ACK", "")
     }
 
-    /// Its ACK or NACK, with more header lines.
+    /// Returns an ACK or NACK for this message, with the header lines in `more` appended.
     pub fn settle(&self, command: &str, more: &str) -> String {
         let header = |name| self.header(name).unwrap_or_else(|| panic!("no {name}: {self:?}"));
         let id = header("message-id");
@@ -96,9 +95,9 @@ impl End for ServerEnd {
 
     fn next_event(&mut self) -> Option<String> {
         let event = self.event()?;
-        let words = server_event(&event, &mut |subscription| self.number(subscription));
+        let description = server_event(&event, &mut |subscription| self.number(subscription));
         self.keep(event);
-        Some(words)
+        Some(description)
     }
 }
 
@@ -118,34 +117,34 @@ impl ServerEnd {
             client: None,
             responders: Vec::new(),
             driver: Driver::NEW,
-            wrong: String::new(),
+            error_text: String::new(),
         }
     }
 
-    /// A session that has yet to answer a CONNECT with these further header lines.
-    pub fn answering(config: ServerConfig, version: Version, lines: &str) -> Self {
+    /// A session that has received, but not answered, a CONNECT with these extra header lines.
+    pub fn awaiting_accept(config: ServerConfig, version: Version, lines: &str) -> Self {
         let mut broker = Self::new(config);
         let connect = format!("CONNECT\naccept-version:{version}\nhost:h\n{lines}\n\0");
-        assert_eq!(broker.hears(connect), [format!("CONNECT {version}")]);
+        assert_eq!(broker.receive(connect), [format!("CONNECT {version}")]);
         broker
     }
 
-    /// A session of 1.2 with these `heart-beat` headers. CONNECTED was written at 0 ms.
-    pub fn beating(config: ServerConfig, theirs: &str, ours: &str) -> Self {
-        let mut broker = Self::answering(config, V1_2, &format!("heart-beat:{theirs}\n"));
+    /// A STOMP 1.2 session with these `heart-beat` headers. CONNECTED was written at 0 ms.
+    pub fn with_heart_beats(config: ServerConfig, theirs: &str, ours: &str) -> Self {
+        let mut broker = Self::awaiting_accept(config, V1_2, &format!("heart-beat:{theirs}\n"));
         broker.accept(&ConnectResponse::new("s").heart_beat(HeartBeat::parse(ours).unwrap()));
         let connected = format!("CONNECTED\nversion:1.2\nsession:s\nheart-beat:{ours}\n\n\0");
         assert_eq!((broker.events(), broker.written()), (vec![], vec![connected]));
         broker
     }
 
-    /// A session of that version, with nothing to write.
+    /// A connected session with an empty outbox.
     pub fn connected(version: Version) -> Self {
         Self::connected_with(ServerConfig::default(), version)
     }
 
     pub fn connected_with(config: ServerConfig, version: Version) -> Self {
-        let mut broker = Self::answering(config, version, "");
+        let mut broker = Self::awaiting_accept(config, version, "");
         broker.accept(&ConnectResponse::new("s1"));
         let beats = if version == V1_0 { "" } else { "heart-beat:0,0\n" };
         let connected = format!("CONNECTED\nversion:{version}\nsession:s1\n{beats}\n\0");
@@ -153,8 +152,8 @@ impl ServerEnd {
         broker
     }
 
-    /// A session with the subscription `#0` in that mode, and its deliveries 1 to `count` open.
-    pub fn with_open(version: Version, mode: &str, count: u64) -> (Self, Vec<Message>) {
+    /// A session with subscription `#0` in `mode`, and unacknowledged deliveries with values 1 to `count`.
+    pub fn with_unacknowledged(version: Version, mode: &str, count: u64) -> (Self, Vec<Message>) {
         let mut broker = Self::subscribed(Dialect::LENIENT, version, &[mode]);
         let messages = (1..=count).map(|value| broker.deliver(0, value)).collect();
         (broker, messages)
@@ -162,38 +161,39 @@ impl ServerEnd {
 
     /// A session with a subscription in each of these modes. Their ids are `0`, `1` and so on.
     pub fn subscribed(dialect: Dialect, version: Version, modes: &[&str]) -> Self {
-        let mut broker = Self::connected_with(speaking(dialect), version);
+        let mut broker = Self::connected_with(with_dialect(dialect), version);
         for (id, mode) in modes.iter().enumerate() {
             broker.subscribe(&id.to_string(), mode);
         }
         broker
     }
 
-    /// Asserts that a frame ends the session with that protocol error, and that all open deliveries
-    /// come back. The client gets one ERROR with that `message` and its receipt; returns the body.
+    /// Asserts that `frame` closes the session with `error`, that all unacknowledged deliveries are
+    /// returned, and that the client gets one ERROR with `message` and the frame's receipt. Returns the
+    /// body of that ERROR.
     #[track_caller]
     pub fn refuses(&mut self, frame: impl AsRef<str>, error: &str, message: &str) -> String {
         let (frame, unacknowledged) = (frame.as_ref(), self.server.unacknowledged());
         self.feed(frame);
         let Some(Event::Closed { reason: CloseReason::Protocol(found), open }) = self.event()
         else {
-            panic!("{frame:?} is no protocol error")
+            panic!("{frame:?} caused no protocol error")
         };
         assert_eq!((&*format!("{found:?}"), open.len()), (error, unacknowledged), "{frame:?}");
         let receipt = frame.lines().find_map(|line| line.strip_prefix("receipt:"));
         let receipt = receipt.map(|id| format!("receipt-id:{id}\n")).unwrap_or_default();
         let written = self.written().concat();
         let body = written.split_once("\n\n").expect("an ERROR").1.trim_end_matches('\0');
-        assert_eq!(written, explained(&receipt, message, body), "{frame:?}");
-        // A log says what the body says, except where the body has the words of another broker.
+        assert_eq!(written, error_with_body(&receipt, message, body), "{frame:?}");
+        // The body repeats the error's text, except where it copies another broker's wording.
         assert!(body.ends_with(&found.to_string()) || body == "id header required", "{body}");
         assert!(self.event().is_none() && self.has_closed_write());
         body.to_owned()
     }
 
-    /// The same for a frame that lacks a header.
+    /// Like `refuses`, for a frame that lacks the header `name`.
     #[track_caller]
-    pub fn misses(&mut self, frame: impl AsRef<str>, name: &str) {
+    pub fn refuses_missing_header(&mut self, frame: impl AsRef<str>, name: &str) {
         let command = frame.as_ref().lines().next().expect("a command");
         let variant = command[..1].to_owned() + &command[1..].to_lowercase();
         let error = format!("MissingHeader {{ command: {variant}, name: {name:?} }}");
@@ -204,47 +204,47 @@ impl ServerEnd {
         assert_eq!(self.refuses(&frame, &error, &message), body);
     }
 
-    /// The same for an ACK or NACK that names no delivery.
+    /// Like `refuses`, for an ACK or NACK that matches no delivery.
     #[track_caller]
     pub fn refuses_ack(&mut self, frame: impl AsRef<str>) {
         self.refuses(frame, "UnknownDelivery", "unknown ack id");
     }
 
-    /// Why a delivery is refused. Its value has to come back.
+    /// Asserts that a delivery is refused and its value returned. Returns the error.
     #[track_caller]
     pub fn cannot_deliver(&mut self, subscription: usize, delivery: &Delivery) -> RequestError {
         refused(self.try_deliver(subscription, delivery, 99), 99)
     }
 
-    /// The ERROR about what the client did wrong. Its body is the text of the error.
-    pub fn refusal(&self, message: &str) -> String {
-        explained("", message, &self.wrong)
+    /// Returns the ERROR frame expected for the protocol error that closed the session.
+    pub fn expected_error(&self, message: &str) -> String {
+        error_with_body("", message, &self.error_text)
     }
 
     pub fn accept(&mut self, accept: &ConnectResponse) {
-        let responder = self.connect.take().expect("a CONNECT that waits");
+        let responder = self.connect.take().expect("an unanswered CONNECT");
         self.server.accept(responder, accept).expect("accepted");
     }
 
-    /// Confirms the oldest request that is owed an answer.
+    /// Confirms the oldest unanswered request.
     pub fn confirm(&mut self) {
         let responder = self.responders.remove(0);
         self.server.confirm(responder);
     }
 
-    /// Confirms it, and takes all frames from the outbox.
-    pub fn confirmed(&mut self) -> Vec<String> {
+    /// Confirms the oldest unanswered request, and takes all frames from the outbox.
+    pub fn confirm_and_write(&mut self) -> Vec<String> {
         self.confirm();
         self.written()
     }
 
-    /// Fails the oldest request that is owed an answer.
+    /// Fails the oldest unanswered request.
     pub fn fail(&mut self, failure: &ErrorResponse) {
         let responder = self.responders.remove(0);
         self.server.fail(responder, failure);
     }
 
-    /// A confirmed subscription; its number.
+    /// Receives and confirms a SUBSCRIBE. Returns the subscription's index.
     pub fn subscribe(&mut self, id: &str, mode: &str) -> usize {
         let number = self.subscriptions.len();
         self.feed(format!("SUBSCRIBE\nid:{id}\ndestination:/q\nack:{mode}\n\n\0"));
@@ -256,8 +256,8 @@ impl ServerEnd {
 
     pub fn unsubscribe(&mut self, id: &str) {
         self.feed(format!("UNSUBSCRIBE\nid:{id}\n\n\0"));
-        let told = self.events();
-        assert!(told.len() == 1 && told[0].starts_with("UNSUBSCRIBE #"), "{told:?}");
+        let events = self.events();
+        assert!(events.len() == 1 && events[0].starts_with("UNSUBSCRIBE #"), "{events:?}");
         self.confirm();
     }
 
@@ -270,7 +270,7 @@ impl ServerEnd {
         self.server.deliver(self.subscriptions[subscription], delivery, value)
     }
 
-    /// A delivery that goes out; the MESSAGE.
+    /// Delivers a message and takes its frame from the outbox.
     pub fn send(&mut self, subscription: usize, delivery: &Delivery, value: u64) -> Message {
         self.try_deliver(subscription, delivery, value).expect("delivered");
         let mut written = self.written();
@@ -278,27 +278,28 @@ impl ServerEnd {
         Message(written.remove(0), self.server.version().expect("connected"))
     }
 
-    /// A delivery of `x` under an id of the session's.
+    /// Like `send`, with the body `x` and generated ids.
     pub fn deliver(&mut self, subscription: usize, value: u64) -> Message {
         self.send(subscription, &plain(), value)
     }
 
-    /// The values of what `release` gives back.
+    /// Calls `release` and returns the values of the released deliveries.
     pub fn release(&mut self, subscription: usize) -> Vec<u64> {
         values(&self.server.release(self.subscriptions[subscription]))
     }
 
-    /// Keeps what the application needs of an event.
+    /// Stores the responder and other parts of an event that the test may need.
     pub fn keep(&mut self, event: Event<u64>) {
         if let Event::Subscribe { frame, .. } = &event {
             self.subscriptions.push(frame.subscription());
         }
         match event {
             Event::Connect { frame, responder } => {
-                (self.client, self.connect) = (Some(frame), Some(responder));
+                self.client = Some(frame);
+                self.connect = Some(responder);
             }
             Event::Closed { reason: CloseReason::Protocol(error), .. } => {
-                self.wrong = error.to_string();
+                self.error_text = error.to_string();
             }
             Event::Closed { .. } => {}
             Event::Send { responder, .. }
@@ -318,7 +319,7 @@ impl ServerEnd {
     }
 }
 
-/// Why a delivery was refused, with its value back.
+/// Asserts that `result` is a refusal that returns `value`. Returns the error.
 pub fn refused<T>(result: Result<T, Refused<u64>>, value: u64) -> RequestError {
     let refused = result.err().expect("refused");
     assert_eq!(refused.value, value);

@@ -148,7 +148,7 @@ fn check_refusal(mut broker: ServerEnd, wrong: &[u8]) {
     broker.feed(wrong);
     check(&broker.server);
     check((broker.events(), &broker.server));
-    check((broker.hears_eof(), &broker.wrong));
+    check((broker.receive_eof(), &broker.error_text));
     let error = broker.written().concat();
     assert!(error.starts_with("ERROR\n") && error.contains("\nmessage:"), "{error}");
     check(error);

@@ -6,7 +6,8 @@ use std::thread;
 
 use stomp_proto::CloseReason;
 use stomp_test::peer::{
-    CONNECTED, LIMIT, Leave, POINTS, Point, assert_ended, assert_reason, leave, play, read_frame,
+    CONNECTED, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
+    close_as, play, read_frame,
 };
 
 use crate::process::{Program, reserve_files, ways_to_leave};
@@ -71,7 +72,7 @@ fn client_ends_whatever_its_broker_does() {
     for how in ways_to_leave() {
         thread::scope(|scope| {
             for path in CLIENTS.into_iter().chain([SENSOR]) {
-                for point in POINTS {
+                for point in SESSION_STAGES {
                     scope.spawn(move || run(path, point, how));
                 }
             }
@@ -79,14 +80,14 @@ fn client_ends_whatever_its_broker_does() {
     }
 }
 
-fn run(path: &str, point: Point, how: Leave) {
+fn run(path: &str, point: SessionStage, how: CloseKind) {
     let (program, mut socket) = start(path);
-    if point == Point::Accepted {
+    if point == SessionStage::Accepted {
         // An earlier reset could make `connect` fail, before there is a session.
         socket.peek(&mut [0]).unwrap();
     }
     play(&mut socket, point).unwrap();
-    let held = leave(socket, how).unwrap();
+    let held = close_as(socket, how).unwrap();
     assert_reason(&close_reason(program), point, how, &format!("{path}, {point:?}, {how:?}"));
     if let Some(mut socket) = held {
         assert_ended(&mut socket);

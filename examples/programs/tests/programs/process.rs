@@ -7,11 +7,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use stomp_test::peer::{LEAVES, LIMIT, Leave};
+use stomp_test::peer::{CLOSE_KINDS, CloseKind, LIMIT};
 
 /// Silence takes 15 s with the programs' real timeouts, so only the full run includes it.
-pub(crate) fn ways_to_leave() -> impl Iterator<Item = Leave> {
-    LEAVES.into_iter().filter(|how| stomp_test::quick_or_full(*how != Leave::Silence, true))
+pub(crate) fn ways_to_leave() -> impl Iterator<Item = CloseKind> {
+    CLOSE_KINDS
+        .into_iter()
+        .filter(|how| stomp_test::quick_or_full(*how != CloseKind::Silence, true))
 }
 
 /// Makes the tests that open many files take turns, because macOS allows a process only 256.

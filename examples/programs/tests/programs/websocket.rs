@@ -10,7 +10,7 @@ use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
 use crate::process::{End, Program, ways_to_leave};
-use stomp_test::peer::{LIMIT, Leave, assert_ended, leave};
+use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as};
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 const NEWS: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/topic/news\n\nnews\0";
@@ -20,7 +20,7 @@ const LOST: &str = "connection was lost";
 
 /// How far the broker goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Point {
+enum SessionStage {
     Accepted,
     Upgraded,
     ConnectRead,
@@ -29,19 +29,19 @@ enum Point {
     MidFrame,
 }
 
-const POINTS: [Point; 6] = [
-    Point::Accepted,
-    Point::Upgraded,
-    Point::ConnectRead,
-    Point::Connected,
-    Point::SubscribeRead,
-    Point::MidFrame,
+const SESSION_STAGES: [SessionStage; 6] = [
+    SessionStage::Accepted,
+    SessionStage::Upgraded,
+    SessionStage::ConnectRead,
+    SessionStage::Connected,
+    SessionStage::SubscribeRead,
+    SessionStage::MidFrame,
 ];
 
 #[test]
 fn websocket_client_answers_the_close_of_its_broker() {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
-    play(&mut broker, Point::SubscribeRead);
+    play(&mut broker, SessionStage::SubscribeRead);
     broker.send(Message::text(NEWS)).unwrap();
     broker.send(Message::binary(NEWS.as_bytes())).unwrap();
     broker.close(None).unwrap();
@@ -57,7 +57,7 @@ fn websocket_client_answers_the_close_of_its_broker() {
 #[test]
 fn websocket_client_closes_after_an_error() {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
-    play(&mut broker, Point::ConnectRead);
+    play(&mut broker, SessionStage::ConnectRead);
     broker.send(Message::text("ERROR\nmessage:no\n\n\0")).unwrap();
     assert!(matches!(broker.read(), Ok(Message::Close(_))));
     let _ = broker.flush();
@@ -68,7 +68,7 @@ fn websocket_client_closes_after_an_error() {
 #[test]
 fn websocket_client_reports_a_contradicting_version() {
     let (program, mut broker) = upgrade(Some("v11.stomp"));
-    play(&mut broker, Point::ConnectRead);
+    play(&mut broker, SessionStage::ConnectRead);
     broker.send(Message::text("CONNECTED\nversion:1.2\n\n\0")).unwrap();
     let end = program.end();
     assert_eq!((end.status, end.stdout.len()), (Some(0), 1), "{end:?}");
@@ -101,42 +101,45 @@ fn websocket_client_ends_whatever_its_broker_does() {
     let _files = crate::process::reserve_files();
     for how in ways_to_leave() {
         thread::scope(|scope| {
-            for point in POINTS {
+            for point in SESSION_STAGES {
                 scope.spawn(move || run(point, how));
             }
         });
     }
     thread::scope(|scope| {
-        for point in
-            POINTS.into_iter().filter(|point| (Point::Upgraded..Point::MidFrame).contains(point))
+        for point in SESSION_STAGES
+            .into_iter()
+            .filter(|point| (SessionStage::Upgraded..SessionStage::MidFrame).contains(point))
         {
             scope.spawn(move || run_close_frame(point));
         }
     });
 }
 
-fn run(point: Point, how: Leave) {
+fn run(point: SessionStage, how: CloseKind) {
     let case = format!("{point:?}, {how:?}");
-    let (program, socket) = if point == Point::Accepted {
+    let (program, socket) = if point == SessionStage::Accepted {
         start()
     } else {
         let (program, mut broker) = upgrade(Some("v12.stomp"));
         play(&mut broker, point);
         (program, broker.get_mut().try_clone().unwrap())
     };
-    let held = leave(socket, how).unwrap();
+    let held = close_as(socket, how).unwrap();
     let end = program.end();
     match how {
-        _ if point == Point::Accepted => {
+        _ if point == SessionStage::Accepted => {
             assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{case}: {end:?}");
             assert!(!end.stderr.is_empty(), "{case}");
         }
-        Leave::Silence if point < Point::Connected => {
+        CloseKind::Silence if point < SessionStage::Connected => {
             assert_prints(&end, &[&CloseReason::TimedOut.to_string()], &case);
         }
-        Leave::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
+        CloseKind::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
         // A WebSocket that ends without Close was not ended by the broker.
-        Leave::Close | Leave::Reset | Leave::HalfClose => assert_prints(&end, &[LOST], &case),
+        CloseKind::Close | CloseKind::Reset | CloseKind::HalfClose => {
+            assert_prints(&end, &[LOST], &case)
+        }
     }
     if let Some(mut socket) = held {
         assert_ended(&mut socket);
@@ -144,30 +147,30 @@ fn run(point: Point, how: Leave) {
 }
 
 /// A Close frame, and then the broker neither reads nor closes its socket.
-fn run_close_frame(point: Point) {
+fn run_close_frame(point: SessionStage) {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
     play(&mut broker, point);
     broker.close(None).unwrap();
     // If the Close arrives before CONNECT or SUBSCRIBE is written, that write fails.
-    let has_output = matches!(point, Point::Upgraded | Point::Connected);
+    let has_output = matches!(point, SessionStage::Upgraded | SessionStage::Connected);
     let reasons: &[&str] = if has_output { &[EOF, LOST] } else { &[EOF] };
     assert_prints(&program.end(), reasons, &format!("{point:?}, a Close frame"));
     assert_ended(broker.get_mut());
 }
 
 /// Plays the broker up to `point`.
-fn play(broker: &mut WebSocket<TcpStream>, point: Point) {
-    if point >= Point::ConnectRead {
+fn play(broker: &mut WebSocket<TcpStream>, point: SessionStage) {
+    if point >= SessionStage::ConnectRead {
         let connect = read_frame(broker);
         assert!(connect.starts_with("CONNECT\n"), "{connect:?}");
     }
-    if point >= Point::Connected {
+    if point >= SessionStage::Connected {
         broker.send(Message::text(CONNECTED)).unwrap();
     }
-    if point >= Point::SubscribeRead {
+    if point >= SessionStage::SubscribeRead {
         assert!(read_frame(broker).starts_with("SUBSCRIBE\n"));
     }
-    if point >= Point::MidFrame {
+    if point >= SessionStage::MidFrame {
         // A text message of 100 bytes, of which there are 7.
         broker.get_mut().write_all(b"\x81\x64MESSAGE").unwrap();
     }

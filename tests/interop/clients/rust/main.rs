@@ -1,6 +1,6 @@
-//! Our client against a broker of others: a session goes through each feature and says so.
+//! Runs our client through each feature against a third-party broker, and prints the results.
 //!
-//! `tests/interop/run` starts it; the environment says where the broker is.
+//! `tests/interop/run` starts it, and passes the broker's address in the environment.
 
 extern crate alloc;
 
@@ -17,41 +17,41 @@ use stomp_proto::Version;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-/// Where the broker is and what it is like.
+/// The broker's address and behaviour.
 #[derive(Clone, Debug)]
-struct Setting {
+struct Settings {
     address: String,
     version: Version,
     queue: String,
-    /// NACK brings a message back in `RabbitMQ`, and to a queue of dead letters in `ActiveMQ`.
+    /// After a NACK, `RabbitMQ` redelivers the message and `ActiveMQ` moves it to the dead-letter queue.
     is_activemq: bool,
-    /// How long there is nothing but heart-beats.
+    /// How long the session idles with only heart-beats.
     silence: Duration,
 }
 
 fn main() -> Outcome<()> {
     let version = env::var("STOMP_VERSION")?;
-    let setting = Setting {
+    let settings = Settings {
         address: format!("127.0.0.1:{}", env::var("STOMP_PORT")?),
-        version: Version::parse(&version).ok_or("STOMP_VERSION is no version")?,
+        version: Version::parse(&version).ok_or("STOMP_VERSION is not a STOMP version")?,
         queue: env::var("STOMP_QUEUE")?,
         is_activemq: env::var("STOMP_BROKER")? == "activemq",
         silence: Duration::from_secs(env::var("STOMP_SILENCE")?.parse()?),
     };
-    say(format_args!("peer stomp-proto {}", env!("CARGO_PKG_VERSION")))?;
-    story::play(&setting)
+    print_line(format_args!("peer stomp-proto {}", env!("CARGO_PKG_VERSION")))?;
+    story::play(&settings)
 }
 
-/// A feature passed.
+/// Reports that a feature works.
 fn ok(feature: &str) -> Outcome<()> {
-    say(format_args!("ok {feature}"))
+    print_line(format_args!("ok {feature}"))
 }
 
-/// There is no such feature here.
-fn lacks(feature: &str, reason: &str) -> Outcome<()> {
-    say(format_args!("not {feature}: {reason}"))
+/// Reports that this broker or version lacks a feature.
+fn unsupported(feature: &str, reason: &str) -> Outcome<()> {
+    print_line(format_args!("not {feature}: {reason}"))
 }
 
-fn say(line: fmt::Arguments<'_>) -> Outcome<()> {
+fn print_line(line: fmt::Arguments<'_>) -> Outcome<()> {
     writeln!(io::stdout(), "{line}").map_err(Into::into)
 }

@@ -1,4 +1,4 @@
-//! A session and what has arrived on it, waited for one by one.
+//! A blocking client whose methods wait for their receipt or message.
 
 use alloc::collections::VecDeque;
 use std::net::TcpStream;
@@ -11,11 +11,11 @@ use stomp_proto::client::{
 };
 use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat};
 
-use super::{Outcome, Setting};
+use super::{Outcome, Settings};
 
 const BEAT: u32 = 1_000;
 
-/// A client whose session is open. How long an answer may take is up to who runs the program.
+/// A connected client. It has no timeouts: the script that runs the program sets one.
 pub(super) struct Peer {
     driver: Driver<Client<Instant>>,
     messages: VecDeque<Message>,
@@ -23,16 +23,16 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn connect(setting: &Setting) -> Outcome<Self> {
+    pub(super) fn connect(settings: &Settings) -> Outcome<Self> {
         let config = ClientConfig::new("/")
             .login("guest")
             .passcode("guest")
-            .versions(setting.version)
+            .versions(settings.version)
             .heart_beat(HeartBeat { outgoing: BEAT, incoming: BEAT });
-        let socket = TcpStream::connect(&setting.address)?;
+        let socket = TcpStream::connect(&settings.address)?;
         let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
         match driver.next_event() {
-            Some(Event::Connected(connected)) if connected.version() == setting.version => {
+            Some(Event::Connected(connected)) if connected.version() == settings.version => {
                 Ok(Self { driver, messages: VecDeque::new(), receipts: Vec::new() })
             }
             event => Err(format!("{event:?} instead of CONNECTED").into()),
@@ -43,7 +43,7 @@ impl Peer {
         self.driver.session()
     }
 
-    /// Subscribes, and waits until that took effect.
+    /// Subscribes and waits for the receipt.
     pub(super) fn subscribe(&mut self, queue: &str, ack: AckMode) -> Outcome<SubscriptionHandle> {
         let receipt = self.session().next_receipt();
         let request = SubscribeRequest::new(queue).ack_mode(ack).receipt(receipt);
@@ -52,21 +52,21 @@ impl Peer {
         Ok(subscription)
     }
 
-    /// Unsubscribes, and waits until that took effect.
+    /// Unsubscribes and waits for the receipt.
     pub(super) fn unsubscribe(&mut self, subscription: SubscriptionHandle) -> Outcome<()> {
         let receipt = self.session().next_receipt();
         self.session().unsubscribe(UnsubscribeRequest::new(subscription).receipt(receipt))?;
         self.receipt(receipt)
     }
 
-    /// Sends, and waits until the broker has the message.
+    /// Sends and waits for the receipt.
     pub(super) fn send(&mut self, request: SendRequest<'_>) -> Outcome<()> {
         let receipt = self.session().next_receipt();
         self.session().send(&request.receipt(receipt))?;
         self.receipt(receipt)
     }
 
-    /// Acknowledges, and waits until that took effect.
+    /// Sends ACK and waits for the receipt.
     pub(super) fn ack(&mut self, message: &Message) -> Outcome<()> {
         let receipt = self.session().next_receipt();
         let token = message.token().ok_or("a message without a token")?;
@@ -74,7 +74,7 @@ impl Peer {
         self.receipt(receipt)
     }
 
-    /// Gives a message back, and waits until that took effect.
+    /// Sends NACK and waits for the receipt.
     pub(super) fn nack(&mut self, message: &Message) -> Outcome<()> {
         let receipt = self.session().next_receipt();
         let token = message.token().ok_or("a message without a token")?;
@@ -82,15 +82,15 @@ impl Peer {
         self.receipt(receipt)
     }
 
-    /// The next message, which must have that body.
+    /// Waits for the next message, which must have this body.
     pub(super) fn message(&mut self, body: &[u8]) -> Outcome<Message> {
         loop {
             if let Some(message) = self.messages.pop_front() {
                 if message.body() == body {
                     return Ok(message);
                 }
-                let (is, should_be) = (start(message.body()), start(body));
-                return Err(format!("the message {is} instead of {should_be}").into());
+                let (actual, expected) = (preview(message.body()), preview(body));
+                return Err(format!("the message {actual} instead of {expected}").into());
             }
             self.advance()?;
         }
@@ -103,14 +103,14 @@ impl Peer {
         Ok(())
     }
 
-    /// Ends the session, which must go without a message that nobody waited for.
+    /// Disconnects. Fails if an unexpected message has arrived.
     pub(super) fn disconnect(mut self) -> Outcome<()> {
         self.driver.session().disconnect(Instant::now())?;
         let mut closed = None;
         while let Some(event) = self.driver.next_event() {
             match event {
                 Event::Closed(reason) => closed = Some(reason),
-                other => return Err(format!("{other:?} instead of the end").into()),
+                other => return Err(format!("{other:?} instead of `Closed`").into()),
             }
         }
         match (closed, self.messages.is_empty()) {
@@ -132,8 +132,8 @@ impl Peer {
     }
 }
 
-/// What is shown of a body.
-fn start(body: &[u8]) -> String {
+/// Describes a body for an error message.
+fn preview(body: &[u8]) -> String {
     let shown = body.get(..40).unwrap_or(body);
     format!("\"{}\" of {} bytes", shown.escape_ascii(), body.len())
 }

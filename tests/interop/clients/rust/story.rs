@@ -1,4 +1,4 @@
-//! What a session goes through, feature by feature.
+//! Exercises each feature in turn.
 
 use core::time::Duration;
 use std::thread;
@@ -7,16 +7,16 @@ use stomp_proto::Version;
 use stomp_proto::client::{AckMode, EndTransaction, SendRequest};
 
 use super::peer::Peer;
-use super::{Outcome, Setting, lacks, ok};
+use super::{Outcome, Settings, ok, unsupported};
 
 const BEAT: Duration = Duration::from_secs(1);
 const BINARY: &[u8] = b"\0\xff\xfe\x80 \0 end\n\0";
 const MIB: usize = 1 << 20;
 const DEAD_LETTERS: &str = "/queue/ActiveMQ.DLQ";
 
-pub(super) fn play(setting: &Setting) -> Outcome<()> {
-    let queue = &*setting.queue;
-    let mut peer = Peer::connect(setting)?;
+pub(super) fn play(settings: &Settings) -> Outcome<()> {
+    let queue = &*settings.queue;
+    let mut peer = Peer::connect(settings)?;
     ok("connect")?;
     peer.subscribe(queue, AckMode::ClientIndividual)?;
     ok("subscribe")?;
@@ -26,29 +26,29 @@ pub(super) fn play(setting: &Setting) -> Outcome<()> {
     ok("receipt")?;
     peer.ack(&message)?;
     ok("ack")?;
-    nack(&mut peer, setting)?;
+    nack(&mut peer, settings)?;
     transaction(&mut peer, queue)?;
-    body(&mut peer, queue, BINARY)?;
+    round_trip(&mut peer, queue, BINARY)?;
     ok("binary")?;
     let large: Vec<u8> = (0..=u8::MAX).cycle().take(MIB).collect();
-    body(&mut peer, queue, &large)?;
+    round_trip(&mut peer, queue, &large)?;
     ok("1-MiB")?;
-    escapes(&mut peer, setting)?;
-    heart_beat(&mut peer, setting)?;
+    escapes(&mut peer, settings)?;
+    heart_beat(&mut peer, settings)?;
     peer.disconnect()?;
     ok("disconnect")?;
-    ack_modes(setting)
+    ack_modes(settings)
 }
 
-fn nack(peer: &mut Peer, setting: &Setting) -> Outcome<()> {
-    if setting.is_activemq && setting.version == Version::V1_0 {
-        return lacks("nack", "ActiveMQ has no NACK in 1.0");
+fn nack(peer: &mut Peer, settings: &Settings) -> Outcome<()> {
+    if settings.is_activemq && settings.version == Version::V1_0 {
+        return unsupported("nack", "ActiveMQ has no NACK in 1.0");
     }
-    let request = SendRequest::new(&setting.queue).header("persistent", "true");
+    let request = SendRequest::new(&settings.queue).header("persistent", "true");
     peer.send(request.body("again"))?;
     let message = peer.message(b"again")?;
     peer.nack(&message)?;
-    if setting.is_activemq {
+    if settings.is_activemq {
         let dead = peer.subscribe(DEAD_LETTERS, AckMode::ClientIndividual)?;
         let message = peer.message(b"again")?;
         peer.ack(&message)?;
@@ -56,7 +56,7 @@ fn nack(peer: &mut Peer, setting: &Setting) -> Outcome<()> {
     } else {
         let again = peer.message(b"again")?;
         let redelivered = again.headers().get("redelivered");
-        equal(&redelivered.as_deref(), &Some("true"))?;
+        expect_equal(&redelivered.as_deref(), &Some("true"))?;
         peer.ack(&again)?;
     }
     ok("nack")
@@ -83,35 +83,35 @@ fn transaction(peer: &mut Peer, queue: &str) -> Outcome<()> {
     ok("transaction")
 }
 
-/// A body that comes back as it was sent.
-fn body(peer: &mut Peer, queue: &str, body: &[u8]) -> Outcome<()> {
+/// Checks that a body survives a round trip.
+fn round_trip(peer: &mut Peer, queue: &str, body: &[u8]) -> Outcome<()> {
     peer.send(SendRequest::new(queue).body(body.to_vec()))?;
     let message = peer.message(body)?;
     peer.ack(&message)
 }
 
-fn escapes(peer: &mut Peer, setting: &Setting) -> Outcome<()> {
-    let value = match setting.version {
-        Version::V1_0 => return lacks("escapes", "1.0 has no escapes"),
+fn escapes(peer: &mut Peer, settings: &Settings) -> Outcome<()> {
+    let value = match settings.version {
+        Version::V1_0 => return unsupported("escapes", "1.0 has no escapes"),
         Version::V1_1 => "a:b\\c\nd",
         Version::V1_2 => "a:b\\c\nd\re",
     };
-    let request = SendRequest::new(&setting.queue).header("x:escaped", value);
+    let request = SendRequest::new(&settings.queue).header("x:escaped", value);
     peer.send(request.body("escaped"))?;
     let message = peer.message(b"escaped")?;
-    equal(&message.headers().get("x:escaped").as_deref(), &Some(value))?;
+    expect_equal(&message.headers().get("x:escaped").as_deref(), &Some(value))?;
     peer.ack(&message)?;
     ok("escapes")
 }
 
-/// Nothing but beats, until somebody else sends a message.
-fn heart_beat(peer: &mut Peer, setting: &Setting) -> Outcome<()> {
-    if setting.version == Version::V1_0 {
-        return lacks("heart-beat", "1.0 has no heart-beats");
+/// Idles on heart-beats until another session sends a message.
+fn heart_beat(peer: &mut Peer, settings: &Settings) -> Outcome<()> {
+    if settings.version == Version::V1_0 {
+        return unsupported("heart-beat", "1.0 has no heart-beats");
     }
     let agreed = peer.session().heart_beat();
-    equal(&(agreed.outgoing, agreed.incoming), &(Some(BEAT), Some(BEAT)))?;
-    let other = setting.clone();
+    expect_equal(&(agreed.outgoing, agreed.incoming), &(Some(BEAT), Some(BEAT)))?;
+    let other = settings.clone();
     let sender = thread::spawn(move || {
         thread::sleep(other.silence);
         send_late(&other).map_err(|error| error.to_string())
@@ -122,37 +122,40 @@ fn heart_beat(peer: &mut Peer, setting: &Setting) -> Outcome<()> {
     ok("heart-beat")
 }
 
-fn send_late(setting: &Setting) -> Outcome<()> {
-    let mut peer = Peer::connect(setting)?;
-    peer.send(SendRequest::new(&setting.queue).body("still here"))?;
+fn send_late(settings: &Settings) -> Outcome<()> {
+    let mut peer = Peer::connect(settings)?;
+    peer.send(SendRequest::new(&settings.queue).body("still here"))?;
     peer.disconnect()
 }
 
-/// What is left of three messages when some of them were acknowledged.
-fn ack_modes(setting: &Setting) -> Outcome<()> {
+/// Acknowledges some of three messages, and checks which ones the next session receives.
+fn ack_modes(settings: &Settings) -> Outcome<()> {
     let cases: [(AckMode, &[usize], &[&str]); 3] = [
         (AckMode::Auto, &[], &[]),
         (AckMode::Client, &[1], &["three"]),
         (AckMode::ClientIndividual, &[0, 2], &["two"]),
     ];
     for (mode, acknowledged, left) in cases {
-        let mut peer = Peer::connect(setting)?;
-        peer.subscribe(&setting.queue, mode)?;
+        let mut peer = Peer::connect(settings)?;
+        peer.subscribe(&settings.queue, mode)?;
         let mut messages = Vec::new();
         for body in ["one", "two", "three"] {
-            peer.send(SendRequest::new(&setting.queue).body(body))?;
+            peer.send(SendRequest::new(&settings.queue).body(body))?;
             messages.push(peer.message(body.as_bytes())?);
         }
-        equal(&messages.iter().all(|it| it.token().is_none()), &(mode == AckMode::Auto))?;
+        expect_equal(
+            &messages.iter().all(|message| message.token().is_none()),
+            &(mode == AckMode::Auto),
+        )?;
         for index in acknowledged {
             peer.ack(messages.get(*index).ok_or("there are three messages")?)?;
         }
         peer.disconnect()?;
 
-        let mut next = Peer::connect(setting)?;
-        next.send(SendRequest::new(&setting.queue).body("behind them"))?;
-        next.subscribe(&setting.queue, AckMode::ClientIndividual)?;
-        for body in left.iter().chain(&["behind them"]) {
+        let mut next = Peer::connect(settings)?;
+        next.send(SendRequest::new(&settings.queue).body("end marker"))?;
+        next.subscribe(&settings.queue, AckMode::ClientIndividual)?;
+        for body in left.iter().chain(&["end marker"]) {
             let message = next.message(body.as_bytes())?;
             next.ack(&message)?;
         }
@@ -165,6 +168,10 @@ fn refused<T>(refused: stomp_proto::Refused<T>) -> stomp_proto::RequestError {
     refused.error
 }
 
-fn equal<T: PartialEq + core::fmt::Debug>(is: &T, should_be: &T) -> Outcome<()> {
-    if is == should_be { Ok(()) } else { Err(format!("{is:?} instead of {should_be:?}").into()) }
+fn expect_equal<T: PartialEq + core::fmt::Debug>(actual: &T, expected: &T) -> Outcome<()> {
+    if actual == expected {
+        Ok(())
+    } else {
+        Err(format!("{actual:?} instead of {expected:?}").into())
+    }
 }

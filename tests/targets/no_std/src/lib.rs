@@ -36,7 +36,7 @@ fn halt(_: &PanicInfo<'_>) -> ! {
 /// The bytes must be readable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn count_frames(bytes: *const u8, len: usize) -> usize {
-    // SAFETY: the caller says so.
+    // SAFETY: the caller guarantees that the bytes are readable.
     let bytes = unsafe { core::slice::from_raw_parts(bytes, len) };
     let mut decoder = Decoder::new(DecoderConfig::default());
     decoder.push(bytes);

@@ -2,16 +2,16 @@
 
 include!("../../../../examples/programs/src/guide/sensor.rs");
 
-/// What C calls for bytes: it gives or takes at most `len`, and says how many; more: the stream ended.
-type Carry = extern "C" fn(bytes: *mut u8, len: usize) -> usize;
+/// A C callback that transfers up to `len` bytes and returns the count. A larger result means end of stream.
+type Transfer = extern "C" fn(bytes: *mut u8, len: usize) -> usize;
 
-struct Calls {
-    read: Carry,
-    write: Carry,
+struct Callbacks {
+    read: Transfer,
+    write: Transfer,
     close_write: extern "C" fn(),
 }
 
-impl Wire for Calls {
+impl Wire for Callbacks {
     fn read(&mut self, bytes: &mut [u8]) -> Option<usize> {
         let read = (self.read)(bytes.as_mut_ptr(), bytes.len());
         Some(read).filter(|read| *read <= bytes.len())
@@ -26,17 +26,17 @@ impl Wire for Calls {
     }
 }
 
-/// Sends one value and waits for its end; whether it was confirmed.
+/// Sends one value, and returns whether the broker confirmed it.
 #[unsafe(no_mangle)]
 pub extern "C" fn send_value(
     clock: extern "C" fn() -> u64,
-    read: Carry,
-    write: Carry,
+    read: Transfer,
+    write: Transfer,
     close_write: extern "C" fn(),
 ) -> bool {
     let Ok(mut sensor) = Sensor::new(Millis(clock())) else { return false };
     sensor.measure(42);
-    let mut calls = Calls { read, write, close_write };
-    while sensor.turn(Millis(clock()), &mut calls).is_some() && sensor.confirmed == 0 {}
+    let mut callbacks = Callbacks { read, write, close_write };
+    while sensor.turn(Millis(clock()), &mut callbacks).is_some() && sensor.confirmed == 0 {}
     sensor.confirmed > 0
 }

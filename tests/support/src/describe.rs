@@ -1,11 +1,11 @@
-//! Events and ends as lines of text, which tests compare.
+//! Describes events and close reasons as lines of text, for tests to compare.
 
 use bytes::Bytes;
 use stomp_proto::client::{self, Message};
 use stomp_proto::server::{self, SubscriptionId, TransactionOperation, UnackedDelivery};
 use stomp_proto::{CloseReason, Headers};
 
-/// An event of a client. `name` says how a message is called.
+/// Describes a client event. `name` labels a message.
 pub fn client_event(event: &client::Event, name: impl FnOnce(&Message) -> String) -> String {
     use client::Event;
     match event {
@@ -14,20 +14,20 @@ pub fn client_event(event: &client::Event, name: impl FnOnce(&Message) -> String
         Event::Receipt(receipt) => format!("RECEIPT {receipt}"),
         Event::ReceiptOverdue(receipt) => format!("RECEIPT {receipt} is overdue"),
         Event::UnknownReceipt(receipt) => format!("RECEIPT {receipt}, unknown"),
-        Event::Closed(reason) => format!("CLOSED {}", end(reason)),
+        Event::Closed(reason) => format!("CLOSED {}", close_reason(reason)),
     }
 }
 
-/// An event of a server. `name` says how a subscription is called; it is asked for that of SUBSCRIBE
-/// before any other.
+/// Describes a server event. `name` labels a subscription.
 pub fn server_event(
     event: &server::Event<u64>,
     name: &mut impl FnMut(SubscriptionId) -> String,
 ) -> String {
     use server::Event;
-    let send = |it: &server::SendFrame| format!("SEND {} {}", it.destination(), body(it.body()));
+    let send =
+        |frame: &server::SendFrame| format!("SEND {} {}", frame.destination(), body(frame.body()));
     let mut settled = |command, frame: &server::AckFrame, deliveries: &[UnackedDelivery<u64>]| {
-        assert!(deliveries.iter().all(|it| it.subscription == frame.subscription()));
+        assert!(deliveries.iter().all(|delivery| delivery.subscription == frame.subscription()));
         format!("{command} {} {:?}", name(frame.subscription()), values(deliveries))
     };
     match event {
@@ -53,12 +53,13 @@ pub fn server_event(
             format!("COMMIT {transaction}: {}", operations.collect::<Vec<_>>().join(", "))
         }
         Event::Disconnect { .. } => "DISCONNECT".to_owned(),
-        Event::Closed { reason, open } => format!("CLOSED {} {:?}", end(reason), values(open)),
+        Event::Closed { reason, open } => {
+            format!("CLOSED {} {:?}", close_reason(reason), values(open))
+        }
     }
 }
 
-/// How a session ended.
-pub fn end(reason: &CloseReason) -> String {
+pub fn close_reason(reason: &CloseReason) -> String {
     match reason {
         CloseReason::Failed { message } => format!("Failed: {message}"),
         CloseReason::Error { frame, receipt } => {
@@ -72,17 +73,17 @@ pub fn end(reason: &CloseReason) -> String {
     }
 }
 
-/// Leaves out the position of an error in its frame, which follows from its offset in the stream.
-pub fn without_position(words: &str) -> String {
-    let cut = words.split_once(", position: ").and_then(|(before, position)| {
-        // `position: Body { byte: 4 } }`: the end of the error follows the end of the position.
+/// Removes a decode error's position in its frame, which follows from its offset in the stream.
+pub fn without_position(description: &str) -> String {
+    let cut = description.split_once(", position: ").and_then(|(before, position)| {
+        // In `position: Body { byte: 4 } }`, the first closing brace ends the position.
         let (_, after) = position.split_once('}')?;
         Some(format!("{before}{after}"))
     });
-    cut.unwrap_or_else(|| words.to_owned())
+    cut.unwrap_or_else(|| description.to_owned())
 }
 
-/// The body itself if it is short, else its length.
+/// Returns a short body in quotes, or the length of a long one.
 pub fn body(body: &Bytes) -> String {
     if body.len() <= 200 {
         format!("\"{}\"", body.escape_ascii())
@@ -93,7 +94,7 @@ pub fn body(body: &Bytes) -> String {
 
 /// Headers as names and values, in their order.
 pub fn headers(headers: Headers<'_>) -> Vec<(String, String)> {
-    headers.iter().map(|it| (it.name().into_owned(), it.value().into_owned())).collect()
+    headers.iter().map(|header| (header.name().into_owned(), header.value().into_owned())).collect()
 }
 
 /// The values that the application gave the deliveries.
