@@ -74,8 +74,12 @@ pub enum Resend {
     #[default]
     Never,
     /// The message is resent after the reconnect, so the broker may receive it twice. This has no effect on
-    /// a message without a [receipt](Config::receipts). Messages that were written in two lost sessions are
-    /// sent one at a time, so that one that ends the session does not multiply the others.
+    /// a message without a [receipt](Config::receipts).
+    ///
+    /// A message that ends each session does not multiply the others: it makes the broker store them
+    /// at most four times. While messages of two lost sessions remain, each session starts with one
+    /// pending message, and admits one more for every four confirmations, up to 64. Messages of three
+    /// lost sessions are sent one at a time.
     ///
     /// The sender still gets `Unknown` if the message itself may be what ends the sessions:
     ///

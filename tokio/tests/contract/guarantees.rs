@@ -161,7 +161,7 @@ guarantees! {
     reconnecting::redelivery_loop_backs_off: "The back-off grows although each session redelivers",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     reconnecting::resending_does_not_multiply:
-        "`AtLeastOnce` stores at most three copies beside a message that ends each session",
+        "`AtLeastOnce` stores at most four copies beside a message that ends each session",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     reconnecting::prefetch_never_overflows: "With `prefetch`, reconnects cause no `Overflow`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);

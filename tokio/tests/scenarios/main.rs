@@ -14,6 +14,7 @@ mod peer;
 mod profiles;
 mod relay;
 mod requests;
+mod resending;
 mod resubscribing;
 mod sending;
 mod splitting;

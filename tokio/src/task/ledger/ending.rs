@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 
-use super::{LOSSES_BEFORE_ISOLATION, Ledger, PendingFrame, expected, expiry};
+use super::{Ledger, PendingFrame, expected, expiry};
 use crate::error::CallError;
 use crate::profile::Peer;
 use crate::task::call::{Call, Key, Operation};
@@ -28,6 +28,7 @@ impl Ledger {
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
         let outcomes = self.outcomes(error, sent, peer, transactions);
         (self.pending, self.marks) = Default::default();
+        self.window.end_session();
 
         let lost = self.ready().filter(|call| call.operation.ends_with_session());
         let mut failed: Vec<_> = lost.map(|call| (call.key, CallError::LOST)).collect();
@@ -66,8 +67,8 @@ impl Ledger {
                     // Restore the message's timer, which may have fired while it was pending.
                     self.expiries.extend(expiry(&entry.call));
                     self.ready.insert(key);
-                    if entry.is_message() && entry.losses >= LOSSES_BEFORE_ISOLATION {
-                        self.isolated.insert(key);
+                    if entry.is_message() {
+                        self.window.resend(key, entry.losses);
                     }
                 }
             }

@@ -5,20 +5,18 @@
 //! receipt has not arrived is *pending*.
 
 mod ending;
+mod window;
 
 use std::collections::BTreeSet;
 
 use stomp_proto::client::{ReceiptId, Sent};
 use tokio::time::Instant;
 
+use self::window::Window;
 use super::call::{Call, Key, Operation};
 use super::sorted_queue::SortedQueue;
 use crate::config::Resend;
 use crate::error::CallError;
-
-/// A message that was written in this many lost sessions is resent alone. It may be what ends them,
-/// and each of them would store the messages after it once more.
-const LOSSES_BEFORE_ISOLATION: u8 = 2;
 
 /// After this many [suspicious losses](Ledger::suspicious_losses), a suspect that times out is
 /// assumed to be what ends the sessions. `TimedOut` would invite its sender to retry forever.
@@ -40,13 +38,10 @@ pub(super) struct Ledger {
     resubscribes: usize,
     /// How many of the unfinished calls are flushes.
     flushes: usize,
-    /// The messages that are [resent alone](LOSSES_BEFORE_ISOLATION).
-    isolated: BTreeSet<Key>,
+    window: Window,
     /// The subscriptions whose resubscribe was pending in a session that [may have ended with a
     /// refusal](crate::profile::Peer::can_hide_refusal), and that have not been confirmed since.
     lost_resubscribes: BTreeSet<Key>,
-    /// The message that became pending last.
-    last_send: Option<Key>,
     /// How many sessions in a row have ended without an ERROR while a message was the suspect,
     /// since a message was last confirmed or reported as unknown. This is not counted per message,
     /// because with a long back-off a message times out after one or two sessions.
@@ -120,13 +115,9 @@ impl Ledger {
         }
     }
 
-    /// Returns whether a call is a message that has to wait for the result of the previous one.
+    /// Returns whether a call is a message that has to wait for the result of an earlier one.
     pub(super) fn must_wait(&self, call: &Call) -> bool {
-        if self.isolated.is_empty() || !matches!(call.operation, Operation::Send { .. }) {
-            return false;
-        }
-        let previous = self.last_send.and_then(|key| self.entries.get(key));
-        previous.is_some_and(|entry| entry.frame.is_some())
+        self.window.is_full() && matches!(call.operation, Operation::Send { .. })
     }
 
     pub(super) fn ready(&self) -> impl Iterator<Item = &Call> {
@@ -163,7 +154,7 @@ impl Ledger {
     pub(super) fn add_pending(&mut self, call: Call, receipt: ReceiptId, end: u64) {
         self.pending.insert(receipt, call.key);
         if matches!(call.operation, Operation::Send { .. }) {
-            self.last_send = Some(call.key);
+            self.window.add_pending();
         }
         let mut entry = Entry::new(call);
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
@@ -188,7 +179,7 @@ impl Ledger {
         let Some(entry) = expected(self.entries.get_mut(key)) else { return };
         entry.set_pending(PendingFrame { receipt, end, untracked: self.marks.untracked });
         if matches!(entry.call.operation, Operation::Send { .. }) {
-            self.last_send = Some(key);
+            self.window.add_pending();
         }
         self.ready.remove(&key);
         self.pending.insert(receipt, key);
@@ -228,6 +219,7 @@ impl Ledger {
             self.lost_resubscribes.remove(&key);
         }
         if entry.is_message() {
+            self.window.confirm();
             self.suspicious_losses = 0;
         }
         self.release(&entry.call, false);
@@ -239,6 +231,9 @@ impl Ledger {
         if let Some(PendingFrame { receipt, end, .. }) = frame {
             self.pending.remove(receipt);
             self.marks.untracked = self.marks.untracked.max(end);
+            if matches!(call.operation, Operation::Send { .. }) {
+                self.window.remove_pending();
+            }
         }
         self.ready.remove(&key);
         let was_deferred = self.deferred.remove(&key);
@@ -256,7 +251,7 @@ impl Ledger {
         }
         self.resubscribes -= usize::from(call.is_resubscribe());
         self.flushes -= usize::from(matches!(call.operation, Operation::Flush { .. }));
-        self.isolated.remove(&call.key);
+        self.window.release(call.key);
         if matches!(call.operation, Operation::Send { .. }) && !was_deferred {
             match self.deferred.pop_first() {
                 Some(next) => drop(self.ready.insert(next)),
