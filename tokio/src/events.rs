@@ -25,6 +25,12 @@ pub struct State {
     pub profile: Profile,
     /// The CONNECTED frame of the latest session, or `None` before the first.
     pub connected_frame: Option<Frame>,
+    /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every earlier
+    /// frame of the last session. It is `false` until the status is [`Status::Closed`].
+    ///
+    /// It stays `false` if there was no session to end, or if the broker closed the connection instead of
+    /// replying. Neither changes [`last_error`](Self::last_error).
+    pub is_disconnect_confirmed: bool,
 }
 
 /// Indicates whether a client is connecting, connected or closed.

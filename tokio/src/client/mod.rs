@@ -256,7 +256,8 @@ impl Client {
     /// All this takes at most
     /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the
     /// last [`disconnect_timeout`](stomp_proto::Limits::disconnect_timeout) (5 s) are reserved for
-    /// DISCONNECT. If the broker does not confirm it, [`State::last_error`] has the reason.
+    /// DISCONNECT. Afterwards, [`State::is_disconnect_confirmed`] reports whether the broker confirmed
+    /// it. If the session failed instead, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
         self.shared.signals.set_leaving();
         self.shared.instruct(Instruction::Disconnect);

@@ -25,6 +25,8 @@ pub(super) struct Reporter {
     pub(super) first: Option<First>,
     /// The broker of the current attempt or session.
     pub(super) address: String,
+    /// Published together with `Closed`.
+    pub(super) is_disconnect_confirmed: bool,
 }
 
 impl Reporter {
@@ -36,9 +38,10 @@ impl Reporter {
             last_error: None,
             profile: Profile::Generic,
             connected_frame: None,
+            is_disconnect_confirmed: false,
         };
         let (state, events) = (watch::Sender::new(state), broadcast::Sender::new(EVENTS));
-        Self { state, events, first, address: String::new() }
+        Self { state, events, first, address: String::new(), is_disconnect_confirmed: false }
     }
 
     pub(super) fn session_started(
@@ -87,8 +90,11 @@ impl Reporter {
 /// Reports `Closed` on drop, so that it is also reported when the runtime shuts down.
 impl Drop for Reporter {
     fn drop(&mut self) {
-        self.state
-            .send_modify(|state| (state.status, state.since) = (Status::Closed, Instant::now()));
+        self.state.send_modify(|state| {
+            state.status = Status::Closed;
+            state.since = Instant::now();
+            state.is_disconnect_confirmed = self.is_disconnect_confirmed;
+        });
         drop(self.events.send(ConnectionEvent::Closed));
     }
 }

@@ -135,6 +135,46 @@ async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn state_reports_whether_disconnect_was_confirmed() {
+    for had_outage in [false, true] {
+        for answer in ["receipt", "close", "error", "silence"] {
+            let (client, mut peer, mut connection) = start(config()).await;
+            if had_outage {
+                drop(connection);
+                connection = peer.accept().await;
+                settle().await;
+            }
+            assert!(!client.state().is_disconnect_confirmed);
+            tokio::join!(client.disconnect(), async {
+                if answer == "receipt" {
+                    connection.confirm().await;
+                    return;
+                }
+                assert!(connection.frame().await.starts_with("DISCONNECT"));
+                match answer {
+                    "close" => connection.close().await,
+                    "error" => connection.write("ERROR\nmessage:no\n\n\0").await,
+                    _ => {}
+                }
+            });
+            let state = client.state();
+            assert_eq!(state.status, Status::Closed);
+            assert_eq!(state.is_disconnect_confirmed, answer == "receipt", "{answer}");
+            let has_failed = had_outage || matches!(answer, "error" | "silence");
+            assert_eq!(state.last_error.is_some(), has_failed, "{answer}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_without_a_session_is_not_confirmed() {
+    let (client, ..) = start(config()).await;
+    settle().await;
+    soon(client.disconnect()).await;
+    assert!(!client.state().is_disconnect_confirmed);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_client_reconnects_when_missing_receipts_reach_their_limit() {
     let limits = Limits { max_pending_receipts: 3, ..Limits::CLIENT };
     let (client, mut peer, _connection) =

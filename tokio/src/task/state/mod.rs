@@ -249,6 +249,7 @@ impl ClientState {
         let (Some(protocol), Some(live)) = (&self.protocol, self.live.take()) else { return false };
         let frame =
             if let CloseReason::Error { frame, .. } = reason { Some(&**frame) } else { None };
+        self.reporter.is_disconnect_confirmed = protocol.is_disconnect_confirmed();
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.subscriptions.end_session();
         self.resubscribes.end_session();
