@@ -103,15 +103,22 @@ pub(crate) async fn resending_does_not_multiply(f: &Fixture) -> Verdict {
     });
     let config = config.resend(Resend::AtLeastOnce).backoff(quick_backoff());
     let client = config.connect().await.unwrap();
-    let poison = client.send(&f.results).body(padded(0, POISON_LEN));
-    let good = (0..10).map(|number| client.send(&f.queue).body(number.to_string()));
-    let results = join_all([poison].into_iter().chain(good).map(IntoFuture::into_future)).await;
-    let is_expected = results[0].is_err() && results[1..].iter().all(Result::is_ok);
-    ensure(is_expected, "wrong results", results)?;
+    // The first poison message starts each session. The second one is resent in a wider window.
+    let mut sends = Vec::new();
+    for number in 0..30 {
+        if number % 20 == 0 {
+            sends.push(client.send(&f.results).body(padded(0, POISON_LEN)));
+        }
+        sends.push(client.send(&f.queue).body(number.to_string()));
+    }
+    let results = join_all(sends.into_iter().map(IntoFuture::into_future)).await;
+    let failed = (0..results.len()).filter(|index| results[*index].is_err());
+    ensure(failed.eq([0, 21]), "wrong results", &results)?;
     client.disconnect().await;
-    let found = f.audit(&f.queue).await.read(10).await;
+    let found = f.audit(&f.queue).await.read(30).await;
     let copies = |number| found.iter().filter(|found| **found == number).count();
-    ensure((0..10).all(|number| (1..=3).contains(&copies(number))), "wrong copies", &found)
+    ensure((0..10).all(|number| (1..=3).contains(&copies(number))), "wrong copies", &found)?;
+    ensure((10..30).all(|number| (1..=4).contains(&copies(number))), "wrong copies", &found)
 }
 
 /// Relays a connection. Once the client has sent a large message, the server processes what it has got,
