@@ -23,6 +23,8 @@ OPEN_HOSTS = ("stories/50% & more", "127.0.0.1")
 CLOSED_HOST = "stories-closed"
 # A login that is only found by a broker that removes the escapes of CONNECT.
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
+# The contract suite selects one of these by the end of a queue's name, because STOMP cannot declare it.
+DELIVERY_LIMITS = (1, 2, 5, 20)
 
 # On a busy machine, schedulers that spin make every start many times slower.
 NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
@@ -121,7 +123,7 @@ def rabbitmq(folder, ports):
 
 
 def _definitions():
-    """The users and virtual hosts that a node starts with."""
+    """The users, virtual hosts and policies that a node starts with."""
     users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker")
     permissions = [
         *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS)),
@@ -134,6 +136,17 @@ def _definitions():
         "permissions": [
             {"user": user, "vhost": host, "configure": names, "read": names, "write": ".*"}
             for user, host, names in permissions
+        ],
+        "policies": [
+            {
+                "vhost": "/",
+                "name": f"delivery-limit-{limit}",
+                "pattern": f"^contract-.*-delivery-limit-{limit}$",
+                "apply-to": "queues",
+                "priority": 0,
+                "definition": {"delivery-limit": limit},
+            }
+            for limit in DELIVERY_LIMITS
         ],
     }
 

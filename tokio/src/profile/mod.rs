@@ -74,11 +74,12 @@ fn is_rabbitmq_session(session: &str) -> bool {
     session.strip_prefix("session-").is_some_and(|id| id.len() == 22 && id.bytes().all(is_base64))
 }
 
-/// RabbitMQ's streams do not support NACK. Its quorum queues count it as a delivery, and by default
-/// delete a message after 20, which an application that subscribes in a loop would reach.
+/// RabbitMQ's streams do not support NACK. Its quorum queues count it against a delivery limit that
+/// the client cannot see, and that can be as low as 2. So a message gets at most one, and none if
+/// the queue has delivered it before.
 fn is_safe_to_nack(message: &Frame) -> bool {
-    let deliveries = message.header("x-delivery-count").and_then(|count| count.parse::<u64>().ok());
-    message.header("x-stream-offset").is_none() && deliveries.is_none_or(|count| count < 10)
+    let is_first_delivery = message.header("x-delivery-count").is_none_or(|count| count == "0");
+    is_first_delivery && message.header("x-stream-offset").is_none()
 }
 
 type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;

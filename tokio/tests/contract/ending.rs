@@ -10,15 +10,23 @@ use crate::runner::run_only;
 use crate::server::Server::RabbitMq;
 
 /// Subscribes, and waits until the client has buffered `count` messages.
-async fn buffer(client: &Client, queue: &str, count: u16) -> Subscription {
-    let frames = async || client.stats().await.unwrap().frames_received;
+pub(crate) async fn buffer(client: &Client, queue: &str, count: u16) -> Subscription {
     // One more frame is the receipt.
-    let expected = frames().await + u64::from(count) + 1;
+    let expected = frames_received(client).await + u64::from(count) + 1;
     let jobs = client.subscribe(queue).ack_mode(ClientIndividual).prefetch(count).await.unwrap();
-    while frames().await < expected {
+    wait_for_frames(client, expected).await;
+    jobs
+}
+
+pub(crate) async fn frames_received(client: &Client) -> u64 {
+    client.stats().await.unwrap().frames_received
+}
+
+/// Waits until the client has received `total` frames since it connected.
+pub(crate) async fn wait_for_frames(client: &Client, total: u64) {
+    while frames_received(client).await < total {
         sleep(QUIET / 30).await;
     }
-    jobs
 }
 
 pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {

@@ -3,7 +3,9 @@
 use crate::runner::Support::{
     self, No, NotOverWebSocket, Racy, RacyOverWebSocket, Skip, Yes, YesIf,
 };
-use crate::server::Server::{self, ActiveMq, Artemis, RabbitMq, Relay, Spring, Testing};
+use crate::server::Server::{
+    self, ActiveMq, Artemis, RabbitMq, Relay, Spring, StompBroker, Testing,
+};
 
 pub(crate) struct Guarantee {
     pub(crate) text: &'static str,
@@ -50,6 +52,8 @@ const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
     The retries are still limited, but `status` may not show the refusal.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
+const RETURNED_ONCE: &str = "A quorum queue's message is returned only on its first delivery. The \
+    return counts against the delivery limit, and can lose the message if that is 1.";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
     receipts of its broker. Subscribe one at a time.";
@@ -144,7 +148,7 @@ guarantees! {
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
     ending::untaken_messages_return: "Other consumers get the untaken messages after unsubscribing",
-        Testing => No(KEEPS_UNTAKEN),
+        Testing => No(KEEPS_UNTAKEN), StompBroker | RabbitMq => YesIf(RETURNED_ONCE),
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::acks_before_unsubscribe_take_effect:
         "A burst of ACKs takes effect if you drop or unsubscribe before `disconnect`",

@@ -27,6 +27,7 @@ mod transactions;
 // Tests for particular servers.
 mod blocking;
 mod crashes;
+mod delivery_limits;
 mod odd_frames;
 mod test_broker;
 mod vendors;

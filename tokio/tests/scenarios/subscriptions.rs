@@ -282,9 +282,17 @@ async fn last_allowed_begin_does_not_overtake_an_interrupted_return() {
 #[tokio::test(start_paused = true)]
 async fn message_is_not_returned_if_a_nack_could_do_harm() {
     for (profile, line, is_returned) in [
-        (Profile::RabbitMq, "x-delivery-count:9", true),
+        // A classic queue has no delivery limit.
+        (Profile::RabbitMq, "redelivered:true", true),
+        (Profile::RabbitMq, "x-delivery-count:0", true),
+        (Profile::RabbitMq, "x-delivery-count:1", false),
+        (Profile::RabbitMq, "x-delivery-count:9", false),
         (Profile::RabbitMq, "x-delivery-count:10", false),
+        (Profile::RabbitMq, "x-delivery-count:many", false),
+        (Profile::StompBroker, "x-delivery-count:0", true),
+        (Profile::StompBroker, "x-delivery-count:1", false),
         (Profile::RabbitMq, "x-stream-offset:7", false),
+        (Profile::RabbitMq, "x-stream-offset:7\nx-delivery-count:0", false),
         // A Spring application may reorder the frames of the transaction.
         (Profile::Spring, "a:b", false),
     ] {

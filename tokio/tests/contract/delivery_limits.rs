@@ -1,0 +1,116 @@
+//! What returning untaken messages costs in a quorum queue, which counts each NACK as a delivery.
+//!
+//! STOMP cannot declare a delivery limit, so the server needs the policies of
+//! `tests/interop/peers/rabbitmq.py`.
+
+use stomp_tokio::AckMode::ClientIndividual;
+
+use crate::ending::{buffer, frames_received, wait_for_frames};
+use crate::fixture::{Fixture, Verdict, ensure, fill, number, one_session};
+use crate::reconnecting::queue_of_type;
+use crate::runner::run_only;
+use crate::server::Server::RabbitMq;
+
+const PREFETCH: u16 = 8;
+
+/// Creates a quorum queue, and checks that it deletes a message that is requeued more than `limit`
+/// times.
+async fn queue_with_limit(f: &Fixture, limit: u32) -> Verdict<String> {
+    let queue = queue_of_type(f, &format!("{}-delivery-limit-{limit}", f.queue), "quorum").await;
+    let client = f.bystander().await;
+    let mut jobs = client.subscribe(&queue).ack_mode(ClientIndividual).await.unwrap();
+    fill(&client, &queue, 0..1).await;
+    for _ in 0..=limit {
+        f.next(&mut jobs).await?.nack().await.unwrap();
+    }
+    jobs.unsubscribe().await.unwrap();
+    client.disconnect().await;
+    let verdict = f.audit(&queue).await.holds([]).await;
+    verdict.map_err(|why| format!("no policy sets the delivery limit {limit}: {why}"))?;
+    Ok(queue)
+}
+
+/// Buffers jobs and unsubscribes more often than the limit allows deliveries, and then disconnects.
+/// Returns the queue, and how many jobs were sent to it.
+async fn unsubscribe_repeatedly(f: &Fixture, limit: u32) -> Verdict<(String, u32)> {
+    let queue = queue_with_limit(f, limit).await?;
+    let rounds = limit + 2;
+    let count = rounds * u32::from(PREFETCH);
+    let client = f.client().await;
+    fill(&client, &queue, 0..count).await;
+    for _ in 0..rounds {
+        buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
+    }
+    client.disconnect().await;
+    Ok((queue, count))
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn untaken_jobs_survive_a_limit_of_two_or_more() {
+    run_only(&[RabbitMq], async |f| {
+        for limit in [2, 5, 20] {
+            let (queue, count) = unsubscribe_repeatedly(f, limit).await?;
+            let verdict = f.audit(&queue).await.holds(0..count).await;
+            verdict.map_err(|why| format!("limit {limit}: {why}"))?;
+        }
+        Ok(())
+    });
+}
+
+/// The guide documents this loss. The first jobs are returned, and then requeued at the disconnect.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn limit_of_one_deletes_a_returned_job_that_is_not_taken_next() {
+    run_only(&[RabbitMq], async |f| {
+        let (queue, count) = unsubscribe_repeatedly(f, 1).await?;
+        f.audit(&queue).await.holds(PREFETCH.into()..count).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn only_a_classic_queue_gets_a_job_back_twice() {
+    run_only(&[RabbitMq], async |f| {
+        let count = u32::from(PREFETCH);
+        for (kind, returned) in [("classic", count), ("quorum", 0)] {
+            let queue = queue_of_type(f, &format!("{}-{kind}", f.queue), kind).await;
+            let client = f.client().await;
+            fill(&client, &queue, 0..count).await;
+            for _ in 0..2 {
+                buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
+            }
+            // The receipt shows that the server has read the earlier frames.
+            fill(&client, &f.results, 0..1).await;
+            f.audit(&queue).await.holds(0..returned).await?;
+            one_session(&client)?;
+            client.disconnect().await;
+            f.audit(&queue).await.holds(returned..count).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn polling_worker_with_a_prefetch_of_one_gets_every_job() {
+    const JOBS: u32 = 10;
+    run_only(&[RabbitMq], async |f| {
+        let queue = queue_with_limit(f, 2).await?;
+        let client = f.client().await;
+        fill(&client, &queue, 0..JOBS + 1).await;
+        for expected in 0..JOBS {
+            let mut jobs = buffer(&client, &queue, 1).await;
+            let job = f.next(&mut jobs).await?;
+            ensure(number(&job) == expected, &format!("expected job {expected}"), &job)?;
+            // The ACK lets the next job arrive, which unsubscribing has to return.
+            let frames = frames_received(&client).await;
+            job.ack().await.unwrap();
+            wait_for_frames(&client, frames + 1).await;
+            jobs.unsubscribe().await.unwrap();
+        }
+        one_session(&client)?;
+        client.disconnect().await;
+        f.audit(&queue).await.holds([JOBS]).await
+    });
+}
