@@ -50,8 +50,9 @@ pub enum Profile {
     ///
     /// The client requests no [receipts](crate::Config::receipts), accepts a MESSAGE without an `ack` header,
     /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It adds
-    /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8. It still
-    /// adapts to the broker that a relay forwards to.
+    /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8, if the
+    /// destination has a [usual broker prefix](crate::guide::servers#binary-bodies) such as `/topic`.
+    /// It still adapts to the broker that a relay forwards to.
     Spring,
     /// The `stomp-broker` crate, which has RabbitMQ's destinations.
     StompBroker,
@@ -80,6 +81,16 @@ fn is_rabbitmq_session(session: &str) -> bool {
 fn is_safe_to_nack(message: &Frame) -> bool {
     let is_first_delivery = message.header("x-delivery-count").is_none_or(|count| count == "0");
     is_first_delivery && message.header("x-stream-offset").is_none()
+}
+
+/// The first segments of the destinations that Spring applications usually leave to their broker.
+const BROKER_PREFIXES: [&str; 8] =
+    ["topic", "queue", "user", "exchange", "amq", "temp-queue", "reply-queue", "remote-temp-queue"];
+
+/// Compares the whole segment, because `/topics` or `/users` can lead to a controller.
+fn has_broker_prefix(destination: &str) -> bool {
+    let path = destination.strip_prefix('/').unwrap_or(destination);
+    path.split('/').next().is_some_and(|segment| BROKER_PREFIXES.contains(&segment))
 }
 
 type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
@@ -158,12 +169,17 @@ impl Peer {
     }
 
     /// Returns the `content-type` that the client has to add to a SEND, if any.
+    ///
+    /// Any other destination than a broker's may lead to a Spring controller. There the type selects
+    /// the converter, and Spring only logs that it has none for the controller's parameter.
     pub(crate) fn content_type(
         &self,
+        destination: &str,
         headers: &[(String, String)],
         body: &[u8],
     ) -> Option<&'static str> {
         let is_needed = self.endpoint().needs_binary_type
+            && has_broker_prefix(destination)
             && !headers.iter().any(|(name, _)| name == "content-type")
             && core::str::from_utf8(body).is_err();
         is_needed.then_some("application/octet-stream")

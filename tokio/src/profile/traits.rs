@@ -23,7 +23,8 @@ pub(crate) struct Traits {
     pub(super) omits_ack_header: bool,
     /// Whether its ERROR frames are known well enough that an unknown one need not be a refusal.
     pub(super) has_known_errors: bool,
-    /// Whether it corrupts a body that is not UTF-8, unless `content-type` marks it as binary.
+    /// Whether it corrupts a body that is not UTF-8 on the way to its subscribers, unless
+    /// `content-type` marks it as binary.
     pub(super) needs_binary_type: bool,
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]

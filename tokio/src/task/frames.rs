@@ -32,7 +32,8 @@ pub(super) fn queued_len(protocol: &mut ProtoClient) -> u64 {
 
 pub(super) fn send_request<'a>(message: &'a OutgoingMessage, peer: &Peer) -> SendRequest<'a> {
     let mut request = SendRequest::new(&message.destination).body(message.body.clone());
-    if let Some(content_type) = peer.content_type(&message.headers, &message.body) {
+    let added_type = peer.content_type(&message.destination, &message.headers, &message.body);
+    if let Some(content_type) = added_type {
         request = request.header("content-type", content_type);
     }
     with_headers(request, &message.headers, SendRequest::header)

@@ -32,6 +32,8 @@ const NO_RECEIPTS: &str =
     "Spring's simple broker sends no receipts, so `Ok` does not show that a frame arrived.";
 const NO_QUEUES: &str = "Spring's simple broker stores nothing, and ignores acknowledgements, prefetch and transactions.";
 const SPRING_ORDER: &str = "Only if the Spring application preserves the order of frames.";
+const USUAL_PREFIX: &str = "For controllers, and for the usual broker prefixes such as `/topic` and \
+    `/queue`. With another broker prefix, set `application/octet-stream`.";
 const NOT_SCRIPTED: &str = "The scripted peer does not model this.";
 const NO_TEMP_QUEUES: &str = "There is no `/temp-queue/`. Set `Config::reply_queue`. Spring's \
     `@SendToUser` does not copy `correlation-id`, so it cannot answer `request`.";
@@ -64,7 +66,8 @@ guarantees! {
     sending::order_is_kept: "Messages keep their order, including those sent while offline",
         Spring | Relay => YesIf(SPRING_ORDER);
     sending::content_is_unchanged: "Headers and 60 kB text or binary bodies arrive unchanged";
-    adaptations::binary_body_needs_no_type: "A binary body needs no `content-type`";
+    adaptations::binary_body_needs_no_type: "A binary body needs no `content-type`",
+        Spring | Relay => YesIf(USUAL_PREFIX);
     sending::lost_receipt_is_unknown: "A lost receipt gives `Unknown` and no duplicate",
         Spring => Skip(NO_RECEIPTS);
     sending::at_least_once_resends: "`AtLeastOnce` resends after a lost connection",

@@ -29,5 +29,6 @@ mod blocking;
 mod crashes;
 mod delivery_limits;
 mod odd_frames;
+mod spring_binary;
 mod test_broker;
 mod vendors;

@@ -172,6 +172,58 @@ async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn spring_gets_a_type_only_for_the_usual_broker_prefixes() {
+    let for_brokers = [
+        "/topic/a",
+        "/topic/a.b",
+        "/topic",
+        "topic/a",
+        "/queue/a",
+        "/user/alice/queue/a",
+        "/exchange/amq.topic/a",
+        "/amq/queue/a",
+        "/temp-queue/a",
+        "/reply-queue/a",
+        "/remote-temp-queue/a",
+    ];
+    let for_others = [
+        "/app/a",
+        "/app/topic/a",
+        "app/a",
+        "/topics/a",
+        "/users/a",
+        "/queue-jobs/a",
+        "/my-topic/a",
+        "/topic.a",
+        "topic.a",
+        "/Topic/a",
+        "//topic/a",
+        "/",
+    ];
+    let binary_type = Some("application/octet-stream");
+    for (destinations, expected) in [(&for_brokers[..], binary_type), (&for_others[..], None)] {
+        for &destination in destinations {
+            let broker = Broker::new();
+            let config = broker.config().profile(Profile::Spring).receipts(true);
+            let client = config.connect().await.unwrap();
+            let body = &[0x08, 0xac, 0x02][..];
+            client.send(destination).body(body).await.unwrap();
+            let transaction = client.begin().await.unwrap();
+            transaction.send(destination).body(body).await.unwrap();
+            transaction.commit().await.unwrap();
+            give_up(client.request(destination, body)).await;
+
+            let mut sends = broker.received();
+            sends.retain(|frame| frame.body() == body);
+            assert_eq!(sends.len(), 3, "{destination}");
+            for send in sends {
+                assert_eq!(send.header("content-type").as_deref(), expected, "{destination}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
     let beating = config().heart_beat(HeartBeat::every(secs(10)));
     let cases: [(Config, &[_]); 4] = [

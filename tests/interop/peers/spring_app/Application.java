@@ -2,6 +2,7 @@
 //
 // System properties: `port`, and `relay`, the STOMP port of a broker that replaces the simple broker.
 
+import java.util.Arrays;
 import org.apache.catalina.startup.Tomcat;
 import org.apache.tomcat.websocket.server.WsSci;
 import org.springframework.context.annotation.Configuration;
@@ -56,12 +57,13 @@ public class Application extends WebSocketMessageBrokerConfigurationSupport {
 
     @Override
     protected void configureMessageBroker(MessageBrokerRegistry registry) {
-        registry.setApplicationDestinationPrefixes("/app");
+        // A client must not mistake the last two for /topic and /user.
+        registry.setApplicationDestinationPrefixes("/app", "/topics", "/users");
         Integer relay = Integer.getInteger("relay");
         if (relay == null) {
-            registry.enableSimpleBroker("/queue", "/topic");
+            registry.enableSimpleBroker("/queue/", "/topic/", "/news/");
         } else {
-            registry.enableStompBrokerRelay("/queue", "/topic").setRelayPort(relay).setVirtualHost("/");
+            registry.enableStompBrokerRelay("/queue/", "/topic/").setRelayPort(relay).setVirtualHost("/");
         }
     }
 
@@ -101,6 +103,18 @@ public class Application extends WebSocketMessageBrokerConfigurationSupport {
         @SendToUser("/queue/replies")
         public String replyToSender(String text) {
             return text.toUpperCase();
+        }
+
+        @MessageMapping("/bytes")
+        @SendToUser("/queue/replies")
+        public String listBytes(byte[] body) {
+            return Arrays.toString(body);
+        }
+
+        /** Without a login, the session id takes the place of the name in /user/NAME/queue/a. */
+        @SubscribeMapping("/session")
+        public String sessionId(SimpMessageHeaderAccessor headers) {
+            return headers.getSessionId();
         }
 
         @MessageMapping("/position")
