@@ -25,10 +25,10 @@ pub(crate) fn login_is_refused(state: &State) -> bool {
     let Some(Failure::Connect { error, .. }) = &state.last_error else { return false };
     match &**error {
         // A broker that is down can also send an ERROR, so look for the text of yours. These are
-        // those of RabbitMQ and stomp-broker, and of ActiveMQ.
+        // those of RabbitMQ and stomp-broker, and of ActiveMQ and Artemis.
         ConnectError::Refused(CloseReason::Error { frame, .. }) => {
             let text = frame.header("message").unwrap_or_default();
-            text.starts_with("Bad CONNECT") || text.ends_with("password is invalid.")
+            text.starts_with("Bad CONNECT") || text.contains("password is invalid")
         }
         // The WebSocket handshake got HTTP 401 or 403.
         ConnectError::Io(error) => error.kind() == ErrorKind::PermissionDenied,

@@ -81,6 +81,14 @@ async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
 
 #[tokio::test]
 async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
+    // The texts of RabbitMQ, ActiveMQ and Artemis.
+    assert_recipe_stops_at("Bad CONNECT").await;
+    assert_recipe_stops_at("User name [guest] or password is invalid.").await;
+    assert_recipe_stops_at("Security Error occurred: User name [guest] or password is invalid")
+        .await;
+}
+
+async fn assert_recipe_stops_at(refusal: &str) {
     in_time(async {
         let peer = Peer::bind().await;
         let mut program = example("refused_login", &peer.url());
@@ -89,7 +97,7 @@ async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
             assert!(connection.frame().await.starts_with("SUBSCRIBE"));
             connection.write("RECEIPT\nreceipt-id:1\n\n\0").await;
             drop(connection);
-            for text in ["Processing error", "broker is unavailable", "Bad CONNECT"] {
+            for text in ["Processing error", "broker is unavailable", refusal] {
                 let mut connection = peer.accept_socket().await;
                 connection.frame().await;
                 connection.write(&format!("ERROR\nmessage:{text}\n\n\0")).await;
@@ -97,7 +105,7 @@ async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
         });
         let output = output.unwrap();
         assert_eq!(output.status.code(), Some(1));
-        assert!(String::from_utf8(output.stderr).unwrap().contains("Bad CONNECT"));
+        assert!(String::from_utf8(output.stderr).unwrap().contains(refusal));
     })
     .await;
 }
@@ -105,7 +113,17 @@ async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn rabbitmq_refusal_of_a_login_is_recognized() {
-    let url = url("RABBITMQ").replace(":guest@", ":revoked@");
+    assert_refused_login_is_recognized("RABBITMQ").await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_ARTEMIS"]
+async fn artemis_refusal_of_a_login_is_recognized() {
+    assert_refused_login_is_recognized("ARTEMIS").await;
+}
+
+async fn assert_refused_login_is_recognized(server: &str) {
+    let url = url(server).replace(":guest@", ":revoked@");
     let client = Config::new(url.parse().unwrap()).connect_in_background();
     in_time(client.watch().wait_for(refused_login::login_is_refused)).await.unwrap();
 }

@@ -11,6 +11,11 @@ It speaks STOMP 1.2 over TCP and follows the specification, except for these tra
   again. Here the heap is full after 100 sessions.
 * It keeps reading after it has refused a SEND or a SUBSCRIBE, as it does here for `/queue/secret`.
   The ERROR for a SEND repeats the headers, and the one for a SUBSCRIBE has no `receipt-id`.
+* A missing permission and an invalid selector each have their own text. Here `/queue/denied-address`
+  and `/queue/denied-queue` lack a permission, and a selector is invalid if its parentheses do not match.
+* It can deliver after the receipt of UNSUBSCRIBE, and refuses an ACK of that message. Here it does so
+  before it answers the next frame, if the queue has a message and the mode was not `auto`.
+* The text of a refused login has no final full stop. Here the passcode `revoked` is refused.
 * A connection without heart-beats is closed after 60 idle seconds.
 * A destination is multicast unless a header asks for ANYCAST. On the second port `/queue/` is
   anycast too, as on an acceptor with `anycastPrefix=/queue/`.
@@ -31,6 +36,13 @@ DEFAULT_WINDOW = 10_240
 OVERHEAD = 220
 MAX_TRANSACTION_IDS = 100
 FORBIDDEN = "/queue/secret"
+DENIED = {
+    "/queue/denied-address":
+        "AMQ229032 User guest does not have permission='CREATE_ADDRESS' on address denied-address",
+    "/queue/denied-queue":
+        "AMQ229213 User guest does not have permission='CONSUME' for queue denied-queue on address denied-queue",
+}
+REVOKED_PASSCODE = "revoked"
 
 # Header values are never unescaped: they are only compared and passed on.
 Headers = dict[str, str]
@@ -56,6 +68,10 @@ class Consumer:
     queue: deque[Frame]
     multicast_address: str | None
     unacknowledged: dict[str, Frame] = field(default_factory=dict)
+
+
+class UnknownAckError(Exception):
+    """An ACK or NACK names no unacknowledged message."""
 
 
 class Broker:
@@ -92,15 +108,23 @@ class Session:
     consumers: dict[str, Consumer] = field(default_factory=dict)
     transactions: dict[str, list[Frame]] = field(default_factory=dict)
     transaction_ids: set[str] = field(default_factory=set)
+    late_message: Frame | None = None
 
     def reply(self, command: str, headers: Headers) -> None:
         self.writer.write(Frame(command, headers).encode())
 
     def handle(self, frame: Frame) -> None:
-        """Raises `KeyError` for a missing header, or an unknown command or id, and `MemoryError`."""
+        """Raises `KeyError` for a missing header, or an unknown command or id. Any exception ends the session."""
+        if self.late_message:
+            self.writer.write(self.late_message.encode())
+            self.late_message = None
         headers = frame.headers
         receipt = headers.pop("receipt", None)
         match frame.command:
+            case "CONNECT" | "STOMP" if headers.get("passcode") == REVOKED_PASSCODE:
+                text = f"Security Error occurred: User name [{headers['login']}] or password is invalid"
+                self.reply("ERROR", {"message": text})
+                raise ConnectionAbortedError
             case "CONNECT" | "STOMP":
                 beat = int(headers.get("heart-beat", "0,0").split(",")[0])
                 self.idle_seconds = 2 * beat / 1000 or IDLE_SECONDS
@@ -110,8 +134,8 @@ class Session:
                 named = {} if receipt is None else {"receipt-id": receipt}
                 self.reply("ERROR", {"message": f"AMQ339011 Error sending message {repeated}", **named})
                 return
-            case "SUBSCRIBE" if headers["destination"] == FORBIDDEN:
-                self.reply("ERROR", {"message": f"AMQ339016 Error creating subscription {headers['id']}"})
+            case "SUBSCRIBE" if refusal := subscribe_refusal(headers):
+                self.reply("ERROR", {"message": refusal})
                 return
             case "SEND" if "transaction" in headers:
                 self.transactions[headers.pop("transaction")].append(frame)
@@ -120,7 +144,7 @@ class Session:
             case "SUBSCRIBE":
                 self.subscribe(headers)
             case "UNSUBSCRIBE":
-                self.broker.cancel(self.consumers.pop(headers["id"]))
+                self.unsubscribe(self.consumers.pop(headers["id"]))
             case "ACK" | "NACK":
                 self.delete(headers["id"])
             case "BEGIN":
@@ -170,6 +194,14 @@ class Session:
         self.consumers[consumer.id] = consumer
         self.broker.consumers.append(consumer)
 
+    def unsubscribe(self, consumer: Consumer) -> None:
+        self.broker.cancel(consumer)
+        if consumer.queue and consumer.mode != "auto":
+            # The message also stays in the queue, because it can no longer be acknowledged.
+            message, number = consumer.queue[0], str(next(self.broker.ids))
+            headers = {**message.headers, "subscription": consumer.id, "message-id": number, "ack": number}
+            self.late_message = Frame("MESSAGE", headers, message.body)
+
     def delete(self, ack: str) -> None:
         for consumer in self.consumers.values():
             if ack in consumer.unacknowledged:
@@ -177,11 +209,21 @@ class Session:
                 for covered in ids[: ids.index(ack) + 1] if consumer.mode == "client" else [ack]:
                     consumer.credit += OVERHEAD + len(consumer.unacknowledged.pop(covered).body)
                 return
-        raise KeyError(ack)
+        raise UnknownAckError(ack)
 
     def cancel_all(self) -> None:
         while self.consumers:
             self.broker.cancel(self.consumers.popitem()[1])
+
+
+def subscribe_refusal(headers: Headers) -> str | None:
+    """Returns the text of the ERROR, if the SUBSCRIBE is refused."""
+    if headers["destination"] == FORBIDDEN:
+        return f"AMQ339016 Error creating subscription {headers['id']}"
+    selector = headers.get("selector", "")
+    if selector.count("(") != selector.count(")"):
+        return f'Invalid selector "{selector}"'
+    return DENIED.get(headers["destination"])
 
 
 async def read_frame(reader: asyncio.StreamReader) -> Frame | None:
@@ -209,6 +251,8 @@ async def serve(
         session.reply("ERROR", {"message": r"AMQ229014\c Did not receive data within the TTL"})
     except KeyError as error:
         session.reply("ERROR", {"message": f"missing or unknown {error}"})
+    except UnknownAckError as error:
+        session.reply("ERROR", {"message": f"AMQ339018 Error acknowledging message {error}"})
     except MemoryError:
         session.reply("ERROR", {"message": "Java heap space"})
     except (asyncio.IncompleteReadError, ConnectionError):

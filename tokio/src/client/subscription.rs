@@ -66,8 +66,8 @@ impl<'a> Subscribe<'a> {
     /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
     /// receipt of its UNSUBSCRIBE. Without [receipts](Self::receipt), or if the client had generated
     /// that id, the new subscription can get messages that were in flight for the old one.
-    /// ActiveMQ delivers even after the receipt, so there the client appends `~` and a number to a
-    /// reused id, which shows in the `subscription` header of the messages.
+    /// ActiveMQ and Artemis deliver even after the receipt, so there the client appends `~` and a
+    /// number to a reused id, which shows in the `subscription` header of the messages.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.options.id = Some(id.into());
         self

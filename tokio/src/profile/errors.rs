@@ -39,16 +39,25 @@ enum Pattern {
 
 /// Artemis's code for a refused SEND. The text after it repeats the headers of the message.
 const ARTEMIS_REFUSED_SEND: &str = "amq339011";
-/// Artemis's codes for a refused SUBSCRIBE. The cause can be temporary, such as too many consumers.
-const ARTEMIS_REFUSED_SUBSCRIBE: [&str; 2] = ["amq339016", "amq339001"];
+/// How Artemis's ERRORs for a SUBSCRIBE start. They have no `receipt-id`, and go on with the
+/// application's own text, which can contain any phrase.
+const ARTEMIS_REFUSED_SUBSCRIBE: [(&str, ErrorClass); 6] = [
+    // The cause can be temporary, such as too many consumers.
+    ("amq339016", TemporaryRefusal),
+    ("amq339001", TemporaryRefusal),
+    // A permission for the address or the queue is missing. Artemis reloads permissions while it
+    // runs. A SEND that would create its destination gets these too, but with its `receipt-id`.
+    ("amq229032", TemporaryRefusal),
+    ("amq229213", TemporaryRefusal),
+    ("invalid selector \"", Refusal),
+    ("selector cannot be empty", Refusal),
+];
 
 /// The first match wins. The rules hold under every profile, because relays and gateways forward the errors
 /// of other products.
 const RULES: &[(Pattern, ErrorClass)] = &[
-    // These come first, because the rest of their text is the application's and can contain any phrase.
+    // This comes first, because the rest of its text is the application's and can contain any phrase.
     (Message(ARTEMIS_REFUSED_SEND), Refusal),
-    (Message(ARTEMIS_REFUSED_SUBSCRIBE[0]), TemporaryRefusal),
-    (Message(ARTEMIS_REFUSED_SUBSCRIBE[1]), TemporaryRefusal),
     // RabbitMQ, and stomp-broker where it uses the same text. "Processing error" is not listed, because
     // RabbitMQ sends it both for an invalid header and for a connection that an operator closes.
     (Message("resource_locked"), TemporaryRefusal),
@@ -104,6 +113,9 @@ pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
     if error.header("outcome").is_some_and(|outcome| outcome == "unknown") {
         return Some(Outage);
     }
+    if let Some(class) = class_of_refused_subscribe(error) {
+        return Some(class);
+    }
     // Quoted names are chosen by the application and can contain any phrase.
     let text = summary(error).split('\'').step_by(2).collect::<String>().to_lowercase();
     let rule = RULES.iter().find(|(pattern, _)| match pattern {
@@ -123,19 +135,25 @@ pub(super) fn recognize_at_connect(error: &Frame) -> Option<ErrorClass> {
 
 /// Returns the destination, queue or exchange in a text such as "no exchange 'x' in vhost '/'".
 pub(crate) fn quoted_name(error: &Frame) -> Option<String> {
-    if has_code(error, ARTEMIS_REFUSED_SEND) {
+    if message_starts_with(error, ARTEMIS_REFUSED_SEND) {
         return None;
     }
     summary(error).split('\'').nth(1).filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
-/// Returns whether the text shows that the refused frame was a SUBSCRIBE.
+/// Returns whether an ERROR without a `receipt-id` refuses a SUBSCRIBE, unless it is about a frame
+/// that requested no receipt.
 pub(crate) fn refuses_subscribe(error: &Frame) -> bool {
-    ARTEMIS_REFUSED_SUBSCRIBE.iter().any(|code| has_code(error, code))
+    class_of_refused_subscribe(error).is_some()
 }
 
-fn has_code(error: &Frame, code: &str) -> bool {
-    error.header("message").is_some_and(|message| message.to_lowercase().starts_with(code))
+fn class_of_refused_subscribe(error: &Frame) -> Option<ErrorClass> {
+    let mut refusals = ARTEMIS_REFUSED_SUBSCRIBE.into_iter();
+    refusals.find(|(start, _)| message_starts_with(error, start)).map(|(_, class)| class)
+}
+
+fn message_starts_with(error: &Frame, start: &str) -> bool {
+    error.header("message").is_some_and(|message| message.to_lowercase().starts_with(start))
 }
 
 /// Joins `message` and the first line of the body. Later lines can hold a stack trace or a copy of our frame.

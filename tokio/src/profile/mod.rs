@@ -44,6 +44,7 @@ pub enum Profile {
     /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
     /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses
     /// transaction ids, and writes [held acknowledgements](crate::Transaction::hold_acks) after the commit.
+    /// As on ActiveMQ Classic, a [reused subscription id](crate::Subscribe::id) gets a suffix.
     Artemis,
     /// A Spring application, with the simple broker or a broker relay. It is never detected, because Spring
     /// does not identify itself.

@@ -149,6 +149,7 @@ const ARTEMIS: Traits = Traits {
     prefetch: Prefetch::Window { message_len: 1024 },
     applies_acks_at_once: true,
     accepts_late_acks: false,
+    delivers_after_unsubscribe: true,
     ..GENERIC
 };
 

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session, stays_empty};
 use crate::network::Condition;
+use crate::server::Server;
 
 pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
     let client = f.client().await;
@@ -23,11 +24,22 @@ pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
 }
 
 pub(crate) async fn only_the_refused_subscribe_fails(f: &Fixture) -> Verdict {
+    // ActiveMQ accepts every destination, but refuses this selector.
+    refuse_one_subscribe(f, f.server.forbidden(), "((").await?;
+    if f.server == Server::Artemis {
+        // It has another text for each cause.
+        refuse_one_subscribe(f, "/queue/denied-address", "a = 1").await?;
+        refuse_one_subscribe(f, "/queue/denied-queue", "a = 1").await?;
+        refuse_one_subscribe(f, &f.queue, "((").await?;
+    }
+    Ok(())
+}
+
+async fn refuse_one_subscribe(f: &Fixture, destination: &str, selector: &str) -> Verdict {
     for refused in 0..3 {
         let client = f.client().await;
         let mut requests = vec![client.subscribe(&f.queue), client.subscribe(&f.results)];
-        // ActiveMQ accepts every destination, but refuses this selector.
-        requests.insert(refused, client.subscribe(f.server.forbidden()).header("selector", "(("));
+        requests.insert(refused, client.subscribe(destination).header("selector", selector));
         let mut results = join_all(requests.into_iter().map(IntoFuture::into_future)).await;
         let result = results.remove(refused);
         ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;

@@ -157,7 +157,7 @@ guarantees! {
         "A burst of ACKs takes effect if you drop or unsubscribe before `disconnect`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::reused_id_gets_no_old_message: "A subscription that reuses an id gets no old message",
-        Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+        Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED);
     ending::default_prefetch_is_not_inherited: "`ack_on_take` does not limit later subscriptions",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 

@@ -148,9 +148,20 @@ async fn an_error_without_message_is_reported_by_its_first_line() {
     assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into() });
 }
 
+const ARTEMIS_DENIES_ADDRESS: &str =
+    "AMQ229032 User guest does not have permission='CREATE_ADDRESS' on address secret";
+
 #[tokio::test(start_paused = true)]
 async fn artemis_rejects_only_the_refused_subscribe() {
-    for (code, refused) in [("AMQ339016", 0), ("AMQ339016", 1), ("AMQ339001", 2)] {
+    let texts = [
+        "AMQ339016",
+        "AMQ339001",
+        ARTEMIS_DENIES_ADDRESS,
+        "AMQ229213 User guest does not have permission='CONSUME' for queue b on address b",
+        "Invalid selector \"a = = 1\"",
+        "Selector cannot be empty",
+    ];
+    for (text, refused) in texts.into_iter().flat_map(|text| [(text, 0), (text, 1), (text, 2)]) {
         let config = config().resend(Resend::AtLeastOnce);
         let (client, mut peer, mut connection) = start_as(config, ARTEMIS).await;
         let send = client.send("a").start().await;
@@ -160,7 +171,7 @@ async fn artemis_rejects_only_the_refused_subscribe() {
             for _ in 0..refused {
                 connection.confirm().await;
             }
-            connection.write(&format!("ERROR\nmessage:{code} 'a' shut down\n\n\0")).await;
+            connection.write(&format!("ERROR\nmessage:{text} 'a' shut down\n\n\0")).await;
             let mut connection = peer.accept_as(ARTEMIS).await;
             for _ in 0..3 {
                 connection.confirm().await;
@@ -169,11 +180,32 @@ async fn artemis_rejects_only_the_refused_subscribe() {
         });
         for (index, result) in results.iter().enumerate() {
             match result {
-                Err(Error::Rejected { .. }) => assert_eq!(index, refused),
-                result => assert!(result.is_ok() && index != refused, "{result:?}"),
+                Err(Error::Rejected { .. }) => assert_eq!(index, refused, "{text}"),
+                result => assert!(result.is_ok() && index != refused, "{text}: {result:?}"),
             }
         }
         assert_eq!(soon(send).await, Ok(()));
+    }
+}
+
+/// Artemis uses the same text for a SEND that may not create its address.
+#[tokio::test(start_paused = true)]
+async fn send_that_artemis_denies_does_not_fail_a_pending_subscribe() {
+    for has_receipt in [true, false] {
+        let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
+        let send = client.send("secret").receipt(has_receipt).start().await;
+        let (subscribed, _connection) = tokio::join!(soon(client.subscribe("a")), async {
+            let frame = connection.frame().await;
+            assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+            let line = header(&frame, "receipt").map(|id| format!("receipt-id:{id}\n"));
+            let line = line.unwrap_or_default();
+            connection.write(&format!("ERROR\nmessage:{ARTEMIS_DENIES_ADDRESS}\n{line}\n\0")).await;
+            let mut connection = peer.accept_as(ARTEMIS).await;
+            connection.confirm().await;
+            connection
+        });
+        assert!(subscribed.is_ok(), "{subscribed:?}");
+        assert_eq!(matches!(soon(send).await, Err(SendError::Rejected { .. })), has_receipt);
     }
 }
 
@@ -194,17 +226,24 @@ async fn the_headers_that_artemis_repeats_do_not_affect_the_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_resubscription_that_artemis_refuses_is_retried() {
-    let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
-    let jobs = connection.grant(client.subscribe("a")).await;
-    drop(connection);
-    let mut connection = peer.accept_as(ARTEMIS).await;
-    connection.frame().await;
-    connection.write("ERROR\nmessage:AMQ339016 Error creating subscription 1\n\n\0").await;
-    let mut connection = peer.accept_as(ARTEMIS).await;
-    sleep(secs(30)).await;
-    assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
-    assert_eq!(jobs.end_reason(), None);
+async fn a_resubscription_that_artemis_refuses_is_retried_unless_its_selector_is_invalid() {
+    for (text, is_retried) in [
+        ("AMQ339016 Error creating subscription 1", true),
+        (ARTEMIS_DENIES_ADDRESS, true),
+        ("AMQ229213 User guest does not have permission='CONSUME' for queue a on address a", true),
+        ("Invalid selector \"a = = 1\"", false),
+    ] {
+        let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
+        let jobs = connection.grant(client.subscribe("a")).await;
+        drop(connection);
+        let mut connection = peer.accept_as(ARTEMIS).await;
+        connection.frame().await;
+        connection.write(&format!("ERROR\nmessage:{text}\n\n\0")).await;
+        let mut connection = peer.accept_as(ARTEMIS).await;
+        sleep(secs(30)).await;
+        assert_eq!(connection.confirm().await.starts_with("SUBSCRIBE"), is_retried, "{text}");
+        assert_eq!(jobs.end_reason().is_none(), is_retried, "{text}");
+    }
 }
 
 /// RabbitMQ's ERROR has no `receipt-id`.

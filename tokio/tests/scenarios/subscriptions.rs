@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::acknowledgements::written;
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
 };
 
 #[tokio::test(start_paused = true)]
@@ -415,7 +415,16 @@ async fn receipt_of_an_unsubscribe_neither_exceeds_its_limit_nor_causes_a_reconn
 
 #[tokio::test(start_paused = true)]
 async fn reused_id_gets_no_message_that_activemq_delivers_after_the_receipt() {
-    let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+    assert_reused_id_gets_no_late_message(ACTIVEMQ).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reused_id_gets_no_message_that_artemis_delivers_after_the_receipt() {
+    assert_reused_id_gets_no_late_message(ARTEMIS).await;
+}
+
+async fn assert_reused_id_gets_no_late_message(server: &str) {
+    let (client, mut peer, mut connection) = start_as(config(), server).await;
     let subscribe = || client.subscribe("/a").id("jobs");
     let (mut jobs, mut old_id) = (connection.grant(subscribe()).await, "jobs".to_owned());
     for _ in 0..2 {
@@ -431,7 +440,7 @@ async fn reused_id_gets_no_message_that_activemq_delivers_after_the_receipt() {
         assert!(matches!(subscribe().await, Err(Error::Refused(_))));
     }
     drop(connection);
-    let _connection = peer.accept_as(ACTIVEMQ).await;
+    let _connection = peer.accept_as(server).await;
     assert!(matches!(subscribe().await, Err(Error::Refused(_))));
 }
 
