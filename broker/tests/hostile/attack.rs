@@ -107,15 +107,15 @@ impl Attack {
 
     fn measure(&self, queues: Queues) -> Result<Measured, String> {
         let broker = Broker::start(queues);
-        let target = broker.target();
+        let target = broker.target;
         let bystander = Bystander::start(target);
         let came_to = caught(|| (self.run)(&target));
         let bystander = bystander.end();
         let newcomer = caught(|| Bystander::come_and_go(target));
         let reason = format!("={}", self.logged);
-        let is_logged = came_to.is_err() || broker.says(&reason);
-        let peak = broker.peak_memory();
-        let log = broker.end();
+        let is_logged = came_to.is_err() || broker.wait_for_log(&reason);
+        let peak = target.peak_memory();
+        let log = broker.kill();
         let came_to = came_to?;
         let seen = bystander.map_err(|error| format!("the bystander: {error}"))?;
         newcomer.map_err(|error| format!("a newcomer: {error}"))?;
@@ -147,7 +147,7 @@ impl Attack {
 
 /// Returns `full` if `STOMP_TEST_FULL` is set, as in CI, and a fifth of it otherwise.
 pub(crate) fn repetitions(full: usize) -> usize {
-    if std::env::var_os("STOMP_TEST_FULL").is_some() { full } else { full / 5 }
+    stomp_test::quick_or_full(full / 5, full)
 }
 
 /// What a panic says becomes an error.

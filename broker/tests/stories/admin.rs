@@ -10,9 +10,10 @@ use stomp_proto::{ClientConfig, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::program::Program;
 use crate::socket::Socket;
-use crate::support::{Peer, Running, start, start_on, start_with, within};
+use crate::support::{
+    Peer, TestBroker, spawn_broker, start, start_in_memory, start_with_backend, within,
+};
 
 /// Status and body of what is answered to such a request.
 pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
@@ -27,13 +28,13 @@ pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
     (status, serde_json::from_str(body).unwrap())
 }
 
-pub(crate) async fn get(broker: &Running, path: &str) -> Value {
+pub(crate) async fn get(broker: &TestBroker, path: &str) -> Value {
     let (status, body) = request(broker.admin, &format!("GET {path}")).await;
     assert_eq!(status, 200, "{body}");
     body
 }
 
-pub(crate) async fn connections(broker: &Running) -> Vec<Value> {
+pub(crate) async fn connections(broker: &TestBroker) -> Vec<Value> {
     let told = get(broker, "/connections").await;
     let connections = told["connections"].as_array().unwrap().clone();
     assert_eq!(told["total"], connections.len());
@@ -41,7 +42,7 @@ pub(crate) async fn connections(broker: &Running) -> Vec<Value> {
 }
 
 /// The only connection, when it is told so.
-async fn until(broker: &Running, is_so: impl Fn(&Value) -> bool) -> Value {
+async fn until(broker: &TestBroker, is_so: impl Fn(&Value) -> bool) -> Value {
     within(async {
         loop {
             if let [connection] = &*connections(broker).await
@@ -81,7 +82,7 @@ async fn connection_is_listed_with_its_statistics() {
     let mut users = Users::default();
     users.add("alice:hush").unwrap();
     let memory = Memory::new(MemoryLimits::default()).users(users);
-    let broker = start_on(Config::default(), memory).await;
+    let broker = start_with_backend(Config::default(), memory).await;
     let mut stream = TcpStream::connect(broker.tcp).await.unwrap();
     let before = until(&broker, |_| true).await;
     let nothing = json!({
@@ -161,7 +162,7 @@ async fn over_websocket_the_bytes_of_stomp_are_counted() {
 
 #[tokio::test]
 async fn queue_is_listed_with_its_messages_and_consumers() {
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     assert_eq!(get(&broker, "/queues").await, json!({ "total": 0, "queues": [] }));
     let mut peer = broker.client().await;
     for _ in 0..3 {
@@ -191,7 +192,7 @@ async fn queue_is_listed_with_its_messages_and_consumers() {
 
 #[tokio::test]
 async fn response_lists_at_most_1000_queues() {
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let mut peer = broker.client().await;
     for number in 0..1001 {
         peer.send(&format!("/queue/{number:04}"), "").await;
@@ -212,7 +213,7 @@ async fn response_lists_at_most_1000_queues() {
 #[tokio::test]
 async fn rabbitmq_queues_are_not_listed() {
     let amqp = Amqp::new("amqp://guest:hush@127.0.0.1:1/%2f").unwrap();
-    let broker = start_on(Config::default(), amqp).await;
+    let broker = start_with_backend(Config::default(), amqp).await;
     let (status, body) = request(broker.admin, "GET /queues").await;
     assert_eq!((status, body), (404, json!({ "error": "the queues are in a RabbitMQ: ask that" })));
 }
@@ -261,38 +262,38 @@ async fn oversized_request_head_is_cut_off() {
 #[cfg(unix)]
 #[tokio::test]
 async fn bare_port_binds_to_loopback() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--admin", "0"]);
-    program.listens("tcp");
-    let address = program.listens("http");
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--admin", "0"]);
+    program.address("tcp");
+    let address = program.address("http");
     assert!(address.ip().is_loopback());
     let (status, body) = request(address, "GET /connections").await;
     assert_eq!((status, body), (200, json!({ "total": 0, "connections": [] })));
-    assert!(!program.log_when_told_to_end().contains("--admin"));
+    assert!(!program.terminate().contains("--admin"));
 }
 
 #[cfg(unix)]
 #[tokio::test]
 async fn non_loopback_address_logs_a_warning() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--admin", "0.0.0.0:0"]);
-    program.listens("tcp");
-    assert!(program.listens("http").ip().is_unspecified());
-    let log = program.log_when_told_to_end();
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--admin", "0.0.0.0:0"]);
+    program.address("tcp");
+    assert!(program.address("http").ip().is_unspecified());
+    let log = program.terminate();
     assert!(log.contains("WARN") && log.contains("--admin exposes"), "{log}");
 }
 
 #[tokio::test]
 async fn refused_login_is_not_listed_as_user() {
     let backend = Memory::new(MemoryLimits::default()).users(Users::default());
-    let broker = start_on(Config::default(), backend).await;
+    let broker = start_with_backend(Config::default(), backend).await;
     let mut wire = broker.wire().await;
-    wire.say("CONNECT\nlogin:secret\npasscode:alice\n\n\0").await;
-    assert!(wire.hear().await.starts_with("ERROR\n"));
+    wire.send("CONNECT\nlogin:secret\npasscode:alice\n\n\0").await;
+    assert!(wire.receive().await.starts_with("ERROR\n"));
     assert_eq!(connections(&broker).await[0].get("user"), Some(&Value::Null));
 }
 
 #[tokio::test]
 async fn health_reports_the_totals_of_queues_in_memory() {
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let mut expected = json!({
         "status": "ok", "connections": 0, "memory_bytes": 0, "waiting_senders": 0, "dropped": 0,
     });

@@ -12,19 +12,20 @@ use stomp_proto::client::{
     AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest, UnsubscribeRequest,
 };
 use stomp_proto::destination::Scheme;
-use stomp_proto::{Client, ClientConfig, CloseReason};
+use stomp_proto::{ClientConfig, CloseReason};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::Instant;
 
-use crate::support::{self, Peer, Running, body, is_redelivered, start_on, within};
+use crate::support::{
+    self, Peer, TestBroker, body, is_redelivered, login_error, start_with_backend, within,
+};
 
 pub(crate) fn uri() -> String {
     std::env::var("STOMP_BROKER_AMQP").unwrap()
 }
 
 /// On the RabbitMQ, or not at all: in memory most of this would say nothing.
-pub(crate) async fn start() -> Running {
+pub(crate) async fn start() -> TestBroker {
     uri();
     support::start().await
 }
@@ -43,11 +44,9 @@ pub(crate) async fn rabbitmqctl(arguments: &str) {
     assert!(done.status.success(), "{done:?}");
 }
 
-/// How a login ends.
-async fn log_in(broker: &Running, login: &str, passcode: &str) -> (String, String, bool) {
-    let config = ClientConfig::new("/").login(login).passcode(passcode);
-    let client = Client::new(config, Instant::now()).unwrap();
-    Peer::new(broker.tcp, client).await.unwrap().error().await
+/// Returns the ERROR that refuses a login.
+async fn refusal(broker: &TestBroker, login: &str, passcode: &str) -> (String, String, bool) {
+    login_error(broker, ClientConfig::new("/").login(login).passcode(passcode)).await
 }
 
 #[tokio::test]
@@ -72,7 +71,7 @@ async fn two_brokers_on_one_rabbitmq_share_destinations() {
     sender.disconnect().await;
     let mut last = two.client().await;
     last.subscribe(SubscribeRequest::new("/queue/a")).await;
-    last.quiet().await;
+    last.expect_silence().await;
 }
 
 #[tokio::test]
@@ -99,7 +98,7 @@ async fn headers_become_properties_and_come_back() {
     ];
     let request = SendRequest::new("/queue/a").body(vec![0, 255, 10]);
     let request = sent.iter().fold(request, |request, (name, value)| request.header(name, value));
-    peer.client.send(&request.header("b", "second")).unwrap();
+    peer.session().send(&request.header("b", "second")).unwrap();
     let message = peer.message().await;
     assert_eq!(message.body(), &[0, 255, 10][..]);
     for (name, value) in sent {
@@ -207,20 +206,20 @@ async fn rabbitmq_errors_keep_their_wording() {
         ("/amq/queue/none", "not_found", "NOT_FOUND - no queue 'none' in vhost '/'"),
     ] {
         let mut peer = broker.client().await;
-        let receipt = peer.client.next_receipt();
-        peer.client.subscribe(&SubscribeRequest::new(destination).receipt(receipt)).unwrap();
+        let receipt = peer.session().next_receipt();
+        peer.session().subscribe(&SubscribeRequest::new(destination).receipt(receipt)).unwrap();
         assert_eq!(peer.error().await, (message.into(), explanation.into(), true));
     }
     let mut peer = broker.client().await;
-    let receipt = peer.client.next_receipt();
-    peer.client.send(&SendRequest::new("/exchange/none/k").receipt(receipt)).unwrap();
+    let receipt = peer.session().next_receipt();
+    peer.session().send(&SendRequest::new("/exchange/none/k").receipt(receipt)).unwrap();
     assert_eq!(peer.error().await, ("not_found".into(), none.into(), true));
 
     let mut peer = broker.client().await;
     peer.send("/queue/there", "").await;
     let mut peer = broker.client().await;
     let request = SendRequest::new("/queue/there").header("auto-delete", "true");
-    peer.client.send(&request).unwrap();
+    peer.session().send(&request).unwrap();
     let (message, explanation, _) = peer.error().await;
     assert_eq!(message, "precondition_failed");
     assert!(explanation.starts_with("PRECONDITION_FAILED - inequivalent arg"), "{explanation}");
@@ -233,11 +232,11 @@ async fn error_never_names_the_wrong_request() {
     let broker = start().await;
     for _ in 0..20 {
         let mut peer = broker.client().await;
-        let sound = peer.client.next_receipt();
+        let sound = peer.session().next_receipt();
         let request = SendRequest::new("/queue/a").header("persistent", "true").receipt(sound);
-        peer.client.send(&request).unwrap();
-        let wrong = peer.client.next_receipt();
-        peer.client.send(&SendRequest::new("/exchange/none/k").receipt(wrong)).unwrap();
+        peer.session().send(&request).unwrap();
+        let wrong = peer.session().next_receipt();
+        peer.session().send(&SendRequest::new("/exchange/none/k").receipt(wrong)).unwrap();
         loop {
             match peer.event().await {
                 Event::Receipt(receipt) => assert_eq!(receipt, sound),
@@ -257,9 +256,9 @@ async fn names_that_amqp_cannot_write_are_refused() {
     let long = "x".repeat(256);
     for (destination, header) in [(&*format!("/queue/{long}"), "a"), ("/queue/a", &*long)] {
         let mut peer = broker.client().await;
-        let receipt = peer.client.next_receipt();
+        let receipt = peer.session().next_receipt();
         let request = SendRequest::new(destination).header(header, "1").receipt(receipt);
-        peer.client.send(&request).unwrap();
+        peer.session().send(&request).unwrap();
         let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
         assert_eq!(peer.error().await, ("Processing error".into(), explanation.into(), true));
     }
@@ -271,7 +270,7 @@ async fn rabbitmq_checks_the_login() {
     let broker = start().await;
     // The same, whatever was wrong; nobody repeats what may be a password in the place of a name.
     for (login, passcode) in [("guest", "wrong"), ("nobody", "guest"), ("passcode", "")] {
-        let (message, explanation, _) = log_in(&broker, login, passcode).await;
+        let (message, explanation, _) = refusal(&broker, login, passcode).await;
         assert_eq!((&*message, &*explanation), ("Bad CONNECT", "access refused\n"), "{login}");
     }
     let config = ClientConfig::new("/").login("guest").passcode("guest");
@@ -288,7 +287,7 @@ async fn escaped_credentials_are_tried_second() {
         let config = ClientConfig::new("/").login(login).passcode(passcode);
         Peer::connect(broker.tcp, config).await.disconnect().await;
     }
-    let (message, explanation, _) = log_in(&broker, r"es\ccaped", r"pa\css").await;
+    let (message, explanation, _) = refusal(&broker, r"es\ccaped", r"pa\css").await;
     assert_eq!((&*message, &*explanation), ("Bad CONNECT", "access refused\n"));
 }
 
@@ -299,23 +298,23 @@ async fn a_commit_that_rabbitmq_refuses_does_nothing() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "open").await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let message = peer.message().await;
-    let transaction = peer.client.begin().unwrap();
+    let transaction = peer.session().begin().unwrap();
     let (there, none) = ("/queue/there", "/exchange/none/k");
-    peer.client.send(&SendRequest::new(there).transaction(&transaction).body("no")).unwrap();
-    peer.client.send(&SendRequest::new(none).transaction(&transaction)).unwrap();
+    peer.session().send(&SendRequest::new(there).transaction(&transaction).body("no")).unwrap();
+    peer.session().send(&SendRequest::new(none).transaction(&transaction)).unwrap();
     let token = message.token().unwrap();
-    peer.client.ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
-    let receipt = peer.client.next_receipt();
-    peer.client.commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
+    peer.session().ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
+    let receipt = peer.session().next_receipt();
+    peer.session().commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
     assert_eq!(peer.error().await.0, "not_found");
     let mut other = broker.client().await;
     other.subscribe(SubscribeRequest::new(there)).await;
-    other.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    other.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     let message = other.message().await;
     assert_eq!((&*body(&message), is_redelivered(&message)), ("open", true));
-    other.quiet().await;
+    other.expect_silence().await;
 }
 
 #[tokio::test]
@@ -337,7 +336,7 @@ async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
 #[ignore = "needs RabbitMQ"]
 async fn original_scheme_deletes_the_queue_with_its_subscription() {
     let connection = amqp().await;
-    let broker = support::start_under(Scheme::Original).await;
+    let broker = support::start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     // The names are not known, but what is bound to the exchange would confirm that it was routed.
     for destination in ["/exchange/amq.fanout", "/exchange/amq.fanout/k", "/topic/left-behind"] {
@@ -369,12 +368,12 @@ async fn a_session_ends_when_rabbitmq_is_gone() {
         let _ = copy_bidirectional(&mut client, &mut server).await;
     });
     let cut = Amqp::new(&format!("{credentials}@{near}/{vhost}")).unwrap();
-    let broker = start_on(Config::default(), cut).await;
+    let broker = start_with_backend(Config::default(), cut).await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     wire.abort();
     assert_eq!(peer.error().await.0, "broker is unavailable");
     // And nobody comes in any more.
-    let (message, _, _) = log_in(&broker, "guest", "guest").await;
+    let (message, _, _) = refusal(&broker, "guest", "guest").await;
     assert_eq!(message, "broker is unavailable");
 }

@@ -9,8 +9,9 @@ use core::time::Duration;
 
 use stomp_broker::backend::{Amqp, Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol, Tls};
+use stomp_proto::ClientConfig;
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
-use stomp_proto::{Client, ClientConfig};
+use stomp_test::process::Program;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -19,8 +20,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::request;
 use crate::amqp::{rabbitmqctl, start, uri};
-use crate::program::Program;
-use crate::support::{Peer, Running, delete_queues, start_on, within};
+use crate::support::{
+    broker_command, delete_queues, login_error, spawn_broker, start_with_backend, within,
+};
 use crate::tls::{Folder, Identity, saved_forms};
 
 /// No server listens here, so the broker exits and names the address that it has read.
@@ -29,9 +31,9 @@ const DIALLED: &str = "cannot use RabbitMQ at 127.0.0.1:1: ";
 
 /// Returns the log of a broker that fails at startup.
 fn failure(program: Program) -> String {
-    let ended = program.ended();
-    assert!(!ended.status.success() && !ended.log.contains("secret"), "{}", ended.log);
-    ended.log
+    let ended = program.end();
+    assert!(!ended.is_success() && !ended.stderr.contains("secret"), "{}", ended.stderr);
+    ended.stderr
 }
 
 #[test]
@@ -39,7 +41,7 @@ fn uri_comes_from_the_environment_unless_an_option_gives_it() {
     let folder = Folder::new();
     let file = folder.file("uri", UNREACHABLE);
     let start = |uri, options: &[&str]| {
-        Program::spawn(Program::command().env("STOMP_BROKER_AMQP_URI", uri).args(options))
+        Program::run(broker_command().env("STOMP_BROKER_AMQP_URI", uri).args(options))
     };
     for (variable, options, expected) in [
         (UNREACHABLE, &["--allow-anonymous"][..], DIALLED),
@@ -60,7 +62,7 @@ fn uri_comes_from_the_environment_unless_an_option_gives_it() {
         let log = failure(start(variable, options));
         assert!(log.contains(expected) && !log.contains("127.0.0.1:2"), "{options:?}: {log}");
     }
-    let help = start(UNREACHABLE, &["--help"]).ended().lines.concat();
+    let help = start(UNREACHABLE, &["--help"]).end().stdout.concat();
     assert!(help.contains("STOMP_BROKER_AMQP_URI") && !help.contains("secret"), "{help}");
 }
 
@@ -68,7 +70,7 @@ fn uri_comes_from_the_environment_unless_an_option_gives_it() {
 #[test]
 fn ambiguous_uri_is_dialled_but_not_logged() {
     for server in ["localhost:1", "guest:guest@127.0.0.1:1"] {
-        let log = failure(Program::start(&["--amqp", &format!("amqp://{server}/secret@prod")]));
+        let log = failure(spawn_broker(&["--amqp", &format!("amqp://{server}/secret@prod")]));
         assert!(log.contains("cannot use RabbitMQ: ") && log.contains("as %40"), "{log}");
         assert!(!log.contains("localhost:1") && !log.contains("127.0.0.1"), "{log}");
     }
@@ -80,8 +82,8 @@ async fn virtual_host_with_an_at_sign_works_without_a_user_and_is_never_quoted()
     let uri = uri();
     let (server, _) = uri.rsplit_once('@').unwrap().1.split_once('/').unwrap();
     let amqp = Amqp::new(&format!("amqp://{server}/secret@prod")).unwrap();
-    let broker = start_on(Config::default(), amqp.clone()).await;
-    let (message, body, _) = refusal(&broker, "/").await;
+    let broker = start_with_backend(Config::default(), amqp.clone()).await;
+    let (message, body, _) = login_error(&broker, ClientConfig::new("/")).await;
     let health = health_becomes(broker.admin, 503).await;
     for text in [amqp.check().await.unwrap_err().to_string(), message, body, health] {
         assert!(text.contains("does not exist") && !text.contains("secret"), "{text}");
@@ -112,7 +114,7 @@ fn uri_file_works_as_people_save_it() {
         (b"# nothing\n".into(), "has no URI"),
         (b"amqp://guest:secret\xe4@127.0.0.1:1".into(), "line 1 is not UTF-8"),
     ] {
-        let log = failure(Program::start(&["--amqp-file", &folder.file("uri", contents)]));
+        let log = failure(spawn_broker(&["--amqp-file", &folder.file("uri", contents)]));
         assert!(log.contains(expected), "{expected}: {log}");
     }
 }
@@ -132,13 +134,13 @@ async fn certificate_of_rabbitmq_is_verified() {
 
     let folder = Folder::new();
     let run = async |host: &str, port: u16, system: &str, ca: Option<&[u8]>| {
-        let mut command = Program::command();
+        let mut command = broker_command();
         command.env("SSL_CERT_FILE", folder.file("system.pem", system)).env_remove("SSL_CERT_DIR");
         command.args(["--amqp", &format!("amqps://guest:secret@{host}:{port}/%2f")]);
         if let Some(ca) = ca {
             command.args(["--amqp-ca", &folder.file("ca.pem", ca)]);
         }
-        spawn_blocking(move || failure(Program::spawn(&mut command))).await.unwrap()
+        spawn_blocking(move || failure(Program::run(&mut command))).await.unwrap()
     };
     let is_verified = |log: &str| log.contains("cannot use RabbitMQ") && !log.contains("certific");
     let (root, foreign) = (&*identity.root_pem, &*other.root_pem);
@@ -241,7 +243,7 @@ async fn health_becomes(admin: SocketAddr, expected: u16) -> String {
 
 #[tokio::test]
 async fn health_fails_without_rabbitmq() {
-    let broker = start_on(Config::default(), Amqp::new(UNREACHABLE).unwrap()).await;
+    let broker = start_with_backend(Config::default(), Amqp::new(UNREACHABLE).unwrap()).await;
     let (status, body) = request(broker.admin, "GET /health").await;
     assert_eq!((status, body["status"].as_str()), (503, Some("unavailable")));
     let error = body["error"].as_str().unwrap();
@@ -252,7 +254,7 @@ async fn health_fails_without_rabbitmq() {
 #[ignore = "needs RabbitMQ"]
 async fn health_follows_rabbitmq_on_one_connection() {
     let proxy = Proxy::start().await;
-    let broker = start_on(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
+    let broker = start_with_backend(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
     // Long enough for several real checks.
     for _ in 0..25 {
         assert_eq!(request(broker.admin, "GET /health").await.0, 200);
@@ -282,13 +284,16 @@ async fn health_follows_rabbitmq_on_one_connection() {
 async fn message_that_lapin_cannot_parse_is_no_outage() {
     let broker = start().await;
     let proxy = Proxy::start().await;
-    let producer = start_on(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
+    let producer = start_with_backend(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
     for (name, value) in [("correlation-id", "~~"), ("~~", "value")] {
         producer.client().await.request(SendRequest::new("/queue/a").header(name, value)).await;
         // The message is not lost, so a second consumer gets it too.
         for mode in [AckMode::Auto, AckMode::Client] {
             let mut consumer = broker.client().await;
-            consumer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(mode)).unwrap();
+            consumer
+                .session()
+                .subscribe(&SubscribeRequest::new("/queue/a").ack_mode(mode))
+                .unwrap();
             let (message, body, _) = consumer.error().await;
             assert_eq!(message, "message cannot be read", "{name}: {body}");
             assert!(body.contains("not UTF-8"), "{body}");
@@ -297,20 +302,15 @@ async fn message_that_lapin_cannot_parse_is_no_outage() {
     }
 }
 
-async fn refusal(broker: &Running, host: &str) -> (String, String, bool) {
-    let client = Client::new(ClientConfig::new(host), Instant::now()).unwrap();
-    Peer::new(broker.tcp, client).await.unwrap().error().await
-}
-
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn stopped_virtual_host_is_unavailable() {
-    let broker = start_on(Config::default(), Amqp::new(&uri()).unwrap()).await;
+    let broker = start_with_backend(Config::default(), Amqp::new(&uri()).unwrap()).await;
     let create = r#"rabbit_vhost:add(H, <<"test">>),
         rabbit_auth_backend_internal:set_permissions(<<"guest">>, H, <<>>, <<>>, <<>>, <<"test">>)"#;
     let stop = "rabbit_vhost_sup_sup:stop_and_delete_vhost(H)";
     rabbitmqctl(&format!(r#"eval 'H = <<"stories-stopped">>, {create}, {stop}.'"#)).await;
-    let (message, body, _) = refusal(&broker, "stories-stopped").await;
+    let (message, body, _) = login_error(&broker, ClientConfig::new("stories-stopped")).await;
     rabbitmqctl("delete_vhost stories-stopped").await;
     assert_eq!(message, "broker is unavailable");
     assert_eq!(body, "virtual host 'stories-stopped' is down in RabbitMQ\n");

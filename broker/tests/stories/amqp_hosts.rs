@@ -3,11 +3,12 @@
 
 use stomp_broker::Config;
 use stomp_broker::backend::{Amqp, HostHeader};
+use stomp_proto::ClientConfig;
 use stomp_proto::client::{SendRequest, SubscribeRequest};
-use stomp_proto::{Client, ClientConfig};
-use tokio::time::Instant;
 
-use crate::support::{Peer, Running, delete_queues, start_on, talk, within};
+use crate::support::{
+    Peer, TestBroker, delete_queues, login_error, run_script, start_with_backend, within,
+};
 
 /// Nothing of it may be lost in a URI.
 const OPEN: &str = "stories/50% & more";
@@ -26,19 +27,18 @@ fn uri_of(virtual_host: &str) -> String {
 }
 
 /// With its queues in the virtual host of the URI, which has none of other stories.
-async fn start() -> Running {
+async fn start() -> TestBroker {
     within(delete_queues(&uri())).await;
-    start_on(Config::default(), Amqp::new(&uri()).unwrap()).await
+    start_with_backend(Config::default(), Amqp::new(&uri()).unwrap()).await
 }
 
-async fn client(broker: &Running, host: &str) -> Peer {
+async fn client(broker: &TestBroker, host: &str) -> Peer {
     Peer::connect(broker.tcp, ClientConfig::new(host)).await
 }
 
-/// The ERROR to a CONNECT: message and body.
-async fn refusal(broker: &Running, config: ClientConfig) -> (String, String) {
-    let client = Client::new(config, Instant::now()).unwrap();
-    let (message, body, _) = Peer::new(broker.tcp, client).await.unwrap().error().await;
+/// Returns the message and body of the ERROR that refuses a login.
+async fn refusal(broker: &TestBroker, config: ClientConfig) -> (String, String) {
+    let (message, body, _) = login_error(broker, config).await;
     (message, body)
 }
 
@@ -51,12 +51,12 @@ async fn host_header_chooses_the_virtual_host() {
     there.send("/queue/a", "there").await;
     let mut here = client(&broker, "/").await;
     here.subscribe(SubscribeRequest::new("/queue/a")).await;
-    here.quiet().await;
-    here.client.send(&SendRequest::new("/queue/a").body("here")).unwrap();
+    here.expect_silence().await;
+    here.session().send(&SendRequest::new("/queue/a").body("here")).unwrap();
     assert_eq!(here.bodies(1).await, ["here"]);
     there.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(there.bodies(1).await, ["there"]);
-    there.quiet().await;
+    there.expect_silence().await;
 }
 
 #[tokio::test]
@@ -64,13 +64,13 @@ async fn host_header_chooses_the_virtual_host() {
 async fn missing_or_slash_host_selects_the_virtual_host_of_the_uri() {
     let uri = uri_of(OPEN_IN_URI);
     within(delete_queues(&uri)).await;
-    let broker = start_on(Config::default(), Amqp::new(&uri).unwrap()).await;
+    let broker = start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await;
     let mut slash = client(&broker, "/").await;
     let mut named = client(&broker, OPEN).await;
     slash.send("/queue/a", "slash").await;
     named.send("/queue/a", "named").await;
     let frames = "CONNECT\n\n\0SUBSCRIBE\ndestination:/queue/a\nid:1\n\n\0";
-    let answers = talk(&broker, &[(frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
+    let answers = run_script(&broker, &[(frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
     let bodies: Vec<_> = answers.iter().filter_map(|frame| frame.rsplit('\n').next()).collect();
     assert_eq!(bodies, ["", "slash", "named"]);
 }
@@ -109,7 +109,7 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
 async fn ignored_host_is_the_virtual_host_of_the_uri() {
     let plain = start().await;
     let amqp = Amqp::new(&uri()).unwrap();
-    let broker = start_on(Config::default(), amqp.host_header(HostHeader::Ignored)).await;
+    let broker = start_with_backend(Config::default(), amqp.host_header(HostHeader::Ignored)).await;
     let mut peer = client(&broker, "localhost").await;
     peer.send("/queue/a", "y").await;
     let mut other = client(&plain, "/").await;

@@ -4,21 +4,15 @@ use core::time::Duration;
 
 use stomp_broker::Config;
 use stomp_broker::backend::{Amqp, AmqpLimits};
+use stomp_proto::ClientConfig;
 use stomp_proto::client::Event;
-use stomp_proto::{Client, ClientConfig};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::support::{Peer, Running, start_on, within};
+use crate::support::{Peer, TestBroker, login_error, start_with_backend, within};
 
-async fn start_with(limits: AmqpLimits) -> Running {
+async fn start_with(limits: AmqpLimits) -> TestBroker {
     let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-    start_on(Config::default(), Amqp::new(&uri).unwrap().limits(limits)).await
-}
-
-/// A client whose CONNECT is not answered yet.
-async fn new_peer(broker: &Running) -> Peer {
-    let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
-    Peer::new(broker.tcp, client).await.unwrap()
+    start_with_backend(Config::default(), Amqp::new(&uri).unwrap().limits(limits)).await
 }
 
 #[tokio::test]
@@ -27,7 +21,7 @@ async fn session_beyond_the_limit_is_refused_until_one_ends() {
     let limits = AmqpLimits { max_sessions: 1, ..AmqpLimits::default() };
     let broker = start_with(limits).await;
     let first = broker.client().await;
-    let (message, body, _) = new_peer(&broker).await.error().await;
+    let (message, body, _) = login_error(&broker, ClientConfig::new("/")).await;
     assert_eq!(message, "too many sessions");
     assert_eq!(body, "there are 1 sessions, which is the limit (--max-sessions)\n");
     first.disconnect().await;
@@ -46,7 +40,7 @@ async fn logins_beyond_the_limit_wait_for_their_turn() {
     let broker = start_with(limits).await;
     let mut peers = Vec::new();
     for _ in 0..10 {
-        peers.push(new_peer(&broker).await);
+        peers.push(Peer::open(broker.tcp, ClientConfig::new("/")).await.unwrap());
     }
     for peer in &mut peers {
         assert!(matches!(peer.event().await, Event::Connected(_)));

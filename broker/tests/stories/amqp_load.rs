@@ -6,12 +6,12 @@ use core::time::Duration;
 
 use stomp_proto::ClientConfig;
 use stomp_proto::client::{AckMode, Event, ReceiptId, SendRequest, SubscribeRequest};
+use stomp_test::process::Program;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::program::Program;
-use crate::support::{Peer, body, start};
+use crate::support::{Peer, body, spawn_broker, start};
 
 const CONNECTIONS: usize = if cfg!(debug_assertions) { 40 } else { 200 };
 const MESSAGES: usize = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
@@ -23,8 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// A broker on the RabbitMQ, and where it listens.
 fn start_program() -> (Program, SocketAddr) {
     let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri, "--allow-anonymous"]);
-    let address = program.listens("tcp");
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--amqp", &uri, "--allow-anonymous"]);
+    let address = program.address("tcp");
     (program, address)
 }
 
@@ -70,7 +70,7 @@ async fn no_confirmed_message_is_lost_with_a_broker_that_is_killed() {
         }
     };
     timeout(TIMEOUT, confirmed).await.expect("not all of them were confirmed");
-    assert!(!killed.ended().status.success(), "it was killed half way");
+    assert!(!killed.end().is_success(), "it was killed half way");
     // What was sent again, because its RECEIPT was lost, and what was delivered again, because its
     // ACK was: nothing else may come twice.
     let twice: usize = seen.iter().map(|times| times - 1).sum();
@@ -100,12 +100,12 @@ async fn receive(homes: [SocketAddr; 2], queue: usize, got: mpsc::Sender<usize>)
     loop {
         let mut peer = connect(homes).await;
         let request = SubscribeRequest::new(&destination).ack_mode(AckMode::Client);
-        peer.client.subscribe(&request.header("prefetch-count", &prefetch)).unwrap();
+        peer.session().subscribe(&request.header("prefetch-count", &prefetch)).unwrap();
         while let Some(event) = peer.next().await {
             if let Event::Message(message) = event {
                 got.send(body(&message).parse().unwrap()).await.unwrap();
                 // It may be lost with the connection: then the message comes again.
-                let _ = peer.client.ack(&message.token().unwrap());
+                let _ = peer.session().ack(&message.token().unwrap());
             }
         }
     }
@@ -131,10 +131,10 @@ async fn send(homes: [SocketAddr; 2], sender: usize, count: usize) {
 async fn send_window(peer: &mut Peer, destination: &str, numbers: &[usize]) -> Vec<usize> {
     let mut open: BTreeMap<ReceiptId, usize> = BTreeMap::new();
     for number in numbers {
-        let receipt = peer.client.next_receipt();
+        let receipt = peer.session().next_receipt();
         let request = SendRequest::new(destination).header("persistent", "true");
         // On a session that is over it fails, and nothing is confirmed below.
-        let _ = peer.client.send(&request.body(number.to_string()).receipt(receipt));
+        let _ = peer.session().send(&request.body(number.to_string()).receipt(receipt));
         open.insert(receipt, *number);
     }
     while !open.is_empty() {

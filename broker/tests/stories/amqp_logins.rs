@@ -5,8 +5,7 @@ use stomp_proto::Version;
 use stomp_proto::server::ErrorResponse;
 
 use crate::amqp::{start, uri};
-use crate::program::Program;
-use crate::support::{Wire, header, within};
+use crate::support::{Wire, header, spawn_broker, within};
 
 /// The address is only told to the backend: every socket is on loopback.
 #[tokio::test]
@@ -42,8 +41,8 @@ async fn guest_is_limited_to_loopback_by_default() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn log_explains_login_rules_and_refusals() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
-    let address = program.listens("tcp");
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
+    let address = program.address("tcp");
     let cases = [
         (
             "host:/",
@@ -64,11 +63,11 @@ async fn log_explains_login_rules_and_refusals() {
     ];
     for (lines, told, _) in cases {
         let mut wire = Wire::open(address).await;
-        wire.say(&format!("CONNECT\naccept-version:1.2\n{lines}\n\n\0")).await;
-        let error = wire.hear().await;
+        wire.send(&format!("CONNECT\naccept-version:1.2\n{lines}\n\n\0")).await;
+        let error = wire.receive().await;
         assert!(error.starts_with("ERROR\nmessage:Bad CONNECT") && error.contains(told), "{error}");
     }
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     for (_, _, why) in cases {
         let line = log.lines().find(|line| line.contains(&format!("login refused: {why}")));
         assert!(line.is_some_and(|line| line.contains("peer=127.0.0.1:")), "{log}");
@@ -87,16 +86,16 @@ async fn log_explains_login_rules_and_refusals() {
 async fn permissions_for_the_reply_queues_of_the_plugin_are_enough() {
     let broker = start().await;
     let mut service = broker.wire().await.connected(Version::V1_2).await;
-    service.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    service.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
     let mut asker = broker.wire().await;
-    asker.say("CONNECT\nlogin:asker\npasscode:asker\n\n\0").await;
-    asker.hear().await;
+    asker.send("CONNECT\nlogin:asker\npasscode:asker\n\n\0").await;
+    asker.receive().await;
     for _ in 0..2 {
-        asker.say("SEND\ndestination:/amq/queue/a\nreply-to:/temp-queue/x\n\n\0").await;
-        let question = service.hear().await;
+        asker.send("SEND\ndestination:/amq/queue/a\nreply-to:/temp-queue/x\n\n\0").await;
+        let question = service.receive().await;
         let to = header(&question, "reply-to").unwrap();
         assert!(to.starts_with("/reply-queue/amq.gen-"), "{to}");
-        service.say(&format!("SEND\ndestination:{to}\n\n42\0")).await;
-        assert!(asker.hear().await.ends_with("\n\n42"));
+        service.send(&format!("SEND\ndestination:{to}\n\n42\0")).await;
+        assert!(asker.receive().await.ends_with("\n\n42"));
     }
 }

@@ -16,17 +16,21 @@ use crate::admin::connections;
 use crate::amqp::rabbitmqctl;
 use crate::amqp::{amqp, start, uri};
 use crate::support::{
-    QUIET, Running, Wire, body, delete_queues, header, is_redelivered, start_on, within,
+    QUIET, TestBroker, Wire, body, delete_queues, header, is_redelivered, start_with_backend,
+    within,
 };
 
 #[cfg(unix)]
-async fn start_with(set: impl FnOnce(Amqp) -> Amqp) -> Running {
+async fn start_with(set: impl FnOnce(Amqp) -> Amqp) -> TestBroker {
     delete_queues(&uri()).await;
-    start_on(Config::default(), set(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)))
-        .await
+    start_with_backend(
+        Config::default(),
+        set(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)),
+    )
+    .await
 }
 
-async fn connected(broker: &Running) -> Wire {
+async fn connected(broker: &TestBroker) -> Wire {
     broker.wire().await.connected(Version::V1_2).await
 }
 
@@ -53,20 +57,20 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
     declare(&[("x-max-length", AMQPValue::LongInt(2)), ("x-overflow", text("reject-publish"))])
         .await;
     let mut wire = connected(&broker).await;
-    wire.say("SEND\ndestination:/queue/c\n\njob\0SUBSCRIBE\nid:0\ndestination:/queue/c\nack:client\n\n\0").await;
-    let job = wire.hear().await;
+    wire.send("SEND\ndestination:/queue/c\n\njob\0SUBSCRIBE\nid:0\ndestination:/queue/c\nack:client\n\n\0").await;
+    let job = wire.receive().await;
     let id = header(&job, "ack").unwrap();
-    wire.say(&format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{id}\ntransaction:t\n\n\0")).await;
+    wire.send(&format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{id}\ntransaction:t\n\n\0")).await;
     for (number, to) in (1..).zip(["/amq/queue/a", "/amq/queue/a", "/amq/queue/a", "/queue/b"]) {
-        wire.say(&format!("SEND\ndestination:{to}\ntransaction:t\n\n{number}\0")).await;
+        wire.send(&format!("SEND\ndestination:{to}\ntransaction:t\n\n{number}\0")).await;
     }
-    wire.say("COMMIT\ntransaction:t\nreceipt:c\n\n\0").await;
-    let error = wire.hear().await;
+    wire.send("COMMIT\ntransaction:t\nreceipt:c\n\n\0").await;
+    let error = wire.receive().await;
     let told = ["message", "receipt-id", "published", "refused"].map(|name| header(&error, name));
     assert_eq!(told, ["commit is incomplete", "c", "1-2,4", "3"].map(Some), "{error}");
 
     let mut peer = broker.client().await;
-    peer.client.send(&SendRequest::new("/amq/queue/a")).unwrap();
+    peer.session().send(&SendRequest::new("/amq/queue/a")).unwrap();
     assert!(peer.error().await.1.starts_with("a queue refused the message: it is full"));
     for (queue, expected) in
         [("/amq/queue/a", &["1", "2"][..]), ("/queue/b", &["4"]), ("/queue/c", &["job"])]
@@ -74,7 +78,7 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
         let mut peer = broker.client().await;
         peer.subscribe(SubscribeRequest::new(queue)).await;
         assert_eq!(peer.bodies(expected.len()).await, expected);
-        peer.quiet().await;
+        peer.expect_silence().await;
     }
 }
 
@@ -87,21 +91,21 @@ async fn alarm_delays_sends_without_reporting_them_as_failed() {
     let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(8))).await;
     let (mut waits, mut gives_up) = (connected(&patient).await, connected(&hasty).await);
     rabbitmqctl("set_vm_memory_high_watermark 0").await;
-    waits.say("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;
-    gives_up.say("SEND\ndestination:/topic/b\nreceipt:r\n\nperhaps\0").await;
-    let error = gives_up.hear().await;
-    let early = timeout(QUIET, waits.hear()).await;
+    waits.send("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;
+    gives_up.send("SEND\ndestination:/topic/b\nreceipt:r\n\nperhaps\0").await;
+    let error = gives_up.receive().await;
+    let early = timeout(QUIET, waits.receive()).await;
     rabbitmqctl("set_vm_memory_high_watermark 0.6").await;
 
     let told = ["message", "outcome", "receipt-id"].map(|name| header(&error, name));
     assert_eq!(told, [Some("broker is blocked"), Some("unknown"), None], "{error}");
     assert!(error.contains("RabbitMQ blocks senders: low on memory"), "{error}");
     assert!(early.is_err(), "{early:?}");
-    assert!(waits.hear().await.starts_with("RECEIPT\nreceipt-id:r\n"));
+    assert!(waits.receive().await.starts_with("RECEIPT\nreceipt-id:r\n"));
     let mut peer = patient.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(peer.bodies(1).await, ["once"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -169,7 +173,7 @@ async fn paused_auto_subscriber_survives_the_consumer_timeout() {
     }
     paused.disconnect().await;
     sender.subscribe(SubscribeRequest::new("/queue/a")).await;
-    sender.quiet().await;
+    sender.expect_silence().await;
 }
 
 /// A full queue causes the same negative confirm as one that is being deleted, without a race.
@@ -199,9 +203,9 @@ async fn negative_confirm_for_a_topic_or_reply_ends_only_a_sender_that_asked_for
             format!("BEGIN\ntransaction:t\n\n\0{send}transaction:t\n\n\0{commit}"),
         ] {
             let mut wire = connected(&broker).await;
-            wire.ask(&format!("{send}\n\0SEND\ndestination:/queue/b\nreceipt:r\n\n\0")).await;
-            wire.say(&confirmed).await;
-            assert_eq!(header(&wire.hear().await, "message"), Some("not confirmed"));
+            wire.request(&format!("{send}\n\0SEND\ndestination:/queue/b\nreceipt:r\n\n\0")).await;
+            wire.send(&confirmed).await;
+            assert_eq!(header(&wire.receive().await, "message"), Some("not confirmed"));
         }
     }
 }
@@ -216,15 +220,15 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
         let broker = start().await;
         let mut sender = connected(&broker).await;
         for job in 0..12 {
-            sender.ask(&format!("SEND\n{QUEUE}\nn:{job}\n\n\0")).await;
+            sender.request(&format!("SEND\n{QUEUE}\nn:{job}\n\n\0")).await;
         }
         for job in 0..10 {
             let mut worker = connected(&broker).await;
-            worker.ask(&format!("SUBSCRIBE\nid:0\nack:client-individual\n{QUEUE}\n\n\0")).await;
-            let [first, _second] = [worker.hear().await, worker.hear().await];
+            worker.request(&format!("SUBSCRIBE\nid:0\nack:client-individual\n{QUEUE}\n\n\0")).await;
+            let [first, _second] = [worker.receive().await, worker.receive().await];
             assert_eq!(header(&first, "n"), Some(&*job.to_string()), "{farewell:?}");
             let id = header(&first, "ack").unwrap();
-            worker.say(&format!("ACK\nid:{id}\n\n\0{farewell}")).await;
+            worker.send(&format!("ACK\nid:{id}\n\n\0{farewell}")).await;
             drop(worker);
             within(async {
                 while connections(&broker).await.len() > 1 {
@@ -240,30 +244,30 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
 #[cfg(unix)]
 async fn leave_during_a_stall(mut worker: Wire, frames: &str) {
     rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
-    worker.say(&format!("{frames}DISCONNECT\nreceipt:r\n\n\0")).await;
+    worker.send(&format!("{frames}DISCONNECT\nreceipt:r\n\n\0")).await;
     rabbitmqctl("eval 'timer:sleep(500), sys:resume(ra_log_wal).'").await;
-    worker.ask("").await;
+    worker.request("").await;
 }
 
 /// Sends numbered jobs to the quorum queue `a`, and returns a worker with an ACK for each job that
 /// it has prefetched.
 #[cfg(unix)]
-async fn quorum_worker(broker: &Running, jobs: usize, prefetch: usize) -> (Wire, Vec<String>) {
+async fn quorum_worker(broker: &TestBroker, jobs: usize, prefetch: usize) -> (Wire, Vec<String>) {
     let mut worker = connected(broker).await;
     let sends = (0..jobs).map(|job| format!("SEND\ndestination:/amq/queue/a\nn:{job}\n\n\0"));
-    worker.say(&sends.collect::<Vec<_>>().concat()).await;
+    worker.send(&sends.collect::<Vec<_>>().concat()).await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nack:client-individual\n";
-    worker.ask(&format!("{subscribe}prefetch-count:{prefetch}\nreceipt:r\n\n\0")).await;
+    worker.request(&format!("{subscribe}prefetch-count:{prefetch}\nreceipt:r\n\n\0")).await;
     let mut acks = Vec::new();
     for _ in 0..prefetch {
-        acks.push(format!("ACK\nid:{}\n\n\0", header(&worker.hear().await, "ack").unwrap()));
+        acks.push(format!("ACK\nid:{}\n\n\0", header(&worker.receive().await, "ack").unwrap()));
     }
     (worker, acks)
 }
 
 /// Makes the broker recognise `a` as a quorum queue.
 #[cfg(unix)]
-async fn declare_through(broker: &Running) {
+async fn declare_through(broker: &TestBroker) {
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a").header("x-queue-type", "quorum")).await;
     peer.disconnect().await;
@@ -271,14 +275,14 @@ async fn declare_through(broker: &Running) {
 
 /// Returns the numbers of the next jobs in the queue `a`.
 #[cfg(unix)]
-async fn next_jobs(broker: &Running, count: usize) -> Vec<usize> {
+async fn next_jobs(broker: &TestBroker, count: usize) -> Vec<usize> {
     let mut worker = connected(broker).await;
-    worker.ask("SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
+    worker.request("SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
     let mut jobs = Vec::new();
     for _ in 0..count {
-        jobs.push(header(&worker.hear().await, "n").unwrap().parse().unwrap());
+        jobs.push(header(&worker.receive().await, "n").unwrap().parse().unwrap());
     }
-    worker.ask("DISCONNECT\nreceipt:r\n\n\0").await;
+    worker.request("DISCONNECT\nreceipt:r\n\n\0").await;
     jobs
 }
 
@@ -328,7 +332,7 @@ async fn prefetched_quorum_job_returns_when_the_older_one_is_acknowledged_after_
     let subscription = worker.subscribe(request()).await;
     let [first, second] = [worker.message().await, worker.message().await];
     worker.ack(&first);
-    worker.client.unsubscribe(subscription).unwrap();
+    worker.session().unsubscribe(subscription).unwrap();
     worker.ack(&second);
     worker.subscribe(request()).await;
     assert_eq!(worker.bodies(1).await, ["3"]);

@@ -30,7 +30,7 @@ async fn restart_rabbitmq() {
 #[ignore = "needs RabbitMQ"]
 async fn restart_keeps_persistent_and_original_scheme_messages() {
     let current = start().await;
-    let broker = support::start_under(Scheme::Original).await;
+    let broker = support::start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "before").await;
     // A queue that nobody has sent to lasts, too: nothing makes it again.
@@ -49,7 +49,7 @@ async fn restart_keeps_persistent_and_original_scheme_messages() {
     let mut other = current.client().await;
     other.subscribe(SubscribeRequest::new("/queue/c")).await;
     assert_eq!(other.bodies(1).await, ["kept"]);
-    other.quiet().await;
+    other.expect_silence().await;
 
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;

@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use crate::socket::Socket;
-use crate::support::{Running, start, start_on, start_with};
+use crate::support::{TestBroker, start, start_in_memory, start_with_backend};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
@@ -41,7 +41,7 @@ fn frame(first: u8, bytes: &[u8]) -> Vec<u8> {
     frame
 }
 
-async fn open(broker: &Running) -> Socket {
+async fn open(broker: &TestBroker) -> Socket {
     let mut socket = Socket::open(broker.ws, &["v12.stomp"]).await;
     socket.send(CONNECT).await;
     assert!(socket.text().await.starts_with("CONNECTED\n"));
@@ -68,7 +68,7 @@ async fn ending(socket: &mut Socket) -> Vec<String> {
     seen
 }
 
-async fn ending_of(broker: &Running, bytes: &[u8]) -> Vec<String> {
+async fn ending_of(broker: &TestBroker, bytes: &[u8]) -> Vec<String> {
     let mut socket = open(broker).await;
     socket.raw(bytes).await;
     ending(&mut socket).await
@@ -181,7 +181,7 @@ async fn a_login_that_is_refused_closes_with_1008() {
     let mut users = Users::default();
     users.add("alice:secret").unwrap();
     let memory = Memory::new(MemoryLimits::default()).users(users);
-    let broker = start_on(Config::default(), memory).await;
+    let broker = start_with_backend(Config::default(), memory).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send(CONNECT).await;
     assert_eq!(ending(&mut socket).await, ["ERROR Bad CONNECT", "1008"]);
@@ -191,7 +191,7 @@ async fn a_login_that_is_refused_closes_with_1008() {
 async fn heart_beat_timeout_closes_with_1008() {
     let config =
         Config { heart_beat: HeartBeat { outgoing: 0, incoming: 200 }, ..Config::default() };
-    let broker = start_with(config, MemoryLimits::default()).await;
+    let broker = start_in_memory(config, MemoryLimits::default()).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:200,0\n\n\0").await;
     assert_eq!(ending(&mut socket).await, ["CONNECTED", "ERROR heart-beat timeout", "1008"]);
@@ -211,16 +211,16 @@ async fn a_broker_that_ends_closes_with_1001() {
     // So that its session is there.
     mute.send("\n").await;
     broker.client().await.send("/queue/a", "served").await;
-    broker.end();
+    broker.shut_down();
     assert_eq!(ending(&mut one).await, ["ERROR broker is shutting down", "1001"]);
     assert_eq!(ending(&mut mute).await, ["ERROR broker is shutting down", "1001"]);
-    broker.ended().await;
+    broker.join().await;
 }
 
 #[tokio::test]
 async fn unreachable_rabbitmq_closes_with_1011() {
     let amqp = Amqp::new("amqp://guest:guest@127.0.0.1:1/%2f").unwrap();
-    let broker = start_on(Config::default(), amqp).await;
+    let broker = start_with_backend(Config::default(), amqp).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send(CONNECT).await;
     assert_eq!(ending(&mut socket).await, ["ERROR broker is unavailable", "1011"]);
@@ -230,7 +230,7 @@ async fn unreachable_rabbitmq_closes_with_1011() {
 async fn a_queue_that_stays_full_closes_with_1013() {
     let max_wait = Duration::from_millis(100);
     let limits = MemoryLimits { max_queue_len: 2000, max_wait, ..MemoryLimits::default() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let send = format!("SEND\ndestination:/queue/a\nreceipt:r\n\n{}\0", "x".repeat(1000));
     let seen = ending_of(&broker, &frame(FIN | TEXT, send.repeat(3).as_bytes())).await;
     assert_eq!(seen, ["RECEIPT", "RECEIPT", "ERROR queue is full", "1013"]);
@@ -257,7 +257,7 @@ async fn input_after_a_websocket_error_is_ignored() {
     assert_eq!(seen, ["ERROR WebSocket text is not UTF-8", "1007"]);
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]

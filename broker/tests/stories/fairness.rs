@@ -12,12 +12,12 @@ async fn request_is_answered_before_the_backlog_is_delivered() {
     const BACKLOG: usize = 1500;
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
-    wire.say(&"SEND\ndestination:/queue/a\n\nx\0".repeat(BACKLOG - 1)).await;
-    wire.ask("SEND\ndestination:/queue/a\nreceipt:r\n\nx\0").await;
-    wire.say("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nprefetch-count:0\n\n\0").await;
-    assert!(wire.hear().await.starts_with("MESSAGE\n"));
+    wire.send(&"SEND\ndestination:/queue/a\n\nx\0".repeat(BACKLOG - 1)).await;
+    wire.request("SEND\ndestination:/queue/a\nreceipt:r\n\nx\0").await;
+    wire.send("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nprefetch-count:0\n\n\0").await;
+    assert!(wire.receive().await.starts_with("MESSAGE\n"));
     // The session answers BEGIN as soon as it reads it.
-    let before = wire.ask("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await.len();
+    let before = wire.request("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await.len();
     assert!(before < BACKLOG / 2, "{before} messages came first");
 }
 
@@ -28,7 +28,7 @@ async fn large_backlog_arrives_complete_and_in_order() {
     for mode in [AckMode::Auto, AckMode::Client] {
         let mut peer = broker.client().await;
         for body in &bodies {
-            peer.client.send(&SendRequest::new("/queue/a").body(body.clone())).unwrap();
+            peer.session().send(&SendRequest::new("/queue/a").body(body.clone())).unwrap();
         }
         peer.subscribe(SubscribeRequest::new("/queue/a").ack_mode(mode)).await;
         assert_eq!(peer.bodies(bodies.len()).await, bodies);

@@ -16,7 +16,7 @@ use stomp_proto::Version;
 use tokio::{join, select};
 
 use crate::admin::get;
-use crate::support::{Running, Wire, header, start, start_with, within};
+use crate::support::{TestBroker, Wire, header, start, start_in_memory, within};
 
 const SENDERS: usize = 3;
 /// Each sender publishes this many bursts, and a request after each.
@@ -25,23 +25,25 @@ const BURSTS: usize = 20;
 /// The topic and body length of each message of each burst.
 type Script = Vec<Vec<(&'static str, usize)>>;
 
-async fn connect(broker: &Running) -> Wire {
+async fn connect(broker: &TestBroker) -> Wire {
     broker.wire().await.connected(Version::V1_2).await
 }
 
-async fn subscribe(broker: &Running, destination: &str, ack: &str) -> Wire {
+async fn subscribe(broker: &TestBroker, destination: &str, ack: &str) -> Wire {
     let mut wire = connect(broker).await;
-    wire.ask(&format!("SUBSCRIBE\nid:0\ndestination:{destination}\nack:{ack}\nreceipt:r\n\n\0"))
-        .await;
+    wire.request(&format!(
+        "SUBSCRIBE\nid:0\ndestination:{destination}\nack:{ack}\nreceipt:r\n\n\0"
+    ))
+    .await;
     wire
 }
 
 /// Receives a MESSAGE, and acknowledges it if its mode requires that.
 async fn receive(wire: &mut Wire) -> String {
-    let message = wire.hear().await;
+    let message = wire.receive().await;
     assert!(message.starts_with("MESSAGE\n"), "{message}");
     if let Some(id) = header(&message, "ack") {
-        wire.say(&format!("ACK\nid:{id}\n\n\0")).await;
+        wire.send(&format!("ACK\nid:{id}\n\n\0")).await;
     }
     message
 }
@@ -57,8 +59,11 @@ async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_
     for seed in 0..seeds {
         let limits =
             MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
-        let mut broker =
-            if is_in_memory { start_with(Config::default(), limits).await } else { start().await };
+        let mut broker = if is_in_memory {
+            start_in_memory(Config::default(), limits).await
+        } else {
+            start().await
+        };
         if is_in_memory && seed % 2 == 0 {
             fill_memory(&broker).await;
         }
@@ -76,21 +81,21 @@ async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_
                 .filter(|it| it["dropped"].as_u64() > Some(0));
             assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
         }
-        broker.end();
+        broker.shut_down();
     }
 }
 
 /// Fills half of 16 MiB, but for a few kB, with messages that nobody consumes.
-async fn fill_memory(broker: &Running) {
+async fn fill_memory(broker: &TestBroker) {
     let mut filler = connect(broker).await;
     let len = (1 << 20) - 1000;
     for queue in 0..8 {
         let head = format!("SEND\ndestination:/queue/{queue}\nreceipt:r\ncontent-length:{len}");
-        filler.ask(&format!("{head}\n\n{}\0", "x".repeat(len))).await;
+        filler.request(&format!("{head}\n\n{}\0", "x".repeat(len))).await;
     }
 }
 
-async fn run_traffic(broker: &Running, seed: u64) {
+async fn run_traffic(broker: &TestBroker, seed: u64) {
     let mut rng = Rng::with_seed(seed);
     let mut burst =
         || (0..rng.usize(1..24)).map(|_| (["a", "b"][rng.usize(..2)], rng.usize(..8000))).collect();
@@ -110,7 +115,7 @@ async fn run_traffic(broker: &Running, seed: u64) {
     }
 }
 
-async fn send(broker: &Running, id: usize, script: &Script, seed: u64) {
+async fn send(broker: &TestBroker, id: usize, script: &Script, seed: u64) {
     let mut wire = connect(broker).await;
     let mut sequence = 0..;
     for (round, burst) in script.iter().enumerate() {
@@ -121,7 +126,7 @@ async fn send(broker: &Running, id: usize, script: &Script, seed: u64) {
                 .unwrap();
         }
         frames += "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\n";
-        let early = wire.ask(&format!("{frames}n:{round}\nreceipt:r\n\n\0")).await.pop();
+        let early = wire.request(&format!("{frames}n:{round}\nreceipt:r\n\n\0")).await.pop();
         let reply = match early {
             Some(reply) => reply,
             None => receive(&mut wire).await,
@@ -148,19 +153,19 @@ async fn reply(mut worker: Wire) {
     loop {
         let request = receive(&mut worker).await;
         let (to, n) = (header(&request, "reply-to").unwrap(), number(&request, "n"));
-        worker.say(&format!("SEND\ndestination:{to}\nn:{n}\n\n{:4000}\0", "")).await;
+        worker.send(&format!("SEND\ndestination:{to}\nn:{n}\n\n{:4000}\0", "")).await;
     }
 }
 
 /// Subscribes or sends a request, and then closes the connection without DISCONNECT.
-async fn come_and_go(broker: &Running, mut rng: Rng) {
+async fn come_and_go(broker: &TestBroker, mut rng: Rng) {
     loop {
         let request = rng.choice([
             "SUBSCRIBE\nid:0\ndestination:/topic/*",
             "SUBSCRIBE\nid:0\ndestination:/queue/service\nack:client",
             "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\nn:0",
         ]);
-        connect(broker).await.ask(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
+        connect(broker).await.request(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
     }
 }
 
@@ -180,7 +185,7 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
         let max_wait = Duration::from_secs(15);
         let limits =
             MemoryLimits { max_len: 512 << 10, max_queue_len, max_wait, ..MemoryLimits::default() };
-        let broker = start_with(Config::default(), limits).await;
+        let broker = start_in_memory(Config::default(), limits).await;
         let stalled = if seed % 4 >= 2 { stall_near_the_limit(&broker).await } else { Vec::new() };
         let done = RefCell::new(BTreeSet::new());
         let mut producers = vec![produce(&broker, &STAGES, rng.fork())];
@@ -213,19 +218,19 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
 
 /// Returns subscribers whose backlogs fill nearly half of 512 KiB. Each is too small to be cut by
 /// its own topic.
-async fn stall_near_the_limit(broker: &Running) -> Vec<Wire> {
+async fn stall_near_the_limit(broker: &TestBroker) -> Vec<Wire> {
     let (mut sender, mut stalled) = (connect(broker).await, Vec::new());
     for topic in (0..16).map(|number| format!("/topic/{number}")) {
         stalled.push(subscribe(broker, &topic, "client\nprefetch-count:1").await);
         for len in [0, 7000, 7000] {
-            sender.ask(&format!("SEND\ndestination:{topic}\nreceipt:r\n\n{:len$}\0", "")).await;
+            sender.request(&format!("SEND\ndestination:{topic}\nreceipt:r\n\n{:len$}\0", "")).await;
         }
     }
     stalled
 }
 
 /// Sends jobs to one queue, or in transactions to several.
-async fn produce(broker: &Running, queues: &[&str], mut rng: Rng) {
+async fn produce(broker: &TestBroker, queues: &[&str], mut rng: Rng) {
     let mut wire = connect(broker).await;
     for n in 0..JOBS {
         let mut send = |queue: &&str, last_header: &str| {
@@ -238,23 +243,23 @@ async fn produce(broker: &Running, queues: &[&str], mut rng: Rng) {
             let sends: String = queues.iter().map(|queue| send(queue, "transaction:t")).collect();
             format!("BEGIN\ntransaction:t\n\n\0{sends}COMMIT\ntransaction:t\nreceipt:r\n\n\0")
         };
-        wire.ask(&frames).await;
+        wire.request(&frames).await;
     }
 }
 
 /// Sends each new job back to its queue, and records it when it returns.
-async fn work(broker: &Running, queue: &str, done: &RefCell<BTreeSet<String>>, mut rng: Rng) {
+async fn work(broker: &TestBroker, queue: &str, done: &RefCell<BTreeSet<String>>, mut rng: Rng) {
     let mut wire = connect(broker).await;
     let mode = format!("ack:client-individual\nprefetch-count:{}", rng.usize(1..4));
-    wire.say(&format!("SUBSCRIBE\nid:0\ndestination:{queue}\n{mode}\n\n\0")).await;
+    wire.send(&format!("SUBSCRIBE\nid:0\ndestination:{queue}\n{mode}\n\n\0")).await;
     loop {
-        let message = wire.hear().await;
+        let message = wire.receive().await;
         assert!(message.starts_with("MESSAGE\n"), "{message}");
         let (job, id) = (header(&message, "job").unwrap(), header(&message, "ack").unwrap());
         let ack = format!("ACK\nid:{id}\n");
         if header(&message, "attempt").is_some() {
             assert!(done.borrow_mut().insert(job.to_owned()), "{job} came twice");
-            wire.say(&format!("{ack}\n\0")).await;
+            wire.send(&format!("{ack}\n\0")).await;
             continue;
         }
         let body = message.split_once("\n\n").unwrap().1;
@@ -265,7 +270,7 @@ async fn work(broker: &Running, queue: &str, done: &RefCell<BTreeSet<String>>, m
             let end = "transaction:t\n\n";
             format!("BEGIN\n{end}\0{ack}{end}\0{retry}{end}{body}\0COMMIT\n{end}\0")
         };
-        wire.say(&frames).await;
+        wire.send(&frames).await;
     }
 }
 
@@ -281,17 +286,17 @@ async fn burst_larger_than_the_memory_reaches_every_subscriber() {
         if !cfg!(target_os = "linux") && (has_unread || !receipt.is_empty()) {
             continue;
         }
-        let broker = start_with(Config::default(), limits.clone()).await;
+        let broker = start_in_memory(Config::default(), limits.clone()).await;
         let subscribers = join_all((0..5).map(|_| subscribe(&broker, "/topic/a", "auto"))).await;
         let burst: Vec<_> = (0..COUNT)
             .map(|n| format!("SEND\ndestination:/topic/a\n{receipt}n:{n}\n\n\0"))
             .collect();
         let mut sender = connect(&broker).await;
         if has_unread {
-            sender.say("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await;
+            sender.send("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await;
             sender.wait_for_data().await;
         }
-        sender.say(&burst.concat()).await;
+        sender.send(&burst.concat()).await;
         drop(sender);
         join_all(subscribers.into_iter().map(|mut wire| async move {
             for n in 0..COUNT {
@@ -309,7 +314,7 @@ async fn message_ids_are_unique_across_sessions_and_brokers() {
         for ack in ["auto", "auto", "client", "client"] {
             let mut wire = subscribe(&broker, "/topic/ids", ack).await;
             for _ in 0..2 {
-                wire.say("SEND\ndestination:/topic/ids\n\n\0").await;
+                wire.send("SEND\ndestination:/topic/ids\n\n\0").await;
                 let message = receive(&mut wire).await;
                 assert!(
                     ids.insert(header(&message, "message-id").unwrap().to_owned()),
@@ -324,7 +329,7 @@ async fn message_ids_are_unique_across_sessions_and_brokers() {
 #[tokio::test]
 async fn slowly_acknowledging_subscriber_does_not_set_the_pace_of_its_topic() {
     let limits = MemoryLimits { max_queue_len: 20_000, ..MemoryLimits::default() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = subscribe(&broker, "/topic/a", "client-individual").await;
     let mut quick = subscribe(&broker, "/topic/a", "client-individual").await;
     let mut sender = connect(&broker).await;
@@ -336,7 +341,7 @@ async fn slowly_acknowledging_subscriber_does_not_set_the_pace_of_its_topic() {
     };
     let publish = async {
         for n in 0..200 {
-            sender.ask(&format!("SEND\ndestination:/topic/a\nn:{n}\nreceipt:r\n\n\0")).await;
+            sender.request(&format!("SEND\ndestination:/topic/a\nn:{n}\nreceipt:r\n\n\0")).await;
             assert_eq!(number(&receive(&mut quick).await, "n"), n);
         }
     };

@@ -9,10 +9,10 @@ use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 use uuid::Uuid;
 
-use crate::support::{Running, commands, header, start, start_as, talk};
+use crate::support::{TestBroker, commands, header, run_script, start, start_with_config};
 
-pub(crate) async fn start_kubemq(scheme: Scheme) -> Running {
-    start_as(Config { dialect: Dialect::KUBEMQ, scheme, ..Config::default() }).await
+pub(crate) async fn start_kubemq(scheme: Scheme) -> TestBroker {
+    start_with_config(Config { dialect: Dialect::KUBEMQ, scheme, ..Config::default() }).await
 }
 
 const CONNECT_1_0: &str = "CONNECT\n\n\0";
@@ -26,7 +26,7 @@ async fn subscriptions_without_id_to_one_topic_are_distinct() {
         let send = "SEND\ndestination:/topic/a\n\n1\0";
         let unsubscribe = "UNSUBSCRIBE\ndestination:/topic/a\nreceipt:u\n\n\0";
         let start = format!("{CONNECT_1_0}{subscribe}{send}");
-        let answers = talk(
+        let answers = run_script(
             &broker,
             &[
                 (&start, 5),
@@ -56,14 +56,14 @@ async fn unsubscribe_by_destination_ends_the_oldest_subscription() {
     let start = format!("{CONNECT_1_0}{subscribe}");
     // A delivery of the mode auto cannot be acknowledged on 1.0.
     let (mut wire, mut answers) = (broker.wire().await, Vec::new());
-    wire.say(&start).await;
+    wire.send(&start).await;
     for _ in 0..5 {
-        answers.push(wire.hear().await);
+        answers.push(wire.receive().await);
     }
     let id = header(&answers[4], "message-id").unwrap();
-    wire.say(&format!("ACK\nmessage-id:{id}\n\n\0")).await;
-    answers.push(wire.hear().await);
-    wire.ends().await;
+    wire.send(&format!("ACK\nmessage-id:{id}\n\n\0")).await;
+    answers.push(wire.receive().await);
+    wire.expect_end().await;
     let expected = ["CONNECTED", "RECEIPT", "RECEIPT", "RECEIPT", "MESSAGE", "ERROR"];
     assert_eq!(commands(&answers), expected, "{answers:?}");
 }
@@ -75,7 +75,7 @@ async fn generated_subscription_id_cannot_be_reused() {
     let frames =
         format!("{CONNECT_1_0}{subscribe}UNSUBSCRIBE\nid:auto-1\nreceipt:u\n\n\0{subscribe}");
     let taken = "SUBSCRIBE\nid:auto-2\ndestination:/queue/b\n\n\0";
-    let answers = talk(&broker, &[(&frames, 4), (taken, 5)]).await;
+    let answers = run_script(&broker, &[(&frames, 4), (taken, 5)]).await;
     let expected = ["CONNECTED", "RECEIPT", "RECEIPT", "RECEIPT", "ERROR"];
     assert_eq!(commands(&answers), expected, "{answers:?}");
     assert_eq!(header(&answers[4], "message"), Some("subscription id is in use"));
@@ -86,7 +86,7 @@ async fn generated_subscription_id_cannot_be_reused() {
 async fn in_the_other_dialects_one_destination_has_one_subscription_without_an_id() {
     let broker = start().await;
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:s\n\n\0".repeat(2);
-    let answers = talk(&broker, &[(&format!("{CONNECT_1_0}{subscribe}"), 3)]).await;
+    let answers = run_script(&broker, &[(&format!("{CONNECT_1_0}{subscribe}"), 3)]).await;
     assert_eq!(commands(&answers), ["CONNECTED", "RECEIPT", "ERROR"], "{answers:?}");
 }
 
@@ -125,20 +125,20 @@ async fn on_1_2_a_message_is_acknowledged_by_a_uuid_in_every_mode() {
 async fn ack_in_auto_mode_is_confirmed_without_effect() {
     let broker = start_kubemq(Scheme::Current).await;
     let mut wire = broker.wire().await;
-    wire.say(CONNECT_1_2).await;
-    wire.say("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0SEND\ndestination:/queue/a\n\n1\0").await;
-    assert!(wire.hear().await.starts_with("CONNECTED\n"));
-    let message = wire.hear().await;
+    wire.send(CONNECT_1_2).await;
+    wire.send("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0SEND\ndestination:/queue/a\n\n1\0").await;
+    assert!(wire.receive().await.starts_with("CONNECTED\n"));
+    let message = wire.receive().await;
     let ack = header(&message, "ack").unwrap();
     for command in ["ACK", "NACK", "ACK"] {
-        wire.say(&format!("{command}\nid:{ack}\nreceipt:{command}\n\n\0")).await;
-        assert_eq!(wire.hear().await, format!("RECEIPT\nreceipt-id:{command}\n\n"));
+        wire.send(&format!("{command}\nid:{ack}\nreceipt:{command}\n\n\0")).await;
+        assert_eq!(wire.receive().await, format!("RECEIPT\nreceipt-id:{command}\n\n"));
     }
     // NACK did not bring it back.
-    wire.say("SEND\ndestination:/queue/a\n\n2\0").await;
-    assert!(wire.hear().await.ends_with("\n\n2"));
-    wire.say("ACK\nid:6f6d5a2e-0000-4000-8000-000000000000\n\n\0").await;
-    assert!(wire.hear().await.starts_with("ERROR\n"), "nobody was given that one");
+    wire.send("SEND\ndestination:/queue/a\n\n2\0").await;
+    assert!(wire.receive().await.ends_with("\n\n2"));
+    wire.send("ACK\nid:6f6d5a2e-0000-4000-8000-000000000000\n\n\0").await;
+    assert!(wire.receive().await.starts_with("ERROR\n"), "nobody was given that one");
 }
 
 #[tokio::test]
@@ -148,7 +148,7 @@ async fn on_1_1_and_1_0_no_message_has_an_ack() {
         for mode in [AckMode::Auto, AckMode::Client] {
             let mut peer = broker.client_of(version).await;
             peer.subscribe(SubscribeRequest::new("/topic/a").ack_mode(mode)).await;
-            peer.client.send(&SendRequest::new("/topic/a").body("hi")).unwrap();
+            peer.session().send(&SendRequest::new("/topic/a").body("hi")).unwrap();
             let message = peer.message().await;
             assert_eq!(message.headers().get("ack"), None, "{version} {mode}");
             peer.disconnect().await;

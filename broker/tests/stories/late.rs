@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::socket::Socket;
-use crate::support::{Running, start, within};
+use crate::support::{TestBroker, start, within};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 const LATE: &str = "SEND\ndestination:/queue/a\nreceipt:late\n\nlate\0\
@@ -25,12 +25,12 @@ async fn answers(address: SocketAddr, frames: &str) -> (TcpStream, String) {
 
 /// What is stored in the queue is what was sent behind all that, and nothing else; nor has anybody else
 /// taken something out of it.
-async fn check_queue(broker: &Running) {
+async fn check_queue(broker: &TestBroker) {
     let mut peer = broker.client().await;
     peer.send("/queue/a", "behind").await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(peer.bodies(1).await, ["behind"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -77,7 +77,7 @@ async fn what_a_client_sent_before_a_write_failed_is_stored() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(stomp_proto::Version::V1_2).await;
     let send = format!("SEND\ndestination:/queue/a\nreceipt:r\n\n{}\0", "x".repeat(1000));
-    wire.say(&send.repeat(55)).await;
+    wire.send(&send.repeat(55)).await;
     drop(wire);
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::support::{Peer, Running, body, start};
+use crate::support::{Peer, TestBroker, body, start};
 
 const CONNECTIONS: usize = if cfg!(debug_assertions) { 40 } else { 200 };
 const MESSAGES: usize = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
@@ -53,7 +53,7 @@ async fn receive(mut peer: Peer, queue: usize, got: mpsc::Sender<usize>) {
 async fn send(mut peer: Peer, sender: usize, count: usize) {
     let destination = format!("/queue/load-{}", sender % QUEUES);
     for number in sender * count..(sender + 1) * count {
-        peer.client.send(&SendRequest::new(&destination).body(number.to_string())).unwrap();
+        peer.session().send(&SendRequest::new(&destination).body(number.to_string())).unwrap();
         if number % 100 == 99 {
             // Not faster than the broker.
             peer.send("/topic/nobody", "").await;
@@ -63,10 +63,10 @@ async fn send(mut peer: Peer, sender: usize, count: usize) {
 }
 
 /// What was acknowledged is gone.
-async fn check_empty(broker: &Running) {
+async fn check_empty(broker: &TestBroker) {
     let mut peer = broker.client().await;
     for queue in 0..QUEUES {
         peer.subscribe(SubscribeRequest::new(&format!("/queue/load-{queue}"))).await;
     }
-    peer.quiet().await;
+    peer.expect_silence().await;
 }

@@ -7,14 +7,13 @@ use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Config, Users};
 use stomp_proto::ClientConfig;
 
-use crate::program::Program;
-use crate::support::{Peer, Running, start_on, talk};
+use crate::support::{Peer, TestBroker, run_script, spawn_broker, start_with_backend};
 
-async fn start() -> Running {
+async fn start() -> TestBroker {
     let mut users = Users::default();
     users.add("alice:pass word").unwrap();
     users.add("bob:other").unwrap();
-    start_on(Config::default(), Memory::new(MemoryLimits::default()).users(users)).await
+    start_with_backend(Config::default(), Memory::new(MemoryLimits::default()).users(users)).await
 }
 
 #[tokio::test]
@@ -26,7 +25,7 @@ async fn a_user_with_the_right_passcode_gets_in() {
         "STOMP\naccept-version:1.2\nhost:h\nlogin:bob\npasscode:other",
     ] {
         let frames = format!("{connect}\n\n\0DISCONNECT\n\n\0");
-        let answers = talk(&broker, &[(&frames, 1)]).await;
+        let answers = run_script(&broker, &[(&frames, 1)]).await;
         assert!(answers[0].starts_with("CONNECTED\n"), "{answers:?}");
     }
 }
@@ -39,7 +38,8 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
         users.add(user).unwrap();
     }
     let broker =
-        start_on(Config::default(), Memory::new(MemoryLimits::default()).users(users)).await;
+        start_with_backend(Config::default(), Memory::new(MemoryLimits::default()).users(users))
+            .await;
     for (version, login, passcode, gets_in) in [
         ("1.2", "alice", "pa:ss", true),
         ("1.2", "alice", r"pa\css", true),
@@ -64,7 +64,7 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
             "CONNECT\naccept-version:{version}\nhost:h\nlogin:{login}\npasscode:{passcode}\n\n\0\
              DISCONNECT\n\n\0"
         );
-        let answers = talk(&broker, &[(&frames, 1)]).await;
+        let answers = run_script(&broker, &[(&frames, 1)]).await;
         let expected = if gets_in { "CONNECTED\n" } else { "ERROR\nmessage:Bad CONNECT\n" };
         assert!(answers[0].starts_with(expected), "{version} {login} {passcode}: {answers:?}");
     }
@@ -87,7 +87,7 @@ async fn all_invalid_logins_get_the_same_error() {
             "login:\npasscode:\n",
         ] {
             let frames = format!("CONNECT\n{version}{login}\n\0SEND\ndestination:/queue/a\n\n\0");
-            let mut answers = talk(&broker, &[(&frames, 1)]).await;
+            let mut answers = run_script(&broker, &[(&frames, 1)]).await;
             assert_eq!(answers.len(), 1, "{answers:?}");
             errors.extend(answers.pop());
         }
@@ -129,9 +129,8 @@ const EVERYBODY: &str = "any login is accepted";
 async fn users_come_from_the_command_line_and_from_a_file() {
     let file = File::new("users", "# ours\n\nbob:in the file\n");
     let users = ["--user", "alice:on the line", "--user", "carol:c:c", "--users", file.path()];
-    let program =
-        Program::start(&[&["--tcp", "127.0.0.1:0", "--log", "trace"], &users[..]].concat());
-    let address = program.listens("tcp");
+    let program = spawn_broker(&[&["--tcp", "127.0.0.1:0", "--log", "trace"], &users[..]].concat());
+    let address = program.address("tcp");
     for (login, passcode, gets_in) in [
         ("alice", "on the line", true),
         ("carol", "c:c", true),
@@ -144,7 +143,7 @@ async fn users_come_from_the_command_line_and_from_a_file() {
         assert_eq!(peer.is_some(), gets_in, "{login} {passcode}");
     }
     assert!(Peer::try_connect(address, ClientConfig::new("h")).await.is_none());
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     for secret in ["on the line", "in the file", "c:c", "alice", "carol", "bob"] {
         assert!(!log.contains(secret), "{log}");
     }
@@ -172,8 +171,8 @@ async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
         text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ] {
         let file = File::new("saved-users", bytes);
-        let program = Program::start(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
-        let address = program.listens("tcp");
+        let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
+        let address = program.address("tcp");
         for (login, passcode, gets_in) in [
             ("alice", "a", true),
             ("bob", "b ", true),
@@ -183,7 +182,7 @@ async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
             let config = ClientConfig::new("h").login(login).passcode(passcode);
             assert_eq!(Peer::try_connect(address, config).await.is_some(), gets_in, "{login}");
         }
-        let log = program.log_when_told_to_end();
+        let log = program.terminate();
         assert!(
             log.contains("line 4 of the user file: the passcode begins or ends with whitespace"),
             "{log}"
@@ -196,10 +195,10 @@ async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
 #[cfg(unix)]
 #[tokio::test]
 async fn warns_that_any_login_is_accepted_without_users() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0"]);
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
     let config = ClientConfig::new("h").login("anybody").passcode("anything");
-    assert!(Peer::try_connect(program.listens("tcp"), config).await.is_some());
-    let log = program.log_when_told_to_end();
+    assert!(Peer::try_connect(program.address("tcp"), config).await.is_some());
+    let log = program.terminate();
     assert!(log.contains("WARN") && log.contains(EVERYBODY), "{log}");
 }
 
@@ -232,9 +231,9 @@ async fn invalid_users_are_reported_without_credentials() {
             "with --amqp, RabbitMQ decides who may log in".to_owned(),
         ),
     ] {
-        let ended = Program::start(&[&["--tcp", "127.0.0.1:0"], arguments].concat()).ended();
-        let log = ended.log;
-        assert!(!ended.status.success() && ended.lines.is_empty(), "{arguments:?}");
+        let ended = spawn_broker(&[&["--tcp", "127.0.0.1:0"], arguments].concat()).end();
+        let log = &ended.stderr;
+        assert!(!ended.is_success() && ended.stdout.is_empty(), "{arguments:?}");
         assert!(log.contains(&expected) && !log.contains("secret"), "{log}");
     }
 }

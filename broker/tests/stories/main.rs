@@ -1,4 +1,4 @@
-//! Stories of a broker and its clients, all on the loopback interface.
+//! Tests the broker's behaviour as its clients see it, over loopback sockets.
 
 #![expect(
     clippy::unwrap_used,
@@ -31,7 +31,6 @@ mod messages;
 mod presets;
 mod pressure;
 mod process;
-mod program;
 mod queues;
 mod redelivery;
 mod refusals;

@@ -7,7 +7,7 @@ use stomp_proto::client::{SendRequest, SubscribeRequest};
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 
-use crate::support::{start, start_under, start_with, talk};
+use crate::support::{run_script, start, start_in_memory, start_with_scheme};
 
 /// What a spelling travels in through a RabbitMQ.
 const RESERVED: &str = "x-stomp-destination";
@@ -33,7 +33,7 @@ async fn message_keeps_the_destination_of_its_send() {
             let mut peer = broker.client_of(version).await;
             peer.subscribe(SubscribeRequest::new(subscribed)).await;
             let forged = SendRequest::new(sent).header(RESERVED, "/queue/forged");
-            peer.client.send(&forged).unwrap();
+            peer.session().send(&forged).unwrap();
             let message = peer.message().await;
             assert_eq!(message.destination(), sent, "{version}");
             assert_eq!(message.headers().get(RESERVED), None, "not even what the sender set");
@@ -50,8 +50,8 @@ async fn a_destination_that_1_0_cannot_carry_is_spelled_with_percent_signs() {
     for version in Version::ALL {
         let mut peer = broker.client_of(version).await;
         peer.subscribe(SubscribeRequest::new("/topic/#")).await;
-        sender.client.send(&SendRequest::new("/topic/a\nb")).unwrap();
-        sender.quiet().await;
+        sender.session().send(&SendRequest::new("/topic/a\nb")).unwrap();
+        sender.expect_silence().await;
         assert_eq!(peer.message().await.destination(), "/topic/a%0Ab", "{version}");
         peer.disconnect().await;
     }
@@ -73,21 +73,21 @@ async fn a_client_of_1_0_finds_its_messages_by_their_destination() {
             "CONNECT\n\n\0SUBSCRIBE\ndestination:{destination}\nreceipt:s\n\n\0\
              SEND\ndestination:{destination}\n\n1\0"
         );
-        let answers = talk(&broker, &[(&frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
+        let answers = run_script(&broker, &[(&frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
         let expected = format!("destination:{destination}");
         assert!(answers[2].starts_with("MESSAGE\n"), "{answers:?}");
         assert!(answers[2].lines().any(|line| line == expected), "{answers:?}");
     }
     // A broker that never says `subscription` on 1.0.
     let config = Config { dialect: Dialect::KUBEMQ, ..Config::default() };
-    let broker = start_with(config, MemoryLimits::default()).await;
+    let broker = start_in_memory(config, MemoryLimits::default()).await;
     let mut peer = broker.client_of(Version::V1_0).await;
     let mut subscriptions = Vec::new();
     for destination in destinations {
         subscriptions.push(peer.subscribe(SubscribeRequest::new(destination)).await);
     }
     for (destination, subscription) in destinations.into_iter().zip(subscriptions) {
-        peer.client.send(&SendRequest::new(destination)).unwrap();
+        peer.session().send(&SendRequest::new(destination)).unwrap();
         let message = peer.message().await;
         assert_eq!(message.headers().get("subscription"), None);
         assert_eq!(message.subscription(), Some(subscription), "{destination}");
@@ -96,12 +96,12 @@ async fn a_client_of_1_0_finds_its_messages_by_their_destination() {
 
 #[tokio::test]
 async fn under_the_original_scheme_a_queue_keeps_its_name() {
-    let broker = start_under(Scheme::Original).await;
+    let broker = start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     let plain = SendRequest::new("/queue/a").header("persistent", "no");
-    peer.client.send(&plain).unwrap();
-    peer.client.send(&SendRequest::new("/exchange/amq.direct/a")).unwrap();
+    peer.session().send(&plain).unwrap();
+    peer.session().send(&SendRequest::new("/exchange/amq.direct/a")).unwrap();
     let message = peer.message().await;
     assert_eq!(message.destination(), "/queue/a");
     assert_eq!(message.headers().get("persistent").as_deref(), Some("no"));
@@ -116,7 +116,7 @@ async fn persistent_header_is_relayed_only_when_true() {
     for (sent, came) in
         [("true", Some("true")), ("True", Some("true")), ("false", None), ("False", None)]
     {
-        peer.client.send(&SendRequest::new("/topic/a").header("persistent", sent)).unwrap();
+        peer.session().send(&SendRequest::new("/topic/a").header("persistent", sent)).unwrap();
         let message = peer.message().await;
         assert_eq!(message.headers().get("persistent").as_deref(), came);
     }
@@ -127,7 +127,7 @@ async fn first_delivery_is_not_marked_redelivered() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    peer.client.send(&SendRequest::new("/queue/a").header("redelivered", "true")).unwrap();
+    peer.session().send(&SendRequest::new("/queue/a").header("redelivered", "true")).unwrap();
     let message = peer.message().await;
     let all: Vec<_> = message.headers().iter().filter(|it| it.name() == "redelivered").collect();
     assert_eq!(all.len(), 1);

@@ -12,7 +12,7 @@ use stomp_proto::client::{
 };
 use stomp_proto::destination::Scheme;
 
-use crate::support::{Peer, QUIET, Running, body, skip, start_with};
+use crate::support::{Peer, QUIET, TestBroker, advance_clock, body, start_in_memory};
 
 /// With room for a few messages of `LARGE` bytes.
 fn limits() -> MemoryLimits {
@@ -33,36 +33,36 @@ fn number_in(message: &Message) -> String {
 }
 
 /// A client that has sent one message more than the queue has room for.
-async fn sender(broker: &Running) -> Peer {
+async fn sender(broker: &TestBroker) -> Peer {
     let mut peer = broker.client().await;
     for number in 0..8 {
         peer.send("/queue/a", &large(number)).await;
     }
-    let receipt = peer.client.next_receipt();
+    let receipt = peer.session().next_receipt();
     let one_more = SendRequest::new("/queue/a").body(large(8)).receipt(receipt);
-    peer.client.send(&one_more).unwrap();
+    peer.session().send(&one_more).unwrap();
     peer
 }
 
 #[tokio::test]
 async fn sender_waits_for_a_full_queue() {
-    let broker = start_with(Config::default(), limits()).await;
+    let broker = start_in_memory(Config::default(), limits()).await;
     let mut sender = sender(&broker).await;
-    sender.quiet().await;
+    sender.expect_silence().await;
 
     let mut receiver = broker.client().await;
     receiver.subscribe(SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual)).await;
     let first = receiver.message().await;
-    sender.quiet().await;
+    sender.expect_silence().await;
     receiver.ack(&first);
-    receiver.go_on(QUIET).await;
+    receiver.run_for(QUIET).await;
     sender.receipt().await;
 }
 
 #[tokio::test]
 async fn waiting_sender_times_out() {
     let limits = MemoryLimits { max_wait: Duration::from_millis(200), ..limits() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut sender = sender(&broker).await;
     let (message, _, named_receipt) = sender.error().await;
     assert_eq!((&*message, named_receipt), ("queue is full", true));
@@ -71,22 +71,22 @@ async fn waiting_sender_times_out() {
 /// It is not known what would have become of its message: no receipt is named.
 #[tokio::test]
 async fn waiting_sender_gets_the_shutdown_error() {
-    let mut broker = start_with(Config::default(), limits()).await;
+    let mut broker = start_in_memory(Config::default(), limits()).await;
     let mut sender = sender(&broker).await;
-    sender.quiet().await;
-    broker.end();
-    sender.quiet().await;
-    skip(Duration::from_secs(5)).await;
+    sender.expect_silence().await;
+    broker.shut_down();
+    sender.expect_silence().await;
+    advance_clock(Duration::from_secs(5)).await;
     let (message, _, named_receipt) = sender.error().await;
     assert_eq!((&*message, named_receipt), ("broker is shutting down", false));
     drop(sender);
-    broker.ended().await;
+    broker.join().await;
 }
 
 #[tokio::test]
 async fn stalled_topic_subscriber_blocks_no_other_client() {
     let limits = MemoryLimits { max_queue_len: 40 * LARGE, ..limits() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let (mut slow, mut quick) = (broker.client().await, broker.client().await);
     slow.subscribe(SubscribeRequest::new("/topic/a")).await;
     quick.subscribe(SubscribeRequest::new("/topic/a")).await;
@@ -112,24 +112,24 @@ async fn stalled_topic_subscriber_blocks_no_other_client() {
 
 #[tokio::test]
 async fn client_that_floods_its_own_queue_receives_everything_in_order() {
-    let broker = start_with(Config::default(), limits()).await;
+    let broker = start_in_memory(Config::default(), limits()).await;
     let mut peer = broker.client().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     // As many as the outbox of the client takes.
-    let send = |number| peer.client.send(&SendRequest::new("/queue/a").body(large(number)));
+    let send = |number| peer.session().send(&SendRequest::new("/queue/a").body(large(number)));
     let count = (0..400).map(send).take_while(Result::is_ok).count();
     assert!(count > 100, "{count}");
     for number in 0..count {
         assert_eq!(number_in(&peer.message().await), number.to_string());
     }
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 /// However much it may have: what has not left for it is anybody's.
 #[tokio::test]
 async fn a_consumer_that_does_not_read_leaves_the_rest_to_others() {
     let limits = MemoryLimits { max_queue_len: 2000 * LARGE, ..limits() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = broker.client().await;
     let request = SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual);
     slow.subscribe(request.header("prefetch-count", "0")).await;
@@ -165,20 +165,20 @@ async fn waiting_sender_resumes_when_its_share_is_free() {
         max_wait: Duration::from_secs(300),
         ..limits()
     };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut sender = broker.client().await;
     for number in 0..10 {
         sender.send("/queue/greedy", &large(number)).await;
     }
     // There is room for one in its share.
     sender.send("/queue/a", &large(10)).await;
-    let receipt = sender.client.next_receipt();
-    sender.client.send(&SendRequest::new("/queue/a").body(large(11)).receipt(receipt)).unwrap();
-    sender.quiet().await;
+    let receipt = sender.session().next_receipt();
+    sender.session().send(&SendRequest::new("/queue/a").body(large(11)).receipt(receipt)).unwrap();
+    sender.expect_silence().await;
     let mut receiver = broker.client().await;
     receiver.subscribe(SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual)).await;
     let first = receiver.message().await;
-    sender.quiet().await;
+    sender.expect_silence().await;
     receiver.ack(&first);
     assert_eq!(number_in(&receiver.message().await), "11");
     sender.receipt().await;
@@ -200,12 +200,12 @@ async fn check_commits(config: Config) {
         max_wait: Duration::from_secs(300),
         ..limits()
     };
-    let broker = start_with(config, limits).await;
+    let broker = start_in_memory(config, limits).await;
     let mut peer = broker.client().await;
     let receipt = commit(&mut peer, 0..6);
     assert_eq!(peer.event().await, Event::Receipt(receipt));
     commit(&mut peer, 6..12);
-    peer.quiet().await;
+    peer.expect_silence().await;
     let mut receiver = broker.client().await;
     for number in 0..2 {
         receiver.subscribe(SubscribeRequest::new(&format!("/queue/{number}"))).await;
@@ -222,19 +222,19 @@ async fn check_commits(config: Config) {
         "the request for queue '12' needs more than 660000 bytes (half of --memory)\n"
     );
     other.subscribe(SubscribeRequest::new("/queue/12")).await;
-    other.quiet().await;
+    other.expect_silence().await;
 }
 
 /// Commits large messages, each to a queue of its own.
 fn commit(peer: &mut Peer, numbers: Range<usize>) -> ReceiptId {
-    let transaction = peer.client.begin().unwrap();
+    let transaction = peer.session().begin().unwrap();
     for number in numbers {
         let destination = format!("/queue/{number}");
         let request = SendRequest::new(&destination).transaction(&transaction).body(large(number));
-        peer.client.send(&request).unwrap();
+        peer.session().send(&request).unwrap();
     }
-    let receipt = peer.client.next_receipt();
-    peer.client.commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
+    let receipt = peer.session().next_receipt();
+    peer.session().commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
     receipt
 }
 
@@ -248,26 +248,26 @@ async fn sender_that_fills_the_memory_does_not_block_others() {
         max_queue_len: 100 * LARGE,
         ..limits()
     };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut greedy = broker.client().await;
     for number in 0..10 {
         greedy.send(&format!("/queue/{number}"), &large(number)).await;
     }
-    let receipt = greedy.client.next_receipt();
+    let receipt = greedy.session().next_receipt();
     let one_more = SendRequest::new("/queue/11").body(large(11)).receipt(receipt);
-    greedy.client.send(&one_more).unwrap();
-    greedy.quiet().await;
+    greedy.session().send(&one_more).unwrap();
+    greedy.expect_silence().await;
 
     let mut peer = broker.client().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/small")).unwrap();
-    peer.client.subscribe(&SubscribeRequest::new("/topic/small")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/small")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/topic/small")).unwrap();
     for destination in ["/queue/small", "/topic/small", "/queue/small"] {
-        peer.client.send(&SendRequest::new(destination).body("hello")).unwrap();
+        peer.session().send(&SendRequest::new(destination).body("hello")).unwrap();
         assert_eq!(peer.bodies(1).await, ["hello"]);
     }
-    greedy.quiet().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/0")).unwrap();
-    peer.client.subscribe(&SubscribeRequest::new("/queue/1")).unwrap();
+    greedy.expect_silence().await;
+    peer.session().subscribe(&SubscribeRequest::new("/queue/0")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/1")).unwrap();
     peer.bodies(2).await;
     greedy.receipt().await;
 }
@@ -275,7 +275,7 @@ async fn sender_that_fills_the_memory_does_not_block_others() {
 /// One thread has all connections, so that nobody else looks whether anything has come for the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn flooding_client_does_not_starve_others() {
-    let broker = start_with(Config::default(), limits()).await;
+    let broker = start_in_memory(Config::default(), limits()).await;
     let mut peer = broker.client().await;
     let address = broker.tcp;
     let flood = std::thread::spawn(move || {

@@ -6,7 +6,6 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 use std::thread;
 
 use stomp_broker::backend::Amqp;
@@ -16,25 +15,23 @@ use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-use crate::program::Program;
-use crate::support::{Peer, Wire, header, skip, within};
+use crate::support::{Peer, Wire, advance_clock, header, spawn_broker, within};
 
 #[tokio::test]
 async fn prints_its_addresses_and_shuts_down_on_a_signal() {
-    for signal in ["-TERM", "-INT"] {
-        let program = Program::start(&["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0"]);
-        let (address, ws) = (program.listens("tcp"), program.listens("ws"));
+    for signal in ["TERM", "INT"] {
+        let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0"]);
+        let (address, ws) = (program.address("tcp"), program.address("ws"));
         assert!(ws.ip().is_loopback());
         let mut config = ClientConfig::new("h").login("alice");
         config = config.passcode("not to be logged");
         let mut peer = Peer::connect(address, config).await;
-        let killed = Command::new("kill").args([signal, &program.id()]).status().unwrap();
-        assert!(killed.success());
+        program.signal(signal);
         assert_eq!(peer.error().await.0, "broker is shutting down");
         assert!(peer.next().await.is_none());
-        let ended = program.ended();
-        assert!(ended.status.success());
-        let log = ended.log;
+        let ended = program.end();
+        assert!(ended.is_success());
+        let log = &ended.stderr;
         assert!(log.contains("shutting down") && !log.contains("not to be logged"), "{log}");
         let reason = r#"reason=session closed by the application: "broker is shutting down""#;
         assert!(log.contains(reason), "{log}");
@@ -43,8 +40,8 @@ async fn prints_its_addresses_and_shuts_down_on_a_signal() {
 
 #[tokio::test]
 async fn warns_if_a_durable_queue_ends_with_its_session() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0"]);
-    let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
+    let mut peer = Peer::connect(program.address("tcp"), ClientConfig::new("h")).await;
     for (destination, headers) in [
         ("/exchange/amq.topic/lost-1", &[("durable", "true"), ("auto-delete", "false")][..]),
         ("/exchange/amq.topic/lost-2", &[("persistent", "true"), ("exclusive", "false")]),
@@ -63,7 +60,7 @@ async fn warns_if_a_durable_queue_ends_with_its_session() {
         peer.subscribe(request).await;
     }
     peer.disconnect().await;
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     let warnings: Vec<_> =
         log.lines().filter(|line| line.contains("WARN") && line.contains("durable")).collect();
     assert_eq!(warnings.len(), 3, "{log}");
@@ -75,38 +72,37 @@ async fn warns_if_a_durable_queue_ends_with_its_session() {
 #[tokio::test]
 async fn ignore_selectors_option_accepts_a_selector() {
     for (options, answer) in [(&["--ignore-selectors"][..], "RECEIPT"), (&[], "ERROR")] {
-        let program = Program::start(&[&["--tcp", "127.0.0.1:0"], options].concat());
-        let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
-        let receipt = peer.client.next_receipt();
+        let program = spawn_broker(&[&["--tcp", "127.0.0.1:0"], options].concat());
+        let mut peer = Peer::connect(program.address("tcp"), ClientConfig::new("h")).await;
+        let receipt = peer.session().next_receipt();
         let request = SubscribeRequest::new("/queue/a").header("selector", "a = 'b'");
-        peer.client.subscribe(&request.receipt(receipt)).unwrap();
+        peer.session().subscribe(&request.receipt(receipt)).unwrap();
         if answer == "RECEIPT" {
             peer.receipt().await;
             peer.disconnect().await;
         } else {
             assert_eq!(peer.error().await.0, "selectors are not supported");
         }
-        let killed = Command::new("kill").args(["-TERM", &program.id()]).status().unwrap();
-        assert!(killed.success() && program.ended().status.success());
+        program.terminate();
     }
 }
 
 #[tokio::test]
 async fn require_subprotocol_option_is_enforced() {
-    let program = Program::start(&["--ws", "127.0.0.1:0", "--require-subprotocol"]);
-    let stream = tokio::net::TcpStream::connect(program.listens("ws")).await.unwrap();
+    let program = spawn_broker(&["--ws", "127.0.0.1:0", "--require-subprotocol"]);
+    let stream = tokio::net::TcpStream::connect(program.address("ws")).await.unwrap();
     let error = tokio_tungstenite::client_async("ws://h/", stream).await.unwrap_err();
     let Error::Http(response) = error else { panic!("{error}") };
     assert_eq!(response.status(), 400);
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     let expected = "error=WebSocket without a subprotocol of STOMP (--require-subprotocol)";
     assert!(log.contains(expected), "{log}");
 }
 
 #[tokio::test]
 async fn allows_same_origin_and_listed_origins() {
-    let program = Program::start(&["--ws", "127.0.0.1:0", "--allow-origin", "https://a.example"]);
-    let address = program.listens("ws");
+    let program = spawn_broker(&["--ws", "127.0.0.1:0", "--allow-origin", "https://a.example"]);
+    let address = program.address("ws");
     let own = format!("http://{address}");
     for (origin, gets_in) in
         [(&*own, true), ("https://a.example", true), ("https://b.example", false)]
@@ -115,7 +111,7 @@ async fn allows_same_origin_and_listed_origins() {
         request.headers_mut().insert("origin", origin.parse().unwrap());
         assert_eq!(tokio_tungstenite::connect_async(request).await.is_ok(), gets_in, "{origin}");
     }
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     assert!(log.contains("web pages of another origin are refused"), "{log}");
     assert_eq!(warnings(&log, "a page from https://b.example: --allow-origin").len(), 1, "{log}");
 }
@@ -124,9 +120,9 @@ async fn allows_same_origin_and_listed_origins() {
 async fn exits_if_its_port_is_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let ended = Program::start(&["--tcp", &address]).ended();
-    let log = ended.log;
-    assert!(!ended.status.success());
+    let ended = spawn_broker(&["--tcp", &address]).end();
+    let log = &ended.stderr;
+    assert!(!ended.is_success());
     assert!(log.contains(&format!("cannot listen on {address}: the port is taken")), "{log}");
 }
 
@@ -137,9 +133,9 @@ async fn exits_if_rabbitmq_is_unreachable() {
         ("amqps://guest:secret@127.0.0.1:1/%2f", "cannot use RabbitMQ at 127.0.0.1:1: "),
         ("http://guest:secret@127.0.0.1:1/", "not an AMQP URI"),
     ] {
-        let ended = Program::start(&["--tcp", "127.0.0.1:0", "--amqp", uri]).ended();
-        let log = ended.log;
-        assert!(!ended.status.success() && ended.lines.is_empty());
+        let ended = spawn_broker(&["--tcp", "127.0.0.1:0", "--amqp", uri]).end();
+        let log = &ended.stderr;
+        assert!(!ended.is_success() && ended.stdout.is_empty());
         assert!(log.contains(expected) && !log.contains("secret"), "{log}");
     }
 }
@@ -151,7 +147,7 @@ async fn startup_check_times_out_if_rabbitmq_stops_answering() {
     let amqp = Amqp::new(&format!("amqp://guest:secret@{address}/%2f")).unwrap();
     let (checked, ()) = tokio::join!(within(amqp.check()), async {
         is_closing.await.unwrap();
-        skip(Duration::from_secs(10)).await;
+        advance_clock(Duration::from_secs(10)).await;
     });
     assert_eq!(
         checked.unwrap_err().to_string(),
@@ -165,19 +161,19 @@ fn warnings<'a>(log: &'a str, text: &str) -> Vec<&'a str> {
 
 #[tokio::test]
 async fn log_reports_messages_that_are_dropped_or_not_stored() {
-    let program = Program::start(&["--tcp", "127.0.0.1:0", "--max-queue-size", "1"]);
-    let address = program.listens("tcp");
+    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--max-queue-size", "1"]);
+    let address = program.address("tcp");
     let mut slow = Wire::open(address).await;
-    slow.say("CONNECT\n\n\0SUBSCRIBE\ndestination:/topic/a\nack:client\n").await;
-    let connected = slow.ask("prefetch-count:1\nreceipt:r\n\n\0").await.remove(0);
+    slow.send("CONNECT\n\n\0SUBSCRIBE\ndestination:/topic/a\nack:client\n").await;
+    let connected = slow.request("prefetch-count:1\nreceipt:r\n\n\0").await.remove(0);
     let mut sender = Peer::connect(address, ClientConfig::new("h")).await;
     for _ in 0..5 {
         sender.send("/topic/a", &"x".repeat(400_000)).await;
         sender.request(SendRequest::new("/queue/a").header("persistent", "true")).await;
     }
     drop(sender);
-    let log = tokio::task::spawn_blocking(|| program.log_when_told_to_end());
-    while !slow.hear().await.starts_with("ERROR") {}
+    let log = tokio::task::spawn_blocking(|| program.terminate());
+    while !slow.receive().await.starts_with("ERROR") {}
     drop(slow);
     let log = log.await.unwrap();
     // Five messages are in the shared queue, and three in that of the topic subscription.
@@ -194,15 +190,15 @@ async fn log_reports_messages_that_are_dropped_or_not_stored() {
 async fn refusal_by_a_limit_names_its_option_and_queue() {
     let check = async |option, value, destination, queue| {
         let program =
-            Program::start(&["--tcp", "127.0.0.1:0", "--request-timeout", "1", option, value]);
-        let mut peer = Peer::connect(program.listens("tcp"), ClientConfig::new("h")).await;
+            spawn_broker(&["--tcp", "127.0.0.1:0", "--request-timeout", "1", option, value]);
+        let mut peer = Peer::connect(program.address("tcp"), ClientConfig::new("h")).await;
         let durable = SubscribeRequest::new("/topic/a")
             .header("durable", "true")
             .header("auto-delete", "false");
         let subscription = peer.subscribe(durable.header("x-queue-name", "absent")).await;
-        peer.client.unsubscribe(subscription).unwrap();
+        peer.session().unsubscribe(subscription).unwrap();
         for _ in 0..3 {
-            peer.client.send(&SendRequest::new(destination).body(vec![0; 600_000])).unwrap();
+            peer.session().send(&SendRequest::new(destination).body(vec![0; 600_000])).unwrap();
         }
         let (_, body, _) = peer.error().await;
         assert!(body.contains(option) && body.contains(&format!("queue '{queue}'")), "{body}");
@@ -261,7 +257,7 @@ fn read_frame(stream: &mut TcpStream) {
 #[test]
 fn manual_lists_every_option() {
     let manual = include_str!("../../../docs/broker.md");
-    let help = Program::start(&["-h"]).ended().lines;
+    let help = spawn_broker(&["-h"]).end().stdout;
     let first_words = help.iter().filter_map(|line| line.split_whitespace().next());
     let options: Vec<_> = first_words.filter(|word| word.starts_with("--")).collect();
     assert!(options.contains(&"--max-queues"), "{help:?}");

@@ -5,15 +5,15 @@ use stomp_broker::backend::MemoryLimits;
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::destination::Scheme;
 
-use crate::support::{body, start, start_under, start_with};
+use crate::support::{body, start, start_in_memory, start_with_scheme};
 
 #[tokio::test]
 async fn queued_message_is_delivered_unchanged() {
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let mut peer = broker.client().await;
     let request = SendRequest::new("/queue/a").header("b", "1").header("a", "x:y").header("b", "2");
     peer.request(request.body("hi\0")).await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let message = peer.message().await;
     assert_eq!((message.destination(), &*body(&message)), ("/queue/a".into(), "hi\0"));
     let own: Vec<_> = message.headers().iter().map(|it| (it.name(), it.value())).collect();
@@ -49,10 +49,10 @@ async fn a_consumer_has_no_more_unsettled_than_its_prefetch_count() {
     let request = SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client);
     peer.subscribe(request.header("prefetch-count", "2")).await;
     let (_, second) = (peer.message().await, peer.message().await);
-    peer.quiet().await;
+    peer.expect_silence().await;
     peer.ack(&second);
     assert_eq!(peer.bodies(2).await, ["2", "3"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -61,14 +61,14 @@ async fn auto_delete_queue_is_deleted_with_its_last_consumer() {
     let mut peer = broker.client().await;
     let request = || SubscribeRequest::new("/queue/a").header("auto-delete", "true");
     let subscription = peer.subscribe(request().ack_mode(AckMode::Client)).await;
-    peer.client.send(&SendRequest::new("/queue/a").body("gone with it")).unwrap();
+    peer.session().send(&SendRequest::new("/queue/a").body("gone with it")).unwrap();
     peer.message().await;
     peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     let mut other = broker.client().await;
     other.subscribe(request()).await;
-    other.client.send(&SendRequest::new("/queue/a").body("new")).unwrap();
+    other.session().send(&SendRequest::new("/queue/a").body("new")).unwrap();
     assert_eq!(other.bodies(1).await, ["new"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
     peer.disconnect().await;
     other.disconnect().await;
 }
@@ -77,7 +77,7 @@ async fn auto_delete_queue_is_deleted_with_its_last_consumer() {
 #[tokio::test]
 async fn auto_deleted_queue_is_declared_again() {
     for scheme in [Scheme::Current, Scheme::Original] {
-        let broker = start_under(scheme).await;
+        let broker = start_with_scheme(scheme).await;
         let mut peer = broker.client().await;
         let subscribe = SubscribeRequest::new;
         let name = SubscribeRequest::new("/topic/a").header("x-queue-name", "named-by-header");
@@ -91,7 +91,7 @@ async fn auto_deleted_queue_is_declared_again() {
         ] {
             for ack in [AckMode::Auto, AckMode::Client, AckMode::Auto] {
                 let subscription = peer.subscribe(request.clone().ack_mode(ack)).await;
-                peer.client.send(&SendRequest::new(destination).body("hi")).unwrap();
+                peer.session().send(&SendRequest::new(destination).body("hi")).unwrap();
                 assert_eq!(peer.bodies(1).await, ["hi"], "{scheme:?} {destination}");
                 peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
             }
@@ -133,7 +133,7 @@ async fn exclusive_queue_belongs_to_one_session() {
     let (mut owner, mut other) = (broker.client().await, broker.client().await);
     let request = || SubscribeRequest::new("/queue/a").header("durable", "false");
     owner.subscribe(request()).await;
-    other.client.subscribe(&request()).unwrap();
+    other.session().subscribe(&request()).unwrap();
     assert_eq!(other.error().await.0, "resource_locked");
     owner.disconnect().await;
     let mut third = broker.client().await;
@@ -145,12 +145,12 @@ async fn send_that_is_not_persistent_creates_an_exclusive_queue() {
     let broker = start().await;
     let (mut sender, mut other) = (broker.client().await, broker.client().await);
     sender.request(SendRequest::new("/queue/a").header("persistent", "false")).await;
-    other.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    other.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     assert_eq!(other.error().await.0, "resource_locked");
     sender.disconnect().await;
     let mut third = broker.client().await;
     third.subscribe(SubscribeRequest::new("/queue/a")).await;
-    third.quiet().await;
+    third.expect_silence().await;
 }
 
 #[tokio::test]
@@ -194,20 +194,20 @@ async fn queue_errors_use_rabbitmq_wording() {
         let mut peer = broker.client().await;
         peer.send("/queue/there", "").await;
         let mut other = broker.client().await;
-        let receipt = other.client.next_receipt();
+        let receipt = other.session().next_receipt();
         let request = SubscribeRequest::new(destination).header(header.0, header.1);
-        other.client.subscribe(&request.receipt(receipt)).unwrap();
+        other.session().subscribe(&request.receipt(receipt)).unwrap();
         assert_eq!(other.error().await, (message.into(), explanation.into(), true));
     }
 }
 
 #[tokio::test]
 async fn the_original_scheme_goes_through_the_direct_exchange() {
-    let broker = start_under(Scheme::Original).await;
+    let broker = start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "1").await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    peer.client.send(&SendRequest::new("/exchange/amq.direct/a").body("2")).unwrap();
+    peer.session().send(&SendRequest::new("/exchange/amq.direct/a").body("2")).unwrap();
     assert_eq!(peer.bodies(2).await, ["1", "2"]);
 }
 
@@ -215,18 +215,18 @@ async fn the_original_scheme_goes_through_the_direct_exchange() {
 #[tokio::test]
 async fn topics_work_at_the_limit_of_shared_queues() {
     let limits = MemoryLimits { max_queues: 2, ..MemoryLimits::default() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "kept").await;
     peer.send("/queue/b", "kept").await;
     let mut other = broker.client().await;
-    other.client.send(&SendRequest::new("/queue/c").body("lost")).unwrap();
+    other.session().send(&SendRequest::new("/queue/c").body("lost")).unwrap();
     assert_eq!(other.error().await.0, "resource_error");
     for topic in ["/topic/a", "/topic/b"] {
         peer.subscribe(SubscribeRequest::new(topic)).await;
     }
     let mut other = broker.client().await;
-    other.client.subscribe(&SubscribeRequest::new("/topic/c")).unwrap();
+    other.session().subscribe(&SubscribeRequest::new("/topic/c")).unwrap();
     assert_eq!(other.error().await.0, "resource_error");
     // Theirs went with it, and may be made again.
     peer.disconnect().await;
@@ -239,7 +239,7 @@ async fn a_browsing_subscription_is_refused_and_consumes_nothing() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "stays").await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").header("browser", "true")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").header("browser", "true")).unwrap();
     assert_eq!(peer.error().await.0, "browsing is not supported");
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a").header("browser", "false")).await;

@@ -4,21 +4,18 @@ use stomp_proto::client::{
     AckMode, AckRequest, Event, SendRequest, SubscribeRequest, UnsubscribeRequest,
 };
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-
-use crate::support::{Peer, Running, body, is_redelivered, start};
+use crate::support::{Peer, TestBroker, body, is_redelivered, start};
 
 const INDIVIDUAL: AckMode = AckMode::ClientIndividual;
 
 /// A client that gets what there is in the queue.
-async fn receiver(broker: &Running) -> Peer {
+async fn receiver(broker: &TestBroker) -> Peer {
     let mut peer = broker.client().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
     peer
 }
 
-async fn send(broker: &Running, bodies: &[&str]) {
+async fn send(broker: &TestBroker, bodies: &[&str]) {
     let mut peer = broker.client().await;
     for body in bodies {
         peer.send("/queue/a", body).await;
@@ -32,7 +29,7 @@ async fn expect(peer: &mut Peer, expected: &[(&str, bool)]) {
         assert_eq!((&*body(&message), is_redelivered(&message)), (*text, *again));
         peer.ack(&message);
     }
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -41,7 +38,7 @@ async fn nack_requeues_in_order_as_redelivered() {
     send(&broker, &["1", "2"]).await;
     let mut peer = broker.client().await;
     let one = SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL).header("prefetch-count", "1");
-    peer.client.subscribe(&one).unwrap();
+    peer.session().subscribe(&one).unwrap();
     let first = peer.message().await;
     assert!(!is_redelivered(&first));
     peer.nack(&first);
@@ -55,7 +52,7 @@ async fn a_nack_without_requeue_drops_it() {
     let mut peer = receiver(&broker).await;
     let first = peer.message().await;
     let token = first.token().unwrap();
-    peer.client.nack(AckRequest::new(&token).header("requeue", "false")).unwrap();
+    peer.session().nack(AckRequest::new(&token).header("requeue", "false")).unwrap();
     expect(&mut peer, &[("2", false), ("3", false)]).await;
 }
 
@@ -66,7 +63,7 @@ async fn messages_can_be_acknowledged_after_unsubscribe() {
     let mut peer = broker.client().await;
     let three =
         SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL).header("prefetch-count", "3");
-    peer.client.subscribe(&three).unwrap();
+    peer.session().subscribe(&three).unwrap();
     let (first, second, _) = (peer.message().await, peer.message().await, peer.message().await);
     peer.unsubscribe(UnsubscribeRequest::new(first.subscription().unwrap())).await;
     let mut other = receiver(&broker).await;
@@ -74,7 +71,7 @@ async fn messages_can_be_acknowledged_after_unsubscribe() {
 
     peer.ack(&first);
     peer.nack(&second);
-    peer.quiet().await;
+    peer.expect_silence().await;
     expect(&mut other, &[("2", true)]).await;
     peer.disconnect().await;
     expect(&mut other, &[("3", true)]).await;
@@ -93,7 +90,7 @@ async fn disconnect_and_connection_loss_requeue_messages() {
     assert_eq!((&*body(&message), is_redelivered(&message)), ("1", true));
     lost.ack(&message);
     let _ = (lost.message().await, lost.message().await);
-    lost.quiet().await;
+    lost.expect_silence().await;
     drop(lost);
 
     let mut other = receiver(&broker).await;
@@ -104,32 +101,30 @@ async fn disconnect_and_connection_loss_requeue_messages() {
 async fn messages_are_requeued_before_the_client_closes_its_socket() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
-    for (farewell, number) in [
+    for (last_frame, number) in [
         ("DISCONNECT\nreceipt:bye\n\n\0", "1"),
         ("SEND\ndestination:/nowhere/a\nreceipt:bye\n\n\0", "2"),
         ("nonsense\n\n\0", "3"),
     ] {
-        let mut stays = TcpStream::connect(broker.tcp).await.unwrap();
+        let mut lingering = broker.wire().await;
         let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0SUBSCRIBE\nid:0\n\
             destination:/queue/a\nack:client-individual\nprefetch-count:1\n\n\0";
-        stays.write_all(frames.as_bytes()).await.unwrap();
-        let mut answers = Vec::new();
-        while answers.split(|byte| *byte == 0).count() <= 2 {
-            assert_ne!(stays.read_buf(&mut answers).await.unwrap(), 0);
-        }
-        stays.write_all(farewell.as_bytes()).await.unwrap();
-        // It is answered, and the broker's end of the stream is closed.
-        stays.read_to_end(&mut answers).await.unwrap();
+        lingering.send(frames).await;
+        assert!(lingering.receive().await.starts_with("CONNECTED\n"));
+        assert!(lingering.receive().await.starts_with("MESSAGE\n"));
+        lingering.send(last_frame).await;
+        // The broker ends its stream, but the client keeps its socket open.
+        lingering.receive_to_end().await;
 
         let mut other = broker.client().await;
         let one =
             SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL).header("prefetch-count", "1");
-        other.client.subscribe(&one).unwrap();
+        other.session().subscribe(&one).unwrap();
         let message = other.message().await;
         assert_eq!((&*body(&message), is_redelivered(&message)), (number, true));
         other.ack(&message);
         other.disconnect().await;
-        drop(stays);
+        drop(lingering);
     }
 }
 
@@ -138,7 +133,7 @@ async fn a_cumulative_ack_settles_all_up_to_it() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
     let mut peer = broker.client().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let (_, second, _) = (peer.message().await, peer.message().await, peer.message().await);
     peer.ack(&second);
     peer.disconnect().await;
@@ -151,7 +146,7 @@ async fn sender_cannot_set_redelivered() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.request(SendRequest::new("/queue/a").header("redelivered", "false")).await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
     let message = peer.message().await;
     peer.nack(&message);
     let Event::Message(message) = peer.event().await else { panic!() };

@@ -5,7 +5,7 @@ use stomp_broker::{Config, Selectors};
 use stomp_proto::CloseReason;
 use stomp_proto::client::{Event, SubscribeRequest, UnsubscribeRequest};
 
-use crate::support::{start, start_with, talk};
+use crate::support::{run_script, start, start_in_memory};
 
 /// The ERROR to that frame: message, and body.
 async fn refusal(version: &str, frame: &str) -> (String, String) {
@@ -13,7 +13,7 @@ async fn refusal(version: &str, frame: &str) -> (String, String) {
     let connect = format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0");
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:s\n\n\0";
     let steps = [(&*format!("{connect}{subscribe}"), 2), (frame, 3)];
-    parts(talk(&broker, &steps).await.last().unwrap())
+    parts(run_script(&broker, &steps).await.last().unwrap())
 }
 
 fn parts(error: &str) -> (String, String) {
@@ -101,7 +101,7 @@ async fn malformed_frame_error_has_line_and_receipt_id() {
             "header line 2 (destination) has an undefined escape at byte 21 (stream offset 71)",
         ),
     ] {
-        let answers = talk(&broker, &[(connect, 1), (frame, 2)]).await;
+        let answers = run_script(&broker, &[(connect, 1), (frame, 2)]).await;
         let expected = ("malformed frame".to_owned(), body.to_owned());
         assert_eq!(parts(&answers[1]), expected);
         assert!(answers[1].contains(&format!("\nreceipt-id:{receipt}\n")), "{answers:?}");
@@ -194,7 +194,7 @@ async fn selector_is_refused_unless_ignored() {
         assert_eq!(refusal, ("selectors are not supported".into(), body.into()), "{version}");
     }
     let config = Config { selectors: Selectors::Ignored, ..Config::default() };
-    let ignoring = start_with(config, MemoryLimits::default()).await;
+    let ignoring = start_in_memory(config, MemoryLimits::default()).await;
     let refusing = start().await;
     let empty = "SUBSCRIBE\nid:1\ndestination:/queue/b\nselector:";
     for (broker, subscribe) in [(&ignoring, selector), (&refusing, empty)] {
@@ -202,7 +202,7 @@ async fn selector_is_refused_unless_ignored() {
             "CONNECT\naccept-version:1.2\nhost:h\n\n\0{subscribe}\nreceipt:s\n\n\0\
              SEND\ndestination:/queue/b\nkind:other\n\n1\0"
         );
-        let answers = talk(broker, &[(&frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
+        let answers = run_script(broker, &[(&frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
         let commands: Vec<_> = answers.iter().map(|it| it.lines().next().unwrap()).collect();
         assert_eq!(commands, ["CONNECTED", "RECEIPT", "MESSAGE"], "{answers:?}");
     }
@@ -229,7 +229,7 @@ async fn a_name_that_is_too_long() {
         "CONNECT\naccept-version:1.2\nhost:h\n\n\0\
          SUBSCRIBE\nid:0\ndestination:/topic/{name}\nreceipt:s\n\n\0DISCONNECT\n\n\0"
     );
-    assert!(talk(&broker, &[(&frames, 2)]).await[1].starts_with("RECEIPT\nreceipt-id:s\n"));
+    assert!(run_script(&broker, &[(&frames, 2)]).await[1].starts_with("RECEIPT\nreceipt-id:s\n"));
 }
 
 #[tokio::test]
@@ -260,7 +260,7 @@ async fn refused_handshake() {
         ),
     ] {
         let broker = start().await;
-        let answers = talk(&broker, &[(&format!("{frame}\n\n\0"), 1)]).await;
+        let answers = run_script(&broker, &[(&format!("{frame}\n\n\0"), 1)]).await;
         assert_eq!(parts(&answers[0]), (message.into(), body.into()), "{frame}");
     }
 }
@@ -284,7 +284,7 @@ async fn error_names_its_subscription_and_lists_versions_only_if_relevant() {
 
     let connect = "CONNECT\n\n\0";
     for frame in ["SEND\n\n\0", "WRONG\n\n\0", "SEND\ndestination:/nowhere/a\n\n\0"] {
-        let answers = talk(&broker, &[(&format!("{connect}{frame}"), 2)]).await;
+        let answers = run_script(&broker, &[(&format!("{connect}{frame}"), 2)]).await;
         assert!(!answers[1].contains("\nversion:"), "1.0 was agreed: {answers:?}");
     }
 }

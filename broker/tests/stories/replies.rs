@@ -34,14 +34,14 @@ async fn reply_queue_is_private_and_ends_with_its_session() {
     peer.request(SendRequest::new("/queue/service").header("reply-to", "/temp-queue/a")).await;
     let to = service.message().await.headers().get("reply-to").unwrap().into_owned();
     let mut thief = broker.client().await;
-    thief.client.subscribe(&SubscribeRequest::new(&to)).unwrap();
+    thief.session().subscribe(&SubscribeRequest::new(&to)).unwrap();
     assert_eq!(thief.error().await.0, "resource_locked");
     peer.disconnect().await;
     // Its queues go when its stream has ended, which is behind the answer to DISCONNECT.
     within(async {
         loop {
             let mut late = broker.client().await;
-            late.client.subscribe(&SubscribeRequest::new(&to)).unwrap();
+            late.session().subscribe(&SubscribeRequest::new(&to)).unwrap();
             match &*late.error().await.0 {
                 "resource_locked" => {}
                 error => break assert_eq!(error, "not_found"),
@@ -50,6 +50,6 @@ async fn reply_queue_is_private_and_ends_with_its_session() {
     })
     .await;
     service.send(&to, "to nobody").await;
-    service.client.subscribe(&SubscribeRequest::new(&to)).unwrap();
+    service.session().subscribe(&SubscribeRequest::new(&to)).unwrap();
     assert_eq!(service.error().await.0, "not_found");
 }

@@ -22,7 +22,7 @@ async fn shutdown_sends_an_error_on_every_connection() {
     // One that has not even said CONNECT.
     let mute = TcpStream::connect(broker.tcp).await.unwrap();
     broker.client().await.send("/queue/a", "before").await;
-    broker.end();
+    broker.shut_down();
     let text = socket.text().await;
     assert!(text.starts_with("ERROR\nmessage:broker is shutting down\n"), "{text}");
     assert!(matches!(socket.next().await, Some(Message::Close(_))));
@@ -31,7 +31,7 @@ async fn shutdown_sends_an_error_on_every_connection() {
     assert!(peer.next().await.is_none());
     drop(mute);
     let address = broker.tcp;
-    broker.ended().await;
+    broker.join().await;
     assert!(TcpStream::connect(address).await.is_err());
 }
 
@@ -52,14 +52,14 @@ async fn disconnect_waits_for_receipts_while_messages_arrive() {
     let mut sender = broker.client().await;
     for number in 0..2000 {
         let body = number.to_string();
-        sender.client.send(&SendRequest::new("/queue/a").body(body)).unwrap();
+        sender.session().send(&SendRequest::new("/queue/a").body(body)).unwrap();
     }
     sender.disconnect().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    let receipt = peer.client.next_receipt();
-    peer.client.send(&SendRequest::new("/queue/there").receipt(receipt)).unwrap();
-    peer.client.disconnect(Instant::now()).unwrap();
+    let receipt = peer.session().next_receipt();
+    peer.session().send(&SendRequest::new("/queue/there").receipt(receipt)).unwrap();
+    peer.session().disconnect(Instant::now()).unwrap();
     let mut confirmed = None;
     loop {
         match peer.event().await {

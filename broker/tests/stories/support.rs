@@ -1,7 +1,10 @@
-//! A broker on loopback and clients for it.
+//! Starts brokers on loopback, and connects clients to them.
+//!
+//! [`Wire`] exchanges frames as text, for tests of exact bytes. [`Peer`] is a real client session.
 
 use core::net::SocketAddr;
 use core::time::Duration;
+use std::process::Command;
 
 use bytes::BytesMut;
 use lapin::options::QueueDeleteOptions;
@@ -13,79 +16,95 @@ use stomp_proto::client::{
     Event, Message, SendRequest, SubscribeRequest, SubscriptionHandle, UnsubscribeRequest,
 };
 use stomp_proto::destination::Scheme;
-use stomp_proto::{Client, ClientConfig, CloseReason, Io, Version};
+use stomp_proto::{Client, ClientConfig, CloseReason, Version};
+use stomp_test::process::Program;
+use stomp_tokio::Driver;
+use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout};
 
-/// A broker that runs until it is told to end.
-pub(crate) struct Running {
+/// A broker that runs as a task of the test's runtime.
+pub(crate) struct TestBroker {
     pub(crate) tcp: SocketAddr,
     pub(crate) ws: SocketAddr,
     pub(crate) admin: SocketAddr,
-    end: Option<oneshot::Sender<()>>,
+    shutdown: Option<oneshot::Sender<()>>,
     task: JoinHandle<()>,
 }
 
-/// Its queues are in memory, or in the RabbitMQ that `STOMP_BROKER_AMQP` names, which has to be one
-/// for tests, and the tests have to run one by one (`--test-threads=1`).
-pub(crate) async fn start() -> Running {
-    start_as(Config::default()).await
+/// Starts a broker with key queues in memory, or in RabbitMQ if `STOMP_BROKER_AMQP` holds a URI.
+///
+/// That must be a test server, because queues are deleted, and the tests need `--test-threads=1`.
+pub(crate) async fn start() -> TestBroker {
+    start_with_config(Config::default()).await
 }
 
-/// As [`start`], with what destinations mean under that scheme.
-pub(crate) async fn start_under(scheme: Scheme) -> Running {
-    start_as(Config { scheme, ..Config::default() }).await
+/// Like [`start`], with another destination scheme.
+pub(crate) async fn start_with_scheme(scheme: Scheme) -> TestBroker {
+    start_with_config(Config { scheme, ..Config::default() }).await
 }
 
-/// As [`start`], with sessions that are set up so.
-pub(crate) async fn start_as(config: Config) -> Running {
+/// Like [`start`], with another configuration.
+pub(crate) async fn start_with_config(config: Config) -> TestBroker {
     match std::env::var("STOMP_BROKER_AMQP") {
         Ok(uri) => {
             within(delete_queues(&uri)).await;
-            // Stories that are not of virtual hosts name any.
+            // Most tests send an arbitrary `host` header.
             let amqp = Amqp::new(&uri).unwrap().host_header(HostHeader::Ignored);
-            start_on(config, amqp).await
+            start_with_backend(config, amqp).await
         }
-        Err(_) => start_with(config, MemoryLimits::default()).await,
+        Err(_) => start_in_memory(config, MemoryLimits::default()).await,
     }
 }
 
-pub(crate) async fn start_with(config: Config, limits: MemoryLimits) -> Running {
-    start_on(config, Memory::new(limits)).await
+pub(crate) async fn start_in_memory(config: Config, limits: MemoryLimits) -> TestBroker {
+    start_with_backend(config, Memory::new(limits)).await
 }
 
-pub(crate) async fn start_on(config: Config, backend: impl Backend) -> Running {
+pub(crate) async fn start_with_backend(config: Config, backend: impl Backend) -> TestBroker {
     let any = |protocol| Address { protocol, address: "127.0.0.1:0".into() };
     let addresses = [any(Protocol::Tcp), any(Protocol::WebSocket)];
     let broker = Broker::bind(config, backend, &addresses).await.unwrap();
     let broker = broker.admin("127.0.0.1:0").await.unwrap();
     let admin = broker.admin_address().unwrap();
     let bound: Vec<_> = broker.addresses().map(|(_, address)| address).collect();
-    let (end, ended) = oneshot::channel();
+    let (shutdown, requested) = oneshot::channel();
     let task = tokio::spawn(broker.run(async {
-        let _ = ended.await;
+        let _ = requested.await;
     }));
-    Running { tcp: bound[0], ws: bound[1], admin, end: Some(end), task }
+    TestBroker { tcp: bound[0], ws: bound[1], admin, shutdown: Some(shutdown), task }
 }
 
-/// Deletes what another story may have left behind.
+/// Starts the `stomp-broker` binary.
+pub(crate) fn spawn_broker(arguments: &[&str]) -> Program {
+    Program::run(broker_command().args(arguments))
+}
+
+/// Returns a command for the binary, without the environment variables that affect it.
+pub(crate) fn broker_command() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
+    command.env_remove("NO_COLOR").env_remove("STOMP_BROKER_AMQP_URI");
+    command
+}
+
+/// Deletes the queues that an earlier test may have left in RabbitMQ.
 pub(crate) async fn delete_queues(uri: &str) {
     let connection = Connection::connect(uri, ConnectionProperties::default()).await.unwrap();
     let mut channel = connection.create_channel().await.unwrap();
-    let of_load = (0..10).map(|number| format!("load-{number}"));
+    let load_queues = (0..10).map(|number| format!("load-{number}"));
     let durable = r#"stomp-durable-"amq.topic"-"news"-"mine""#;
     let named = ["a", "b", "c", "again", "own", "plain", "service", "there", "shared", durable]
         .map(String::from);
-    for queue in named.into_iter().chain(of_load) {
+    for queue in named.into_iter().chain(load_queues) {
         let options = QueueDeleteOptions::default();
         while let Err(error) = channel.queue_delete(queue.as_str().into(), options).await {
-            // An exclusive queue stays locked until RabbitMQ notices that its connection has ended.
+            // An exclusive queue stays locked until RabbitMQ notices that key connection has ended.
             let locked = AMQPErrorKind::Soft(AMQPSoftError::RESOURCELOCKED);
             let is_locked =
-                matches!(error.kind(), ErrorKind::ProtocolError(it) if *it.kind() == locked);
+                matches!(error.kind(), ErrorKind::ProtocolError(cause) if *cause.kind() == locked);
             assert!(is_locked, "{error}");
             channel = connection.create_channel().await.unwrap();
         }
@@ -93,17 +112,17 @@ pub(crate) async fn delete_queues(uri: &str) {
     connection.close(200, "done".into()).await.unwrap();
 }
 
-impl Running {
-    /// Asks it to end.
-    pub(crate) fn end(&mut self) {
-        self.end.take().unwrap().send(()).unwrap();
+impl TestBroker {
+    /// Starts the shutdown.
+    pub(crate) fn shut_down(&mut self) {
+        self.shutdown.take().unwrap().send(()).unwrap();
     }
 
-    pub(crate) async fn ended(self) {
-        timeout(TIMEOUT, self.task).await.unwrap().unwrap();
+    /// Waits until the shutdown is complete.
+    pub(crate) async fn join(self) {
+        within(self.task).await.unwrap();
     }
 
-    /// A connection for frames as they are on the wire.
     pub(crate) async fn wire(&self) -> Wire {
         Wire::open(self.tcp).await
     }
@@ -117,25 +136,24 @@ impl Running {
     }
 }
 
-/// How long anything may take that is to happen.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What is to come of it, if that does not take too long.
+/// Awaits a future, and fails the test if it does not finish within [`TIMEOUT`].
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(TIMEOUT, future).await.expect("it takes too long")
+    timeout(TIMEOUT, future).await.expect("timed out")
 }
 
 /// Moves the clock of this runtime forward, to reach a timeout without waiting for it.
-pub(crate) async fn skip(time: Duration) {
+pub(crate) async fn advance_clock(time: Duration) {
     tokio::time::pause();
     tokio::time::advance(time).await;
     tokio::time::resume();
 }
 
-/// How long to wait for what must not happen.
+/// How long a test waits to check that nothing arrives.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 
-/// A connection for frames as they are on the wire.
+/// A TCP connection that sends and receives frames as text.
 pub(crate) struct Wire {
     stream: TcpStream,
     unread: BytesMut,
@@ -148,29 +166,29 @@ impl Wire {
         Self { stream, unread: BytesMut::new() }
     }
 
-    pub(crate) async fn say(&mut self, frames: &str) {
+    pub(crate) async fn send(&mut self, frames: &str) {
         self.stream.write_all(frames.as_bytes()).await.unwrap();
     }
 
-    /// Logs in with a version; nothing is unread then.
+    /// Sends CONNECT, and checks that the broker agrees to the version.
     pub(crate) async fn connected(mut self, version: Version) -> Self {
-        self.say(&format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0")).await;
-        let connected = self.hear().await;
+        self.send(&format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0")).await;
+        let connected = self.receive().await;
         assert_eq!(header(&connected, "version"), Some(version.as_str()), "{connected}");
         self
     }
 
-    /// Says frames of which the last asks for a receipt `r`, and hears everything up to that.
-    pub(crate) async fn ask(&mut self, frames: &str) -> Vec<String> {
-        self.say(frames).await;
-        let mut heard = Vec::new();
+    /// Sends frames, waits for the RECEIPT with the id `r`, and returns the frames received before it.
+    pub(crate) async fn request(&mut self, frames: &str) -> Vec<String> {
+        self.send(frames).await;
+        let mut received = Vec::new();
         loop {
-            let frame = self.hear().await;
+            let frame = self.receive().await;
             if header(&frame, "receipt-id") == Some("r") {
                 assert!(frame.starts_with("RECEIPT\n"), "{frame}");
-                return heard;
+                return received;
             }
-            heard.push(frame);
+            received.push(frame);
         }
     }
 
@@ -179,106 +197,90 @@ impl Wire {
         within(self.stream.peek(&mut [0])).await.unwrap();
     }
 
-    /// The next frame, which must come.
-    pub(crate) async fn hear(&mut self) -> String {
-        within(self.next()).await.expect("it is over")
+    /// Waits for the next frame, and returns it without key NUL.
+    pub(crate) async fn receive(&mut self) -> String {
+        within(self.next()).await.expect("the broker ended the stream")
     }
 
-    /// Checks that the broker ends the stream without a frame more.
-    pub(crate) async fn ends(mut self) {
+    /// Returns all frames up to the end of the stream.
+    pub(crate) async fn receive_to_end(&mut self) -> Vec<String> {
+        let mut frames = Vec::new();
+        while let Some(frame) = within(self.next()).await {
+            frames.push(frame);
+        }
+        frames
+    }
+
+    /// Checks that the broker ends the stream without sending another frame.
+    pub(crate) async fn expect_end(mut self) {
         let frame = within(self.next()).await;
         assert_eq!(frame, None);
     }
 
-    /// The next frame; `None`: the stream has ended.
+    /// Returns the next frame, or `None` at the end of the stream.
     async fn next(&mut self) -> Option<String> {
         loop {
-            if let Some(end) = memchr::memchr(0, &self.unread) {
-                let frame = self.unread.split_to(end + 1);
+            // The broker follows every frame with a line ending.
+            if let Some(end) = memchr::memmem::find(&self.unread, b"\0\n") {
+                let frame = self.unread.split_to(end + 2);
                 let frame = String::from_utf8(frame[..end].to_vec()).unwrap();
                 return Some(frame.trim_start_matches('\n').to_owned());
             }
             self.unread.reserve(64 << 10);
             if self.stream.read_buf(&mut self.unread).await.unwrap() == 0 {
+                assert!(self.unread.trim_ascii().is_empty(), "incomplete frame: {:?}", self.unread);
                 return None;
             }
         }
     }
 }
 
-/// A client with its socket.
-pub(crate) struct Peer {
-    pub(crate) client: Client<Instant>,
-    stream: TcpStream,
-}
+/// A client session over TCP. It reads and writes only while one of key methods is awaited.
+pub(crate) struct Peer(Driver<Client<Instant>, ByteStream<TcpStream>>);
 
 impl Peer {
     pub(crate) async fn connect(address: SocketAddr, config: ClientConfig) -> Self {
         Self::try_connect(address, config)
             .await
-            .expect("connection closed before its session started")
+            .expect("connection closed before key session started")
     }
 
-    /// `None`: nobody is there, or nobody who answers with CONNECTED.
+    /// Returns `None` if the connection or the login is refused.
     pub(crate) async fn try_connect(address: SocketAddr, config: ClientConfig) -> Option<Self> {
-        let client = Client::new(config, Instant::now()).unwrap();
-        let mut peer = Self::new(address, client).await?;
-        let event = timeout(TIMEOUT, peer.next()).await.expect("no answer");
+        let mut peer = Self::open(address, config).await?;
+        let event = within(peer.next()).await;
         matches!(event, Some(Event::Connected(_))).then_some(peer)
     }
 
-    pub(crate) async fn new(address: SocketAddr, client: Client<Instant>) -> Option<Self> {
+    /// Opens the socket, without waiting for the answer to CONNECT.
+    pub(crate) async fn open(address: SocketAddr, config: ClientConfig) -> Option<Self> {
         let stream = TcpStream::connect(address).await.ok()?;
         stream.set_nodelay(true).ok()?;
-        Some(Self { client, stream })
+        Some(Self(Driver::new(Client::new(config, Instant::now()).unwrap(), stream)))
     }
 
-    /// The next event, which must come.
+    pub(crate) fn session(&mut self) -> &mut Client<Instant> {
+        self.0.session()
+    }
+
+    /// Waits for the next event.
     pub(crate) async fn event(&mut self) -> Event {
-        timeout(TIMEOUT, self.next()).await.expect("nothing happened").expect("it is over")
+        within(self.next()).await.expect("the connection is finished")
     }
 
-    /// The next event; `None`: the connection is over.
+    /// Returns the next event, or `None` when the connection is finished.
     pub(crate) async fn next(&mut self) -> Option<Event> {
-        loop {
-            if let Some(event) = self.client.poll_event(Instant::now()) {
-                return Some(event);
-            }
-            let (read, write, deadline) = match self.client.poll_io(Instant::now()) {
-                Io::Wait { read, write, deadline } => (read, write, deadline),
-                Io::CloseWrite => {
-                    self.stream.shutdown().await.unwrap();
-                    continue;
-                }
-                Io::Finished => return None,
-            };
-            let (mut reader, mut writer) = self.stream.split();
-            let (inbox, outbox) = self.client.buffers();
-            let far = Instant::now() + TIMEOUT;
-            tokio::select! {
-                written = writer.write_buf(outbox), if write => {
-                    if written.is_err() {
-                        self.client.handle_lost();
-                    }
-                }
-                read = reader.read_buf(inbox), if read => match read {
-                    Ok(0) => self.client.handle_eof(),
-                    Ok(_) => {}
-                    Err(_) => self.client.handle_lost(),
-                },
-                () = sleep_until(deadline.unwrap_or(far)) => {}
-            }
-        }
+        self.0.next_event().await
     }
 
     pub(crate) async fn message(&mut self) -> Message {
         match self.event().await {
             Event::Message(message) => message,
-            other => panic!("no message but {other:?}"),
+            other => panic!("expected a message, got {other:?}"),
         }
     }
 
-    /// The bodies of so many messages.
+    /// Receives `count` messages and returns their bodies.
     pub(crate) async fn bodies(&mut self, count: usize) -> Vec<String> {
         let mut bodies = Vec::new();
         for _ in 0..count {
@@ -287,41 +289,42 @@ impl Peer {
         bodies
     }
 
-    /// Writes what is to be written, and checks that nothing comes.
-    pub(crate) async fn quiet(&mut self) {
+    /// Writes the queued frames, and checks that no event arrives for [`QUIET`].
+    pub(crate) async fn expect_silence(&mut self) {
         if let Ok(event) = timeout(QUIET, self.next()).await {
-            panic!("{event:?}");
+            panic!("expected no event, got {event:?}");
         }
     }
 
-    /// Writes what is to be written for a while, whatever comes.
-    pub(crate) async fn go_on(&mut self, time: Duration) {
+    /// Runs the session for a while, and discards key events.
+    pub(crate) async fn run_for(&mut self, time: Duration) {
         let _ = timeout(time, async { while self.next().await.is_some() {} }).await;
     }
 
-    /// Sends, and waits until it took effect.
+    /// Sends a message and waits for key receipt.
     pub(crate) async fn send(&mut self, destination: &str, body: &str) {
         self.request(SendRequest::new(destination).body(body.to_owned())).await;
     }
 
+    /// Like [`send`](Self::send), for a message with headers.
     pub(crate) async fn request(&mut self, request: SendRequest<'_>) {
-        let receipt = self.client.next_receipt();
-        self.client.send(&request.receipt(receipt)).unwrap();
+        let receipt = self.session().next_receipt();
+        self.session().send(&request.receipt(receipt)).unwrap();
         self.receipt().await;
     }
 
-    /// Subscribes, and waits until it took effect.
+    /// Subscribes and waits for the receipt.
     pub(crate) async fn subscribe(&mut self, request: SubscribeRequest<'_>) -> SubscriptionHandle {
-        let receipt = self.client.next_receipt();
-        let subscription = self.client.subscribe(&request.receipt(receipt)).unwrap();
+        let receipt = self.session().next_receipt();
+        let subscription = self.session().subscribe(&request.receipt(receipt)).unwrap();
         self.receipt().await;
         subscription
     }
 
-    /// Unsubscribes, and waits until it took effect.
+    /// Unsubscribes and waits for the receipt.
     pub(crate) async fn unsubscribe(&mut self, request: UnsubscribeRequest<'_>) {
-        let receipt = self.client.next_receipt();
-        self.client.unsubscribe(request.receipt(receipt)).unwrap();
+        let receipt = self.session().next_receipt();
+        self.session().unsubscribe(request.receipt(receipt)).unwrap();
         self.receipt().await;
     }
 
@@ -331,14 +334,14 @@ impl Peer {
     }
 
     pub(crate) fn ack(&mut self, message: &Message) {
-        self.client.ack(&message.token().unwrap()).unwrap();
+        self.session().ack(&message.token().unwrap()).unwrap();
     }
 
     pub(crate) fn nack(&mut self, message: &Message) {
-        self.client.nack(&message.token().unwrap()).unwrap();
+        self.session().nack(&message.token().unwrap()).unwrap();
     }
 
-    /// The ERROR that ends it: message, body, and whether it named a receipt.
+    /// Waits for an ERROR. Returns key `message` header, key body, and whether it names a receipt.
     pub(crate) async fn error(&mut self) -> (String, String, bool) {
         loop {
             if let Event::Closed(reason) = self.event().await {
@@ -350,9 +353,9 @@ impl Peer {
         }
     }
 
-    /// Leaves as agreed.
+    /// Sends DISCONNECT and waits for key receipt.
     pub(crate) async fn disconnect(mut self) {
-        self.client.disconnect(Instant::now()).unwrap();
+        self.session().disconnect(Instant::now()).unwrap();
         loop {
             if let Event::Closed(reason) = self.event().await {
                 assert_eq!(reason, CloseReason::Disconnected);
@@ -370,34 +373,37 @@ pub(crate) fn is_redelivered(message: &Message) -> bool {
     message.headers().get("redelivered").as_deref() == Some("true")
 }
 
-/// The command of each answer.
-pub(crate) fn commands(answers: &[String]) -> Vec<&str> {
-    answers.iter().map(|answer| answer.lines().next().unwrap_or_default()).collect()
+/// Connects, and returns the ERROR that refuses the login, as [`Peer::error`] does.
+pub(crate) async fn login_error(
+    broker: &TestBroker,
+    config: ClientConfig,
+) -> (String, String, bool) {
+    Peer::open(broker.tcp, config).await.unwrap().error().await
 }
 
-/// A header of an answer.
-pub(crate) fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
-    let (head, _) = answer.split_once("\n\n")?;
+/// Returns the command of each frame.
+pub(crate) fn commands(frames: &[String]) -> Vec<&str> {
+    frames.iter().map(|frame| frame.lines().next().unwrap_or_default()).collect()
+}
+
+/// Returns the first value of a header in the text of a frame.
+pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
+    let (head, _) = frame.split_once("\n\n")?;
     let mut headers = head.lines().filter_map(|line| line.split_once(':'));
-    headers.find(|(its, _)| *its == name).map(|(_, value)| value)
+    headers.find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
-/// All that is answered until the broker ends the stream, which it is to do behind the last step:
-/// frames, and how many answers are there then.
-pub(crate) async fn talk(broker: &Running, steps: &[(&str, usize)]) -> Vec<String> {
-    timeout(TIMEOUT, talk_to_the_end(broker, steps)).await.expect("too few answers, or no end")
-}
-
-async fn talk_to_the_end(broker: &Running, steps: &[(&str, usize)]) -> Vec<String> {
-    let mut stream = TcpStream::connect(broker.tcp).await.unwrap();
-    let mut answers = Vec::new();
-    for (frames, count) in steps {
-        stream.write_all(frames.as_bytes()).await.unwrap();
-        while answers.split(|byte| *byte == 0).count() <= *count {
-            assert_ne!(stream.read_buf(&mut answers).await.unwrap(), 0, "too few answers");
+/// Runs a script on a new connection, and returns all frames that the broker sends before it ends the
+/// stream. Each step has frames to send, and the total number of frames to have received afterwards.
+pub(crate) async fn run_script(broker: &TestBroker, steps: &[(&str, usize)]) -> Vec<String> {
+    let mut wire = broker.wire().await;
+    let mut received = Vec::new();
+    for (frames, total) in steps {
+        wire.send(frames).await;
+        while received.len() < *total {
+            received.push(wire.receive().await);
         }
     }
-    stream.read_to_end(&mut answers).await.unwrap();
-    let answers = String::from_utf8(answers).unwrap();
-    answers.split_terminator("\0\n").map(str::to_owned).collect()
+    received.extend(wire.receive_to_end().await);
+    received
 }

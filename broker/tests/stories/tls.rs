@@ -12,6 +12,7 @@ use futures_util::{SinkExt, StreamExt};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol, Tls};
+use stomp_test::process::Program;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -25,8 +26,7 @@ use tokio_rustls::rustls::{
 use tokio_tungstenite::client_async;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-use crate::program::Program;
-use crate::support::{QUIET, Wire, header, skip, within};
+use crate::support::{QUIET, Wire, advance_clock, header, spawn_broker, within};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
@@ -149,7 +149,7 @@ fn start(certificates: &[u8], key: &[u8], options: &[&str]) -> (Program, Folder)
     let folder = Folder::new();
     let (certificates, key) = (folder.file("cert.pem", certificates), folder.file("key.pem", key));
     let files = ["--tls-cert", &certificates, "--tls-key", &key];
-    (Program::start(&[&files, options].concat()), folder)
+    (spawn_broker(&[&files, options].concat()), folder)
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn tls_listeners_replace_the_default_port_and_check_origins() {
         ["--tls", "0", "--wss", "0", "--allow-origin", "https://a.example", "--admin", "0"];
     let (program, _folder) = start(identity.chain().as_bytes(), identity.key.as_bytes(), &options);
     let (tls, wss, admin) =
-        (program.listens("tls"), program.listens("wss"), program.listens("http"));
+        (program.address("tls"), program.address("wss"), program.address("http"));
     let open = async |origin: &str| {
         let mut request = format!("wss://localhost:{}/", wss.port()).into_client_request().unwrap();
         request.headers_mut().insert("origin", origin.parse().unwrap());
@@ -184,7 +184,7 @@ async fn tls_listeners_replace_the_default_port_and_check_origins() {
     assert!(listed.contains(r#""protocol":"tls""#) && listed.contains(r#""protocol":"wss""#));
 
     drop(page);
-    let log = tokio::task::spawn_blocking(|| program.log_when_told_to_end());
+    let log = tokio::task::spawn_blocking(|| program.terminate());
     assert_eq!(header(&sender.frame().await, "message"), Some("broker is shutting down"));
     assert_eq!(sender.frame().await, "");
     drop(sender);
@@ -255,11 +255,11 @@ async fn handshake_counts_against_the_login_timeout() {
     let socket = TcpStream::connect(address).await.unwrap();
     // Connections are accepted in order, so the first one's timeout is running after this.
     identity.open(address).await.log_in().await;
-    skip(Duration::from_secs(2)).await;
+    advance_clock(Duration::from_secs(2)).await;
     let mut late = identity.handshake(socket, ALL_VERSIONS).await;
     // Wait until the broker has finished the handshake too, which it confirms with session tickets.
     within(late.0.get_ref().get_ref().0.peek(&mut [0])).await.unwrap();
-    skip(Duration::from_secs(8)).await;
+    advance_clock(Duration::from_secs(8)).await;
     let error = late.frame().await;
     assert_eq!(header(&error, "message"), Some("connect timeout"));
     let (_, allowed) = error.split_once("within ").unwrap();
@@ -271,14 +271,14 @@ async fn plain_text_on_a_tls_port_is_explained() {
     let identity = Identity::new();
     let options = ["--tls", "0", "--wss", "0"];
     let (program, _folder) = start(identity.chain().as_bytes(), identity.key.as_bytes(), &options);
-    let mut wire = Wire::open(program.listens("tls")).await;
-    wire.say(CONNECT).await;
-    assert_eq!(header(&wire.hear().await, "message"), Some("this port requires TLS"));
-    wire.ends().await;
-    let url = format!("ws://{}/", program.listens("wss"));
+    let mut wire = Wire::open(program.address("tls")).await;
+    wire.send(CONNECT).await;
+    assert_eq!(header(&wire.receive().await, "message"), Some("this port requires TLS"));
+    wire.expect_end().await;
+    let url = format!("ws://{}/", program.address("wss"));
     let error = within(tokio_tungstenite::connect_async(url)).await.unwrap_err();
     assert!(error.to_string().contains("400"), "{error}");
-    let log = program.log_when_told_to_end();
+    let log = program.terminate();
     assert!(log.contains("this port requires TLS, and the client sent plain text"), "{log}");
 }
 
@@ -307,13 +307,13 @@ async fn files_work_as_people_save_them() {
     let Identity { leaf, intermediate, key, .. } = &identity;
     for (certificates, key) in saved_forms(&identity.chain()).into_iter().zip(saved_forms(key)) {
         let (program, _folder) = start(&certificates, &key, &["--tls", "0"]);
-        identity.open(program.listens("tls")).await.log_in().await;
+        identity.open(program.address("tls")).await.log_in().await;
     }
     // One file with the key, and the chain in the wrong order.
     let folder = Folder::new();
     let all = folder.file("all.pem", format!("{intermediate}{key}{leaf}"));
-    let program = Program::start(&["--tls", "0", "--tls-cert", &all]);
-    identity.open(program.listens("tls")).await.log_in().await;
+    let program = spawn_broker(&["--tls", "0", "--tls-cert", &all]);
+    identity.open(program.address("tls")).await.log_in().await;
 }
 
 #[test]
@@ -343,10 +343,14 @@ fn unusable_files_name_their_cause() {
     ];
     for (certificates, key, expected) in cases {
         let (program, _folder) = start(certificates, key.as_bytes(), &["--tls", "0"]);
-        let ended = program.ended();
-        assert!(ended.status.code() == Some(1) && ended.lines.is_empty(), "{expected}");
-        assert!(ended.log.contains(expected) && ended.log.contains("key.pem"), "{}", ended.log);
-        assert!(!ended.log.contains(secret), "{}", ended.log);
+        let ended = program.end();
+        assert!(ended.status == Some(1) && ended.stdout.is_empty(), "{expected}");
+        assert!(
+            ended.stderr.contains(expected) && ended.stderr.contains("key.pem"),
+            "{}",
+            ended.stderr
+        );
+        assert!(!ended.stderr.contains(secret), "{}", ended.stderr);
     }
     for (options, expected) in [
         (&["--tls", "0", "--tls-cert", "absent.pem"][..], "--tls-cert: cannot read absent.pem"),
@@ -354,7 +358,7 @@ fn unusable_files_name_their_cause() {
         // The operator expects TLS, so the default plain port must not open.
         (&["--tls-cert", "absent.pem"], "--tls <ADDR>"),
     ] {
-        let ended = Program::start(options).ended();
-        assert!(!ended.status.success() && ended.log.contains(expected), "{}", ended.log);
+        let ended = spawn_broker(options).end();
+        assert!(!ended.is_success() && ended.stderr.contains(expected), "{}", ended.stderr);
     }
 }

@@ -25,7 +25,7 @@ async fn wildcards_choose_what_a_subscriber_gets() {
     ];
     for (peer, expected) in peers.iter_mut().zip(expected) {
         assert_eq!(peer.bodies(expected.len()).await, expected);
-        peer.quiet().await;
+        peer.expect_silence().await;
     }
 }
 
@@ -37,9 +37,9 @@ async fn a_queue_with_two_bindings_that_fit_gets_a_message_once() {
         let shared = SubscribeRequest::new(topic).id(id).header("x-queue-name", "shared");
         peer.subscribe(shared.header("auto-delete", "false").header("exclusive", "false")).await;
     }
-    peer.client.send(&SendRequest::new("/topic/a.b").body("once")).unwrap();
+    peer.session().send(&SendRequest::new("/topic/a.b").body("once")).unwrap();
     assert_eq!(peer.bodies(1).await, ["once"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -49,10 +49,10 @@ async fn direct_exchange_needs_the_exact_key() {
     peer.subscribe(SubscribeRequest::new("/exchange/amq.direct/k")).await;
     for key in ["k", "k.k", "*", "k"] {
         let destination = format!("/exchange/amq.direct/{key}");
-        peer.client.send(&SendRequest::new(&destination).body(key.to_owned())).unwrap();
+        peer.session().send(&SendRequest::new(&destination).body(key.to_owned())).unwrap();
     }
     assert_eq!(peer.bodies(2).await, ["k", "k"]);
-    peer.quiet().await;
+    peer.expect_silence().await;
 }
 
 #[tokio::test]
@@ -69,10 +69,10 @@ async fn durable_subscription_keeps_messages_while_offline() {
     sender.send("/topic/news", "while away").await;
 
     let mut peer = broker.client().await;
-    let subscription = peer.client.subscribe(&durable()).unwrap();
+    let subscription = peer.session().subscribe(&durable()).unwrap();
     assert_eq!(peer.bodies(1).await, ["while away"]);
     peer.unsubscribe(UnsubscribeRequest::new(subscription).header("durable", "true")).await;
     sender.send("/topic/news", "to nobody").await;
     peer.subscribe(durable()).await;
-    peer.quiet().await;
+    peer.expect_silence().await;
 }

@@ -7,21 +7,21 @@ use stomp_proto::client::{
 };
 use stomp_proto::destination::Scheme;
 
-use crate::support::{Peer, Running, body, is_redelivered, start, start_with};
+use crate::support::{Peer, TestBroker, body, is_redelivered, start, start_in_memory};
 
 async fn commit(peer: &mut Peer, transaction: Transaction) {
-    let receipt = peer.client.next_receipt();
-    peer.client.commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
+    let receipt = peer.session().next_receipt();
+    peer.session().commit(EndTransaction::new(transaction).receipt(receipt)).unwrap();
     peer.receipt().await;
 }
 
 /// What was open goes to the next subscriber, and nothing else does.
-async fn check_untouched(broker: &Running) {
+async fn check_untouched(broker: &TestBroker) {
     let mut other = broker.client().await;
-    other.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    other.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     let message = other.message().await;
     assert_eq!((&*body(&message), is_redelivered(&message)), ("open", true));
-    other.quiet().await;
+    other.expect_silence().await;
 }
 
 #[tokio::test]
@@ -29,11 +29,11 @@ async fn transactional_sends_arrive_at_commit() {
     let broker = start().await;
     let (mut peer, mut other) = (broker.client().await, broker.client().await);
     other.subscribe(SubscribeRequest::new("/queue/a")).await;
-    let transaction = peer.client.begin().unwrap();
+    let transaction = peer.session().begin().unwrap();
     for number in ["1", "2"] {
         peer.request(SendRequest::new("/queue/a").transaction(&transaction).body(number)).await;
     }
-    other.quiet().await;
+    other.expect_silence().await;
     commit(&mut peer, transaction).await;
     assert_eq!(other.bodies(2).await, ["1", "2"]);
 }
@@ -43,14 +43,14 @@ async fn aborted_transaction_has_no_effect() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "open").await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let message = peer.message().await;
-    let transaction = peer.client.begin().unwrap();
+    let transaction = peer.session().begin().unwrap();
     let token = message.token().unwrap();
-    peer.client.ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
+    peer.session().ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
     peer.request(SendRequest::new("/queue/a").transaction(&transaction).body("never")).await;
-    peer.client.abort(transaction).unwrap();
-    peer.quiet().await;
+    peer.session().abort(transaction).unwrap();
+    peer.expect_silence().await;
     peer.disconnect().await;
     check_untouched(&broker).await;
 }
@@ -62,12 +62,12 @@ async fn a_commit_settles_what_it_acknowledges() {
     for number in ["1", "2"] {
         peer.send("/queue/a", number).await;
     }
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let (first, second) = (peer.message().await, peer.message().await);
-    let transaction = peer.client.begin().unwrap();
+    let transaction = peer.session().begin().unwrap();
     let (first, second) = (first.token().unwrap(), second.token().unwrap());
-    peer.client.ack(AckRequest::new(&first).transaction(&transaction)).unwrap();
-    peer.client.nack(AckRequest::new(&second).transaction(&transaction)).unwrap();
+    peer.session().ack(AckRequest::new(&first).transaction(&transaction)).unwrap();
+    peer.session().nack(AckRequest::new(&second).transaction(&transaction)).unwrap();
     commit(&mut peer, transaction).await;
     let message = peer.message().await;
     assert_eq!((&*body(&message), is_redelivered(&message)), ("2", true));
@@ -78,15 +78,15 @@ async fn a_commit_that_fails_does_nothing() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "open").await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let token = peer.message().await.token().unwrap();
-    let transaction = peer.client.begin().unwrap();
-    peer.client.ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
+    let transaction = peer.session().begin().unwrap();
+    peer.session().ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
     for destination in ["/queue/a", "/exchange/none"] {
         let send = SendRequest::new(destination).transaction(&transaction).body("never");
-        peer.client.send(&send).unwrap();
+        peer.session().send(&send).unwrap();
     }
-    peer.client.commit(transaction).unwrap();
+    peer.session().commit(transaction).unwrap();
     assert_eq!(peer.error().await.0, "not_found");
     check_untouched(&broker).await;
 }
@@ -101,14 +101,14 @@ async fn a_commit_that_is_over_a_limit_does_nothing() {
         (Scheme::Original, queues, "queues"),
         (Scheme::Original, bindings, "bindings"),
     ] {
-        let broker = start_with(Config { scheme, ..Config::default() }, limits).await;
+        let broker = start_in_memory(Config { scheme, ..Config::default() }, limits).await;
         let mut peer = broker.client().await;
-        let transaction = peer.client.begin().unwrap();
+        let transaction = peer.session().begin().unwrap();
         for destination in ["/queue/a", "/queue/a", "/queue/b"] {
             let send = SendRequest::new(destination).transaction(&transaction).body("never");
-            peer.client.send(&send).unwrap();
+            peer.session().send(&send).unwrap();
         }
-        peer.client.commit(transaction).unwrap();
+        peer.session().commit(transaction).unwrap();
         let (message, explanation, _) = peer.error().await;
         let expected =
             format!("too many {expected}: queue 'b' would exceed the limit of 1 (--max-queues)\n");
@@ -116,14 +116,14 @@ async fn a_commit_that_is_over_a_limit_does_nothing() {
 
         let mut other = broker.client().await;
         other.subscribe(SubscribeRequest::new("/queue/a")).await;
-        other.quiet().await;
+        other.expect_silence().await;
         // And what there is may be named again.
-        let transaction = other.client.begin().unwrap();
+        let transaction = other.session().begin().unwrap();
         for body in ["1", "2"] {
             let send = SendRequest::new("/queue/a").transaction(&transaction).body(body);
-            other.client.send(&send).unwrap();
+            other.session().send(&send).unwrap();
         }
-        other.client.commit(transaction).unwrap();
+        other.session().commit(transaction).unwrap();
         assert_eq!(other.bodies(2).await, ["1", "2"]);
     }
 }

@@ -10,7 +10,7 @@ use stomp_proto::{ClientConfig, HeartBeat, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::{Peer, QUIET, skip, start, start_with, talk};
+use crate::support::{Peer, QUIET, advance_clock, run_script, start, start_in_memory};
 
 #[tokio::test]
 async fn clients_of_all_versions_share_a_queue() {
@@ -37,7 +37,7 @@ async fn on_1_0_a_subscription_may_have_no_id_and_ends_by_its_destination() {
     let unsubscribe = "UNSUBSCRIBE\ndestination:/queue/a\nreceipt:u\n\n\0\
         SUBSCRIBE\nid:7\ndestination:/queue/a\n\n\0UNSUBSCRIBE\ndestination:/queue/a\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:s\n\n2\0DISCONNECT\nreceipt:d\n\n\0";
-    let answers = talk(&broker, &[(subscribe, 2), (unsubscribe, 5)]).await;
+    let answers = run_script(&broker, &[(subscribe, 2), (unsubscribe, 5)]).await;
     let commands: Vec<_> = answers.iter().map(|it| it.lines().next().unwrap()).collect();
     assert_eq!(commands, ["CONNECTED", "MESSAGE", "RECEIPT", "RECEIPT", "RECEIPT"], "{answers:?}");
     let id = crate::support::header(&answers[1], "message-id").unwrap();
@@ -52,7 +52,7 @@ async fn earlier_receipt_precedes_a_later_error() {
     let broker = start().await;
     let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:1\n\n\0SEND\ndestination:/nowhere/a\nreceipt:2\n\n\0";
-    let answers = talk(&broker, &[(frames, 3)]).await;
+    let answers = run_script(&broker, &[(frames, 3)]).await;
     assert!(answers[1].starts_with("RECEIPT\nreceipt-id:1\n"), "{answers:?}");
     assert!(answers[2].starts_with("ERROR\nreceipt-id:2\nmessage:Unknown destination\n"));
 }
@@ -60,10 +60,10 @@ async fn earlier_receipt_precedes_a_later_error() {
 /// A backend that takes its time may still have to confirm when the session finds the fault.
 #[tokio::test]
 async fn memory_backend_confirms_requests_before_a_later_error() {
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let frames = "CONNECT\naccept-version:1.2\nhost:h\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:1\n\n\0SEND\ndestination:/queue/a\nnonsense\n\n\0";
-    let answers = talk(&broker, &[(frames, 3)]).await;
+    let answers = run_script(&broker, &[(frames, 3)]).await;
     assert!(answers[1].starts_with("RECEIPT\nreceipt-id:1\n"), "{answers:?}");
     assert!(answers[2].starts_with("ERROR\n"), "{answers:?}");
 }
@@ -73,8 +73,8 @@ async fn dialect_selects_the_accepted_deviations() {
     let connect = "CONNECT\naccept-version:1.2\n\n\0DISCONNECT\n\n\0";
     for (dialect, answer) in [(Dialect::LENIENT, "CONNECTED"), (Dialect::SPEC, "ERROR")] {
         let config = Config { dialect, ..Config::default() };
-        let broker = start_with(config, MemoryLimits::default()).await;
-        let answers = talk(&broker, &[(connect, 1)]).await;
+        let broker = start_in_memory(config, MemoryLimits::default()).await;
+        let answers = run_script(&broker, &[(connect, 1)]).await;
         assert!(answers[0].starts_with(answer), "{answers:?}");
     }
 }
@@ -83,27 +83,27 @@ async fn dialect_selects_the_accepted_deviations() {
 async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
     // The interval is long and time is skipped, so that a slow machine cannot miss a heart-beat.
     let heart_beat = HeartBeat { outgoing: 60_000, incoming: 60_000 };
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let config = ClientConfig::new("localhost").heart_beat(heart_beat);
     let mut peer = Peer::connect(broker.tcp, config).await;
-    let agreed = peer.client.heart_beat();
+    let agreed = peer.session().heart_beat();
     let interval = Some(Duration::from_secs(60));
     assert_eq!((agreed.outgoing, agreed.incoming), (interval, interval));
     // More than twice the time after which either end gives the other one up.
     for _ in 0..15 {
-        skip(Duration::from_secs(20)).await;
-        peer.go_on(QUIET).await;
+        advance_clock(Duration::from_secs(20)).await;
+        peer.run_for(QUIET).await;
     }
     peer.send("/queue/a", "alive").await;
 
     let mut silent = broker.wire().await;
-    silent.say("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0").await;
-    silent.hear().await;
-    skip(Duration::from_secs(121)).await;
-    let error = silent.hear().await;
+    silent.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0").await;
+    silent.receive().await;
+    advance_clock(Duration::from_secs(121)).await;
+    let error = silent.receive().await;
     let why = "nothing received for 120500 ms; a heart-beat every 60000 ms was agreed";
     assert!(error.ends_with(why), "{error}");
-    silent.ends().await;
+    silent.expect_end().await;
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn broker_agrees_to_the_requested_heart_beats() {
         ("", "heart-beat:0,0"),
     ] {
         let frames = format!("CONNECT\naccept-version:1.2\nhost:h\n{asked}\n\0DISCONNECT\n\n\0");
-        let answers = talk(&broker, &[(&frames, 1)]).await;
+        let answers = run_script(&broker, &[(&frames, 1)]).await;
         assert!(answers[0].lines().any(|line| line == answered), "{answers:?}");
     }
 }

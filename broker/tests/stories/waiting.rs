@@ -9,41 +9,42 @@ use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::admin::get;
-use crate::program::Program;
 use crate::socket::Socket;
-use crate::support::{QUIET, Running, Wire, commands, header, skip, start_with, within};
+use crate::support::{
+    QUIET, TestBroker, Wire, advance_clock, commands, header, spawn_broker, start_in_memory, within,
+};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/jobs\nack:client-individual\n\n\0";
 const RESULT: &str = "SEND\ndestination:/queue/results\n";
 
 /// Starts a broker with one job, and with a queue for results that is full.
-async fn start() -> (Running, Wire) {
+async fn start() -> (TestBroker, Wire) {
     let max_wait = Duration::from_secs(3600);
     let limits = MemoryLimits { max_queue_len: 10_000, max_wait, ..MemoryLimits::default() };
-    let broker = start_with(Config::default(), limits).await;
+    let broker = start_in_memory(Config::default(), limits).await;
     let mut other = broker.wire().await.connected(Version::V1_2).await;
-    other.say(&format!("{RESULT}\n{:10000}\0", "")).await;
-    other.ask("SEND\ndestination:/queue/jobs\nreceipt:r\n\nfirst\0").await;
+    other.send(&format!("{RESULT}\n{:10000}\0", "")).await;
+    other.request("SEND\ndestination:/queue/jobs\nreceipt:r\n\nfirst\0").await;
     (broker, other)
 }
 
 /// Returns a worker that holds the job, and the head of its ACK.
-async fn worker(broker: &Running) -> (Wire, String) {
+async fn worker(broker: &TestBroker) -> (Wire, String) {
     let mut wire = broker.wire().await;
-    wire.say(&format!("{CONNECT}{SUBSCRIBE}")).await;
-    wire.hear().await;
-    let ack = format!("ACK\nid:{}\n", header(&wire.hear().await, "ack").unwrap());
+    wire.send(&format!("{CONNECT}{SUBSCRIBE}")).await;
+    wire.receive().await;
+    let ack = format!("ACK\nid:{}\n", header(&wire.receive().await, "ack").unwrap());
     (wire, ack)
 }
 
-async fn wait_for_a_waiting_sender(broker: &Running) {
+async fn wait_for_a_waiting_sender(broker: &TestBroker) {
     within(async { while get(broker, "/health").await["waiting_senders"] != 1 {} }).await;
 }
 
 /// Waits until only the other client is connected, and returns how many messages are then in the
 /// queues of jobs and of results.
-async fn final_lengths(broker: &Running) -> Vec<u64> {
+async fn final_lengths(broker: &TestBroker) -> Vec<u64> {
     within(async { while get(broker, "/connections").await["total"] != 1 {} }).await;
     let page = get(broker, "/queues").await;
     let queues = page["queues"].as_array().unwrap().iter();
@@ -55,14 +56,14 @@ async fn final_lengths(broker: &Running) -> Vec<u64> {
 /// Consumes the message that fills the queue of results, and no other.
 async fn make_space(other: &mut Wire) {
     other
-        .say("SUBSCRIBE\nid:1\ndestination:/queue/results\nack:client\nprefetch-count:1\n\n\0")
+        .send("SUBSCRIBE\nid:1\ndestination:/queue/results\nack:client\nprefetch-count:1\n\n\0")
         .await;
-    let ack = format!("ACK\nid:{}\n", header(&other.hear().await, "ack").unwrap());
-    other.ask(&format!("{ack}receipt:r\n\n\0")).await;
+    let ack = format!("ACK\nid:{}\n", header(&other.receive().await, "ack").unwrap());
+    other.request(&format!("{ack}receipt:r\n\n\0")).await;
 }
 
 async fn expect_job(other: &mut Wire, body: &str, redelivered: &str) {
-    let job = other.hear().await;
+    let job = other.receive().await;
     assert!(job.ends_with(body) && header(&job, "redelivered") == Some(redelivered), "{job}");
 }
 
@@ -80,12 +81,12 @@ async fn orderly_close_stops_deliveries_and_keeps_the_order_of_requests() {
             assert_eq!(socket.next().await, Some(Message::Close(None)));
         } else {
             let (mut worker, ack) = worker(&broker).await;
-            worker.say(&format!("{RESULT}\n\0{ack}\n\0")).await;
+            worker.send(&format!("{RESULT}\n\0{ack}\n\0")).await;
         }
         wait_for_a_waiting_sender(&broker).await;
         sleep(QUIET).await;
         let jobs = "SEND\ndestination:/queue/jobs\n\nlater\0".repeat(4);
-        other.say(&format!("{SUBSCRIBE}{jobs}")).await;
+        other.send(&format!("{SUBSCRIBE}{jobs}")).await;
         for _ in 0..4 {
             expect_job(&mut other, "later", "false").await;
         }
@@ -107,16 +108,16 @@ async fn reset_requeues_jobs_at_once_and_voids_later_acks() {
         let (mut worker, ack) = worker(&broker).await;
         let before = format!("{RESULT}\n\0").repeat(sends_before);
         // Closing a socket with an unread RECEIPT resets the connection.
-        worker.say("BEGIN\nreceipt:r\ntransaction:t\n\n\0").await;
+        worker.send("BEGIN\nreceipt:r\ntransaction:t\n\n\0").await;
         worker.wait_for_data().await;
         let frames = if is_transaction {
             format!("{before}{RESULT}{transaction}{ack}{transaction}COMMIT\n{transaction}")
         } else {
             format!("{RESULT}\n\0{ack}\n\0{RESULT}\n\0")
         };
-        worker.say(&frames).await;
+        worker.send(&frames).await;
         wait_for_a_waiting_sender(&broker).await;
-        other.say(SUBSCRIBE).await;
+        other.send(SUBSCRIBE).await;
         drop(worker);
         expect_job(&mut other, "first", "true").await;
         make_space(&mut other).await;
@@ -129,18 +130,18 @@ async fn heart_beat_timeout_requeues_jobs_at_once_and_confirms_no_void_ack() {
     for (last_frame, late_input) in [("", ""), ("DISCONNECT\nreceipt:d\n\n\0", ""), ("", "\n")] {
         let (broker, mut other) = start().await;
         let (mut worker, ack) = worker(&broker).await;
-        worker.say(&format!("{RESULT}receipt:s\n\n\0{ack}receipt:a\n\n\0{last_frame}")).await;
+        worker.send(&format!("{RESULT}receipt:s\n\n\0{ack}receipt:a\n\n\0{last_frame}")).await;
         wait_for_a_waiting_sender(&broker).await;
-        other.say(SUBSCRIBE).await;
-        skip(Duration::from_secs(300)).await;
+        other.send(SUBSCRIBE).await;
+        advance_clock(Duration::from_secs(300)).await;
         expect_job(&mut other, "first", "true").await;
-        worker.say(late_input).await;
+        worker.send(late_input).await;
         sleep(QUIET).await;
         make_space(&mut other).await;
-        let answers = [worker.hear().await, worker.hear().await];
+        let answers = [worker.receive().await, worker.receive().await];
         assert_eq!(commands(&answers), ["RECEIPT", "ERROR"], "{answers:?}");
         assert_eq!(answers.each_ref().map(|it| header(it, "receipt-id")), [Some("s"), None]);
-        worker.ends().await;
+        worker.expect_end().await;
         assert_eq!(final_lengths(&broker).await, [1, 1]);
     }
 }
@@ -151,15 +152,15 @@ async fn sender_that_is_not_being_read_keeps_its_session_and_its_jobs() {
     let (broker, mut other) = start().await;
     let (mut worker, ack) = worker(&broker).await;
     let backlog = format!("SEND\ndestination:/topic/nobody\n\n{:1000}\0", "").repeat(80);
-    worker.say(&format!("{RESULT}\n\0{backlog}")).await;
+    worker.send(&format!("{RESULT}\n\0{backlog}")).await;
     wait_for_a_waiting_sender(&broker).await;
     for _ in 0..3 {
         sleep(QUIET).await;
-        skip(Duration::from_secs(300)).await;
+        advance_clock(Duration::from_secs(300)).await;
     }
-    worker.say(&format!("{ack}receipt:r\n\n\0")).await;
+    worker.send(&format!("{ack}receipt:r\n\n\0")).await;
     make_space(&mut other).await;
-    worker.ask("").await;
+    worker.request("").await;
     drop(worker);
     assert_eq!(final_lengths(&broker).await, [0, 1]);
 }
@@ -169,20 +170,20 @@ async fn max_message_size_applies_to_both_transports_and_to_transactions() {
     for size in [1000, 17 << 20] {
         let listeners = ["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0"];
         let program =
-            Program::start(&[&listeners[..], &["--max-message-size", &size.to_string()]].concat());
-        let mut wire = Wire::open(program.listens("tcp")).await;
-        let mut socket = Socket::open(program.listens("ws"), &[]).await;
+            spawn_broker(&[&listeners[..], &["--max-message-size", &size.to_string()]].concat());
+        let mut wire = Wire::open(program.address("tcp")).await;
+        let mut socket = Socket::open(program.address("ws"), &[]).await;
         let send = "SEND\ndestination:/topic/a\ntransaction:t\ncontent-length";
         let frames = format!(
             "BEGIN\ntransaction:t\n\n\0{send}:{size}\n\n{}\0COMMIT\ntransaction:t\nreceipt:r\n\n\0{send}:{}\n\n",
             "x".repeat(size),
             size + 1
         );
-        wire.say(&format!("{CONNECT}{frames}")).await;
+        wire.send(&format!("{CONNECT}{frames}")).await;
         socket.send(CONNECT).await;
         socket.send(frames).await;
         for answers in [
-            [wire.hear().await, wire.hear().await, wire.hear().await],
+            [wire.receive().await, wire.receive().await, wire.receive().await],
             [socket.text().await, socket.text().await, socket.text().await],
         ] {
             assert_eq!(commands(&answers), ["CONNECTED", "RECEIPT", "ERROR"], "{answers:?}");
@@ -190,6 +191,6 @@ async fn max_message_size_applies_to_both_transports_and_to_transactions() {
         }
         drop((wire, socket));
         #[cfg(unix)]
-        assert_eq!(program.log_when_told_to_end().matches("see --max-message-size").count(), 2);
+        assert_eq!(program.terminate().matches("see --max-message-size").count(), 2);
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
 use crate::socket::Socket;
-use crate::support::{QUIET, Running, skip, start, start_with, within};
+use crate::support::{QUIET, TestBroker, advance_clock, start, start_in_memory, within};
 
 #[tokio::test]
 async fn highest_offered_subprotocol_determines_the_version() {
@@ -36,7 +36,7 @@ async fn highest_offered_subprotocol_determines_the_version() {
 }
 
 /// A connection on which a handshake was sent, with such headers besides those that it must have.
-pub(crate) async fn handshake(broker: &Running, headers: &str) -> TcpStream {
+pub(crate) async fn handshake(broker: &TestBroker, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(broker.ws).await.unwrap();
     let request = format!(
         "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
@@ -68,7 +68,7 @@ async fn subprotocol_header_may_repeat() {
 #[tokio::test]
 async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
     let config = Config { subprotocol: Subprotocol::Required, ..Config::default() };
-    let broker = start_with(config, MemoryLimits::default()).await;
+    let broker = start_in_memory(config, MemoryLimits::default()).await;
     for headers in
         ["", "Sec-WebSocket-Protocol: mqtt, v13.stomp\r\n", "Sec-WebSocket-Protocol: \r\n"]
     {
@@ -142,7 +142,7 @@ async fn close_is_answered_and_requeues_unacknowledged_messages() {
     assert!(matches!(socket.next().await, Some(Message::Close(_))));
     assert_eq!(socket.next().await, None);
     let mut peer = broker.client().await;
-    peer.client.subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+    peer.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     assert_eq!(peer.bodies(1).await, ["open"]);
 }
 
@@ -198,7 +198,7 @@ async fn large_messages_may_follow_connect_without_waiting_for_connected() {
 /// the broker's next frame.
 async fn answer_to_slow_input(chunks: impl Iterator<Item = &[u8]>) -> String {
     // Skipping time would also trigger the timeouts of an AMQP connection.
-    let broker = start_with(Config::default(), MemoryLimits::default()).await;
+    let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0").await;
     assert!(socket.text().await.starts_with("CONNECTED\n"));
@@ -206,7 +206,7 @@ async fn answer_to_slow_input(chunks: impl Iterator<Item = &[u8]>) -> String {
         socket.raw(chunk).await;
         match timeout(2 * QUIET, text_after_pongs(&mut socket)).await {
             Ok(frame) => return frame,
-            Err(_) => skip(Duration::from_secs(60)).await,
+            Err(_) => advance_clock(Duration::from_secs(60)).await,
         }
     }
     text_after_pongs(&mut socket).await

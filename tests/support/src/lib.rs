@@ -13,6 +13,7 @@
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
 //! | `peer` | a scripted peer on a real socket | `drive`, `sockets`, `programs` |
+//! | `process` | a child process with captured output | `programs`, `stories`, `hostile` |
 
 extern crate alloc;
 
@@ -31,6 +32,7 @@ pub mod naive;
 pub mod pair;
 pub mod peer;
 pub mod pipe;
+pub mod process;
 pub mod rng;
 pub mod server_end;
 

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::socket::Socket;
-use crate::support::{header, start, start_as, within};
+use crate::support::{header, start, start_with_config, within};
 use crate::websocket::{handshake, head};
 
 const ALL: [Version; 3] = Version::ALL;
@@ -42,7 +42,7 @@ async fn subprotocol_header_can_be_optional_or_required() {
         (Subprotocol::Optional, "", "http/1.1 101 "),
         (Subprotocol::default(), "", "http/1.1 101 "),
     ] {
-        let broker = start_as(Config { subprotocol, ..Config::default() }).await;
+        let broker = start_with_config(Config { subprotocol, ..Config::default() }).await;
         let answer = head(&mut handshake(&broker, offer).await).await;
         assert!(answer.starts_with(status), "{subprotocol:?}, {offer:?}: {answer}");
     }
@@ -76,23 +76,23 @@ async fn features_of_1_1_work_in_1_1_and_1_2() {
     for version in [Version::V1_1, Version::V1_2] {
         let mut wire = broker.wire().await;
         // Negotiation, heart-beats and a virtual host.
-        wire.say(&format!(
+        wire.send(&format!(
             "CONNECT\naccept-version:{version},9.9\nhost:h\nheart-beat:5000,5000\n\n\0"
         ))
         .await;
-        let connected = wire.hear().await;
+        let connected = wire.receive().await;
         assert_eq!(header(&connected, "version"), Some(version.as_str()));
         assert_eq!(header(&connected, "heart-beat"), Some("5000,5000"));
-        wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
-        wire.say("SEND\ndestination:/queue/a\n\nx\0").await;
-        let message = wire.hear().await;
+        wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
+        wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
+        let message = wire.receive().await;
         let id = |name| header(&message, name).unwrap_or_default();
         let lines = match version {
             Version::V1_1 => format!("subscription:0\nmessage-id:{}\n", id("message-id")),
             Version::V1_0 | Version::V1_2 => format!("id:{}\n", id("ack")),
         };
-        wire.say(&format!("NACK\n{lines}requeue:false\nreceipt:r\n\n\0")).await;
-        assert_eq!(header(&wire.hear().await, "receipt-id"), Some("r"));
+        wire.send(&format!("NACK\n{lines}requeue:false\nreceipt:r\n\n\0")).await;
+        assert_eq!(header(&wire.receive().await, "receipt-id"), Some("r"));
     }
 }
 
@@ -101,14 +101,14 @@ async fn features_of_1_1_work_in_1_1_and_1_2() {
 async fn on_1_2_lines_may_end_with_crlf_and_ack_has_a_header_of_its_own() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
-    wire.ask("SUBSCRIBE\r\nid:0\r\ndestination:/queue/a\r\nack:client\r\nreceipt:r\r\n\r\n\0")
+    wire.request("SUBSCRIBE\r\nid:0\r\ndestination:/queue/a\r\nack:client\r\nreceipt:r\r\n\r\n\0")
         .await;
-    wire.say("SEND\r\ndestination:/queue/a\r\n\r\nx\0").await;
-    let message = wire.hear().await;
+    wire.send("SEND\r\ndestination:/queue/a\r\n\r\nx\0").await;
+    let message = wire.receive().await;
     let ack = header(&message, "ack").unwrap();
-    assert!(wire.ask(&format!("ACK\r\nid:{ack}\r\nreceipt:r\r\n\r\n\0")).await.is_empty());
-    wire.say("ACK\nmessage-id:1\nsubscription:0\n\n\0").await;
-    assert!(wire.hear().await.starts_with("ERROR\n"), "the form of 1.1");
+    assert!(wire.request(&format!("ACK\r\nid:{ack}\r\nreceipt:r\r\n\r\n\0")).await.is_empty());
+    wire.send("ACK\nmessage-id:1\nsubscription:0\n\n\0").await;
+    assert!(wire.receive().await.starts_with("ERROR\n"), "the form of 1.1");
 }
 
 #[tokio::test]
@@ -116,10 +116,10 @@ async fn a_body_has_its_length_and_type() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
-        wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+        wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
         let send = "SEND\ndestination:/topic/a\ncontent-type:text/x\ncontent-length:3\n\nabc\0";
-        wire.say(send).await;
-        let message = wire.hear().await;
+        wire.send(send).await;
+        let message = wire.receive().await;
         assert_eq!(header(&message, "content-length"), Some("3"));
         assert_eq!(header(&message, "content-type"), Some("text/x"));
         assert!(message.ends_with("\n\nabc"), "{message}");
@@ -131,8 +131,8 @@ async fn stomp_opens_a_session_of_every_version() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await;
-        wire.say(&format!("STOMP\naccept-version:{version}\nhost:h\n\n\0")).await;
-        let connected = wire.hear().await;
+        wire.send(&format!("STOMP\naccept-version:{version}\nhost:h\n\n\0")).await;
+        let connected = wire.receive().await;
         assert_eq!(header(&connected, "version"), Some(version.as_str()), "{connected}");
     }
 }
@@ -143,13 +143,13 @@ async fn output_is_flushed_before_the_stream_ends() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
-        wire.say("DISCONNECT\nreceipt:bye\n\n\0").await;
-        assert_eq!(header(&wire.hear().await, "receipt-id"), Some("bye"));
-        wire.ends().await;
+        wire.send("DISCONNECT\nreceipt:bye\n\n\0").await;
+        assert_eq!(header(&wire.receive().await, "receipt-id"), Some("bye"));
+        wire.expect_end().await;
         let mut wire = broker.wire().await.connected(version).await;
-        wire.say("NONSENSE\n\n\0").await;
-        assert!(wire.hear().await.starts_with("ERROR\n"));
-        wire.ends().await;
+        wire.send("NONSENSE\n\n\0").await;
+        assert!(wire.receive().await.starts_with("ERROR\n"));
+        wire.expect_end().await;
     }
 }
 
@@ -161,12 +161,12 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
     for (frame, end) in [(subscribe, "UNSUBSCRIBE\nid:0"), (begin, "ABORT\ntransaction:t")] {
         let mut wire = broker.wire().await.connected(Version::V1_2).await;
         let mut other = broker.wire().await.connected(Version::V1_2).await;
-        wire.ask(frame).await;
-        other.ask(frame).await;
-        wire.say(frame).await;
-        assert!(wire.hear().await.starts_with("ERROR\n"), "twice in one connection");
+        wire.request(frame).await;
+        other.request(frame).await;
+        wire.send(frame).await;
+        assert!(wire.receive().await.starts_with("ERROR\n"), "twice in one connection");
         // In another one nobody minds, and when it has ended it is free.
-        other.ask(&format!("{end}\n\n\0{frame}")).await;
+        other.request(&format!("{end}\n\n\0{frame}")).await;
     }
 }
 
@@ -179,15 +179,15 @@ async fn receipt_implies_that_earlier_frames_took_effect() {
         let mut wire = broker.wire().await.connected(version).await;
         let sends = "SEND\ndestination:/queue/a\n\nx\0".repeat(5);
         let last = "SEND\ndestination:/queue/a\nreceipt:r\n\nlast\0";
-        assert!(wire.ask(&format!("{sends}{last}")).await.is_empty());
+        assert!(wire.request(&format!("{sends}{last}")).await.is_empty());
         // All six are there at once.
-        receiver.say("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0").await;
+        receiver.send("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0").await;
         for _ in 0..5 {
-            assert!(receiver.hear().await.ends_with("\n\nx"));
+            assert!(receiver.receive().await.ends_with("\n\nx"));
         }
-        assert!(receiver.hear().await.ends_with("\n\nlast"));
-        receiver.say("DISCONNECT\n\n\0").await;
-        receiver.ends().await;
+        assert!(receiver.receive().await.ends_with("\n\nlast"));
+        receiver.send("DISCONNECT\n\n\0").await;
+        receiver.expect_end().await;
     }
 }
 
@@ -196,16 +196,16 @@ async fn receipt_implies_that_earlier_frames_took_effect() {
 async fn heart_beats_and_nack_are_tolerated_on_1_0() {
     let broker = start().await;
     let mut wire = broker.wire().await;
-    wire.say("CONNECT\naccept-version:1.0\nheart-beat:5000,5000\n\n\0").await;
-    let connected = wire.hear().await;
+    wire.send("CONNECT\naccept-version:1.0\nheart-beat:5000,5000\n\n\0").await;
+    let connected = wire.receive().await;
     assert_eq!(header(&connected, "version"), Some("1.0"));
     assert_eq!(header(&connected, "heart-beat"), Some("5000,5000"), "the user is told");
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/queue/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
+    let message = wire.receive().await;
     let id = header(&message, "message-id").unwrap();
-    wire.say(&format!("NACK\nmessage-id:{id}\nrequeue:false\nreceipt:r\n\n\0")).await;
-    assert_eq!(header(&wire.hear().await, "receipt-id"), Some("r"));
+    wire.send(&format!("NACK\nmessage-id:{id}\nrequeue:false\nreceipt:r\n\n\0")).await;
+    assert_eq!(header(&wire.receive().await, "receipt-id"), Some("r"));
 }
 
 #[tokio::test]
@@ -213,11 +213,11 @@ async fn every_line_that_is_written_ends_with_lf_alone() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await;
-        wire.say(&format!("CONNECT\r\naccept-version:{version}\r\nhost:h\r\n\r\n\0")).await;
-        assert!(!wire.hear().await.contains('\r'));
-        wire.ask("SUBSCRIBE\r\nid:0\r\ndestination:/topic/a\r\nreceipt:r\r\n\r\n\0").await;
-        wire.say("SEND\r\ndestination:/topic/a\r\nk:v\r\n\r\nx\0").await;
-        assert!(!wire.hear().await.contains('\r'), "{version}");
+        wire.send(&format!("CONNECT\r\naccept-version:{version}\r\nhost:h\r\n\r\n\0")).await;
+        assert!(!wire.receive().await.contains('\r'));
+        wire.request("SUBSCRIBE\r\nid:0\r\ndestination:/topic/a\r\nreceipt:r\r\n\r\n\0").await;
+        wire.send("SEND\r\ndestination:/topic/a\r\nk:v\r\n\r\nx\0").await;
+        assert!(!wire.receive().await.contains('\r'), "{version}");
     }
 }
 
@@ -226,7 +226,7 @@ async fn host_is_optional_on_1_0() {
     let broker = start().await;
     for connect in ["CONNECT\n\n\0", "CONNECT\naccept-version:1.0\n\n\0"] {
         let mut wire = broker.wire().await;
-        wire.say(connect).await;
-        assert_eq!(header(&wire.hear().await, "version"), Some("1.0"));
+        wire.send(connect).await;
+        assert_eq!(header(&wire.receive().await, "version"), Some("1.0"));
     }
 }

@@ -5,19 +5,19 @@ use stomp_proto::destination::Scheme;
 
 use crate::admin::connections;
 use crate::kubemq::start_kubemq;
-use crate::support::{Running, Wire, header, within};
+use crate::support::{TestBroker, Wire, header, within};
 
 const ALL: [Version; 3] = Version::ALL;
 
-async fn start() -> Running {
+async fn start() -> TestBroker {
     start_kubemq(Scheme::Current).await
 }
 
 /// The answer to a CONNECT with these lines.
-async fn answer(broker: &Running, lines: &str) -> (String, Wire) {
+async fn answer(broker: &TestBroker, lines: &str) -> (String, Wire) {
     let mut wire = broker.wire().await;
-    wire.say(&format!("CONNECT\nhost:h\n{lines}\n\0")).await;
-    (wire.hear().await, wire)
+    wire.send(&format!("CONNECT\nhost:h\n{lines}\n\0")).await;
+    (wire.receive().await, wire)
 }
 
 fn negotiated(answer: &str) -> Option<&str> {
@@ -83,19 +83,19 @@ async fn version_mismatch_lists_supported_versions_and_closes() {
     let (answer, wire) = answer(&broker, "accept-version:9.9\n").await;
     assert!(answer.starts_with("ERROR\n"), "{answer}");
     assert_eq!(header(&answer, "version"), Some("1.0,1.1,1.2"));
-    wire.ends().await;
+    wire.expect_end().await;
 }
 
 /// What comes to a subscriber of that version when the lines were sent by one of 1.2: its header lines.
-async fn relayed(broker: &Running, from: Version, to: Version, lines: &str) -> Vec<String> {
+async fn relayed(broker: &TestBroker, from: Version, to: Version, lines: &str) -> Vec<String> {
     let mut receiver = broker.wire().await.connected(to).await;
-    receiver.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+    receiver.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
     let mut sender = broker.wire().await.connected(from).await;
-    sender.ask(&format!("SEND\ndestination:/topic/a\n{lines}receipt:r\n\nx\0")).await;
-    let message = receiver.hear().await;
+    sender.request(&format!("SEND\ndestination:/topic/a\n{lines}receipt:r\n\nx\0")).await;
+    let message = receiver.receive().await;
     assert!(message.starts_with("MESSAGE\n"), "{message}");
     // The session goes on.
-    receiver.ask("SEND\ndestination:/topic/other\nreceipt:r\n\n\0").await;
+    receiver.request("SEND\ndestination:/topic/other\nreceipt:r\n\n\0").await;
     message.lines().map(ToOwned::to_owned).collect()
 }
 
@@ -126,10 +126,10 @@ async fn an_escape_that_the_version_does_not_have_is_fatal() {
         (Version::V1_2, r"a\"),
     ] {
         let mut wire = broker.wire().await.connected(version).await;
-        wire.say(&format!("SEND\ndestination:/topic/a\nk:{value}\n\n\0")).await;
-        let error = wire.hear().await;
+        wire.send(&format!("SEND\ndestination:/topic/a\nk:{value}\n\n\0")).await;
+        let error = wire.receive().await;
         assert!(error.starts_with("ERROR\n"), "{error}");
-        wire.ends().await;
+        wire.expect_end().await;
     }
 }
 
@@ -160,13 +160,13 @@ async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
         let mut receiver = broker.wire().await.connected(version).await;
         let subscribe =
             "SUBSCRIBE\nid:0\ndestination:/topic/a\ndestination:/topic/b\nreceipt:r\n\n\0";
-        receiver.ask(subscribe).await;
+        receiver.request(subscribe).await;
         let lines = "k:1\nother:x\nk:2\nk:1\n";
         let mut sender = broker.wire().await.connected(version).await;
         let send =
             format!("SEND\ndestination:/topic/a\n{lines}destination:/topic/b\nreceipt:r\n\n\0");
-        sender.ask(&send).await;
-        let message = receiver.hear().await;
+        sender.request(&send).await;
+        let message = receiver.receive().await;
         if std::env::var("STOMP_BROKER_AMQP").is_ok() {
             // A header table has one of each name, which is the first.
             assert!(message.contains("\nk:1\n") && !message.contains("\nk:2\n"), "{message}");
@@ -184,11 +184,11 @@ async fn the_handshake_is_never_escaped() {
         for version in ALL {
             let mut wire = broker.wire().await;
             // An escape that no version knows is two characters like any other.
-            wire.say(&format!(
+            wire.send(&format!(
                 "{command}\naccept-version:{version}\nhost:h\na\\tb:a:b\\\nk:\\x\n\n\0"
             ))
             .await;
-            let connected = wire.hear().await;
+            let connected = wire.receive().await;
             assert_eq!(negotiated(&connected), Some(version.as_str()), "{connected}");
             assert!(!connected.contains('\\'), "{connected}");
         }
@@ -201,16 +201,16 @@ async fn from_1_1_on_a_subscribe_needs_an_id() {
     for version in [Version::V1_1, Version::V1_2] {
         for id in ["", "id:\n"] {
             let mut wire = broker.wire().await.connected(version).await;
-            wire.say(&format!("SUBSCRIBE\n{id}destination:/queue/a\n\n\0")).await;
-            let error = wire.hear().await;
+            wire.send(&format!("SUBSCRIBE\n{id}destination:/queue/a\n\n\0")).await;
+            let error = wire.receive().await;
             assert!(error.starts_with("ERROR\n"), "{error}");
             assert_eq!(header(&error, "message"), Some("invalid subscription"));
             assert!(error.ends_with("\n\nid header required"), "{error}");
-            wire.ends().await;
+            wire.expect_end().await;
         }
     }
     let mut wire = broker.wire().await.connected(Version::V1_0).await;
-    wire.ask("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    wire.request("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
 }
 
 /// `subscription` comes from 1.1 on. `ack` comes on 1.2, and is a UUID.
@@ -225,9 +225,9 @@ async fn message_headers_follow_the_version() {
         for mode in ["auto", "client", "client-individual"] {
             let mut wire = broker.wire().await.connected(version).await;
             let subscribe = "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n";
-            wire.ask(&format!("{subscribe}ack:{mode}\n\n\0")).await;
-            wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-            let message = wire.hear().await;
+            wire.request(&format!("{subscribe}ack:{mode}\n\n\0")).await;
+            wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+            let message = wire.receive().await;
             assert_eq!(header(&message, "subscription"), subscription, "{message}");
             let (ack, id) = (header(&message, "ack"), header(&message, "message-id"));
             assert_eq!(ack.is_some(), has_ack, "{version} {mode} {message}");
@@ -254,22 +254,22 @@ async fn ack_works_in_every_version_and_mode() {
         for mode in ["client", "client-individual"] {
             let mut wire = broker.wire().await.connected(version).await;
             let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n";
-            wire.ask(&format!("{subscribe}ack:{mode}\n\n\0")).await;
-            wire.say("SEND\ndestination:/queue/a\n\nx\0").await;
-            let message = wire.hear().await;
-            wire.say(&format!("NACK\n{}\n\0", names(version, &message))).await;
-            let again = wire.hear().await;
+            wire.request(&format!("{subscribe}ack:{mode}\n\n\0")).await;
+            wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
+            let message = wire.receive().await;
+            wire.send(&format!("NACK\n{}\n\0", names(version, &message))).await;
+            let again = wire.receive().await;
             assert_eq!(header(&again, "redelivered"), Some("true"), "NACK is honoured: {again}");
             let ack = format!("ACK\n{}receipt:r\n\n\0", names(version, &again));
-            assert!(wire.ask(&ack).await.is_empty(), "{version} {mode}");
+            assert!(wire.request(&ack).await.is_empty(), "{version} {mode}");
             // It is settled: nothing is left for the next one.
-            wire.say("DISCONNECT\n\n\0").await;
-            wire.ends().await;
+            wire.send("DISCONNECT\n\n\0").await;
+            wire.expect_end().await;
         }
     }
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
-    let none = wire.ask("SEND\ndestination:/topic/none\nreceipt:r\n\n\0").await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    let none = wire.request("SEND\ndestination:/topic/none\nreceipt:r\n\n\0").await;
     assert!(none.is_empty(), "{none:?}");
 }
 
@@ -278,13 +278,13 @@ async fn ack_works_in_every_version_and_mode() {
 async fn ack_on_1_2_requires_the_ack_id() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/queue/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
+    let message = wire.receive().await;
     let id = header(&message, "message-id").unwrap();
-    wire.say(&format!("ACK\nid:{id}\n\n\0")).await;
-    assert!(wire.hear().await.starts_with("ERROR\n"));
-    wire.ends().await;
+    wire.send(&format!("ACK\nid:{id}\n\n\0")).await;
+    assert!(wire.receive().await.starts_with("ERROR\n"));
+    wire.expect_end().await;
 }
 
 #[tokio::test]
@@ -294,19 +294,19 @@ async fn on_1_0_an_ack_names_its_message_on_the_connection() {
     for destination in ["/topic/a", "/topic/b"] {
         let subscribe =
             format!("SUBSCRIBE\ndestination:{destination}\nack:client\nreceipt:r\n\n\0");
-        wire.ask(&subscribe).await;
+        wire.request(&subscribe).await;
     }
     let mut ids = Vec::new();
     for destination in ["/topic/a", "/topic/b", "/topic/a"] {
-        wire.say(&format!("SEND\ndestination:{destination}\n\nx\0")).await;
-        ids.push(header(&wire.hear().await, "message-id").unwrap().to_owned());
+        wire.send(&format!("SEND\ndestination:{destination}\n\nx\0")).await;
+        ids.push(header(&wire.receive().await, "message-id").unwrap().to_owned());
     }
     // Whichever subscription it is of, in any order, and each alone: 1.0 is not cumulative here.
     for id in ids.iter().rev() {
-        wire.ask(&format!("ACK\nmessage-id:{id}\nreceipt:r\n\n\0")).await;
+        wire.request(&format!("ACK\nmessage-id:{id}\nreceipt:r\n\n\0")).await;
     }
-    wire.say(&format!("ACK\nmessage-id:{}\n\n\0", ids[0])).await;
-    assert!(wire.hear().await.starts_with("ERROR\n"), "nothing is pending any more");
+    wire.send(&format!("ACK\nmessage-id:{}\n\n\0", ids[0])).await;
+    assert!(wire.receive().await.starts_with("ERROR\n"), "nothing is pending any more");
 }
 
 #[tokio::test]
@@ -314,21 +314,21 @@ async fn on_1_0_alone_an_unsubscribe_names_a_destination() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
-        wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
-        wire.ask("SUBSCRIBE\nid:1\ndestination:/topic/a\nreceipt:r\n\n\0").await;
-        wire.say("UNSUBSCRIBE\ndestination:/topic/a\nreceipt:u\n\n\0").await;
-        let answer = wire.hear().await;
+        wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+        wire.request("SUBSCRIBE\nid:1\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+        wire.send("UNSUBSCRIBE\ndestination:/topic/a\nreceipt:u\n\n\0").await;
+        let answer = wire.receive().await;
         if version != Version::V1_0 {
             assert!(answer.starts_with("ERROR\n"), "{version} {answer}");
             continue;
         }
         assert_eq!(header(&answer, "receipt-id"), Some("u"));
-        wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-        assert!(wire.hear().await.starts_with("MESSAGE\n"));
+        wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+        assert!(wire.receive().await.starts_with("MESSAGE\n"));
         // The first one ended: the id of the second is still that of a subscription.
-        wire.ask("UNSUBSCRIBE\nid:1\nreceipt:r\n\n\0").await;
-        wire.say("UNSUBSCRIBE\nid:0\n\n\0").await;
-        assert!(wire.hear().await.starts_with("ERROR\n"));
+        wire.request("UNSUBSCRIBE\nid:1\nreceipt:r\n\n\0").await;
+        wire.send("UNSUBSCRIBE\nid:0\n\n\0").await;
+        assert!(wire.receive().await.starts_with("ERROR\n"));
     }
 }
 
@@ -337,11 +337,11 @@ async fn lines_may_end_with_crlf_in_every_version() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await;
-        wire.say(&format!("CONNECT\r\naccept-version:{version}\r\nhost:h\r\n\r\n\0\r\n")).await;
-        assert_eq!(negotiated(&wire.hear().await), Some(version.as_str()));
-        wire.ask("SUBSCRIBE\r\nid:0\r\ndestination:/topic/a\r\nreceipt:r\r\n\r\n\0\r\n").await;
-        wire.say("SEND\r\ndestination:/topic/a\r\nk:v\r\n\r\nx\r\n\0").await;
-        let message = wire.hear().await;
+        wire.send(&format!("CONNECT\r\naccept-version:{version}\r\nhost:h\r\n\r\n\0\r\n")).await;
+        assert_eq!(negotiated(&wire.receive().await), Some(version.as_str()));
+        wire.request("SUBSCRIBE\r\nid:0\r\ndestination:/topic/a\r\nreceipt:r\r\n\r\n\0\r\n").await;
+        wire.send("SEND\r\ndestination:/topic/a\r\nk:v\r\n\r\nx\r\n\0").await;
+        let message = wire.receive().await;
         assert!(message.contains("\nk:v\n") && message.ends_with("\n\nx\r\n"), "{message:?}");
     }
 }
@@ -351,8 +351,8 @@ async fn other_prefixes_of_kubemq_are_unknown_destinations() {
     let broker = start().await;
     for destination in ["/topic-store/a", "/query/a"] {
         let mut wire = broker.wire().await.connected(Version::V1_2).await;
-        wire.say(&format!("SEND\ndestination:{destination}\n\n\0")).await;
-        let error = wire.hear().await;
+        wire.send(&format!("SEND\ndestination:{destination}\n\n\0")).await;
+        let error = wire.receive().await;
         assert_eq!(header(&error, "message"), Some("Unknown destination"), "{error}");
     }
 }

@@ -4,10 +4,10 @@ use stomp_proto::Version;
 use stomp_proto::client::{SendRequest, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::destination::Scheme;
 
-use crate::support::{Running, body, header, start_under};
+use crate::support::{TestBroker, body, header, start_with_scheme};
 
-async fn start() -> Running {
-    start_under(Scheme::Original).await
+async fn start() -> TestBroker {
+    start_with_scheme(Scheme::Original).await
 }
 
 #[tokio::test]
@@ -32,7 +32,7 @@ async fn custom_headers_have_no_effect_and_are_relayed() {
     let send = headers
         .iter()
         .fold(SendRequest::new("/queue/a"), |it, (name, value)| it.header(name, value));
-    peer.client.send(&send.body("hi")).unwrap();
+    peer.session().send(&send.body("hi")).unwrap();
     let message = peer.message().await;
     for (name, value) in headers {
         assert_eq!(message.headers().get(name).as_deref(), Some(value), "{name}");
@@ -55,11 +55,11 @@ async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
         ("/exchange/amq.fanout/k", "/exchange/amq.fanout/any", true),
     ] {
         let subscription = peer.subscribe(SubscribeRequest::new(subscribed)).await;
-        peer.client.send(&SendRequest::new(sent).body("hi")).unwrap();
+        peer.session().send(&SendRequest::new(sent).body("hi")).unwrap();
         if comes {
             assert_eq!(peer.message().await.destination(), sent);
         } else {
-            peer.quiet().await;
+            peer.expect_silence().await;
         }
         peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     }
@@ -74,7 +74,7 @@ async fn a_subscription_to_an_exchange_is_bound_only_by_a_pattern() {
     let mut sender = broker.client().await;
     sender.send("/exchange/amq.fanout/any", "hi").await;
     assert_eq!(with.bodies(1).await, ["hi"]);
-    without.quiet().await;
+    without.expect_silence().await;
 }
 
 /// The broker names the queue, so no two subscriptions share one.
@@ -94,7 +94,7 @@ async fn exchange_subscription_has_its_own_temporary_queue() {
     sender.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     sender.send("/exchange/amq.direct/k", "while it was away").await;
     sender.subscribe(SubscribeRequest::new("/exchange/amq.direct/k")).await;
-    sender.quiet().await;
+    sender.expect_silence().await;
 }
 
 #[tokio::test]
@@ -136,7 +136,7 @@ async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
     // The subscription is of its session.
     receiver.disconnect().await;
     peer.send("/queue/b", "5").await;
-    other.client.subscribe(&SubscribeRequest::new("/queue/b")).unwrap();
+    other.session().subscribe(&SubscribeRequest::new("/queue/b")).unwrap();
     let mut both = other.bodies(2).await;
     both.sort();
     assert_eq!(both, ["5", "5"]);
@@ -187,8 +187,8 @@ async fn other_destination_prefixes_are_refused() {
     let broker = start().await;
     for destination in ["name", "/amq/queue/a", "/reply-queue/a", "/temp-queue/a", "/queue/a%2Fb"] {
         let mut wire = broker.wire().await.connected(Version::V1_2).await;
-        wire.say(&format!("SEND\ndestination:{destination}\nreceipt:s\n\n\0")).await;
-        let error = wire.hear().await;
+        wire.send(&format!("SEND\ndestination:{destination}\nreceipt:s\n\n\0")).await;
+        let error = wire.receive().await;
         assert_eq!(header(&error, "message"), Some("Unknown destination"), "{error}");
         assert_eq!(header(&error, "receipt-id"), Some("s"));
     }

@@ -5,7 +5,7 @@ use stomp_proto::Version;
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 
-use crate::support::{Running, Wire, header, start_as};
+use crate::support::{TestBroker, Wire, header, start_with_config};
 
 const MANUAL: &str = include_str!("../../../../docs/broker.md");
 
@@ -18,7 +18,7 @@ async fn manual_table_matches_each_dialect_and_scheme() {
     for (dialect_name, dialect) in DIALECTS {
         for (scheme_name, scheme) in SCHEMES {
             let config = Config { dialect, scheme, ..Config::default() };
-            let broker = start_as(config).await;
+            let broker = start_with_config(config).await;
             let of_dialect = [
                 without_host(&broker).await,
                 heart_beats(&broker).await,
@@ -46,37 +46,37 @@ fn column(option: &str, value: &str) -> Vec<&'static str> {
     rows.skip(1).map(|mut row| row.nth(index).unwrap()).collect()
 }
 
-async fn connected(broker: &Running, version: Version) -> Wire {
+async fn connected(broker: &TestBroker, version: Version) -> Wire {
     broker.wire().await.connected(version).await
 }
 
 /// What comes behind the frames, a command: a RECEIPT, say.
 async fn command(wire: &mut Wire, frames: &str) -> String {
-    wire.say(frames).await;
-    wire.hear().await.lines().next().unwrap_or_default().to_owned()
+    wire.send(frames).await;
+    wire.receive().await.lines().next().unwrap_or_default().to_owned()
 }
 
 fn passes(command: &str) -> String {
     if command == "ERROR" { "ERROR".into() } else { "accepted".into() }
 }
 
-async fn without_host(broker: &Running) -> String {
+async fn without_host(broker: &TestBroker) -> String {
     let mut wire = broker.wire().await;
     passes(&command(&mut wire, "CONNECT\naccept-version:1.2\n\n\0").await)
 }
 
-async fn heart_beats(broker: &Running) -> String {
+async fn heart_beats(broker: &TestBroker) -> String {
     let mut wire = broker.wire().await;
-    wire.say("CONNECT\nheart-beat:5000,5000\n\n\0").await;
-    let answer = wire.hear().await;
+    wire.send("CONNECT\nheart-beat:5000,5000\n\n\0").await;
+    let answer = wire.receive().await;
     if header(&answer, "heart-beat").is_some() { "negotiated".into() } else { "ignored".into() }
 }
 
-async fn nack(broker: &Running) -> String {
+async fn nack(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+    let message = wire.receive().await;
     let id = header(&message, "message-id").unwrap_or_default();
     match &*command(&mut wire, &format!("NACK\nmessage-id:{id}\n\n\0")).await {
         "MESSAGE" => "redelivers".into(),
@@ -84,21 +84,21 @@ async fn nack(broker: &Running) -> String {
     }
 }
 
-async fn without_id(broker: &Running) -> String {
+async fn without_id(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:r\n\n\0";
-    wire.ask(subscribe).await;
+    wire.request(subscribe).await;
     match &*command(&mut wire, subscribe).await {
         "RECEIPT" => "`auto-1`, `auto-2`".into(),
         other => format!("{other} for the second"),
     }
 }
 
-async fn subscription(broker: &Running) -> String {
+async fn subscription(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+    let message = wire.receive().await;
     if header(&message, "subscription").is_some() {
         "if it has an id".into()
     } else {
@@ -106,11 +106,11 @@ async fn subscription(broker: &Running) -> String {
     }
 }
 
-async fn ack_in_auto(broker: &Running) -> String {
+async fn ack_in_auto(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+    let message = wire.receive().await;
     match header(&message, "ack") {
         None => "none".into(),
         Some(ack) if ack.parse::<uuid::Uuid>().is_ok() => "a UUID".into(),
@@ -118,22 +118,22 @@ async fn ack_in_auto(broker: &Running) -> String {
     }
 }
 
-async fn second_ack(broker: &Running) -> String {
+async fn second_ack(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\nreceipt:r\n\n\0").await;
-    wire.say("SEND\ndestination:/topic/a\n\nx\0").await;
-    let message = wire.hear().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\nreceipt:r\n\n\0").await;
+    wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
+    let message = wire.receive().await;
     let ack = format!("ACK\nid:{}\nreceipt:r\n\n\0", header(&message, "ack").unwrap_or_default());
-    wire.ask(&ack).await;
+    wire.request(&ack).await;
     passes(&command(&mut wire, &ack).await)
 }
 
-async fn blank_body(broker: &Running) -> String {
+async fn blank_body(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
     passes(&command(&mut wire, "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\n\0").await)
 }
 
-async fn plain_name(broker: &Running) -> String {
+async fn plain_name(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
     match &*command(&mut wire, "SEND\ndestination:plain\nreceipt:r\n\n\0").await {
         "RECEIPT" => "`/queue/name`".into(),
@@ -141,24 +141,24 @@ async fn plain_name(broker: &Running) -> String {
     }
 }
 
-async fn reached_from(broker: &Running) -> String {
+async fn reached_from(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
     let send = "SEND\ndestination:/exchange/amq.direct/a\n\nx\0";
     let other = "SEND\ndestination:/queue/a\n\nlast\0";
-    wire.say(&format!("{send}{other}")).await;
-    let message = wire.hear().await;
+    wire.send(&format!("{send}{other}")).await;
+    let message = wire.receive().await;
     if message.ends_with("last") {
         "no".into()
     } else {
-        assert!(wire.hear().await.ends_with("last"));
+        assert!(wire.receive().await.ends_with("last"));
         "yes".into()
     }
 }
 
-async fn durable(broker: &Running) -> String {
+async fn durable(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    wire.ask("SUBSCRIBE\nid:0\ndestination:/queue/b\ndurable:false\nreceipt:r\n\n\0").await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/b\ndurable:false\nreceipt:r\n\n\0").await;
     let mut other = connected(broker, Version::V1_2).await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0";
     match &*command(&mut other, subscribe).await {

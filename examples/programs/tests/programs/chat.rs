@@ -6,9 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use stomp_test::peer::LIMIT;
+use stomp_test::process::Program;
 use tungstenite::{ClientRequestBuilder, Message, WebSocket};
-
-use crate::process::Program;
 
 struct User(WebSocket<TcpStream>);
 

@@ -9,8 +9,9 @@ use stomp_test::peer::{
     CONNECTED, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
     close_as, play, read_frame,
 };
+use stomp_test::process::Program;
 
-use crate::process::{Program, reserve_files, ways_to_leave};
+use crate::limits::{reserve_files, ways_to_leave};
 
 const CLIENTS: [&str; 3] =
     [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];

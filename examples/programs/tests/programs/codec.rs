@@ -1,6 +1,6 @@
 //! The program that decodes one frame; it has no peer.
 
-use crate::process::Program;
+use stomp_test::process::Program;
 
 #[test]
 fn the_codec_prints_the_frame() {

@@ -6,12 +6,11 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::process::Program;
 use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex, split};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-
-use crate::process::Program;
 
 #[expect(dead_code, reason = "the tests replace `main`")]
 #[path = "../../src/bin/gateway.rs"]

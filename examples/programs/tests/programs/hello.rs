@@ -1,6 +1,6 @@
 //! The client without a network, whose output the README prints.
 
-use crate::process::Program;
+use stomp_test::process::Program;
 
 #[test]
 fn hello_prints_the_output_in_the_readme() {

@@ -1,6 +1,6 @@
 //! Runs the programs of the README and the guide.
 
-mod process;
+mod limits;
 
 mod chat;
 mod client;

@@ -2,13 +2,15 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use socket2::SockRef;
 
-use crate::process::{Program, reserve_files};
+use crate::limits::reserve_files;
 use stomp_test::peer::{LIMIT, assert_ended, read_frame};
+use stomp_test::process::Program;
 
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
@@ -89,7 +91,8 @@ fn server_outlasts_too_many_clients() {
     const DESCRIPTORS: usize = 40;
     let _files = reserve_files();
     let path = env!("CARGO_BIN_EXE_server");
-    let program = Program::start_with_descriptors(DESCRIPTORS, path, "127.0.0.1:0");
+    let script = format!(r#"ulimit -n {DESCRIPTORS} && exec "$0" 127.0.0.1:0"#);
+    let mut program = Program::run(Command::new("sh").args(["-c", &script, path]));
     let line = program.line();
     let address = line.strip_prefix("listening on ").expect("an address");
     let connect = || {
@@ -108,7 +111,8 @@ fn server_outlasts_too_many_clients() {
     drop(many);
     assert_eq!(disconnected(waiting).read(&mut [0]).unwrap(), 0);
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0);
-    let stderr = program.kill_and_read_stderr();
+    program.kill();
+    let stderr = program.end().stderr;
     assert!(stderr.starts_with("cannot accept: "), "{stderr}");
 }
 

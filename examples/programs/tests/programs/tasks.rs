@@ -4,8 +4,7 @@ use std::io::{self, Write};
 use std::net::TcpListener;
 
 use stomp_test::peer::{LIMIT, read_frame};
-
-use crate::process::Program;
+use stomp_test::process::Program;
 
 #[test]
 fn task_wakes_an_idle_driver_until_an_error_ends_the_session() {

@@ -2,11 +2,10 @@
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
-use std::process::ChildStdin;
+use std::process::{ChildStdin, Command, Stdio};
 
 use stomp_test::peer::{LIMIT, read_frame};
-
-use crate::process::Program;
+use stomp_test::process::Program;
 
 #[test]
 fn input_lines_and_eof_wake_an_idle_driver() {
@@ -49,7 +48,8 @@ fn an_error_ends_the_program_while_its_thread_waits_for_input() {
 fn start() -> (Program, ChildStdin, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let mut program = Program::start(env!("CARGO_BIN_EXE_threads"), &address);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_threads"));
+    let mut program = Program::run(command.arg(address).stdin(Stdio::piped()));
     let input = program.input();
     let (mut socket, _) = listener.accept().unwrap();
     socket.set_read_timeout(Some(LIMIT)).unwrap();

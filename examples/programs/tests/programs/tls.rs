@@ -7,8 +7,7 @@ use std::process::Command;
 
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use stomp_test::peer::{LIMIT, read_frame};
-
-use crate::process::Program;
+use stomp_test::process::Program;
 
 #[test]
 fn session_ends_with_close_notify() {

@@ -9,8 +9,9 @@ use tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
-use crate::process::{End, Program, ways_to_leave};
+use crate::limits::ways_to_leave;
 use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as};
+use stomp_test::process::{End, Program};
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 const NEWS: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/topic/news\n\nnews\0";
@@ -98,7 +99,7 @@ fn websocket_client_refuses_a_wrong_subprotocol() {
 
 #[test]
 fn websocket_client_ends_whatever_its_broker_does() {
-    let _files = crate::process::reserve_files();
+    let _files = crate::limits::reserve_files();
     for how in ways_to_leave() {
         thread::scope(|scope| {
             for point in SESSION_STAGES {
