@@ -1,4 +1,4 @@
-//! One attack: what the peer does, what has to come of it, and how that is found out.
+//! Describes one case, runs it on its own broker, and checks the result.
 
 use core::any::Any;
 use core::net::SocketAddr;
@@ -8,37 +8,38 @@ use std::panic::catch_unwind;
 use std::sync::{Condvar, Mutex};
 
 use crate::broker::Broker;
-use crate::bystander::Bystander;
-use crate::peer::{CAPITALS, MARKS};
+use crate::bystander::{Bystander, check_new_client};
+use crate::peer::{CREDENTIALS, UPPER_CASE_CREDENTIALS};
 
-/// An attack, and what it has to come to.
+/// One way for a peer to misbehave, and the broker's required reaction.
 #[derive(Debug)]
 pub(crate) struct Attack {
     pub(crate) name: &'static str,
-    /// What the peer does.
-    pub(crate) does: &'static str,
-    /// What comes of it, as `run` sees it.
-    pub(crate) answer: &'static str,
-    /// Why its session was closed, as the log of the broker has it.
+    /// What the peer does. It is printed if the case fails.
+    pub(crate) action: &'static str,
+    /// The outcome that `run` must return.
+    pub(crate) expected: &'static str,
+    /// The start of the close reason or error that the broker must log.
     pub(crate) logged: &'static str,
-    /// What the broker may hold at its peak, itself included, in MiB.
-    pub(crate) ceiling: usize,
-    /// The seconds that something takes to time out, about.
-    pub(crate) waits: u32,
-    /// The rounds of the bystander that have to come through meanwhile, where the broker is kept busy.
-    pub(crate) rounds: usize,
+    /// The limit on the peak resident memory of the broker process.
+    pub(crate) ceiling_mib: usize,
+    /// Roughly how long the case waits for a timeout. It is used only for scheduling.
+    pub(crate) wait_secs: u32,
+    /// The round trips that the [`Bystander`] must complete while the case keeps the broker busy.
+    pub(crate) min_round_trips: usize,
+    /// Acts as the peer, and describes the outcome.
     pub(crate) run: fn(&Target) -> String,
 }
 
-/// Where the queues of the broker are.
+/// Where the broker keeps its queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Queues {
     InMemory,
-    /// In the RabbitMQ that `STOMP_BROKER_AMQP` names.
+    /// In the RabbitMQ server whose URI is in `STOMP_BROKER_AMQP`.
     InRabbitMq,
 }
 
-/// The broker: where it listens, and which process it is.
+/// The addresses and process id of the broker under test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target {
     pub(crate) tcp: SocketAddr,
@@ -46,24 +47,24 @@ pub(crate) struct Target {
     pub(crate) tls: SocketAddr,
     pub(crate) wss: SocketAddr,
     pub(crate) queues: Queues,
-    pub(crate) process: u32,
+    pub(crate) pid: u32,
 }
 
-/// What it came to.
+/// The measurements of a case that passed.
 #[derive(Clone, Debug)]
 pub(crate) struct Measured {
-    /// The broker's peak memory, in MiB; `None`: the system does not tell.
+    /// The broker's peak memory in MiB. Linux only.
     pub(crate) peak: Option<usize>,
-    /// What the bystander sent, got and settled meanwhile.
-    pub(crate) rounds: usize,
-    /// The longest that one round took.
+    /// The number of round trips that the bystander completed.
+    pub(crate) round_trips: usize,
+    /// The duration of its slowest round trip.
     pub(crate) slowest: Duration,
 }
 
-/// The files of an ordinary case: the broker's pipes, the bystander and a few connections.
+/// The open files of an ordinary case: the broker's pipes, the bystander and a few connections.
 const FILES_PER_CASE: usize = 12;
 
-/// What the running cases use together.
+/// The resources that the running cases use together.
 struct Usage {
     slots: usize,
     files: usize,
@@ -80,16 +81,18 @@ fn max_files() -> usize {
 }
 
 impl Attack {
-    /// Runs it, and holds what it came to against what it has to. `crowd` is the number of its
-    /// connections, if there are more than a few.
-    pub(crate) fn run(&self, queues: Queues, crowd: usize) -> Result<Measured, String> {
+    /// Runs the case as soon as enough CPU and files are free. `connections` is the number that it opens,
+    /// or 0 if it opens only a few.
+    pub(crate) fn run(&self, queues: Queues, connections: usize) -> Result<Measured, String> {
         // The cases on RabbitMQ open hundreds of connections each, so they run one at a time. Those that
         // never wait run a few at a time, or they would slow each other down until the broker times out.
         static USED: Mutex<Usage> = Mutex::new(Usage { slots: 0, files: 0 });
         static FINISHED: Condvar = Condvar::new();
         const SLOTS: usize = 4;
-        let slots = if queues == Queues::InRabbitMq { SLOTS } else { usize::from(self.waits == 0) };
-        let (files, max_files) = (FILES_PER_CASE + crowd, max_files());
+        let slots =
+            if queues == Queues::InRabbitMq { SLOTS } else { usize::from(self.wait_secs == 0) };
+        let files = FILES_PER_CASE + connections;
+        let max_files = max_files();
         let is_full = |used: &mut Usage| {
             used.slots + slots > SLOTS || (used.files > 0 && used.files + files > max_files)
         };
@@ -97,7 +100,7 @@ impl Attack {
         used.slots += slots;
         used.files += files;
         drop(used);
-        let result = caught(|| self.measure(queues)).and_then(|measured| measured);
+        let result = catch_panic(|| self.measure(queues)).and_then(|measured| measured);
         let mut used = USED.lock().unwrap();
         used.slots -= slots;
         used.files -= files;
@@ -109,39 +112,39 @@ impl Attack {
         let broker = Broker::start(queues);
         let target = broker.target;
         let bystander = Bystander::start(target);
-        let came_to = caught(|| (self.run)(&target));
-        let bystander = bystander.end();
-        let newcomer = caught(|| Bystander::come_and_go(target));
+        let outcome = catch_panic(|| (self.run)(&target));
+        let bystander = bystander.stop();
+        let new_client = catch_panic(|| check_new_client(target));
         let reason = format!("={}", self.logged);
-        let is_logged = came_to.is_err() || broker.wait_for_log(&reason);
+        let is_logged = outcome.is_err() || broker.wait_for_log(&reason);
         let peak = target.peak_memory();
         let log = broker.kill();
-        let came_to = came_to?;
-        let seen = bystander.map_err(|error| format!("the bystander: {error}"))?;
-        newcomer.map_err(|error| format!("a newcomer: {error}"))?;
-        if came_to != self.answer {
-            return Err(format!("came to: {came_to}\n  instead of: {}", self.answer));
+        let outcome = outcome?;
+        let report = bystander.map_err(|error| format!("the bystander failed: {error}"))?;
+        new_client.map_err(|error| format!("a new client failed: {error}"))?;
+        if outcome != self.expected {
+            return Err(format!("unexpected outcome: {outcome}\n  expected: {}", self.expected));
         }
         if !is_logged {
             return Err(format!("no {reason:?} in the log:\n{}", tail(&log)));
         }
-        for mark in MARKS.into_iter().chain(CAPITALS) {
-            if let Some(line) = log.lines().find(|line| line.contains(mark)) {
+        for credential in CREDENTIALS.into_iter().chain(UPPER_CASE_CREDENTIALS) {
+            if let Some(line) = log.lines().find(|line| line.contains(credential)) {
                 return Err(format!("a credential is in the log: {line}"));
             }
         }
         if let Some(peak) = peak
-            && peak > self.ceiling
+            && peak > self.ceiling_mib
         {
-            return Err(format!("held {peak} MiB and may hold {}", self.ceiling));
+            return Err(format!("peak memory of {peak} MiB exceeds {} MiB", self.ceiling_mib));
         }
-        if seen.rounds < self.rounds {
+        if report.round_trips < self.min_round_trips {
             return Err(format!(
-                "the bystander had {} rounds, and not {}",
-                seen.rounds, self.rounds
+                "the bystander completed {} round trips, fewer than {}",
+                report.round_trips, self.min_round_trips
             ));
         }
-        Ok(Measured { peak, rounds: seen.rounds, slowest: seen.slowest })
+        Ok(Measured { peak, round_trips: report.round_trips, slowest: report.slowest })
     }
 }
 
@@ -150,13 +153,20 @@ pub(crate) fn repetitions(full: usize) -> usize {
     stomp_test::quick_or_full(full / 5, full)
 }
 
-/// What a panic says becomes an error.
-pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
-    catch_unwind(AssertUnwindSafe(run)).map_err(|panic| said(&*panic))
+/// Joins the distinct outcomes of several connections. If they all agree, that is one outcome.
+pub(crate) fn distinct(outcomes: impl Iterator<Item = String>) -> String {
+    let mut all: Vec<_> = outcomes.collect();
+    all.sort();
+    all.dedup();
+    all.join(", or ")
 }
 
-/// What a panic says.
-pub(crate) fn said(panic: &(dyn Any + Send)) -> String {
+/// Runs a function, and returns the message of its panic as an error.
+pub(crate) fn catch_panic<R>(run: impl FnOnce() -> R) -> Result<R, String> {
+    catch_unwind(AssertUnwindSafe(run)).map_err(|panic| panic_message(&*panic))
+}
+
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }

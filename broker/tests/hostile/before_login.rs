@@ -1,107 +1,99 @@
-//! Before CONNECT: nobody has said who it is, and nobody gets far.
+//! Oversized and invalid input before CONNECT, where the limits are lowest.
 
 use crate::attack::{Attack, Target};
-use crate::peer::{MARKS, Peer};
+use crate::peer::{PASSCODE, Peer};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "line-endings-before-login",
-        does: "1,000,000 line ends",
-        answer: "ERROR malformed frame",
+        action: "1,000,000 line endings",
+        expected: "ERROR malformed frame",
         logged: "protocol error: more than 64 line endings before the handshake",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tcp);
             peer.flood(&[b'\n'; 1_000_000]);
-            peer.ending()
+            peer.read_to_end()
         },
     },
     Attack {
         name: "endless-command",
-        does: "a command that does not end",
-        answer: "ERROR unknown command; cut off",
+        action: "a command that does not end",
+        expected: "ERROR unknown command; cut off",
         logged: "protocol error: unknown command at byte 8 of its line (stream offset 7)",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| endless(target, "", "CONNECT"),
     },
     Attack {
         name: "endless-header-before-login",
-        does: "CONNECT with a `passcode` that does not end",
-        answer: "ERROR head too large; cut off",
+        action: "CONNECT with a `passcode` that does not end",
+        expected: "ERROR head too large; cut off",
         logged: "protocol error: head exceeds 16384 bytes in header line 1 (passcode) (stream offset 16384)",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
-        run: |target| endless(target, "CONNECT\npasscode:", MARKS[1]),
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
+        run: |target| endless(target, "CONNECT\npasscode:", PASSCODE),
     },
     Attack {
         name: "endless-headers-before-login",
-        does: "CONNECT with header lines that do not end",
-        answer: "ERROR head too large; cut off",
+        action: "CONNECT with header lines that do not end",
+        expected: "ERROR head too large; cut off",
         logged: "protocol error: more than 128 header lines",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
-        run: |target| endless(target, "CONNECT\n", &format!("passcode:{}\n", MARKS[1])),
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
+        run: |target| endless(target, "CONNECT\n", &format!("passcode:{PASSCODE}\n")),
     },
     Attack {
         name: "endless-body-before-login",
-        does: "CONNECT that announces a gigabyte, and then a body that does not end",
-        answer: "ERROR body too large; cut off",
+        action: "CONNECT that announces a gigabyte, and then a body that does not end",
+        expected: "ERROR body too large; cut off",
         logged: "protocol error: body exceeds 16384 bytes",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| {
-            let head = format!("CONNECT\npasscode:{}\ncontent-length:1073741824\n\n", MARKS[1]);
+            let head = format!("CONNECT\npasscode:{PASSCODE}\ncontent-length:1073741824\n\n");
             endless(target, &head, "body")
         },
     },
     Attack {
         name: "send-before-login",
-        does: "SEND of a gigabyte in the place of CONNECT",
-        answer: "ERROR not connected; cut off",
+        action: "SEND of a gigabyte instead of CONNECT",
+        expected: "ERROR not connected; cut off",
         logged: "protocol error: SEND before CONNECT",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tcp);
-            peer.say("SEND\n");
-            // It is not waited for more than that.
-            peer.await_answer();
-            peer.flood_on(&b"content-length:1073741824\n".repeat(8192))
+            peer.send("SEND\n");
+            // The command alone must cause the ERROR.
+            peer.wait_for_data();
+            peer.flood_until_closed(&b"content-length:1073741824\n".repeat(8192))
         },
     },
     Attack {
         name: "http",
-        does: "an HTTP request, headers without end",
-        answer: "end of stream; cut off",
+        action: "an HTTP request with endless headers",
+        expected: "end of stream; cut off",
         logged: "protocol error: peer speaks HTTP, not STOMP",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| {
-            endless(target, "GET / HTTP/1.1\r\n", &format!("Authorization: {}\r\n", MARKS[1]))
+            endless(target, "GET / HTTP/1.1\r\n", &format!("Authorization: {PASSCODE}\r\n"))
         },
     },
 ];
 
-/// What a connection comes to that starts so, and goes on for as long as it is let.
-fn endless(target: &Target, start: &str, over_and_over: &str) -> String {
+/// Sends `start`, and then `repeated` until the broker closes the connection.
+fn endless(target: &Target, start: &str, repeated: &str) -> String {
     let mut peer = Peer::open(target.tcp);
-    peer.say(start);
-    peer.flood_on(over_and_over.repeat(8192).as_bytes())
-}
-
-/// What all of them came to.
-pub(crate) fn common(endings: impl Iterator<Item = String>) -> String {
-    let mut all: Vec<_> = endings.collect();
-    all.sort();
-    all.dedup();
-    all.join(", or ")
+    peer.send(start);
+    peer.flood_until_closed(repeated.repeat(8192).as_bytes())
 }

@@ -35,7 +35,7 @@ impl Broker {
         }
         let program = Program::run(&mut command);
         let [tcp, ws, tls, wss] = ["tcp", "ws", "tls", "wss"].map(|scheme| program.address(scheme));
-        let target = Target { tcp, ws, tls, wss, queues, process: program.id() };
+        let target = Target { tcp, ws, tls, wss, queues, pid: program.id() };
         Self { program, target }
     }
 
@@ -82,7 +82,7 @@ impl Target {
 
     /// Returns the broker's number of threads. Linux only.
     pub(crate) fn threads(&self) -> usize {
-        fs::read_dir(format!("/proc/{}/task", self.process)).unwrap().count()
+        fs::read_dir(format!("/proc/{}/task", self.pid)).unwrap().count()
     }
 
     /// Reads a field of `/proc/PID/status`, and rounds it up.
@@ -90,7 +90,7 @@ impl Target {
         if !cfg!(target_os = "linux") {
             return None;
         }
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process)).unwrap();
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap();
         let value = status.lines().find_map(|line| line.strip_prefix(field));
         let value = value.expect("the broker has exited");
         let kib: usize = value.trim().trim_end_matches(" kB").parse().unwrap();

@@ -1,31 +1,32 @@
-//! Credentials, wherever a client may write them: in no answer, and in no line of the log.
+//! Puts credentials in every part of a frame. They must not appear in a reply or in the log.
 //!
-//! All that an attacker reads is searched for them, and so is the log of every attack.
+//! `Peer` searches every reply for them, and `Attack` searches the log.
 //!
-//! What is told, to the sender alone, and so is not tried: a word of up to 16 capitals where a command is to
-//! be, as RabbitMQ tells it, because nobody can say whether that is a command that there is not or a passcode
-//! that looks like one; and what a refusal is about, a `destination`, `id` or `transaction` that is not there.
-//! Everywhere else, capitals are tried as well.
+//! Two positions are left out, because an ERROR may quote them to the sender:
+//!
+//! * an unknown command of up to 16 upper-case letters, which RabbitMQ also quotes, and which cannot be
+//!   told apart from a passcode;
+//! * the unknown `destination`, `id` or `transaction` that causes the ERROR.
 
 use crate::attack::{Attack, Target};
-use crate::peer::{CAPITALS, MARKS, Peer, connect};
+use crate::peer::{CREDENTIALS, Peer, UPPER_CASE_CREDENTIALS, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[Attack {
     name: "credentials",
-    does: "its credentials in good and bad CONNECT, and wherever else a client may write them",
-    answer: "an ERROR to each that is bad, a credential in none",
+    action: "sends credentials in valid and invalid CONNECT frames, and in other frames",
+    expected: "each invalid frame gets an ERROR without credentials",
     logged: "protocol error: header line",
-    ceiling: 32,
-    waits: 0,
-    rounds: 0,
+    ceiling_mib: 32,
+    wait_secs: 0,
+    min_round_trips: 0,
     run: credentials,
 }];
 
-/// What stands for the credentials.
+/// The placeholder that is replaced by each credential.
 const SECRET: &str = "SECRET";
 
-/// What is said instead of CONNECT, and how it ends.
-const BEFORE: &[(&str, &str)] = &[
+/// The first input of a connection, and its outcome.
+const BEFORE_LOGIN: &[(&str, &str)] = &[
     ("CONNECT\naccept-version:9\npasscode:SECRET\nlogin:SECRET\n\n\0", "ERROR unsupported version"),
     ("CONNECT\naccept-version:SECRET\n\n\0", "ERROR unsupported version"),
     ("CONNECT\naccept-version:1.2\nheart-beat:SECRET\n\n\0", "ERROR invalid heart-beat"),
@@ -45,8 +46,8 @@ const BEFORE: &[(&str, &str)] = &[
     ("STOMP\naccept-version:1.1\nlogin:SECRET\npasscode:SECRET\n\n\0", "end of stream"),
 ];
 
-/// What is said behind CONNECT, and how that ends.
-const BEHIND: &[(&str, &str)] = &[
+/// Input after a login, and its outcome.
+const AFTER_LOGIN: &[(&str, &str)] = &[
     ("CONNECT\nlogin:SECRET\npasscode:SECRET\n\n\0", "ERROR already connected"),
     ("STOMP\npasscode:SECRET\n\nSECRET\0", "ERROR malformed frame"),
     ("passcode:SECRET\n\n\0", "ERROR unknown command"),
@@ -75,40 +76,40 @@ const BEHIND: &[(&str, &str)] = &[
     ("DISCONNECT\npasscode:SECRET\n\n\0", "end of stream"),
 ];
 
-/// What is said where a command is to be, in anything but capitals.
+/// Input with a credential as its command. Only lower-case credentials are tried here.
 const AS_COMMAND: &[(&str, &str)] = &[
     ("SECRET\npasscode:SECRET\n\n\0", "ERROR unknown command"),
     ("SENDSECRET\n\n\0", "ERROR unknown command"),
 ];
 
 fn credentials(target: &Target) -> String {
-    let behind = |bytes: &str, mark: &str, expected: &str| {
+    let check_after_login = |bytes: &str, credential: &str, expected: &str| {
         for version in ["1.1", "1.2"] {
-            check(Peer::login_on(target.tcp, version), bytes, mark, expected);
+            check(Peer::login_with_version(target.tcp, version), bytes, credential, expected);
         }
     };
-    for mark in MARKS.into_iter().chain(CAPITALS) {
-        for (bytes, expected) in BEFORE {
-            check(Peer::open(target.tcp), bytes, mark, expected);
+    for credential in CREDENTIALS.into_iter().chain(UPPER_CASE_CREDENTIALS) {
+        for (bytes, expected) in BEFORE_LOGIN {
+            check(Peer::open(target.tcp), bytes, credential, expected);
         }
-        for (bytes, expected) in BEHIND {
-            behind(bytes, mark, expected);
+        for (bytes, expected) in AFTER_LOGIN {
+            check_after_login(bytes, credential, expected);
         }
     }
-    for mark in MARKS {
+    for credential in CREDENTIALS {
         for (bytes, expected) in AS_COMMAND {
-            behind(bytes, mark, expected);
+            check_after_login(bytes, credential, expected);
         }
-        // With neither end of the line nor of the frame, for as long as it may take.
+        // A NUL ends this CONNECT in the middle of a header line, and the stream stays open.
         let mut peer = Peer::open(target.tcp);
-        peer.say(connect("1.2").replace("\n\n\0", "\npasscode:\0"));
-        assert_eq!(peer.ending(), "ERROR malformed frame");
+        peer.send(connect("1.2").replace("\n\n\0", "\npasscode:\0"));
+        assert_eq!(peer.read_to_end(), "ERROR malformed frame");
     }
-    "an ERROR to each that is bad, a credential in none".into()
+    "each invalid frame gets an ERROR without credentials".into()
 }
 
-fn check(mut peer: Peer, bytes: &str, mark: &str, expected: &str) {
-    peer.say(bytes.replace(SECRET, mark));
+fn check(mut peer: Peer, bytes: &str, credential: &str, expected: &str) {
+    peer.send(bytes.replace(SECRET, credential));
     peer.half_close();
-    assert_eq!(peer.ending(), expected, "{bytes:?}");
+    assert_eq!(peer.read_to_end(), expected, "{bytes:?}");
 }

@@ -1,106 +1,105 @@
-//! Behind CONNECT: frames that are too long in every way that there is.
+//! Frames after CONNECT that exceed each of the size limits.
 
-use crate::attack::{Attack, Target};
-use crate::before_login::common;
-use crate::peer::{MARKS, Peer};
+use crate::attack::{Attack, Target, distinct};
+use crate::peer::{PASSCODE, Peer};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "gigabyte-announced",
-        does: "SEND with `content-length:1073741824`, and then its bytes",
-        answer: "ERROR body too large; cut off",
+        action: "SEND with `content-length:1073741824`, and then its bytes",
+        expected: "ERROR body too large; cut off",
         logged: "protocol error: body exceeds 16777216 bytes",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| {
-            let head = format!("{SEND}passcode:{}\ncontent-length:1073741824\n\n", MARKS[1]);
+            let head = format!("{SEND}passcode:{PASSCODE}\ncontent-length:1073741824\n\n");
             endless(target, &head, "body")
         },
     },
     Attack {
         name: "endless-body",
-        does: "SEND without `content-length`, and a body that does not end",
-        answer: "ERROR body too large; cut off",
+        action: "SEND without `content-length`, and a body that does not end",
+        expected: "ERROR body too large; cut off",
         logged: "protocol error: body exceeds 16777216 bytes",
-        ceiling: 64,
-        waits: 5,
-        rounds: 0,
-        run: |target| endless(target, &format!("{SEND}\n"), MARKS[1]),
+        ceiling_mib: 64,
+        wait_secs: 5,
+        min_round_trips: 0,
+        run: |target| endless(target, &format!("{SEND}\n")),
     },
     Attack {
         name: "endless-header",
-        does: "SEND with a header line that does not end",
-        answer: "ERROR head too large; cut off",
+        action: "SEND with a header line that does not end",
+        expected: "ERROR head too large; cut off",
         logged: "protocol error: head exceeds 65536 bytes",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
-        run: |target| endless(target, &format!("{SEND}passcode:"), MARKS[1]),
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
+        run: |target| endless(target, &format!("{SEND}passcode:")),
     },
     Attack {
         name: "million-headers",
-        does: "SEND with 1,000,000 header lines",
-        answer: "ERROR head too large",
+        action: "SEND with 1,000,000 header lines",
+        expected: "ERROR head too large",
         logged: "protocol error: more than 128 header lines",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
-            peer.say(SEND);
+            peer.send(SEND);
             peer.flood(&b"passcode:markedpasscode\n".repeat(1_000_000));
-            peer.ending()
+            peer.read_to_end()
         },
     },
     Attack {
         name: "bad-command",
-        does: "a command that there is not, and does not end",
-        answer: "ERROR unknown command; cut off",
+        action: "an unknown command that does not end",
+        expected: "ERROR unknown command; cut off",
         logged: "protocol error: unknown command",
-        ceiling: 32,
-        waits: 5,
-        rounds: 0,
-        run: |target| endless(target, "SUBSCRIBER", "markedpasscode"),
+        ceiling_mib: 32,
+        wait_secs: 5,
+        min_round_trips: 0,
+        run: |target| endless(target, "SUBSCRIBER", PASSCODE),
     },
     Attack {
         name: "line-endings-and-nuls",
-        does: "1,000,000 line ends and 1,000,000 NULs between two frames",
-        answer: "nothing but the RECEIPT of the second",
+        action: "1,000,000 line endings and 1,000,000 NULs between two frames",
+        expected: "only the RECEIPT of the second frame",
         logged: "peer closed the connection",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
             peer.flood(&[b'\n'; 1_000_000]);
             peer.flood(&[0; 1_000_000]);
-            peer.say("BEGIN\ntransaction:t\nreceipt:r\n\n\0");
+            peer.send("BEGIN\ntransaction:t\nreceipt:r\n\n\0");
             assert_eq!(peer.text(), "RECEIPT\nreceipt-id:r\n\n");
             peer.half_close();
-            assert_eq!(peer.ending(), "end of stream");
-            "nothing but the RECEIPT of the second".into()
+            assert_eq!(peer.read_to_end(), "end of stream");
+            "only the RECEIPT of the second frame".into()
         },
     },
     Attack {
         name: "incomplete-frame",
-        does: "on 8 connections SEND of 16 MiB but for the last byte, and ends its stream",
-        answer: "ERROR malformed frame",
+        action: "ends 8 connections, each one byte before the end of a SEND of 16 MiB",
+        expected: "ERROR malformed frame",
         logged: "protocol error: stream ended inside a frame",
-        // All of them are held at a time, and there is room for half as much again.
-        ceiling: 8 * 24 + 16,
-        waits: 0,
-        rounds: 0,
+        // All eight bodies are buffered at once, and each buffer may have 50 % spare capacity.
+        ceiling_mib: 8 * 24 + 16,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let body = vec![b'x'; (16 << 20) - 1];
             let mut peers: Vec<_> = (0..8).map(|_| Peer::login(target.tcp)).collect();
             for peer in &mut peers {
-                peer.say(format!("{SEND}content-length:16777216\n\n"));
-                peer.say(&body);
+                peer.send(format!("{SEND}content-length:16777216\n\n"));
+                peer.send(&body);
             }
-            common(peers.iter_mut().map(|peer| {
+            distinct(peers.iter_mut().map(|peer| {
                 peer.half_close();
-                peer.ending()
+                peer.read_to_end()
             }))
         },
     },
@@ -108,9 +107,9 @@ pub(crate) const ATTACKS: &[Attack] = &[
 
 const SEND: &str = "SEND\ndestination:/queue/a\n";
 
-/// What a session comes to in which that is sent, for as long as it is let.
-fn endless(target: &Target, start: &str, over_and_over: &str) -> String {
+/// Logs in and sends `start`, and then `repeated` until the broker closes the connection.
+fn endless(target: &Target, start: &str, repeated: &str) -> String {
     let mut peer = Peer::login(target.tcp);
-    peer.say(start);
-    peer.flood_on(over_and_over.repeat(8192).as_bytes())
+    peer.send(start);
+    peer.flood_until_closed(repeated.repeat(8192).as_bytes())
 }

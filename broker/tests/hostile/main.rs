@@ -60,30 +60,31 @@ fn main() -> ExitCode {
         .or_else(|| env::var("RUST_TEST_THREADS").ok()?.parse().ok())
         .or(Some(THREADS));
     let mut in_memory: Vec<_> = all.into_iter().flatten().collect();
-    in_memory.sort_by_key(|attack| Reverse(attack.waits));
+    // Start the longest waits first, so that they overlap with the other cases.
+    in_memory.sort_by_key(|attack| Reverse(attack.wait_secs));
     let in_memory =
-        in_memory.into_iter().map(|it| trial(it, Queues::InMemory, 0, arguments.nocapture));
+        in_memory.into_iter().map(|attack| trial(attack, Queues::InMemory, 0, arguments.nocapture));
     let crowds = [(crowds::ATTACKS, crowds::SIZE), (senders::ATTACKS, senders::SIZE)];
     let crowds = crowds.into_iter().flat_map(|(attacks, size)| {
-        attacks.iter().map(move |it| trial(it, Queues::InMemory, size, arguments.nocapture))
+        attacks.iter().map(move |attack| trial(attack, Queues::InMemory, size, arguments.nocapture))
     });
-    let in_rabbitmq = amqp::ATTACKS.iter().map(|it| {
-        trial(it, Queues::InRabbitMq, 0, arguments.nocapture)
+    let in_rabbitmq = amqp::ATTACKS.iter().map(|attack| {
+        trial(attack, Queues::InRabbitMq, 0, arguments.nocapture)
             .with_ignored_flag(env::var_os("STOMP_BROKER_AMQP").is_none())
     });
     libtest_mimic::run(&arguments, crowds.chain(in_memory).chain(in_rabbitmq).collect()).exit_code()
 }
 
-fn trial(attack: &'static Attack, queues: Queues, crowd: usize, is_verbose: bool) -> Trial {
-    let Attack { name, does, ceiling, .. } = attack;
+fn trial(attack: &'static Attack, queues: Queues, connections: usize, is_verbose: bool) -> Trial {
+    let Attack { name, action, ceiling_mib, .. } = attack;
     Trial::test(*name, move || {
-        let Measured { peak, rounds, slowest } =
-            attack.run(queues, crowd).map_err(|error| format!("{does}: {error}"))?;
+        let Measured { peak, round_trips, slowest } =
+            attack.run(queues, connections).map_err(|error| format!("{action}: {error}"))?;
         if is_verbose {
             let peak = peak.map_or("?".into(), |peak| peak.to_string());
             writeln!(
                 stdout(),
-                "{name}: {peak} of {ceiling} MiB; {rounds} round trips, slowest {slowest:.0?}"
+                "{name}: {peak} of {ceiling_mib} MiB; {round_trips} round trips, slowest {slowest:.0?}"
             )?;
         }
         Ok(())

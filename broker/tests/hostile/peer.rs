@@ -1,4 +1,4 @@
-//! A connection: raw bytes out, raw bytes in.
+//! A blocking connection that writes arbitrary bytes, and checks all input for leaked credentials.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -7,39 +7,38 @@ use std::net::{Shutdown, TcpStream};
 use std::thread;
 use std::time::Instant;
 
-use crate::attack::{Queues, Target, caught};
+use crate::attack::{Queues, Target, catch_panic};
 
-/// Who the attackers say they are, and what nobody may ever see again.
-pub(crate) const MARKS: [&str; 2] = ["markedlogin", "markedpasscode"];
-/// The same, of those that look like a command.
-pub(crate) const CAPITALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASSCODE"];
-/// How long anything may take that is to happen.
+pub(crate) const PASSCODE: &str = "markedpasscode";
+/// The login and passcode of every peer. They must not appear in replies or logs.
+pub(crate) const CREDENTIALS: [&str; 2] = ["markedlogin", PASSCODE];
+/// Credentials that look like a STOMP command.
+pub(crate) const UPPER_CASE_CREDENTIALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASSCODE"];
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long nothing may be taken until it counts as not being taken any more.
+/// A write that blocks this long counts as stalled.
 const STALL: Duration = Duration::from_secs(5);
-/// A flood counts as stalled after `PAUSES` blocked writes of this length, between which the broker has
-/// answered another connection.
+/// [`Peer::flood_until_stalled`] gives up after `PAUSES` consecutive writes that each block this long.
 const PAUSE: Duration = Duration::from_millis(400);
 const PAUSES: u32 = 5;
-const PIECE: usize = 64 << 10;
+const WRITE_LEN: usize = 64 << 10;
 
 pub(crate) struct Peer {
     stream: TcpStream,
-    /// What came, and how much of it was taken as frames.
     inbox: Vec<u8>,
+    /// The number of bytes at the start of `inbox` that were already returned.
     taken: usize,
-    /// The last frame that came before the end.
+    /// The latest frame that was skipped while reading to the end of the stream.
     last: Option<Vec<u8>>,
 }
 
-/// What became of a flood.
+/// The result of writing a large amount of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flood {
-    /// All of it was taken.
-    Taken,
-    /// The connection was closed meanwhile.
-    Cut,
-    /// Nothing more was taken after so many bytes.
+    /// All bytes were written.
+    Accepted,
+    /// The broker closed the connection.
+    Closed,
+    /// The broker stopped reading after this many bytes.
     Stalled(usize),
 }
 
@@ -52,14 +51,14 @@ impl Peer {
         Self { stream, inbox: Vec::new(), taken: 0, last: None }
     }
 
-    /// One that the broker lets in, on STOMP 1.2.
-    pub(crate) fn join(target: Target) -> Self {
+    /// Logs in with STOMP 1.2, in a way that the broker's backend accepts.
+    pub(crate) fn login_for_backend(target: Target) -> Self {
         match target.queues {
             Queues::InMemory => Self::login(target.tcp),
-            // A RabbitMQ does not know the attackers, and whoever does not log in is the user of the URI.
+            // RabbitMQ does not know `CREDENTIALS`. A client without a login acts as the user in the URI.
             Queues::InRabbitMq => {
                 let mut peer = Self::open(target.tcp);
-                peer.say("CONNECT\naccept-version:1.2\nhost:/\n\n\0");
+                peer.send("CONNECT\naccept-version:1.2\nhost:/\n\n\0");
                 let connected = peer.text();
                 assert!(connected.starts_with("CONNECTED\n"), "{connected}");
                 peer
@@ -67,38 +66,39 @@ impl Peer {
         }
     }
 
-    /// One that is connected, on STOMP 1.2.
+    /// Logs in with STOMP 1.2 and [`CREDENTIALS`].
     pub(crate) fn login(address: SocketAddr) -> Self {
-        Self::login_on(address, "1.2")
+        Self::login_with_version(address, "1.2")
     }
 
-    pub(crate) fn login_on(address: SocketAddr, version: &str) -> Self {
+    pub(crate) fn login_with_version(address: SocketAddr, version: &str) -> Self {
         let mut peer = Self::open(address);
-        peer.say(connect(version));
+        peer.send(connect(version));
         let connected = peer.text();
         assert!(connected.starts_with("CONNECTED\n"), "{connected}");
         peer
     }
 
-    /// Writes what is taken for sure.
-    pub(crate) fn say(&mut self, bytes: impl AsRef<[u8]>) {
-        self.stream.write_all(bytes.as_ref()).expect("not taken");
+    /// Writes bytes, all of which the broker must accept.
+    pub(crate) fn send(&mut self, bytes: impl AsRef<[u8]>) {
+        self.stream.write_all(bytes.as_ref()).expect("the write failed");
     }
 
-    /// Writes as much of it as is taken.
+    /// Writes as many of the bytes as the broker accepts.
     pub(crate) fn flood(&mut self, bytes: &[u8]) -> Flood {
         self.stream.set_write_timeout(Some(STALL)).unwrap();
-        let flood = self.write_on(bytes, |_| true);
+        let flood = self.write_until(bytes, |_| true);
         self.stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         flood
     }
 
-    /// The same, and what is not taken is not for want of time: meanwhile another connection is answered
-    /// again and again.
-    pub(crate) fn flood_beside(&mut self, other: &mut Self, bytes: &[u8]) -> Flood {
+    /// Like [`flood`](Self::flood), but detects a stall sooner. Between blocked writes the broker must
+    /// answer `other`, which shows that it has stopped reading and is not merely slow.
+    pub(crate) fn flood_until_stalled(&mut self, other: &mut Self, bytes: &[u8]) -> Flood {
         self.stream.set_write_timeout(Some(PAUSE)).unwrap();
-        let (mut rest, mut pauses) = (bytes.len(), 0);
-        let flood = self.write_on(bytes, |left| {
+        let mut rest = bytes.len();
+        let mut pauses = 0;
+        let flood = self.write_until(bytes, |left| {
             pauses = if left < rest { 1 } else { pauses + 1 };
             rest = left;
             assert_eq!(other.sync(), [""; 0]);
@@ -108,38 +108,38 @@ impl Peer {
         flood
     }
 
-    /// Writes until so much is left that `gives_up`.
-    fn write_on(&mut self, bytes: &[u8], mut gives_up: impl FnMut(usize) -> bool) -> Flood {
+    /// Writes the bytes. After each blocked write, it calls `gives_up` with the number of bytes left.
+    fn write_until(&mut self, bytes: &[u8], mut gives_up: impl FnMut(usize) -> bool) -> Flood {
         let mut rest = bytes;
         while !rest.is_empty() {
-            match self.stream.write(&rest[..rest.len().min(PIECE)]) {
+            match self.stream.write(&rest[..rest.len().min(WRITE_LEN)]) {
                 Ok(count) => rest = &rest[count..],
                 Err(error) if is_timeout(error.kind()) => {
                     if gives_up(rest.len()) {
                         return Flood::Stalled(bytes.len() - rest.len());
                     }
                 }
-                Err(_) => return Flood::Cut,
+                Err(_) => return Flood::Closed,
             }
         }
-        Flood::Taken
+        Flood::Accepted
     }
 
-    /// Writes what will be taken if it reads.
-    pub(crate) fn say_meanwhile(&mut self, bytes: Vec<u8>, read: impl FnOnce(&mut Self)) {
+    /// Writes the bytes on another thread while `read` runs.
+    pub(crate) fn send_while_reading(&mut self, bytes: Vec<u8>, read: impl FnOnce(&mut Self)) {
         let mut writer = self.stream.try_clone().unwrap();
         let writing = thread::spawn(move || writer.write_all(&bytes));
         read(self);
-        writing.join().unwrap().expect("not taken");
+        writing.join().unwrap().expect("the write failed");
     }
 
-    /// Writes a piece over and over, for as long as the connection lasts, and reads meanwhile.
-    pub(crate) fn flood_on(&mut self, piece: &[u8]) -> String {
-        self.flood_while(piece, Self::ending)
+    /// Writes `piece` repeatedly until the broker closes the connection, and describes how the stream ended.
+    pub(crate) fn flood_until_closed(&mut self, piece: &[u8]) -> String {
+        self.flood_while_reading(piece, Self::read_to_end)
     }
 
-    /// The same, and what is read meanwhile is told by `read`.
-    pub(crate) fn flood_while(
+    /// Like [`flood_until_closed`](Self::flood_until_closed), but `read` reads and describes the replies.
+    pub(crate) fn flood_while_reading(
         &mut self,
         piece: &[u8],
         read: impl FnOnce(&mut Self) -> String,
@@ -147,7 +147,8 @@ impl Peer {
         let mut writer = self.stream.try_clone().unwrap();
         thread::scope(|scope| {
             let flood = scope.spawn(move || {
-                let (start, mut written) = (Instant::now(), 0);
+                let start = Instant::now();
+                let mut written = 0;
                 while start.elapsed() < TIMEOUT {
                     if let Err(error) = writer.write_all(piece) {
                         return error.kind();
@@ -159,19 +160,19 @@ impl Peer {
                 }
                 ErrorKind::TimedOut
             });
-            let ending = caught(|| read(self));
+            let ending = catch_panic(|| read(self));
             if ending.is_err() {
-                // Or the writer would be waited for.
+                // Stop the writer, so that the failure is reported without waiting for the timeout.
                 self.stream.shutdown(Shutdown::Both).unwrap();
             }
             let error = flood.join().unwrap();
             let ending = ending.unwrap_or_else(|error| panic!("{error}"));
-            assert!(!is_timeout(error), "neither taken nor cut off");
+            assert!(!is_timeout(error), "the broker did not close the connection");
             format!("{ending}; cut off")
         })
     }
 
-    /// The next frame, which must come: head and body, without what ends it.
+    /// Waits for the next frame, and returns it without its NUL.
     pub(crate) fn frame(&mut self) -> Vec<u8> {
         loop {
             if let Some(frame) = self.take_frame() {
@@ -185,31 +186,34 @@ impl Peer {
         String::from_utf8(self.frame()).unwrap()
     }
 
-    /// Asks for a RECEIPT, and waits for it; what comes before it.
+    /// Requests a RECEIPT, and returns the frames that arrive before it, with ASCII escapes.
     pub(crate) fn sync(&mut self) -> Vec<String> {
-        self.say("BEGIN\ntransaction:sync\n\n\0ABORT\ntransaction:sync\nreceipt:sync\n\n\0");
-        let frames = core::iter::from_fn(|| {
+        self.send("BEGIN\ntransaction:sync\n\n\0ABORT\ntransaction:sync\nreceipt:sync\n\n\0");
+        let mut frames = Vec::new();
+        loop {
             let frame = self.frame();
-            (frame != b"RECEIPT\nreceipt-id:sync\n\n").then(|| frame.escape_ascii().to_string())
-        });
-        frames.collect()
+            if frame == b"RECEIPT\nreceipt-id:sync\n\n" {
+                return frames;
+            }
+            frames.push(frame.escape_ascii().to_string());
+        }
     }
 
-    /// What the stream ends with.
-    pub(crate) fn ending(&mut self) -> String {
-        self.read_on().expect("neither answered nor cut off")
+    /// Reads to the end of the stream, and describes it: `ERROR <message>`, `end of stream` or `reset`.
+    pub(crate) fn read_to_end(&mut self) -> String {
+        self.skip_to_end().expect("the broker did not end the stream")
     }
 
-    /// What the stream has ended with by now; `None`: it goes on.
-    pub(crate) fn ending_by_now(&mut self) -> Option<String> {
+    /// Like [`read_to_end`](Self::read_to_end), but returns `None` instead of blocking.
+    pub(crate) fn try_read_to_end(&mut self) -> Option<String> {
         self.stream.set_nonblocking(true).unwrap();
-        let ending = self.read_on();
+        let ending = self.skip_to_end();
         self.stream.set_nonblocking(false).unwrap();
         ending
     }
 
-    /// Reads for as long as anything comes. What the stream has ended with, if it has.
-    fn read_on(&mut self) -> Option<String> {
+    /// Returns `None` if a read times out before the stream ends.
+    fn skip_to_end(&mut self) -> Option<String> {
         loop {
             while let Some(frame) = self.take_frame() {
                 self.last = Some(frame);
@@ -227,21 +231,21 @@ impl Peer {
         })
     }
 
-    /// All frames until the stream ends.
-    pub(crate) fn rest(&mut self) -> Vec<String> {
+    /// Returns all frames up to an orderly end of the stream, with ASCII escapes.
+    pub(crate) fn remaining_frames(&mut self) -> Vec<String> {
         let mut frames = Vec::new();
         loop {
             while let Some(frame) = self.take_frame() {
                 frames.push(frame.escape_ascii().to_string());
             }
-            if self.read().expect("the stream does not end in order") == 0 {
+            if self.read().expect("expected an orderly end of the stream") == 0 {
                 return frames;
             }
         }
     }
 
-    /// How many frames come until the stream ends in any way.
-    pub(crate) fn rest_or_reset(&mut self) -> usize {
+    /// Counts the frames up to the end of the stream or a reset.
+    pub(crate) fn count_remaining_frames(&mut self) -> usize {
         let mut frames = 0;
         loop {
             while self.take_frame().is_some() {
@@ -249,18 +253,18 @@ impl Peer {
             }
             match self.read() {
                 Ok(1..) => {}
-                Err(error) if is_timeout(error) => panic!("neither answered nor cut off"),
+                Err(error) if is_timeout(error) => panic!("the broker did not end the stream"),
                 Ok(_) | Err(_) => return frames,
             }
         }
     }
 
-    /// Waits until something has come, and leaves it there.
-    pub(crate) fn await_answer(&self) {
+    /// Waits until the socket has data, and leaves it unread.
+    pub(crate) fn wait_for_data(&self) {
         assert_ne!(self.stream.peek(&mut [0]).expect("no answer"), 0, "the stream has ended");
     }
 
-    /// So many bytes, which must come.
+    /// Reads exactly `count` bytes.
     pub(crate) fn bytes(&mut self, count: usize) -> Vec<u8> {
         while self.inbox.len() - self.taken < count {
             assert_ne!(self.read().expect("too few bytes"), 0, "the stream has ended");
@@ -269,7 +273,6 @@ impl Peer {
         self.inbox[self.taken - count..self.taken].to_vec()
     }
 
-    /// Ends our stream.
     pub(crate) fn half_close(&self) {
         self.stream.shutdown(Shutdown::Write).unwrap();
     }
@@ -281,11 +284,11 @@ impl Peer {
         let mut piece = [0; 16 << 10];
         let count = self.stream.read(&mut piece).map_err(|error| error.kind())?;
         self.inbox.extend_from_slice(&piece[..count]);
-        check(&self.inbox[from.saturating_sub(MARKS[1].len())..]);
+        assert_no_credentials(&self.inbox[from.saturating_sub(PASSCODE.len())..]);
         Ok(count)
     }
 
-    /// By the lengths that are said in there, with nothing of the crate that is looked at.
+    /// Takes a complete frame from the inbox. It avoids stomp-proto's decoder, which is under test.
     fn take_frame(&mut self) -> Option<Vec<u8>> {
         let bytes = &self.inbox[self.taken..];
         let start = bytes.iter().position(|byte| *byte != b'\n')?;
@@ -304,20 +307,20 @@ impl Peer {
     }
 }
 
-/// CONNECT with credentials.
+/// Returns a CONNECT frame with [`CREDENTIALS`].
 pub(crate) fn connect(version: &str) -> String {
-    let [login, passcode] = MARKS;
+    let [login, passcode] = CREDENTIALS;
     format!("CONNECT\naccept-version:{version}\nhost:h\nlogin:{login}\npasscode:{passcode}\n\n\0")
 }
 
-/// No answer may hold a credential.
-pub(crate) fn check(answer: &[u8]) {
-    for mark in MARKS.into_iter().chain(CAPITALS) {
-        let is_shown = memchr::memmem::find(answer, mark.as_bytes()).is_some();
+pub(crate) fn assert_no_credentials(answer: &[u8]) {
+    for credential in CREDENTIALS.into_iter().chain(UPPER_CASE_CREDENTIALS) {
+        let is_shown = memchr::memmem::find(answer, credential.as_bytes()).is_some();
         assert!(!is_shown, "a credential is in {}", answer.escape_ascii());
     }
 }
 
+/// Returns the `message` header of an ERROR frame.
 pub(crate) fn message(error: &str) -> &str {
     error.lines().find_map(|line| line.strip_prefix("message:")).unwrap_or_default()
 }

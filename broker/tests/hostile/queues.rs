@@ -1,101 +1,101 @@
-//! Queues, names and patterns: what one session makes for all of them.
+//! Sessions that exhaust what all clients share: queues, topic patterns and memory.
 
 use core::fmt::Write;
 
-use crate::amqp::assert_given_back;
+use crate::amqp::assert_resources_released;
 use crate::attack::{Attack, Target};
 use crate::peer::{Flood, Peer, message};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "destinations",
-        does: "100,000 SEND, each to a queue of its own",
-        answer: "ERROR Limit exceeded",
+        action: "100,000 SEND, each to a different queue",
+        expected: "ERROR Limit exceeded",
         logged: r#"session closed by the application: "Limit exceeded""#,
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| destinations(target, 100_000, ""),
     },
     Attack {
         name: "long-names",
-        does: "SEND to a queue and SUBSCRIBE to a topic with a name of 60,000 bytes",
-        answer: "ERROR Processing error",
+        action: "SEND to a queue and SUBSCRIBE to a topic with a name of 60,000 bytes",
+        expected: "ERROR Processing error",
         logged: r#"session closed by the application: "Processing error""#,
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: long_names,
     },
     Attack {
         name: "many-subscribers",
-        does: "16 sessions with 1,000 subscriptions each to topics of their own",
-        answer: "a RECEIPT for each",
+        action: "16 sessions with 1,000 subscriptions each, all to different topics",
+        expected: "a RECEIPT for each",
         logged: "peer closed the connection",
-        ceiling: 64,
-        waits: 0,
-        rounds: 10,
+        ceiling_mib: 64,
+        wait_secs: 0,
+        min_round_trips: 10,
         run: many_subscribers,
     },
     Attack {
-        name: "names-used-up",
-        does: "16 sessions with SEND to 1,024 queues of their own each",
-        answer: "ERROR resource_error to the last",
+        name: "too-many-queues",
+        action: "16 sessions that each send to 1,024 new queues",
+        expected: "ERROR resource_error to the last",
         logged: r#"session closed by the application: "resource_error""#,
-        ceiling: 64,
-        waits: 0,
-        rounds: 10,
-        run: names_used_up,
+        ceiling_mib: 64,
+        wait_secs: 0,
+        min_round_trips: 10,
+        run: too_many_queues,
     },
     Attack {
-        name: "hoards",
-        does: "1,000 subscriptions without bound to a queue of 20,000 messages, unread, and UNSUBSCRIBE of each",
-        answer: "end of stream",
+        name: "unlimited-prefetch",
+        action: "subscribes 1,000 times with unlimited prefetch to 20,000 messages, and unsubscribes without reading",
+        expected: "end of stream",
         logged: "peer closed the connection",
-        ceiling: 64,
-        waits: 0,
-        rounds: 10,
-        run: hoards,
+        ceiling_mib: 64,
+        wait_secs: 0,
+        min_round_trips: 10,
+        run: unlimited_prefetch,
     },
     Attack {
         name: "patterns",
-        does: "1,000 subscriptions to topics like `#.a.#.a`, as long as they may be, and 20 SEND to `a.a.a`",
-        answer: "a RECEIPT for each",
+        action: "1,000 subscriptions to topics like `#.a.#.a`, of maximum length, and 20 SEND to `a.a.a`",
+        expected: "a RECEIPT for each",
         logged: "peer closed the connection",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: patterns,
     },
     Attack {
         name: "emptied-queue",
-        does: "fills a queue with 60 MB, between a few messages that stay, and empties it",
-        answer: "every message, and the broker gives back their memory",
+        action: "fills a queue with 60 MB, interleaved with messages for another queue, and empties it",
+        expected: "every message arrives, and its memory is released",
         logged: "peer closed the connection",
-        ceiling: 96,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 96,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: emptied_queue,
     },
     Attack {
         name: "filled-queues",
-        does: "fills 40 queues with 60 MB each that nobody reads",
-        answer: "not read any further, then ERROR queue is full",
+        action: "fills 40 queues with 60 MB each that nobody reads",
+        expected: "stalled, then ERROR queue is full",
         logged: r#"session closed by the application: "queue is full""#,
-        // The broker is told that messages may take 256, and half of that is for whoever comes first.
-        ceiling: 192,
-        waits: 11,
-        rounds: 0,
+        // The broker runs with `--memory 256`, and queues without a consumer can use half of that.
+        ceiling_mib: 192,
+        wait_secs: 11,
+        min_round_trips: 0,
         run: filled_queues,
     },
     Attack {
         name: "committed-queues",
-        does: "40 COMMIT of 15 MB, each to a queue of its own, and then 15 of 1,000 SEND of 3 KB, each to a queue of its own",
-        answer: "RECEIPT to 8, then ERROR queue is full; RECEIPT to each of the small ones",
+        action: "commits 15 MB to each of 40 queues, and then 3 KB to each of 15,000 queues",
+        expected: "RECEIPT to 8, then ERROR queue is full; RECEIPT to each of the small ones",
         logged: r#"session closed by the application: "queue is full""#,
-        ceiling: 256,
-        waits: 11,
-        rounds: 0,
+        ceiling_mib: 256,
+        wait_secs: 11,
+        min_round_trips: 0,
         run: committed_queues,
     },
 ];
@@ -107,15 +107,15 @@ fn destinations(target: &Target, count: usize, suffix: &str) -> String {
     }
     let mut peer = Peer::login(target.tcp);
     peer.flood(sends.as_bytes());
-    peer.ending()
+    peer.read_to_end()
 }
 
 fn long_names(target: &Target) -> String {
     let name = "n".repeat(60_000);
     let ended = destinations(target, 1000, &name);
     let mut peer = Peer::login(target.tcp);
-    peer.say(format!("SUBSCRIBE\nid:0\ndestination:/topic/{name}\n\n\0"));
-    assert_eq!(peer.ending(), ended);
+    peer.send(format!("SUBSCRIBE\nid:0\ndestination:/topic/{name}\n\n\0"));
+    assert_eq!(peer.read_to_end(), ended);
     ended
 }
 
@@ -127,36 +127,36 @@ fn many_subscribers(target: &Target) -> String {
             let destination = format!("/topic/{session}.{number}");
             write!(requests, "SUBSCRIBE\nid:{number}\ndestination:{destination}\n\n\0").unwrap();
         }
-        peer.say(requests.as_bytes());
+        peer.send(requests.as_bytes());
         peer.sync();
     }
     for peer in &mut peers {
         peer.half_close();
-        assert_eq!(peer.ending(), "end of stream");
+        assert_eq!(peer.read_to_end(), "end of stream");
     }
     "a RECEIPT for each".into()
 }
 
-fn names_used_up(target: &Target) -> String {
+fn too_many_queues(target: &Target) -> String {
     for session in 0..16 {
         let mut sends = String::new();
         for number in 0..1024 {
             write!(sends, "SEND\ndestination:/queue/{session}-{number}\n\n\0").unwrap();
         }
         let mut peer = Peer::login(target.tcp);
-        // The bystander has two of them.
+        // The bystander has two queues, so the last session exceeds the limit of 16,384.
         if session < 15 {
-            peer.say(sends.as_bytes());
+            peer.send(sends.as_bytes());
             peer.sync();
             continue;
         }
         peer.flood(sends.as_bytes());
-        return format!("{} to the last", peer.ending());
+        return format!("{} to the last", peer.read_to_end());
     }
-    "all of them made".into()
+    "every queue was created".into()
 }
 
-fn hoards(target: &Target) -> String {
+fn unlimited_prefetch(target: &Target) -> String {
     let mut sender = Peer::login(target.tcp);
     sender.flood("SEND\ndestination:/queue/a\n\n\0".repeat(20_000).as_bytes());
     sender.sync();
@@ -169,29 +169,29 @@ fn hoards(target: &Target) -> String {
     for number in 0..1000 {
         write!(requests, "UNSUBSCRIBE\nid:{number}\n\n\0").unwrap();
     }
-    peer.say(requests.as_bytes());
+    peer.send(requests.as_bytes());
     peer.half_close();
-    peer.ending()
+    peer.read_to_end()
 }
 
 fn patterns(target: &Target) -> String {
     let mut peer = Peer::login(target.tcp);
-    // Nothing that is sent fits, and each part of it may be what one of the others stands for.
+    // The key never matches, but each `#` can match many parts of it, which defeats naive backtracking.
     let pattern = "#.a.".repeat(60) + "b";
     let mut requests = String::new();
     for number in 0..1000 {
         let destination = format!("/topic/{pattern}.{number}");
         write!(requests, "SUBSCRIBE\nid:{number}\ndestination:{destination}\n\n\0").unwrap();
     }
-    peer.say(requests.as_bytes());
+    peer.send(requests.as_bytes());
     peer.sync();
     let key = ["a"; 126].join(".");
     for number in 0..20 {
-        peer.say(format!("SEND\ndestination:/topic/{key}\nreceipt:{number}\n\n\0"));
+        peer.send(format!("SEND\ndestination:/topic/{key}\nreceipt:{number}\n\n\0"));
         assert_eq!(peer.text(), format!("RECEIPT\nreceipt-id:{number}\n\n"));
     }
     peer.half_close();
-    assert_eq!(peer.ending(), "end of stream");
+    assert_eq!(peer.read_to_end(), "end of stream");
     "a RECEIPT for each".into()
 }
 
@@ -201,7 +201,7 @@ pub(crate) fn fill_queue(target: &Target) -> String {
     let send = format!("SEND\ndestination:/queue/a\ncontent-length:2000000\n\n{body}\0");
     let mut peer = Peer::login(target.tcp);
     for _ in 0..34 {
-        peer.say(&send);
+        peer.send(&send);
     }
     peer.sync();
     send + "SEND\n"
@@ -213,26 +213,26 @@ fn filled_queues(target: &Target) -> String {
     for queue in 0..40 {
         for _ in 0..60 {
             let send = format!("SEND\ndestination:/queue/{queue}\n\n{body}\0");
-            if let Flood::Stalled(_) = peer.flood_beside(&mut other, send.as_bytes()) {
-                return format!("not read any further, then {}", peer.ending());
+            if let Flood::Stalled(_) = peer.flood_until_stalled(&mut other, send.as_bytes()) {
+                return format!("stalled, then {}", peer.read_to_end());
             }
         }
     }
-    "all of it taken".into()
+    "every message was accepted".into()
 }
 
-/// What a queue may have beyond what is there for whoever comes first is a quarter of 256 MiB by 16,384.
+/// The small messages fit in the share that is reserved for each queue: 256 MiB / 4 / 16,384 = 4 KiB.
 fn committed_queues(target: &Target) -> String {
     let mut large = Peer::login(target.tcp);
     let body = "x".repeat(1_000_000);
-    let mut taken = 0;
+    let mut accepted = 0;
     let error = loop {
-        commit(&mut large, 15, |_| format!("/queue/{taken}"), &body);
+        commit(&mut large, 15, |_| format!("/queue/{accepted}"), &body);
         match large.text() {
-            answer if answer == "RECEIPT\nreceipt-id:c\n\n" => taken += 1,
+            answer if answer == "RECEIPT\nreceipt-id:c\n\n" => accepted += 1,
             answer => break answer,
         }
-        assert!(taken < 40, "all of it taken");
+        assert!(accepted < 40, "every message was accepted");
     };
     let body = "x".repeat(3000);
     for session in 0..15 {
@@ -241,17 +241,17 @@ fn committed_queues(target: &Target) -> String {
         assert_eq!(small.text(), "RECEIPT\nreceipt-id:c\n\n");
     }
     let error = message(&error);
-    format!("RECEIPT to {taken}, then ERROR {error}; RECEIPT to each of the small ones")
+    format!("RECEIPT to {accepted}, then ERROR {error}; RECEIPT to each of the small ones")
 }
 
-/// So many SEND in a transaction, and its COMMIT.
+/// Sends `count` messages in a transaction, and commits it with the receipt `c`.
 fn commit(peer: &mut Peer, count: usize, destination: impl Fn(usize) -> String, body: &str) {
-    peer.say("BEGIN\ntransaction:t\n\n\0");
+    peer.send("BEGIN\ntransaction:t\n\n\0");
     for number in 0..count {
         let destination = destination(number);
-        peer.say(format!("SEND\ndestination:{destination}\ntransaction:t\n\n{body}\0"));
+        peer.send(format!("SEND\ndestination:{destination}\ntransaction:t\n\n{body}\0"));
     }
-    peer.say("COMMIT\ntransaction:t\nreceipt:c\n\n\0");
+    peer.send("COMMIT\ntransaction:t\nreceipt:c\n\n\0");
 }
 
 fn emptied_queue(target: &Target) -> String {
@@ -261,12 +261,12 @@ fn emptied_queue(target: &Target) -> String {
     };
     let frames = send("/queue/emptied", 60_000).repeat(20) + &send("/queue/stays", 60_000);
     for _ in 0..50 {
-        peer.say(&frames);
+        peer.send(&frames);
     }
-    peer.say("SUBSCRIBE\nid:0\ndestination:/queue/emptied\n\n\0");
+    peer.send("SUBSCRIBE\nid:0\ndestination:/queue/emptied\n\n\0");
     for _ in 0..1000 {
         assert!(peer.frame().starts_with(b"MESSAGE\n"));
     }
-    assert_given_back(target, 40);
-    "every message, and the broker gives back their memory".into()
+    assert_resources_released(target, 40);
+    "every message arrives, and its memory is released".into()
 }

@@ -1,4 +1,4 @@
-//! Requests by the thousand, each of them sound.
+//! Floods of well-formed requests.
 
 use core::fmt::Write;
 
@@ -8,24 +8,24 @@ use crate::peer::{Flood, Peer};
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "begins",
-        does: "10,000 BEGIN",
-        answer: "ERROR more than 16 open transactions",
+        action: "10,000 BEGIN",
+        expected: "ERROR more than 16 open transactions",
         logged: "protocol error: limit exceeded: more than 16 open transactions",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             flood(target, 10_000, |out, number| write!(out, "BEGIN\ntransaction:{number}\n\n\0"))
         },
     },
     Attack {
         name: "transaction-of-a-million",
-        does: "1,000,000 SEND in a transaction",
-        answer: "ERROR more than 1024 frames in a transaction",
+        action: "1,000,000 SEND in a transaction",
+        expected: "ERROR more than 1024 frames in a transaction",
         logged: "protocol error: limit exceeded: more than 1024 frames in a transaction",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             transaction(
                 target,
@@ -35,33 +35,33 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "transaction-of-a-gigabyte",
-        does: "1,000 SEND of 1 MiB in a transaction",
-        answer: "ERROR more than 16777216 bytes in transactions",
+        action: "1,000 SEND of 1 MiB in a transaction",
+        expected: "ERROR more than 16777216 bytes in transactions",
         logged: "protocol error: limit exceeded: more than 16777216 bytes in transactions",
-        ceiling: 64,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 64,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let body = "x".repeat(1 << 20);
             let send = format!("SEND\ndestination:/queue/a\ntransaction:t\n\n{body}\0");
             let mut peer = Peer::login(target.tcp);
-            peer.say("BEGIN\ntransaction:t\n\n\0");
+            peer.send("BEGIN\ntransaction:t\n\n\0");
             for _ in 0..1000 {
-                if peer.flood(send.as_bytes()) == Flood::Cut {
+                if peer.flood(send.as_bytes()) == Flood::Closed {
                     break;
                 }
             }
-            peer.ending()
+            peer.read_to_end()
         },
     },
     Attack {
         name: "subscriptions",
-        does: "100,000 SUBSCRIBE, each to a topic of its own",
-        answer: "ERROR more than 1024 subscriptions",
+        action: "100,000 SUBSCRIBE, each to a different topic",
+        expected: "ERROR more than 1024 subscriptions",
         logged: "protocol error: limit exceeded: more than 1024 subscriptions",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             flood(target, 100_000, |out, number| {
                 write!(out, "SUBSCRIBE\nid:{number}\ndestination:/topic/{number}\n\n\0")
@@ -70,64 +70,64 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "acks-of-unknown-ids",
-        does: "1,000,000 ACK of ids that it makes up",
-        answer: "ERROR unknown ack id",
+        action: "1,000,000 ACK of invented ids",
+        expected: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| flood(target, 1_000_000, |out, number| write!(out, "ACK\nid:{number}\n\n\0")),
     },
     Attack {
         name: "nacks-of-unknown-ids",
-        does: "1,000,000 NACK of ids in the form that the broker gives out",
-        answer: "ERROR unknown ack id",
+        action: "1,000,000 NACK of invented ids in the broker's own format",
+        expected: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             flood(target, 1_000_000, |out, number| write!(out, "NACK\nid:a{number}-0\n\n\0"))
         },
     },
     Attack {
         name: "repeated-acks",
-        does: "100,000 ACK and 100,000 NACK of a message that it has settled",
-        answer: "nothing",
+        action: "100,000 ACK and 100,000 NACK of a message that is already acknowledged",
+        expected: "no reply",
         logged: "peer closed the connection",
-        ceiling: 32,
-        waits: 0,
-        rounds: 10,
-        run: acks_of_what_is_settled,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 10,
+        run: repeated_acks,
     },
     Attack {
         name: "nack-loop",
-        does: "up to 10,000 times NACK of the message that comes back each time",
-        answer: "a MESSAGE for each",
+        action: "sends NACK for the same message up to 10,000 times",
+        expected: "a MESSAGE for each",
         logged: "peer closed the connection",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
-        run: nack_and_again,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
+        run: nack_loop,
     },
     Attack {
         name: "subscribes-and-unsubscribes",
-        does: "up to 20,000 times SUBSCRIBE to a topic and UNSUBSCRIBE",
-        answer: "nothing",
+        action: "subscribes to a topic and unsubscribes, up to 20,000 times",
+        expected: "no reply",
         logged: "peer closed the connection",
-        ceiling: 32,
-        waits: 0,
-        rounds: 10,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 10,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
-            let two = b"SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0UNSUBSCRIBE\nid:0\n\n\0";
-            peer.say(two.repeat(repetitions(20_000)));
-            nothing(peer)
+            let pair = b"SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0UNSUBSCRIBE\nid:0\n\n\0";
+            peer.send(pair.repeat(repetitions(20_000)));
+            expect_no_reply(peer)
         },
     },
 ];
 
-/// What comes of a session that makes so many requests.
+/// Sends `count` requests in a new session, and describes how it ends.
 fn flood(
     target: &Target,
     count: usize,
@@ -139,57 +139,57 @@ fn flood(
     }
     let mut peer = Peer::login(target.tcp);
     peer.flood(requests.as_bytes());
-    peer.ending()
+    peer.read_to_end()
 }
 
 fn transaction(target: &Target, requests: &[u8]) -> String {
     let mut peer = Peer::login(target.tcp);
-    peer.say("BEGIN\ntransaction:t\n\n\0");
+    peer.send("BEGIN\ntransaction:t\n\n\0");
     peer.flood(requests);
-    peer.ending()
+    peer.read_to_end()
 }
 
-fn acks_of_what_is_settled(target: &Target) -> String {
+fn repeated_acks(target: &Target) -> String {
     let mut peer = Peer::login(target.tcp);
-    let message = deliver(&mut peer);
+    let message = receive_own_message(&mut peer);
     let id = ack_id(&message);
-    peer.say(format!("ACK\nid:{id}\n\n\0"));
+    peer.send(format!("ACK\nid:{id}\n\n\0"));
     for command in ["ACK", "NACK"] {
         let acks = format!("{command}\nid:{id}\n\n\0").repeat(100_000);
-        peer.say(acks.as_bytes());
+        peer.send(acks.as_bytes());
     }
-    nothing(peer)
+    expect_no_reply(peer)
 }
 
-fn nack_and_again(target: &Target) -> String {
+fn nack_loop(target: &Target) -> String {
     let mut peer = Peer::login(target.tcp);
-    let mut message = deliver(&mut peer);
+    let mut message = receive_own_message(&mut peer);
     for _ in 0..repetitions(10_000) {
-        peer.say(format!("NACK\nid:{}\n\n\0", ack_id(&message)));
+        peer.send(format!("NACK\nid:{}\n\n\0", ack_id(&message)));
         message = peer.text();
         assert!(message.contains("\nredelivered:true\n"), "{message}");
     }
     peer.half_close();
-    assert_eq!(peer.ending(), "end of stream");
+    assert_eq!(peer.read_to_end(), "end of stream");
     "a MESSAGE for each".into()
 }
 
-/// A message that is open.
-fn deliver(peer: &mut Peer) -> String {
-    peer.say("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client-individual\n\n\0");
-    peer.say("SEND\ndestination:/queue/a\n\nhello\0");
+/// Subscribes, sends a message, and returns its unacknowledged delivery.
+fn receive_own_message(peer: &mut Peer) -> String {
+    peer.send("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client-individual\n\n\0");
+    peer.send("SEND\ndestination:/queue/a\n\nhello\0");
     peer.text()
 }
 
 fn ack_id(message: &str) -> &str {
-    message.lines().find_map(|line| line.strip_prefix("ack:")).expect("no message")
+    message.lines().find_map(|line| line.strip_prefix("ack:")).expect("no ack header")
 }
 
-/// The session has taken all of it without a word, and goes on.
-fn nothing(mut peer: Peer) -> String {
-    peer.say("BEGIN\ntransaction:last\nreceipt:last\n\n\0");
+/// Checks that the broker has sent nothing so far, and that the session still works.
+fn expect_no_reply(mut peer: Peer) -> String {
+    peer.send("BEGIN\ntransaction:last\nreceipt:last\n\n\0");
     assert_eq!(peer.text(), "RECEIPT\nreceipt-id:last\n\n");
     peer.half_close();
-    assert_eq!(peer.ending(), "end of stream");
-    "nothing".into()
+    assert_eq!(peer.read_to_end(), "end of stream");
+    "no reply".into()
 }

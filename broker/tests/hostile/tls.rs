@@ -11,78 +11,77 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::attack::{Attack, Target};
-use crate::peer::{Flood, MARKS, Peer, TIMEOUT, connect};
+use crate::peer::{Flood, PASSCODE, Peer, TIMEOUT, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "tls-plain-text",
-        does: "CONNECT in plain text on the TLS port, with a `passcode` that does not end",
-        answer: "ERROR this port requires TLS",
+        action: "CONNECT in plain text on the TLS port, with a `passcode` that does not end",
+        expected: "ERROR this port requires TLS",
         logged: "this port requires TLS, and the client sent plain text",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tls);
-            peer.say(format!("CONNECT\npasscode:{}", MARKS[1]));
-            let ending = peer.ending();
-            assert_eq!(peer.flood(MARKS[1].repeat(4 << 20).as_bytes()), Flood::Cut);
+            peer.send(format!("CONNECT\npasscode:{PASSCODE}"));
+            let ending = peer.read_to_end();
+            assert_eq!(peer.flood(PASSCODE.repeat(4 << 20).as_bytes()), Flood::Closed);
             ending
         },
     },
     Attack {
         name: "tls-endless-handshake",
-        does: "announces a ClientHello of 16 MiB, and sends records without end",
-        answer: "cut off",
+        action: "announces a ClientHello of 16 MiB, and sends endless records",
+        expected: "cut off",
         logged: "TLS handshake failed",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tls);
-            peer.say(handshake_record(&[1, 0xff, 0xff, 0xff]));
-            assert_eq!(peer.flood(&handshake_record(&[0; 16 << 10]).repeat(4096)), Flood::Cut);
+            peer.send(handshake_record(&[1, 0xff, 0xff, 0xff]));
+            assert_eq!(peer.flood(&handshake_record(&[0; 16 << 10]).repeat(4096)), Flood::Closed);
             "cut off".into()
         },
     },
     Attack {
         name: "tls-empty-records",
-        does: "sends handshake records without content, without end",
-        answer: "cut off",
+        action: "sends endless empty handshake records",
+        expected: "cut off",
         logged: "TLS handshake failed",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.wss);
-            assert_eq!(peer.flood(&handshake_record(&[]).repeat(10 << 20)), Flood::Cut);
+            assert_eq!(peer.flood(&handshake_record(&[]).repeat(10 << 20)), Flood::Closed);
             "cut off".into()
         },
     },
     Attack {
         name: "tls-forged-record",
-        does: "logs in, and then sends a SEND that is not encrypted",
-        answer: "received fatal alert: BadRecordMac",
+        action: "logs in, and then sends a SEND that is not encrypted",
+        expected: "received fatal alert: BadRecordMac",
         logged: "connection was lost",
-        ceiling: 32,
-        waits: 0,
-        rounds: 0,
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
         run: |target| {
             let mut stream = log_in(target);
-            let frame =
-                format!("SEND\ndestination:/queue/bystander-{}\n\nforged\0", target.process);
+            let frame = format!("SEND\ndestination:/queue/bystander-{}\n\nforged\0", target.pid);
             stream.sock.write_all(&record(23, frame.as_bytes())).unwrap();
             stream.read_to_end(&mut Vec::new()).unwrap_err().to_string()
         },
     },
     Attack {
         name: "tls-unread-receipts",
-        does: "logs in, asks for large RECEIPTs without end, and reads nothing",
-        answer: "stalled",
+        action: "logs in, keeps requesting large RECEIPTs, and reads nothing",
+        expected: "stalled",
         logged: "connection was lost",
-        ceiling: 64,
-        waits: 5,
-        rounds: 0,
+        ceiling_mib: 64,
+        wait_secs: 5,
+        min_round_trips: 0,
         run: |target| {
             let mut stream = log_in(target);
             stream.sock.set_write_timeout(Some(Duration::from_secs(5))).unwrap();
@@ -107,7 +106,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
 pub(crate) static IDENTITY: LazyLock<CertifiedKey<KeyPair>> =
     LazyLock::new(|| generate_simple_self_signed(["localhost".to_owned()]).unwrap());
 
-/// A TLS record (RFC 8446, 5.1).
+/// Encodes a TLS record (RFC 8446, 5.1).
 fn record(kind: u8, content: &[u8]) -> Vec<u8> {
     let len = u16::try_from(content.len()).unwrap().to_be_bytes();
     [&[kind, 3, 3][..], &len, content].concat()
