@@ -1,14 +1,14 @@
-//! The client of `benches/broker/run`, the same for every broker.
+//! The load generator that `benches/broker/run` uses for every broker.
 //!
 //! ```text
 //! load PORT idle CONNECTIONS
 //! load PORT pairs PAIRS BODY_BYTES ACK_MODE yes|no SENDS_PER_WRITE WINDOW SECONDS
 //! ```
 //!
-//! It prints `ready` when all are connected, and waits for a line. Then each pair sends through a queue of
-//! its own, with receipts or without, and the program prints the messages and the seconds they took. It
-//! fails unless each message arrives whole, once and in order. It uses the codec without a session, to leave
-//! the processor to the broker.
+//! It prints `ready` when all clients are connected, and waits for a line of input. Then each pair of a
+//! sender and a consumer uses its own queue, with or without receipts. At the end it prints the number of
+//! messages and the elapsed seconds. It fails unless each message arrives complete, once and in order. It
+//! uses the codec without a session, to leave more CPU time to the broker.
 
 use core::cell::Cell;
 use core::error::Error;
@@ -28,9 +28,8 @@ use tokio::try_join;
 type Result<T> = core::result::Result<T, Box<dyn Error>>;
 
 /// The maximum number of messages in flight for all pairs together.
-const ALL_WINDOWS: usize = 10_000;
-/// Logins at a time.
-const LOGINS: usize = 40;
+const MAX_IN_FLIGHT: usize = 10_000;
+const CONCURRENT_LOGINS: usize = 40;
 
 struct Job<'a> {
     body_len: usize,
@@ -49,14 +48,14 @@ async fn main() -> Result<()> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [port, "idle", count] => {
             let all = stream::iter(0..count.parse::<usize>()?).map(|_| connect(port));
-            let _open: Vec<_> = all.buffer_unordered(LOGINS).try_collect().await?;
+            let _open: Vec<_> = all.buffer_unordered(CONCURRENT_LOGINS).try_collect().await?;
             ready()
         }
         [port, "pairs", count, body_len, mode, receipts, batch, window, seconds] => {
             let batch = batch.parse::<u32>()?.clamp(1, 1000);
-            let count = count.parse::<usize>()?.clamp(1, ALL_WINDOWS / batch as usize);
+            let count = count.parse::<usize>()?.clamp(1, MAX_IN_FLIGHT / batch as usize);
             let pairs = stream::iter(0..count).map(|number| Pair::open(port, number, mode));
-            let pairs: Vec<_> = pairs.buffer_unordered(LOGINS).try_collect().await?;
+            let pairs: Vec<_> = pairs.buffer_unordered(CONCURRENT_LOGINS).try_collect().await?;
             ready()?;
             let start = Instant::now();
             let job = Job {
@@ -64,7 +63,7 @@ async fn main() -> Result<()> {
                 mode,
                 has_receipts: receipts == "yes",
                 batch,
-                window: window.parse::<usize>()?.clamp(batch as usize, ALL_WINDOWS / count),
+                window: window.parse::<usize>()?.clamp(batch as usize, MAX_IN_FLIGHT / count),
                 until: start + Duration::try_from_secs_f64(seconds.parse()?)?,
             };
             let runs = stream::iter(pairs).map(|pair| pair.run(&job)).buffer_unordered(count);
@@ -90,7 +89,7 @@ async fn connect(port: &str) -> Result<(Reader, OwnedWriteHalf)> {
         .write_all(b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0")
         .await?;
     reader.next(Command::Connected).await?;
-    // Without escapes an `ack` goes back as it came.
+    // 1.0 has no escapes, so an `ack` header can be copied into an ACK unchanged.
     reader.decoder.set_version(Version::V1_0);
     Ok((reader, writer))
 }
@@ -101,7 +100,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// A frame that has been read already.
+    /// Returns the next frame if it is already buffered.
     fn buffered(&mut self, expected: Command) -> Result<Option<Frame>> {
         while let Some(item) = self.decoder.next_item()? {
             let Item::Frame(frame) = item else { continue };
@@ -148,11 +147,12 @@ impl Pair {
     async fn run(self, job: &Job<'_>) -> Result<u64> {
         let Self { queue, sender: (mut receipts, mut sends), mut consumer } = self;
         let window = Semaphore::new(job.window);
-        // It is known before the last messages leave.
+        // The sender sets this before it writes its last batch, so the other tasks know when to stop.
         let total = Cell::new(u64::MAX);
         let send = async {
             let head = format!("SEND\ndestination:{queue}\ncontent-length:{}\n", job.body_len);
-            let (mut sent, mut bytes) = (0_u64, Vec::new());
+            let mut sent = 0_u64;
+            let mut bytes = Vec::new();
             while sent < total.get() {
                 window.acquire_many(job.batch).await?.forget();
                 bytes.clear();
@@ -187,22 +187,25 @@ impl Pair {
     }
 }
 
-/// Acknowledges each message in the mode `client-individual`, and the last of each read in `client`.
+/// Acknowledges each message in `client-individual` mode, and the last of each read in `client` mode.
 async fn consume(
     (reader, writer): &mut (Reader, OwnedWriteHalf),
     job: &Job<'_>,
     window: &Semaphore,
     total: &Cell<u64>,
 ) -> Result<()> {
-    let (mut received, mut acks) = (0_u64, Vec::new());
+    let mut received = 0_u64;
+    let mut acks = Vec::new();
     while received < total.get() {
-        let (mut next, mut count) = (Some(reader.next(Command::Message).await?), 0);
+        let mut next = Some(reader.next(Command::Message).await?);
+        let mut count = 0;
         while let Some(message) = next {
             let body = message.body();
             if body.len() != job.body_len || !body.starts_with(&received.to_le_bytes()) {
                 return Err(format!("expected message {received}, got {message:?}").into());
             }
-            (received, count) = (received + 1, count + 1);
+            received += 1;
+            count += 1;
             next = reader.buffered(Command::Message)?;
             if job.mode == "client-individual" || (job.mode == "client" && next.is_none()) {
                 write!(

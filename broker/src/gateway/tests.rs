@@ -1,3 +1,5 @@
+//! Tests of the gateway that control the order in which sessions run.
+
 use futures_util::FutureExt;
 use stomp_proto::ServerConfig;
 

@@ -1,4 +1,4 @@
-//! What is told over HTTP of connections and queues.
+//! The admin port: connections, queues and health, as JSON over HTTP.
 
 use core::net::SocketAddr;
 
@@ -15,7 +15,7 @@ use crate::support::{
     Peer, TestBroker, spawn_broker, start, start_in_memory, start_with_backend, within,
 };
 
-/// Status and body of what is answered to such a request.
+/// Sends an HTTP request such as `GET /queues`, and returns the status and the body.
 pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let request = format!("{line} HTTP/1.1\r\nHost: {address}\r\n\r\n");
@@ -35,18 +35,18 @@ pub(crate) async fn get(broker: &TestBroker, path: &str) -> Value {
 }
 
 pub(crate) async fn connections(broker: &TestBroker) -> Vec<Value> {
-    let told = get(broker, "/connections").await;
-    let connections = told["connections"].as_array().unwrap().clone();
-    assert_eq!(told["total"], connections.len());
+    let page = get(broker, "/connections").await;
+    let connections = page["connections"].as_array().unwrap().clone();
+    assert_eq!(page["total"], connections.len());
     connections
 }
 
-/// The only connection, when it is told so.
-async fn until(broker: &TestBroker, is_so: impl Fn(&Value) -> bool) -> Value {
+/// Waits until exactly one connection is listed and its record meets the condition.
+async fn wait_for_record(broker: &TestBroker, condition: impl Fn(&Value) -> bool) -> Value {
     within(async {
         loop {
             if let [connection] = &*connections(broker).await
-                && is_so(connection)
+                && condition(connection)
             {
                 break connection.clone();
             }
@@ -56,11 +56,11 @@ async fn until(broker: &TestBroker, is_so: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[tokio::test]
-async fn the_version_that_was_negotiated_is_in_the_record_of_a_connection() {
+async fn connection_record_has_the_negotiated_version() {
     let broker = start().await;
     for version in Version::ALL {
         let peer = broker.client_of(version).await;
-        let record = until(&broker, |it| !it["version"].is_null()).await;
+        let record = wait_for_record(&broker, |record| !record["version"].is_null()).await;
         assert_eq!(
             (&record["version"], &record["protocol"]),
             (&json!(version.as_str()), &json!("tcp"))
@@ -69,12 +69,12 @@ async fn the_version_that_was_negotiated_is_in_the_record_of_a_connection() {
     }
     within(async { while !connections(&broker).await.is_empty() {} }).await;
     let mut socket = Socket::open(broker.ws, &["v11.stomp"]).await;
-    // The subprotocol alone is no version yet.
-    let record = until(&broker, |it| it["protocol"] == "ws").await;
+    // The subprotocol alone does not set the version.
+    let record = wait_for_record(&broker, |record| record["protocol"] == "ws").await;
     assert_eq!(record["version"], Value::Null);
     socket.send("CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0").await;
     assert!(socket.text().await.contains("\nversion:1.1\n"));
-    until(&broker, |it| it["version"] == "1.1").await;
+    wait_for_record(&broker, |record| record["version"] == "1.1").await;
 }
 
 #[tokio::test]
@@ -84,8 +84,8 @@ async fn connection_is_listed_with_its_statistics() {
     let memory = Memory::new(MemoryLimits::default()).users(users);
     let broker = start_with_backend(Config::default(), memory).await;
     let mut stream = TcpStream::connect(broker.tcp).await.unwrap();
-    let before = until(&broker, |_| true).await;
-    let nothing = json!({
+    let before = wait_for_record(&broker, |_| true).await;
+    let initial = json!({
         "session": before["session"],
         "peer": stream.local_addr().unwrap().to_string(),
         "protocol": "tcp",
@@ -99,7 +99,7 @@ async fn connection_is_listed_with_its_statistics() {
         "frames_in": 0,
         "frames_out": 0,
     });
-    assert_eq!(before, nothing);
+    assert_eq!(before, initial);
 
     let frames = "CONNECT\naccept-version:1.2\nhost:h\nlogin:alice\npasscode:hush\n\
         heart-beat:60000,90000\n\n\0\n\
@@ -110,7 +110,7 @@ async fn connection_is_listed_with_its_statistics() {
         SEND\ndestination:/queue/a\n\nhi\0SEND\ndestination:/queue/a\n\nhi\0\
         SEND\ndestination:/queue/c\nreceipt:r\n\nhi\0";
     stream.write_all(frames.as_bytes()).await.unwrap();
-    // CONNECTED, two MESSAGE and the RECEIPT.
+    // CONNECTED, two MESSAGE frames and the RECEIPT.
     let mut answers = Vec::new();
     while answers.split(|byte| *byte == 0).count() <= 4 {
         assert_ne!(within(stream.read_buf(&mut answers)).await.unwrap(), 0);
@@ -121,9 +121,11 @@ async fn connection_is_listed_with_its_statistics() {
     let answers = String::from_utf8(answers).unwrap();
     let session = answers.lines().find_map(|line| line.strip_prefix("session:")).unwrap();
     assert_eq!(before["session"], session);
-    let record =
-        until(&broker, |it| it["bytes_out"] == answers.len() && it["frames_out"] == 4).await;
-    let mut expected = nothing;
+    let record = wait_for_record(&broker, |record| {
+        record["bytes_out"] == answers.len() && record["frames_out"] == 4
+    })
+    .await;
+    let mut expected = initial;
     for (name, value) in [
         ("version", json!("1.2")),
         ("user", json!("alice")),
@@ -145,7 +147,7 @@ async fn connection_is_listed_with_its_statistics() {
 }
 
 #[tokio::test]
-async fn over_websocket_the_bytes_of_stomp_are_counted() {
+async fn websocket_statistics_count_only_stomp_bytes() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     let frames =
@@ -155,7 +157,10 @@ async fn over_websocket_the_bytes_of_stomp_are_counted() {
         socket.send(frame).await;
         answers += socket.text().await.len();
     }
-    let record = until(&broker, |it| it["bytes_out"] == answers && it["frames_out"] == 2).await;
+    let record = wait_for_record(&broker, |record| {
+        record["bytes_out"] == answers && record["frames_out"] == 2
+    })
+    .await;
     let received: usize = frames.iter().map(|frame| frame.len()).sum();
     assert_eq!((&record["bytes_in"], &record["frames_in"]), (&json!(received), &json!(2)));
 }
@@ -172,10 +177,10 @@ async fn queue_is_listed_with_its_messages_and_consumers() {
     let request = SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual);
     peer.subscribe(request.header("prefetch-count", "2")).await;
     assert_eq!(peer.bodies(2).await.len(), 2);
-    let told = get(&broker, "/queues").await;
-    assert_eq!(told["total"], 2);
-    let bytes: Vec<_> = [0, 1].map(|of| told["queues"][of]["bytes"].as_u64().unwrap()).into();
-    // Each counts something for what goes with it.
+    let page = get(&broker, "/queues").await;
+    assert_eq!(page["total"], 2);
+    let bytes: Vec<_> = [0, 1].map(|index| page["queues"][index]["bytes"].as_u64().unwrap()).into();
+    // The size of a message includes some overhead.
     assert!(bytes[0] > 3000 && bytes[0] < 6000 && bytes[1] < 1000, "{bytes:?}");
     let queue = |name, bytes, ready, unacknowledged, consumers| {
         json!({
@@ -187,7 +192,7 @@ async fn queue_is_listed_with_its_messages_and_consumers() {
         })
     };
     let expected = [queue("a", bytes[0], 1, 2, 1), queue("b", bytes[1], 1, 0, 0)];
-    assert_eq!(told["queues"], json!(expected));
+    assert_eq!(page["queues"], json!(expected));
 }
 
 #[tokio::test]
@@ -198,10 +203,10 @@ async fn response_lists_at_most_1000_queues() {
         peer.send(&format!("/queue/{number:04}"), "").await;
     }
     let names = async |path: &str| {
-        let told = get(&broker, path).await;
-        assert_eq!(told["total"], 1001);
+        let page = get(&broker, path).await;
+        assert_eq!(page["total"], 1001);
         let names: Vec<_> =
-            told["queues"].as_array().unwrap().iter().map(|queue| queue["name"].clone()).collect();
+            page["queues"].as_array().unwrap().iter().map(|queue| queue["name"].clone()).collect();
         names
     };
     let first = names("/queues").await;
@@ -244,8 +249,8 @@ async fn responses_contain_no_passcode() {
         let (_, body) = request(broker.admin, &format!("GET {path}")).await;
         assert!(!body.to_string().contains("passcode"), "{body}");
     }
-    let record = until(&broker, |it| it["user"] == "guest").await;
-    assert_eq!(record.to_string().matches("guest").count(), 1, "its name, and nothing else");
+    let record = wait_for_record(&broker, |record| record["user"] == "guest").await;
+    assert_eq!(record.to_string().matches("guest").count(), 1, "only the user name may appear");
 }
 
 #[tokio::test]
@@ -254,7 +259,7 @@ async fn oversized_request_head_is_cut_off() {
     let mut stream = TcpStream::connect(broker.admin).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
     let line = format!("x: {}\r\n", "x".repeat(1000));
-    // It answers or resets before all of that is taken.
+    // The broker closes the connection before it has read all of this.
     let all = line.repeat(100_000);
     assert!(within(stream.write_all(all.as_bytes())).await.is_err());
 }

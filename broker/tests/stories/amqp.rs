@@ -1,5 +1,6 @@
-//! What a RabbitMQ brings with it. `tests/interop/run`, a part of `.ci/run`, starts one and tells them all,
-//! and the other stories too.
+//! Behaviour that is specific to the RabbitMQ backend.
+//!
+//! `tests/interop/run`, a part of `.ci/run`, starts RabbitMQ and runs this whole suite against it.
 
 use lapin::options::{
     BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeleteOptions,
@@ -24,12 +25,13 @@ pub(crate) fn uri() -> String {
     std::env::var("STOMP_BROKER_AMQP").unwrap()
 }
 
-/// On the RabbitMQ, or not at all: in memory most of this would say nothing.
+/// Starts a broker on RabbitMQ. Without a URI it panics, rather than testing queues in memory.
 pub(crate) async fn start() -> TestBroker {
     uri();
     support::start().await
 }
 
+/// Opens a direct AMQP connection to RabbitMQ.
 pub(crate) async fn amqp() -> Connection {
     let uri = uri();
     within(Connection::connect(&uri, ConnectionProperties::default())).await.unwrap()
@@ -63,7 +65,7 @@ async fn two_brokers_on_one_rabbitmq_share_destinations() {
     let message = receiver.message().await;
     assert_eq!((&*body(&message), is_redelivered(&message)), ("over there", true));
     receiver.disconnect().await;
-    // What was left open goes to whoever comes next, on whichever broker.
+    // The unacknowledged message goes to the next subscriber, even on the other broker.
     sender.subscribe(request).await;
     let message = sender.message().await;
     assert!(is_redelivered(&message));
@@ -76,7 +78,7 @@ async fn two_brokers_on_one_rabbitmq_share_destinations() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn headers_become_properties_and_come_back() {
+async fn headers_survive_the_conversion_to_amqp_properties() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -144,7 +146,7 @@ async fn amqp_table_values_become_text_headers() {
     }
 }
 
-/// Whoever is no client of this broker may set the header too: it counts for the way that it names.
+/// An AMQP publisher can set `x-stomp-destination` too. It is used only if it names the actual route.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn amqp_message_gets_the_destination_that_rabbitmq_would_write() {
@@ -191,7 +193,7 @@ async fn amqp_consumer_sees_the_original_destination_only_if_it_differs() {
         assert_eq!(message.data, b"hi");
         let table = message.properties.headers().clone().unwrap_or_default();
         let spelling = table.inner().get("x-stomp-destination");
-        let expected = expected.map(|it| AMQPValue::LongString(it.into()));
+        let expected = expected.map(|text| AMQPValue::LongString(text.into()));
         assert_eq!(spelling, expected.as_ref(), "{destination}");
     }
 }
@@ -225,23 +227,24 @@ async fn rabbitmq_errors_keep_their_wording() {
     assert!(explanation.starts_with("PRECONDITION_FAILED - inequivalent arg"), "{explanation}");
 }
 
-/// A message that RabbitMQ took is never named as the one that failed: it would be sent again.
+/// If the ERROR named a message that RabbitMQ has accepted, the client would send it twice.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn error_never_names_the_wrong_request() {
     let broker = start().await;
     for _ in 0..20 {
         let mut peer = broker.client().await;
-        let sound = peer.session().next_receipt();
-        let request = SendRequest::new("/queue/a").header("persistent", "true").receipt(sound);
+        let valid = peer.session().next_receipt();
+        let request = SendRequest::new("/queue/a").header("persistent", "true").receipt(valid);
         peer.session().send(&request).unwrap();
-        let wrong = peer.session().next_receipt();
-        peer.session().send(&SendRequest::new("/exchange/none/k").receipt(wrong)).unwrap();
+        let invalid = peer.session().next_receipt();
+        peer.session().send(&SendRequest::new("/exchange/none/k").receipt(invalid)).unwrap();
         loop {
             match peer.event().await {
-                Event::Receipt(receipt) => assert_eq!(receipt, sound),
+                Event::Receipt(receipt) => assert_eq!(receipt, valid),
                 Event::Closed(CloseReason::Error { receipt, .. }) => {
-                    break assert!(receipt.is_none_or(|named| named == wrong));
+                    assert!(receipt.is_none_or(|named| named == invalid));
+                    break;
                 }
                 other => panic!("{other:?}"),
             }
@@ -251,7 +254,7 @@ async fn error_never_names_the_wrong_request() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn names_that_amqp_cannot_write_are_refused() {
+async fn names_too_long_for_amqp_are_refused() {
     let broker = start().await;
     let long = "x".repeat(256);
     for (destination, header) in [(&*format!("/queue/{long}"), "a"), ("/queue/a", &*long)] {
@@ -268,7 +271,7 @@ async fn names_that_amqp_cannot_write_are_refused() {
 #[ignore = "needs RabbitMQ"]
 async fn rabbitmq_checks_the_login() {
     let broker = start().await;
-    // The same, whatever was wrong; nobody repeats what may be a password in the place of a name.
+    // The error is always the same, and omits the login, which may be a misplaced password.
     for (login, passcode) in [("guest", "wrong"), ("nobody", "guest"), ("passcode", "")] {
         let (message, explanation, _) = refusal(&broker, login, passcode).await;
         assert_eq!((&*message, &*explanation), ("Bad CONNECT", "access refused\n"), "{login}");
@@ -277,8 +280,8 @@ async fn rabbitmq_checks_the_login() {
     Peer::connect(broker.tcp, config).await.disconnect().await;
 }
 
-/// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients do so all the same. RabbitMQ has to have
-/// that user; `tests/interop` adds it.
+/// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients escape it anyway.
+/// `tests/interop` creates this user in RabbitMQ.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn escaped_credentials_are_tried_second() {
@@ -291,10 +294,10 @@ async fn escaped_credentials_are_tried_second() {
     assert_eq!((&*message, &*explanation), ("Bad CONNECT", "access refused\n"));
 }
 
-/// A missing exchange is found before anything is published, and what was acknowledged goes back.
+/// A missing exchange is detected before anything is published, and the acknowledged message is requeued.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_commit_that_rabbitmq_refuses_does_nothing() {
+async fn commit_refused_by_rabbitmq_has_no_effect() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "open").await;
@@ -319,7 +322,7 @@ async fn a_commit_that_rabbitmq_refuses_does_nothing() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
+async fn deleting_a_queue_ends_the_session_of_its_consumer() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a").id("mine")).await;
@@ -330,15 +333,15 @@ async fn a_queue_that_is_deleted_under_a_consumer_ends_its_session() {
     assert!(explanation.contains("id='mine'"), "{explanation}");
 }
 
-/// Newer releases refuse a queue that is neither durable nor exclusive, and one that is left behind
-/// gathers messages for nobody.
+/// Newer RabbitMQ releases refuse a queue that is neither durable nor exclusive, and a leftover queue
+/// would collect messages that nobody reads.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn original_scheme_deletes_the_queue_with_its_subscription() {
     let connection = amqp().await;
     let broker = support::start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
-    // The names are not known, but what is bound to the exchange would confirm that it was routed.
+    // The queue names are unknown, so check that a mandatory message is returned as unroutable.
     for destination in ["/exchange/amq.fanout", "/exchange/amq.fanout/k", "/topic/left-behind"] {
         let subscription = peer.subscribe(SubscribeRequest::new(destination)).await;
         peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
@@ -350,30 +353,31 @@ async fn original_scheme_deletes_the_queue_with_its_subscription() {
         let properties = BasicProperties::default();
         let publish = channel.basic_publish(exchange.into(), key.into(), options, b"x", properties);
         let confirm = within(within(publish).await.unwrap()).await.unwrap();
-        assert!(confirm.take_message().is_some(), "{exchange}: somebody has got it");
+        assert!(confirm.take_message().is_some(), "{exchange}: a queue is still bound");
     }
 }
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_session_ends_when_rabbitmq_is_gone() {
+async fn session_ends_when_the_connection_to_rabbitmq_is_lost() {
     let target = uri();
-    let (credentials, place) = target.rsplit_once('@').unwrap();
-    let (address, vhost) = place.split_once('/').unwrap();
-    let (listener, address) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), address.to_owned());
-    let near = listener.local_addr().unwrap();
-    let wire = tokio::spawn(async move {
+    let (credentials, location) = target.rsplit_once('@').unwrap();
+    let (address, vhost) = location.split_once('/').unwrap();
+    let address = address.to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy_address = listener.local_addr().unwrap();
+    let proxy = tokio::spawn(async move {
         let (mut client, _) = listener.accept().await.unwrap();
         let mut server = TcpStream::connect(address).await.unwrap();
         let _ = copy_bidirectional(&mut client, &mut server).await;
     });
-    let cut = Amqp::new(&format!("{credentials}@{near}/{vhost}")).unwrap();
-    let broker = start_with_backend(Config::default(), cut).await;
+    let backend = Amqp::new(&format!("{credentials}@{proxy_address}/{vhost}")).unwrap();
+    let broker = start_with_backend(Config::default(), backend).await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
-    wire.abort();
+    proxy.abort();
     assert_eq!(peer.error().await.0, "broker is unavailable");
-    // And nobody comes in any more.
+    // New logins are refused too.
     let (message, _, _) = refusal(&broker, "guest", "guest").await;
     assert_eq!(message, "broker is unavailable");
 }

@@ -27,7 +27,7 @@ use crate::tls::{Folder, Identity, saved_forms};
 
 /// No server listens here, so the broker exits and names the address that it has read.
 const UNREACHABLE: &str = "amqp://guest:secret@127.0.0.1:1/%2f";
-const DIALLED: &str = "cannot use RabbitMQ at 127.0.0.1:1: ";
+const CONNECT_ERROR: &str = "cannot use RabbitMQ at 127.0.0.1:1: ";
 
 /// Returns the log of a broker that fails at startup.
 fn failure(program: Program) -> String {
@@ -44,9 +44,9 @@ fn uri_comes_from_the_environment_unless_an_option_gives_it() {
         Program::run(broker_command().env("STOMP_BROKER_AMQP_URI", uri).args(options))
     };
     for (variable, options, expected) in [
-        (UNREACHABLE, &["--allow-anonymous"][..], DIALLED),
-        ("secret", &["--amqp", UNREACHABLE], DIALLED),
-        ("secret", &["--amqp-file", &file, "--allow-anonymous"], DIALLED),
+        (UNREACHABLE, &["--allow-anonymous"][..], CONNECT_ERROR),
+        ("secret", &["--amqp", UNREACHABLE], CONNECT_ERROR),
+        ("secret", &["--amqp-file", &file, "--allow-anonymous"], CONNECT_ERROR),
         // Queues in memory would accept any login.
         ("", &["--tcp", "0"], "not an AMQP URI"),
         (UNREACHABLE, &["--user", "a:b"], "RabbitMQ decides who may log in"),
@@ -98,16 +98,16 @@ async fn virtual_host_with_an_at_sign_works_without_a_user_and_is_never_quoted()
 }
 
 #[test]
-fn uri_file_works_as_people_save_it() {
+fn uri_file_is_accepted_in_common_editor_formats() {
     let folder = Folder::new();
     let utf16 = format!("\u{feff}{UNREACHABLE}\r\n");
     for (contents, expected) in [
-        (format!("{UNREACHABLE}\n").into_bytes(), DIALLED),
-        (format!("\u{feff}# production\r\n\r\n  {UNREACHABLE} \r\n\r\n").into(), DIALLED),
-        (format!("# production\r{UNREACHABLE}\r").into(), DIALLED),
-        (format!("\"{UNREACHABLE}\" \r\n").into(), DIALLED),
-        (utf16.encode_utf16().flat_map(u16::to_le_bytes).collect(), DIALLED),
-        (utf16.encode_utf16().flat_map(u16::to_be_bytes).collect(), DIALLED),
+        (format!("{UNREACHABLE}\n").into_bytes(), CONNECT_ERROR),
+        (format!("\u{feff}# production\r\n\r\n  {UNREACHABLE} \r\n\r\n").into(), CONNECT_ERROR),
+        (format!("# production\r{UNREACHABLE}\r").into(), CONNECT_ERROR),
+        (format!("\"{UNREACHABLE}\" \r\n").into(), CONNECT_ERROR),
+        (utf16.encode_utf16().flat_map(u16::to_le_bytes).collect(), CONNECT_ERROR),
+        (utf16.encode_utf16().flat_map(u16::to_be_bytes).collect(), CONNECT_ERROR),
         (format!("{UNREACHABLE}\n{UNREACHABLE}\n").into(), "several lines"),
         (format!("URI={UNREACHABLE}\n").into(), "not an AMQP URI"),
         (format!("{UNREACHABLE} # production\n").into(), "text after the URI"),
@@ -182,8 +182,8 @@ struct Proxy {
 impl Proxy {
     async fn start() -> Self {
         let target = uri();
-        let (credentials, place) = target.rsplit_once('@').unwrap();
-        let (address, vhost) = place.split_once('/').unwrap();
+        let (credentials, location) = target.rsplit_once('@').unwrap();
+        let (address, vhost) = location.split_once('/').unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let uri = format!("{credentials}@{}/{vhost}", listener.local_addr().unwrap());
         let (network, state) = watch::channel(Network::Up);
@@ -281,7 +281,7 @@ async fn health_follows_rabbitmq_on_one_connection() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn message_that_lapin_cannot_parse_is_no_outage() {
+async fn unparsable_message_is_not_reported_as_an_outage() {
     let broker = start().await;
     let proxy = Proxy::start().await;
     let producer = start_with_backend(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;

@@ -1,32 +1,29 @@
-//! Virtual hosts of a RabbitMQ. The user of the URI has to have access to one that is called [`OPEN`], and
-//! none to one that is called [`CLOSED`]; `tests/interop` sets that up.
+//! RabbitMQ's virtual hosts. The user in the URI needs access to [`ALLOWED`], and none to
+//! [`FORBIDDEN`]. `tests/interop` sets that up.
 
 use stomp_broker::Config;
 use stomp_broker::backend::{Amqp, HostHeader};
 use stomp_proto::ClientConfig;
 use stomp_proto::client::{SendRequest, SubscribeRequest};
 
+use crate::amqp::uri;
 use crate::support::{
     Peer, TestBroker, delete_queues, login_error, run_script, start_with_backend, within,
 };
 
-/// Nothing of it may be lost in a URI.
-const OPEN: &str = "stories/50% & more";
-const OPEN_IN_URI: &str = "stories%2F50%25%20%26%20more";
-const CLOSED: &str = "stories-closed";
+/// The name has characters that must be percent-encoded in a URI.
+const ALLOWED: &str = "stories/50% & more";
+const ALLOWED_ENCODED: &str = "stories%2F50%25%20%26%20more";
+const FORBIDDEN: &str = "stories-closed";
 
-fn uri() -> String {
-    std::env::var("STOMP_BROKER_AMQP").unwrap()
-}
-
-/// The same RabbitMQ, with another virtual host.
+/// Returns the URI of another virtual host on the same server.
 fn uri_of(virtual_host: &str) -> String {
     let uri = uri();
-    let (place, _) = uri.rsplit_once('/').unwrap();
-    format!("{place}/{virtual_host}")
+    let (server, _) = uri.rsplit_once('/').unwrap();
+    format!("{server}/{virtual_host}")
 }
 
-/// With its queues in the virtual host of the URI, which has none of other stories.
+/// Starts a broker that honours the `host` header, after deleting the queues of earlier tests.
 async fn start() -> TestBroker {
     within(delete_queues(&uri())).await;
     start_with_backend(Config::default(), Amqp::new(&uri()).unwrap()).await
@@ -46,8 +43,8 @@ async fn refusal(broker: &TestBroker, config: ClientConfig) -> (String, String) 
 #[ignore = "needs RabbitMQ"]
 async fn host_header_chooses_the_virtual_host() {
     let broker = start().await;
-    within(delete_queues(&uri_of(OPEN_IN_URI))).await;
-    let mut there = client(&broker, OPEN).await;
+    within(delete_queues(&uri_of(ALLOWED_ENCODED))).await;
+    let mut there = client(&broker, ALLOWED).await;
     there.send("/queue/a", "there").await;
     let mut here = client(&broker, "/").await;
     here.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -62,11 +59,11 @@ async fn host_header_chooses_the_virtual_host() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn missing_or_slash_host_selects_the_virtual_host_of_the_uri() {
-    let uri = uri_of(OPEN_IN_URI);
+    let uri = uri_of(ALLOWED_ENCODED);
     within(delete_queues(&uri)).await;
     let broker = start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await;
     let mut slash = client(&broker, "/").await;
-    let mut named = client(&broker, OPEN).await;
+    let mut named = client(&broker, ALLOWED).await;
     slash.send("/queue/a", "slash").await;
     named.send("/queue/a", "named").await;
     let frames = "CONNECT\n\n\0SUBSCRIBE\ndestination:/queue/a\nid:1\n\n\0";
@@ -81,7 +78,7 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
     let broker = start().await;
     let long = "x".repeat(256);
     for (host, body) in [
-        (CLOSED, "Virtual host 'stories-closed' access denied\n"),
+        (FORBIDDEN, "Virtual host 'stories-closed' access denied\n"),
         (&*long, "name of a virtual host exceeds 255 bytes\n"),
     ] {
         for config in
@@ -96,8 +93,8 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
         assert_eq!(message, format!("Bad CONNECT, virtual host '{host}' does not exist"));
         assert!(body.contains("names a virtual host, not a machine"), "{body}");
     }
-    // Who does not know the password is not told of virtual hosts.
-    for host in ["localhost", CLOSED, OPEN] {
+    // A client with a wrong passcode learns nothing about virtual hosts.
+    for host in ["localhost", FORBIDDEN, ALLOWED] {
         let config = ClientConfig::new(host).login("guest").passcode("wrong");
         let expected = ("Bad CONNECT".to_owned(), "access refused\n".to_owned());
         assert_eq!(refusal(&broker, config).await, expected, "{host}");

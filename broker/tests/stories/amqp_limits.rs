@@ -1,4 +1,4 @@
-//! How many sessions a RabbitMQ gets, and how many of them log in at a time.
+//! The limits on sessions in RabbitMQ, and on concurrent logins.
 
 use core::time::Duration;
 
@@ -25,12 +25,12 @@ async fn session_beyond_the_limit_is_refused_until_one_ends() {
     assert_eq!(message, "too many sessions");
     assert_eq!(body, "there are 1 sessions, which is the limit (--max-sessions)\n");
     first.disconnect().await;
-    let free = async {
+    let reconnect = async {
         while Peer::try_connect(broker.tcp, ClientConfig::new("/")).await.is_none() {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    within(free).await;
+    within(reconnect).await;
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Who gets in to a RabbitMQ, and what the log says of the others.
+//! Logins to RabbitMQ, and how refusals are logged.
 
 use stomp_broker::backend::{Amqp, Backend, Channel, Login, Notice, Wanted};
 use stomp_proto::Version;
@@ -7,12 +7,12 @@ use stomp_proto::server::ErrorResponse;
 use crate::amqp::{start, uri};
 use crate::support::{Wire, header, spawn_broker, within};
 
-/// The address is only told to the backend: every socket is on loopback.
+/// The remote address is only passed to the backend as a value. Every socket is on loopback.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn guest_is_limited_to_loopback_by_default() {
     let (guest, other) = (Some(("guest", "guest")), Some(("es:caped", r"pa:ss\c")));
-    for (peer, login, is_allowed, gets_in) in [
+    for (peer, login, allows_remote_guest, is_accepted) in [
         ("127.0.0.1:1", guest, false, true),
         ("[::ffff:127.0.0.1]:1", guest, false, true),
         ("192.0.2.1:1", guest, false, false),
@@ -21,7 +21,7 @@ async fn guest_is_limited_to_loopback_by_default() {
         ("192.0.2.1:1", other, false, true),
         ("192.0.2.1:1", guest, true, true),
     ] {
-        let amqp = Amqp::new(&uri()).unwrap().allow_remote_guest(is_allowed);
+        let amqp = Amqp::new(&uri()).unwrap().allow_remote_guest(allows_remote_guest);
         let mut channel = amqp.open_for(peer.parse().unwrap()).await.unwrap();
         let login =
             login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
@@ -29,8 +29,8 @@ async fn guest_is_limited_to_loopback_by_default() {
         let refusal =
             ErrorResponse::new("Bad CONNECT").explanation("guest may log in from loopback only\n");
         match within(channel.next_notice(Wanted::All)).await {
-            Notice::Done if gets_in => {}
-            Notice::Failed(failure) if !gets_in => assert_eq!(failure, refusal),
+            Notice::Done if is_accepted => {}
+            Notice::Failed(failure) if !is_accepted => assert_eq!(failure, refusal),
             other => panic!("{peer} {other:?}"),
         }
         channel.close(Vec::new()).await;
@@ -61,15 +61,18 @@ async fn log_explains_login_rules_and_refusals() {
             "the user has no access to virtual host",
         ),
     ];
-    for (lines, told, _) in cases {
+    for (lines, explanation, _) in cases {
         let mut wire = Wire::open(address).await;
         wire.send(&format!("CONNECT\naccept-version:1.2\n{lines}\n\n\0")).await;
         let error = wire.receive().await;
-        assert!(error.starts_with("ERROR\nmessage:Bad CONNECT") && error.contains(told), "{error}");
+        assert!(
+            error.starts_with("ERROR\nmessage:Bad CONNECT") && error.contains(explanation),
+            "{error}"
+        );
     }
     let log = program.terminate();
-    for (_, _, why) in cases {
-        let line = log.lines().find(|line| line.contains(&format!("login refused: {why}")));
+    for (_, _, reason) in cases {
+        let line = log.lines().find(|line| line.contains(&format!("login refused: {reason}")));
         assert!(line.is_some_and(|line| line.contains("peer=127.0.0.1:")), "{log}");
     }
     assert!(
@@ -83,7 +86,7 @@ async fn log_explains_login_rules_and_refusals() {
 /// The user `asker` may configure and read `amq.gen-*` and nothing else.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn permissions_for_the_reply_queues_of_the_plugin_are_enough() {
+async fn reply_queues_need_the_same_permissions_as_with_the_stomp_plugin() {
     let broker = start().await;
     let mut service = broker.wire().await.connected(Version::V1_2).await;
     service.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;

@@ -1,4 +1,4 @@
-//! What outlives a RabbitMQ.
+//! The queues and messages that survive a restart of RabbitMQ.
 
 use core::time::Duration;
 
@@ -12,7 +12,6 @@ use tokio::time::{sleep, timeout};
 use crate::amqp::{amqp, rabbitmqctl, start, uri};
 use crate::support::{self, within};
 
-/// How long a RabbitMQ may take to start anew.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn restart_rabbitmq() {
@@ -33,7 +32,7 @@ async fn restart_keeps_persistent_and_original_scheme_messages() {
     let broker = support::start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "before").await;
-    // A queue that nobody has sent to lasts, too: nothing makes it again.
+    // A queue that never had a message must survive too. Nothing below declares it again.
     let subscription = peer.subscribe(SubscribeRequest::new("/queue/b")).await;
     peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     let mut other = current.client().await;
@@ -41,7 +40,7 @@ async fn restart_keeps_persistent_and_original_scheme_messages() {
     other.send("/queue/c", "lost").await;
     restart_rabbitmq().await;
     for mut peer in [peer, other] {
-        // A RabbitMQ that ends says so, if that arrives before the end of its stream.
+        // RabbitMQ announces its shutdown, but the broker may see the connection end first.
         let message = peer.error().await.0;
         assert!(["broker is unavailable", "connection_forced"].contains(&&*message), "{message}");
     }

@@ -1,5 +1,5 @@
-//! How the broker closes a WebSocket: ERROR, where one can be sent, and then a Close with the code that
-//! fits (RFC 6455, 7.4.1).
+//! How the broker closes a WebSocket: with an ERROR if possible, and then a Close frame with the
+//! matching status code (RFC 6455, 7.4.1).
 
 use core::time::Duration;
 
@@ -22,9 +22,9 @@ const TEXT: u8 = 0x1;
 const CLOSE: u8 = 0x8;
 const PING: u8 = 0x9;
 
-/// A WebSocket frame, with a mask that leaves all as it is.
-fn frame(first: u8, bytes: &[u8]) -> Vec<u8> {
-    let mut frame = vec![first];
+/// Encodes a WebSocket frame. Its mask is zero, so the payload stays unchanged.
+fn frame(first_byte: u8, bytes: &[u8]) -> Vec<u8> {
+    let mut frame = vec![first_byte];
     match u16::try_from(bytes.len()) {
         Ok(len @ 0..=125) => frame.push(0x80 | len.to_be_bytes()[1]),
         Ok(len) => {
@@ -48,9 +48,9 @@ async fn open(broker: &TestBroker) -> Socket {
     socket
 }
 
-/// All that comes until the end: `message` of each ERROR, the command of each other frame, and the code
-/// of the Close, if it says one.
-async fn ending(socket: &mut Socket) -> Vec<String> {
+/// Reads to the end of the stream, and summarises each message: a STOMP frame by its command and
+/// `message` header, and a Close frame by its status code.
+async fn read_to_end(socket: &mut Socket) -> Vec<String> {
     let mut seen = Vec::new();
     while let Some(message) = socket.next().await {
         seen.push(match message {
@@ -68,33 +68,33 @@ async fn ending(socket: &mut Socket) -> Vec<String> {
     seen
 }
 
-async fn ending_of(broker: &TestBroker, bytes: &[u8]) -> Vec<String> {
+async fn responses_to(broker: &TestBroker, bytes: &[u8]) -> Vec<String> {
     let mut socket = open(broker).await;
     socket.raw(bytes).await;
-    ending(&mut socket).await
+    read_to_end(&mut socket).await
 }
 
 #[tokio::test]
-async fn frames_that_break_the_protocol_close_with_1002() {
+async fn websocket_protocol_error_closes_with_1002() {
     let broker = start().await;
     for (name, bytes) in [
         ("without a mask", vec![FIN | TEXT, 1, b'\n']),
-        ("of no kind that there is", frame(FIN | 0x3, b"\n")),
-        ("control of no kind that there is", frame(FIN | 0xb, b"")),
+        ("an unknown opcode", frame(FIN | 0x3, b"\n")),
+        ("an unknown control opcode", frame(FIN | 0xb, b"")),
         ("with a reserved bit", frame(FIN | 0x40 | TEXT, b"\n")),
-        ("the rest of no message", frame(FIN | CONTINUATION, b"\n")),
+        ("a continuation without a start", frame(FIN | CONTINUATION, b"\n")),
         ("a message in a message", [frame(TEXT, b"\n"), frame(FIN | TEXT, b"\n")].concat()),
-        ("a ping in parts", frame(PING, b"")),
+        ("a fragmented ping", frame(PING, b"")),
         ("a ping that is too long", frame(FIN | PING, &[0; 126])),
         ("a Close with half a code", frame(FIN | CLOSE, &[3])),
     ] {
-        let seen = ending_of(&broker, &bytes).await;
+        let seen = responses_to(&broker, &bytes).await;
         assert_eq!(seen, ["ERROR WebSocket protocol error", "1002"], "{name}");
     }
 }
 
 #[tokio::test]
-async fn frames_that_break_stomp_close_with_1002() {
+async fn stomp_protocol_error_closes_with_1002() {
     let broker = start().await;
     for (text, error) in [
         ("WRONG\n\n\0", "ERROR unknown command"),
@@ -102,16 +102,16 @@ async fn frames_that_break_stomp_close_with_1002() {
         ("SEND\nno colon\n\n\0", "ERROR malformed frame"),
         ("ACK\nid:nothing\n\n\0", "ERROR unknown ack id"),
     ] {
-        let seen = ending_of(&broker, &frame(FIN | TEXT, text.as_bytes())).await;
+        let seen = responses_to(&broker, &frame(FIN | TEXT, text.as_bytes())).await;
         assert_eq!(seen, [error, "1002"], "{text}");
     }
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("SEND\ndestination:/queue/a\n\n\0").await;
-    assert_eq!(ending(&mut socket).await, ["ERROR not connected", "1002"]);
-    // What is no STOMP is not answered in STOMP.
+    assert_eq!(read_to_end(&mut socket).await, ["ERROR not connected", "1002"]);
+    // A peer that speaks another protocol gets no ERROR frame.
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("GET / HTTP/1.1\r\n\r\n").await;
-    assert_eq!(ending(&mut socket).await, ["1002"]);
+    assert_eq!(read_to_end(&mut socket).await, ["1002"]);
 }
 
 #[tokio::test]
@@ -119,14 +119,11 @@ async fn invalid_utf_8_text_closes_with_1007() {
     let broker = start().await;
     for (name, bytes) in [
         ("a message", frame(FIN | TEXT, b"SEND\n\n\xff\0")),
-        (
-            "a part of one",
-            [frame(TEXT, b"SEND\n"), frame(FIN | CONTINUATION, b"\xc3\x28")].concat(),
-        ),
+        ("a fragment", [frame(TEXT, b"SEND\n"), frame(FIN | CONTINUATION, b"\xc3\x28")].concat()),
         ("cut off in a character", frame(FIN | TEXT, b"\xe2\x82")),
         ("the reason of a Close", frame(FIN | CLOSE, b"\x03\xe8\xff")),
     ] {
-        let seen = ending_of(&broker, &bytes).await;
+        let seen = responses_to(&broker, &bytes).await;
         assert_eq!(seen, ["ERROR WebSocket text is not UTF-8", "1007"], "{name}");
     }
 }
@@ -141,7 +138,7 @@ async fn oversized_input_closes_with_1009() {
     parts.extend(frame(CONTINUATION, &vec![b'x'; 1 << 20]).repeat(17));
     for (name, bytes, error) in [
         ("a frame", giant, "ERROR WebSocket message too large"),
-        ("a message in parts", parts, "ERROR WebSocket message too large"),
+        ("a fragmented message", parts, "ERROR WebSocket message too large"),
         (
             "a body",
             frame(FIN | TEXT, b"SEND\ndestination:/queue/a\ncontent-length:16777217\n\n"),
@@ -158,7 +155,7 @@ async fn oversized_input_closes_with_1009() {
             "ERROR head too large",
         ),
     ] {
-        assert_eq!(ending_of(&broker, &bytes).await, [error, "1009"], "{name}");
+        assert_eq!(responses_to(&broker, &bytes).await, [error, "1009"], "{name}");
     }
 }
 
@@ -171,20 +168,20 @@ async fn refused_request_closes_with_1008() {
         ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR Unknown destination"),
         (&*begins, "ERROR more than 16 open transactions"),
     ] {
-        let seen = ending_of(&broker, &frame(FIN | TEXT, text.as_bytes())).await;
+        let seen = responses_to(&broker, &frame(FIN | TEXT, text.as_bytes())).await;
         assert_eq!(seen, [error, "1008"], "{text}");
     }
 }
 
 #[tokio::test]
-async fn a_login_that_is_refused_closes_with_1008() {
+async fn refused_login_closes_with_1008() {
     let mut users = Users::default();
     users.add("alice:secret").unwrap();
     let memory = Memory::new(MemoryLimits::default()).users(users);
     let broker = start_with_backend(Config::default(), memory).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send(CONNECT).await;
-    assert_eq!(ending(&mut socket).await, ["ERROR Bad CONNECT", "1008"]);
+    assert_eq!(read_to_end(&mut socket).await, ["ERROR Bad CONNECT", "1008"]);
 }
 
 #[tokio::test]
@@ -194,26 +191,26 @@ async fn heart_beat_timeout_closes_with_1008() {
     let broker = start_in_memory(config, MemoryLimits::default()).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:200,0\n\n\0").await;
-    assert_eq!(ending(&mut socket).await, ["CONNECTED", "ERROR heart-beat timeout", "1008"]);
+    assert_eq!(read_to_end(&mut socket).await, ["CONNECTED", "ERROR heart-beat timeout", "1008"]);
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_is_closed_with_1000() {
+async fn disconnect_closes_with_1000() {
     let broker = start().await;
-    let seen = ending_of(&broker, &frame(FIN | TEXT, b"DISCONNECT\nreceipt:r\n\n\0")).await;
+    let seen = responses_to(&broker, &frame(FIN | TEXT, b"DISCONNECT\nreceipt:r\n\n\0")).await;
     assert_eq!(seen, ["RECEIPT", "1000"]);
 }
 
 #[tokio::test]
-async fn a_broker_that_ends_closes_with_1001() {
+async fn shutdown_closes_with_1001() {
     let mut broker = start().await;
-    let (mut one, mut mute) = (open(&broker).await, Socket::open(broker.ws, &[]).await);
-    // So that its session is there.
-    mute.send("\n").await;
+    let (mut connected, mut silent) = (open(&broker).await, Socket::open(broker.ws, &[]).await);
+    // Make sure that the broker has created a session for it.
+    silent.send("\n").await;
     broker.client().await.send("/queue/a", "served").await;
     broker.shut_down();
-    assert_eq!(ending(&mut one).await, ["ERROR broker is shutting down", "1001"]);
-    assert_eq!(ending(&mut mute).await, ["ERROR broker is shutting down", "1001"]);
+    assert_eq!(read_to_end(&mut connected).await, ["ERROR broker is shutting down", "1001"]);
+    assert_eq!(read_to_end(&mut silent).await, ["ERROR broker is shutting down", "1001"]);
     broker.join().await;
 }
 
@@ -223,37 +220,36 @@ async fn unreachable_rabbitmq_closes_with_1011() {
     let broker = start_with_backend(Config::default(), amqp).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send(CONNECT).await;
-    assert_eq!(ending(&mut socket).await, ["ERROR broker is unavailable", "1011"]);
+    assert_eq!(read_to_end(&mut socket).await, ["ERROR broker is unavailable", "1011"]);
 }
 
 #[tokio::test]
-async fn a_queue_that_stays_full_closes_with_1013() {
+async fn full_queue_closes_with_1013() {
     let max_wait = Duration::from_millis(100);
     let limits = MemoryLimits { max_queue_len: 2000, max_wait, ..MemoryLimits::default() };
     let broker = start_in_memory(Config::default(), limits).await;
     let send = format!("SEND\ndestination:/queue/a\nreceipt:r\n\n{}\0", "x".repeat(1000));
-    let seen = ending_of(&broker, &frame(FIN | TEXT, send.repeat(3).as_bytes())).await;
+    let seen = responses_to(&broker, &frame(FIN | TEXT, send.repeat(3).as_bytes())).await;
     assert_eq!(seen, ["RECEIPT", "RECEIPT", "ERROR queue is full", "1013"]);
 }
 
-/// What came before the fault took effect, and that is said first.
+/// Their receipts are sent before the ERROR.
 #[tokio::test]
 async fn requests_before_a_websocket_error_take_effect() {
     let broker = start().await;
     let send = frame(FIN | TEXT, b"SEND\ndestination:/queue/a\nreceipt:r\n\nkept\0");
-    let seen = ending_of(&broker, &[&send, &frame(FIN | TEXT, b"\xff")[..]].concat()).await;
+    let seen = responses_to(&broker, &[&send, &frame(FIN | TEXT, b"\xff")[..]].concat()).await;
     assert_eq!(seen, ["RECEIPT", "ERROR WebSocket text is not UTF-8", "1007"]);
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(peer.bodies(1).await, ["kept"]);
 }
 
-/// Nothing behind the fault is looked at, not even what would be sound.
 #[tokio::test]
 async fn input_after_a_websocket_error_is_ignored() {
     let broker = start().await;
     let send = frame(FIN | TEXT, b"SEND\ndestination:/queue/a\nreceipt:r\n\nlate\0");
-    let seen = ending_of(&broker, &[&frame(FIN | TEXT, b"\xff"), &send[..]].concat()).await;
+    let seen = responses_to(&broker, &[&frame(FIN | TEXT, b"\xff"), &send[..]].concat()).await;
     assert_eq!(seen, ["ERROR WebSocket text is not UTF-8", "1007"]);
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -265,12 +261,12 @@ async fn websocket_error_before_connect_is_reported() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.raw(&frame(FIN | 0x3, b"")).await;
-    assert_eq!(ending(&mut socket).await, ["ERROR WebSocket protocol error", "1002"]);
+    assert_eq!(read_to_end(&mut socket).await, ["ERROR WebSocket protocol error", "1002"]);
 }
 
-/// The library answers: with the code of the peer, unless that is none that may be sent.
+/// tungstenite echoes the client's status code, unless the RFC forbids sending that code.
 #[tokio::test]
-async fn a_close_of_the_client_is_answered_with_its_own_code() {
+async fn client_close_is_answered_with_the_same_code() {
     let broker = start().await;
     for (payload, answer) in [
         (&b""[..], "closed"),
@@ -281,15 +277,19 @@ async fn a_close_of_the_client_is_answered_with_its_own_code() {
         (b"\x03\xed", "1002"),
         (b"\x03\xe7", "1002"),
     ] {
-        assert_eq!(ending_of(&broker, &frame(FIN | CLOSE, payload)).await, [answer], "{payload:?}");
+        assert_eq!(
+            responses_to(&broker, &frame(FIN | CLOSE, payload)).await,
+            [answer],
+            "{payload:?}"
+        );
     }
-    // Behind half a frame there is no ERROR any more.
+    // A Close in the middle of a STOMP frame gets no ERROR.
     let half = frame(FIN | TEXT, b"SEND\ndestination:/queue/a\n");
-    let seen = ending_of(&broker, &[&half, &frame(FIN | CLOSE, b"\x03\xe8")[..]].concat()).await;
+    let seen = responses_to(&broker, &[&half, &frame(FIN | CLOSE, b"\x03\xe8")[..]].concat()).await;
     assert_eq!(seen, ["1000"]);
 }
 
-/// The reason is for people who look at the Close only, such as in a browser.
+/// The reason helps users who see only the Close frame, for example in a browser.
 #[tokio::test]
 async fn close_frame_includes_a_reason() {
     let broker = start().await;
@@ -302,7 +302,8 @@ async fn close_frame_includes_a_reason() {
         socket.send(text).await;
         loop {
             if let Message::Close(close) = socket.next().await.unwrap() {
-                break assert_eq!(close.unwrap().reason, reason);
+                assert_eq!(close.unwrap().reason, reason);
+                break;
             }
         }
     }

@@ -1,5 +1,5 @@
-//! A connection with a backlog still reads and writes. The stories count frames, and measure no time:
-//! broker and clients share one thread.
+//! A connection with a backlog still reads and writes. The tests count frames instead of measuring
+//! time, because the broker and its clients share one thread.
 
 use stomp_proto::Version;
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest};
@@ -8,7 +8,7 @@ use crate::support::start;
 
 #[tokio::test]
 async fn request_is_answered_before_the_backlog_is_delivered() {
-    // All of it would fit into the outbox at once.
+    // The whole backlog would fit into the outbox at once.
     const BACKLOG: usize = 1500;
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;

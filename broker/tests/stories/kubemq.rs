@@ -1,4 +1,4 @@
-//! What only the dialect of KubeMQ has.
+//! Behaviour that is specific to the KubeMQ dialect.
 
 use std::collections::HashSet;
 
@@ -48,14 +48,15 @@ async fn subscriptions_without_id_to_one_topic_are_distinct() {
 #[tokio::test]
 async fn unsubscribe_by_destination_ends_the_oldest_subscription() {
     let broker = start_kubemq(Scheme::Current).await;
-    // What tells them apart is how they acknowledge.
+    // The two subscriptions differ only in their ack mode.
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nack:client\nreceipt:s\n\n\0\
         SUBSCRIBE\ndestination:/topic/a\nreceipt:s\n\n\0\
         UNSUBSCRIBE\ndestination:/topic/a\nreceipt:u\n\n\0\
         SEND\ndestination:/topic/a\n\n1\0";
     let start = format!("{CONNECT_1_0}{subscribe}");
-    // A delivery of the mode auto cannot be acknowledged on 1.0.
-    let (mut wire, mut answers) = (broker.wire().await, Vec::new());
+    // In 1.0 an ACK in auto mode is an error, which shows that the second subscription remains.
+    let mut wire = broker.wire().await;
+    let mut answers = Vec::new();
     wire.send(&start).await;
     for _ in 0..5 {
         answers.push(wire.receive().await);
@@ -74,16 +75,16 @@ async fn generated_subscription_id_cannot_be_reused() {
     let subscribe = "SUBSCRIBE\ndestination:/queue/a\nreceipt:s\n\n\0";
     let frames =
         format!("{CONNECT_1_0}{subscribe}UNSUBSCRIBE\nid:auto-1\nreceipt:u\n\n\0{subscribe}");
-    let taken = "SUBSCRIBE\nid:auto-2\ndestination:/queue/b\n\n\0";
-    let answers = run_script(&broker, &[(&frames, 4), (taken, 5)]).await;
+    let duplicate = "SUBSCRIBE\nid:auto-2\ndestination:/queue/b\n\n\0";
+    let answers = run_script(&broker, &[(&frames, 4), (duplicate, 5)]).await;
     let expected = ["CONNECTED", "RECEIPT", "RECEIPT", "RECEIPT", "ERROR"];
     assert_eq!(commands(&answers), expected, "{answers:?}");
     assert_eq!(header(&answers[4], "message"), Some("subscription id is in use"));
 }
 
-/// As RabbitMQ has it, whose tag for a subscription without an id is its destination.
+/// This matches RabbitMQ, which identifies a subscription without an id by its destination.
 #[tokio::test]
-async fn in_the_other_dialects_one_destination_has_one_subscription_without_an_id() {
+async fn default_dialect_allows_one_subscription_without_id_per_destination() {
     let broker = start().await;
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:s\n\n\0".repeat(2);
     let answers = run_script(&broker, &[(&format!("{CONNECT_1_0}{subscribe}"), 3)]).await;
@@ -91,7 +92,7 @@ async fn in_the_other_dialects_one_destination_has_one_subscription_without_an_i
 }
 
 #[tokio::test]
-async fn on_1_2_a_message_is_acknowledged_by_a_uuid_in_every_mode() {
+async fn ack_header_in_1_2_is_a_unique_uuid_in_every_mode() {
     let broker = start_kubemq(Scheme::Current).await;
     let mut sender = broker.client().await;
     let mut seen = HashSet::new();
@@ -110,7 +111,7 @@ async fn on_1_2_a_message_is_acknowledged_by_a_uuid_in_every_mode() {
                 let uuid: Uuid = ack.parse().unwrap();
                 assert_eq!(uuid.get_version_num(), 4, "{ack}");
                 assert_ne!(message.headers().get("message-id").as_deref(), Some(&*ack));
-                assert!(seen.insert(ack), "of one delivery only");
+                assert!(seen.insert(ack), "two deliveries have the same ack id");
                 if mode != AckMode::Auto {
                     peer.ack(&message);
                 }
@@ -134,15 +135,15 @@ async fn ack_in_auto_mode_is_confirmed_without_effect() {
         wire.send(&format!("{command}\nid:{ack}\nreceipt:{command}\n\n\0")).await;
         assert_eq!(wire.receive().await, format!("RECEIPT\nreceipt-id:{command}\n\n"));
     }
-    // NACK did not bring it back.
+    // The NACK caused no redelivery.
     wire.send("SEND\ndestination:/queue/a\n\n2\0").await;
     assert!(wire.receive().await.ends_with("\n\n2"));
     wire.send("ACK\nid:6f6d5a2e-0000-4000-8000-000000000000\n\n\0").await;
-    assert!(wire.receive().await.starts_with("ERROR\n"), "nobody was given that one");
+    assert!(wire.receive().await.starts_with("ERROR\n"), "an unknown ack id must be refused");
 }
 
 #[tokio::test]
-async fn on_1_1_and_1_0_no_message_has_an_ack() {
+async fn messages_have_no_ack_header_before_1_2() {
     let broker = start_kubemq(Scheme::Current).await;
     for version in [Version::V1_0, Version::V1_1] {
         for mode in [AckMode::Auto, AckMode::Client] {

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use stomp_proto::client::{AckMode, Event, SendRequest, SubscribeRequest};
+use stomp_test::quick_or_full;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -10,42 +11,44 @@ use tokio::time::timeout;
 use crate::support::{Peer, TestBroker, body, start};
 
 const CONNECTIONS: usize = if cfg!(debug_assertions) { 40 } else { 200 };
-const MESSAGES: usize = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
 const QUEUES: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_message_is_delivered_once_and_acknowledged() {
     let broker = start().await;
-    let (senders, receivers) = (CONNECTIONS / 2, CONNECTIONS / 2);
-    let (got, mut gets) = mpsc::channel(1024);
+    let messages = if cfg!(debug_assertions) { quick_or_full(2000, 10_000) } else { 100_000 };
+    let senders = CONNECTIONS / 2;
+    let receivers = CONNECTIONS / 2;
+    let (report, mut reports) = mpsc::channel(1024);
     let mut tasks = JoinSet::new();
     for index in 0..receivers {
-        tasks.spawn(receive(broker.client().await, index % QUEUES, got.clone()));
+        tasks.spawn(receive(broker.client().await, index % QUEUES, report.clone()));
     }
-    drop(got);
+    drop(report);
     for index in 0..senders {
-        tasks.spawn(send(broker.client().await, index, MESSAGES / senders));
+        tasks.spawn(send(broker.client().await, index, messages / senders));
     }
-    let mut seen = vec![false; MESSAGES];
+    let mut seen = vec![false; messages];
     let all = async {
-        for _ in 0..MESSAGES {
-            let number: usize = gets.recv().await.unwrap();
-            assert!(!core::mem::replace(&mut seen[number], true), "{number} came twice");
+        for _ in 0..messages {
+            let number: usize = reports.recv().await.unwrap();
+            assert!(!seen[number], "{number} was delivered twice");
+            seen[number] = true;
         }
     };
-    timeout(TIMEOUT, all).await.expect("not all of them came");
+    timeout(TIMEOUT, all).await.expect("some messages did not arrive");
     tasks.shutdown().await;
-    check_empty(&broker).await;
+    assert_queues_are_empty(&broker).await;
 }
 
-async fn receive(mut peer: Peer, queue: usize, got: mpsc::Sender<usize>) {
+async fn receive(mut peer: Peer, queue: usize, report: mpsc::Sender<usize>) {
     let destination = format!("/queue/load-{queue}");
     peer.subscribe(SubscribeRequest::new(&destination).ack_mode(AckMode::Client)).await;
     while let Some(event) = peer.next().await {
         if let Event::Message(message) = event {
             peer.ack(&message);
-            got.send(body(&message).parse().unwrap()).await.unwrap();
+            report.send(body(&message).parse().unwrap()).await.unwrap();
         }
     }
 }
@@ -55,15 +58,14 @@ async fn send(mut peer: Peer, sender: usize, count: usize) {
     for number in sender * count..(sender + 1) * count {
         peer.session().send(&SendRequest::new(&destination).body(number.to_string())).unwrap();
         if number % 100 == 99 {
-            // Not faster than the broker.
+            // Wait for a receipt, so that the sender does not outrun the broker.
             peer.send("/topic/nobody", "").await;
         }
     }
     peer.disconnect().await;
 }
 
-/// What was acknowledged is gone.
-async fn check_empty(broker: &TestBroker) {
+async fn assert_queues_are_empty(broker: &TestBroker) {
     let mut peer = broker.client().await;
     for queue in 0..QUEUES {
         peer.subscribe(SubscribeRequest::new(&format!("/queue/load-{queue}"))).await;

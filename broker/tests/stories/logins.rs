@@ -1,4 +1,4 @@
-//! Who is let in to queues in memory.
+//! Logins to a broker with queues in memory.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ async fn start() -> TestBroker {
 }
 
 #[tokio::test]
-async fn a_user_with_the_right_passcode_gets_in() {
+async fn correct_passcode_is_accepted() {
     let broker = start().await;
     for connect in [
         "CONNECT\nlogin:alice\npasscode:pass word",
@@ -30,9 +30,9 @@ async fn a_user_with_the_right_passcode_gets_in() {
     }
 }
 
-/// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients do so all the same.
+/// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients escape it anyway.
 #[tokio::test]
-async fn a_passcode_is_read_as_it_is_and_without_escapes() {
+async fn passcode_is_tried_verbatim_and_unescaped() {
     let mut users = Users::default();
     for user in ["alice:pa:ss", r"bob:pa\css", r"carol:a\tb\", r"erin:\r"] {
         users.add(user).unwrap();
@@ -40,7 +40,7 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
     let broker =
         start_with_backend(Config::default(), Memory::new(MemoryLimits::default()).users(users))
             .await;
-    for (version, login, passcode, gets_in) in [
+    for (version, login, passcode, is_accepted) in [
         ("1.2", "alice", "pa:ss", true),
         ("1.2", "alice", r"pa\css", true),
         ("1.1", "alice", r"pa\css", true),
@@ -53,7 +53,7 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
         ("1.2", "bob", r"pa\\css", true),
         ("1.2", "bob", "pa:ss", false),
         ("1.2", r"b\cob", r"pa\css", false),
-        // What is no escape is read as it is, and the session goes on.
+        // An undefined escape is taken literally, and is not a protocol error.
         ("1.2", "carol", r"a\tb\", true),
         ("1.2", "carol", r"a\\tb\\", true),
         ("1.2", "carol", r"a\tb", false),
@@ -65,12 +65,12 @@ async fn a_passcode_is_read_as_it_is_and_without_escapes() {
              DISCONNECT\n\n\0"
         );
         let answers = run_script(&broker, &[(&frames, 1)]).await;
-        let expected = if gets_in { "CONNECTED\n" } else { "ERROR\nmessage:Bad CONNECT\n" };
+        let expected = if is_accepted { "CONNECTED\n" } else { "ERROR\nmessage:Bad CONNECT\n" };
         assert!(answers[0].starts_with(expected), "{version} {login} {passcode}: {answers:?}");
     }
 }
 
-/// Who guesses does not learn whether there is such a user.
+/// The error must not reveal whether the user exists.
 #[tokio::test]
 async fn all_invalid_logins_get_the_same_error() {
     let broker = start().await;
@@ -101,10 +101,10 @@ async fn all_invalid_logins_get_the_same_error() {
     }
 }
 
-/// A file for a test, which goes with it.
-struct File(PathBuf);
+/// A temporary file that is removed on drop.
+struct TempFile(PathBuf);
 
-impl File {
+impl TempFile {
     fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::write(&path, text).unwrap();
@@ -116,22 +116,22 @@ impl File {
     }
 }
 
-impl Drop for File {
+impl Drop for TempFile {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.0);
     }
 }
 
-const EVERYBODY: &str = "any login is accepted";
+const NO_USERS_WARNING: &str = "any login is accepted";
 
 #[cfg(unix)]
 #[tokio::test]
 async fn users_come_from_the_command_line_and_from_a_file() {
-    let file = File::new("users", "# ours\n\nbob:in the file\n");
+    let file = TempFile::new("users", "# ours\n\nbob:in the file\n");
     let users = ["--user", "alice:on the line", "--user", "carol:c:c", "--users", file.path()];
     let program = spawn_broker(&[&["--tcp", "127.0.0.1:0", "--log", "trace"], &users[..]].concat());
     let address = program.address("tcp");
-    for (login, passcode, gets_in) in [
+    for (login, passcode, is_accepted) in [
         ("alice", "on the line", true),
         ("carol", "c:c", true),
         ("bob", "in the file", true),
@@ -140,19 +140,19 @@ async fn users_come_from_the_command_line_and_from_a_file() {
     ] {
         let config = ClientConfig::new("h").login(login).passcode(passcode);
         let peer = Peer::try_connect(address, config).await;
-        assert_eq!(peer.is_some(), gets_in, "{login} {passcode}");
+        assert_eq!(peer.is_some(), is_accepted, "{login} {passcode}");
     }
     assert!(Peer::try_connect(address, ClientConfig::new("h")).await.is_none());
     let log = program.terminate();
     for secret in ["on the line", "in the file", "c:c", "alice", "carol", "bob"] {
         assert!(!log.contains(secret), "{log}");
     }
-    assert!(log.contains("connected") && !log.contains(EVERYBODY), "{log}");
+    assert!(log.contains("connected") && !log.contains(NO_USERS_WARNING), "{log}");
     let reason = r#"reason=session closed by the application: "Bad CONNECT""#;
     assert_eq!(log.matches(reason).count(), 3, "{log}");
-    for why in ["the passcode is wrong", "there is no such user", "CONNECT has no login"] {
+    for cause in ["the passcode is wrong", "there is no such user", "CONNECT has no login"] {
         assert_eq!(
-            log.matches(&format!("login refused: {why} peer=127.0.0.1:")).count(),
+            log.matches(&format!("login refused: {cause} peer=127.0.0.1:")).count(),
             1,
             "{log}"
         );
@@ -170,17 +170,17 @@ async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
         text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ] {
-        let file = File::new("saved-users", bytes);
+        let file = TempFile::new("saved-users", bytes);
         let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
         let address = program.address("tcp");
-        for (login, passcode, gets_in) in [
+        for (login, passcode, is_accepted) in [
             ("alice", "a", true),
             ("bob", "b ", true),
             ("bob", "b", false),
             ("ren\u{e9}", "d", true),
         ] {
             let config = ClientConfig::new("h").login(login).passcode(passcode);
-            assert_eq!(Peer::try_connect(address, config).await.is_some(), gets_in, "{login}");
+            assert_eq!(Peer::try_connect(address, config).await.is_some(), is_accepted, "{login}");
         }
         let log = program.terminate();
         assert!(
@@ -199,14 +199,14 @@ async fn warns_that_any_login_is_accepted_without_users() {
     let config = ClientConfig::new("h").login("anybody").passcode("anything");
     assert!(Peer::try_connect(program.address("tcp"), config).await.is_some());
     let log = program.terminate();
-    assert!(log.contains("WARN") && log.contains(EVERYBODY), "{log}");
+    assert!(log.contains("WARN") && log.contains(NO_USERS_WARNING), "{log}");
 }
 
 #[tokio::test]
 async fn invalid_users_are_reported_without_credentials() {
-    let bad = File::new("bad-users", "alice:secret\nsecret\n");
-    let none = File::new("no-users", "# alice:secret\n");
-    let latin = File::new("latin-users", b"alice:secret\nren\xe9:secret\n");
+    let bad = TempFile::new("bad-users", "alice:secret\nsecret\n");
+    let none = TempFile::new("no-users", "# alice:secret\n");
+    let latin = TempFile::new("latin-users", b"alice:secret\nren\xe9:secret\n");
     for (arguments, expected) in [
         (&["--user", "secret"][..], "--user: the user has no colon".to_owned()),
         (&["--user", ":secret"], "--user: the user name is empty".to_owned()),

@@ -1,4 +1,4 @@
-//! What a MESSAGE says besides what the sender said.
+//! The headers that the broker adds to a MESSAGE.
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
@@ -9,7 +9,7 @@ use stomp_proto::server::Dialect;
 
 use crate::support::{run_script, start, start_in_memory, start_with_scheme};
 
-/// What a spelling travels in through a RabbitMQ.
+/// The header that carries the sender's spelling of the destination through RabbitMQ.
 const RESERVED: &str = "x-stomp-destination";
 
 #[tokio::test]
@@ -36,15 +36,15 @@ async fn message_keeps_the_destination_of_its_send() {
             peer.session().send(&forged).unwrap();
             let message = peer.message().await;
             assert_eq!(message.destination(), sent, "{version}");
-            assert_eq!(message.headers().get(RESERVED), None, "not even what the sender set");
+            assert_eq!(message.headers().get(RESERVED), None, "the reserved header was relayed");
             peer.disconnect().await;
         }
     }
 }
 
-/// 1.0 has no escape for a line end: the message would be lost to whoever speaks it.
+/// 1.0 has no escape for a line ending, so a 1.0 subscriber could not get the message otherwise.
 #[tokio::test]
-async fn a_destination_that_1_0_cannot_carry_is_spelled_with_percent_signs() {
+async fn line_ending_in_a_destination_is_percent_encoded() {
     let broker = start().await;
     let mut sender = broker.client().await;
     for version in Version::ALL {
@@ -57,9 +57,9 @@ async fn a_destination_that_1_0_cannot_carry_is_spelled_with_percent_signs() {
     }
 }
 
-/// Without an id there is no other way to tell whose a message is.
+/// Without a subscription id, only the destination identifies a message's subscription.
 #[tokio::test]
-async fn a_client_of_1_0_finds_its_messages_by_their_destination() {
+async fn client_of_1_0_can_match_messages_by_destination() {
     let broker = start().await;
     let destinations = [
         "/exchange/amq.topic/x",
@@ -78,7 +78,7 @@ async fn a_client_of_1_0_finds_its_messages_by_their_destination() {
         assert!(answers[2].starts_with("MESSAGE\n"), "{answers:?}");
         assert!(answers[2].lines().any(|line| line == expected), "{answers:?}");
     }
-    // A broker that never says `subscription` on 1.0.
+    // This dialect never sends the `subscription` header in 1.0.
     let config = Config { dialect: Dialect::KUBEMQ, ..Config::default() };
     let broker = start_in_memory(config, MemoryLimits::default()).await;
     let mut peer = broker.client_of(Version::V1_0).await;
@@ -95,7 +95,7 @@ async fn a_client_of_1_0_finds_its_messages_by_their_destination() {
 }
 
 #[tokio::test]
-async fn under_the_original_scheme_a_queue_keeps_its_name() {
+async fn original_scheme_keeps_the_destination_of_a_send() {
     let broker = start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -113,12 +113,12 @@ async fn persistent_header_is_relayed_only_when_true() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/topic/a")).await;
-    for (sent, came) in
+    for (sent, relayed) in
         [("true", Some("true")), ("True", Some("true")), ("false", None), ("False", None)]
     {
         peer.session().send(&SendRequest::new("/topic/a").header("persistent", sent)).unwrap();
         let message = peer.message().await;
-        assert_eq!(message.headers().get("persistent").as_deref(), came);
+        assert_eq!(message.headers().get("persistent").as_deref(), relayed);
     }
 }
 
@@ -129,7 +129,8 @@ async fn first_delivery_is_not_marked_redelivered() {
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     peer.session().send(&SendRequest::new("/queue/a").header("redelivered", "true")).unwrap();
     let message = peer.message().await;
-    let all: Vec<_> = message.headers().iter().filter(|it| it.name() == "redelivered").collect();
+    let all: Vec<_> =
+        message.headers().iter().filter(|header| header.name() == "redelivered").collect();
     assert_eq!(all.len(), 1);
     assert_eq!(all[0].value(), "false");
 }

@@ -1,4 +1,4 @@
-//! Slow consumers and full queues: memory stays bounded, and nobody else suffers.
+//! Slow consumers and full queues: memory stays bounded, and other clients are unaffected.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -14,7 +14,7 @@ use stomp_proto::destination::Scheme;
 
 use crate::support::{Peer, QUIET, TestBroker, advance_clock, body, start_in_memory};
 
-/// With room for a few messages of `LARGE` bytes.
+/// Returns limits under which a queue holds eight messages of `LARGE` bytes.
 fn limits() -> MemoryLimits {
     MemoryLimits { max_queue_len: 8 * LARGE, ..MemoryLimits::default() }
 }
@@ -32,8 +32,8 @@ fn number_in(message: &Message) -> String {
     body(message).split_off(LARGE - 8).trim_start().to_owned()
 }
 
-/// A client that has sent one message more than the queue has room for.
-async fn sender(broker: &TestBroker) -> Peer {
+/// Returns a client that has filled a queue, and has queued one more SEND.
+async fn overflowing_sender(broker: &TestBroker) -> Peer {
     let mut peer = broker.client().await;
     for number in 0..8 {
         peer.send("/queue/a", &large(number)).await;
@@ -47,7 +47,7 @@ async fn sender(broker: &TestBroker) -> Peer {
 #[tokio::test]
 async fn sender_waits_for_a_full_queue() {
     let broker = start_in_memory(Config::default(), limits()).await;
-    let mut sender = sender(&broker).await;
+    let mut sender = overflowing_sender(&broker).await;
     sender.expect_silence().await;
 
     let mut receiver = broker.client().await;
@@ -63,16 +63,16 @@ async fn sender_waits_for_a_full_queue() {
 async fn waiting_sender_times_out() {
     let limits = MemoryLimits { max_wait: Duration::from_millis(200), ..limits() };
     let broker = start_in_memory(Config::default(), limits).await;
-    let mut sender = sender(&broker).await;
+    let mut sender = overflowing_sender(&broker).await;
     let (message, _, named_receipt) = sender.error().await;
     assert_eq!((&*message, named_receipt), ("queue is full", true));
 }
 
-/// It is not known what would have become of its message: no receipt is named.
+/// The outcome of the waiting SEND is unknown, so the ERROR names no receipt.
 #[tokio::test]
 async fn waiting_sender_gets_the_shutdown_error() {
     let mut broker = start_in_memory(Config::default(), limits()).await;
-    let mut sender = sender(&broker).await;
+    let mut sender = overflowing_sender(&broker).await;
     sender.expect_silence().await;
     broker.shut_down();
     sender.expect_silence().await;
@@ -87,27 +87,31 @@ async fn waiting_sender_gets_the_shutdown_error() {
 async fn stalled_topic_subscriber_blocks_no_other_client() {
     let limits = MemoryLimits { max_queue_len: 40 * LARGE, ..limits() };
     let broker = start_in_memory(Config::default(), limits).await;
-    let (mut slow, mut quick) = (broker.client().await, broker.client().await);
+    let (mut slow, mut fast) = (broker.client().await, broker.client().await);
     slow.subscribe(SubscribeRequest::new("/topic/a")).await;
-    quick.subscribe(SubscribeRequest::new("/topic/a")).await;
+    fast.subscribe(SubscribeRequest::new("/topic/a")).await;
     let mut sender = broker.client().await;
     // Much more than sockets, outbox and queue can hold.
     let count = 400;
     for number in 0..count {
         sender.send("/topic/a", &large(number)).await;
-        assert_eq!(number_in(&quick.message().await), number.to_string());
+        assert_eq!(number_in(&fast.message().await), number.to_string());
     }
-    let mut got = Vec::new();
+    let mut received = Vec::new();
     // The newest messages are kept.
-    while got.last() != Some(&(count - 1)) {
+    while received.last() != Some(&(count - 1)) {
         let message = slow.message().await;
-        got.push(number_in(&message).parse::<usize>().unwrap());
+        received.push(number_in(&message).parse::<usize>().unwrap());
     }
-    assert!(got.is_sorted() && got.len() < count, "{} of {count}", got.len());
+    assert!(received.is_sorted() && received.len() < count, "{} of {count}", received.len());
     let page = crate::admin::get(&broker, "/queues").await;
-    let dropped: Vec<_> =
-        page["queues"].as_array().unwrap().iter().filter_map(|it| it["dropped"].as_u64()).collect();
-    assert_eq!(dropped, [(count - got.len()) as u64]);
+    let dropped: Vec<_> = page["queues"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(|queue| queue["dropped"].as_u64())
+        .collect();
+    assert_eq!(dropped, [(count - received.len()) as u64]);
 }
 
 #[tokio::test]
@@ -115,7 +119,7 @@ async fn client_that_floods_its_own_queue_receives_everything_in_order() {
     let broker = start_in_memory(Config::default(), limits()).await;
     let mut peer = broker.client().await;
     peer.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
-    // As many as the outbox of the client takes.
+    // Send until the client's outbox is full.
     let send = |number| peer.session().send(&SendRequest::new("/queue/a").body(large(number)));
     let count = (0..400).map(send).take_while(Result::is_ok).count();
     assert!(count > 100, "{count}");
@@ -125,9 +129,9 @@ async fn client_that_floods_its_own_queue_receives_everything_in_order() {
     peer.expect_silence().await;
 }
 
-/// However much it may have: what has not left for it is anybody's.
+/// Even with unlimited prefetch, messages that have not been written yet stay available to others.
 #[tokio::test]
-async fn a_consumer_that_does_not_read_leaves_the_rest_to_others() {
+async fn stalled_consumer_does_not_hold_the_whole_queue() {
     let limits = MemoryLimits { max_queue_len: 2000 * LARGE, ..limits() };
     let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = broker.client().await;
@@ -138,29 +142,28 @@ async fn a_consumer_that_does_not_read_leaves_the_rest_to_others() {
     for number in 0..count {
         sender.send("/queue/a", &large(number)).await;
     }
-    let mut quick = broker.client().await;
-    quick.subscribe(SubscribeRequest::new("/queue/a")).await;
+    let mut fast = broker.client().await;
+    fast.subscribe(SubscribeRequest::new("/queue/a")).await;
     let mut last = 0;
-    // Sockets and outbox take a hundred or so.
+    // The slow consumer's sockets and outbox hold about a hundred messages.
     while last < count - 1 {
-        let number = number_in(&quick.message().await).parse().unwrap();
+        let number = number_in(&fast.message().await).parse().unwrap();
         assert!(number > last, "{number} after {last}");
         last = number;
     }
-    // And those in their turn when it is gone.
+    // Those are requeued in order when its connection ends.
     drop(slow);
-    let first = body(&quick.message().await);
+    let first = body(&fast.message().await);
     assert_eq!(first.trim_start(), "0");
 }
 
-/// A share that becomes free is told to who waits for it, though all that is there for whoever comes
-/// first is still taken.
+/// The memory that any queue can use stays full. Only the share reserved for this queue becomes free.
 #[tokio::test]
 async fn waiting_sender_resumes_when_its_share_is_free() {
     let limits = MemoryLimits {
         max_len: 22 * LARGE,
         max_queues: 4,
-        // Not what is waited for.
+        // High enough that only the memory limit applies.
         max_queue_len: 100 * LARGE,
         max_wait: Duration::from_secs(300),
         ..limits()
@@ -170,7 +173,7 @@ async fn waiting_sender_resumes_when_its_share_is_free() {
     for number in 0..10 {
         sender.send("/queue/greedy", &large(number)).await;
     }
-    // There is room for one in its share.
+    // One message fits in this queue's reserved share.
     sender.send("/queue/a", &large(10)).await;
     let receipt = sender.session().next_receipt();
     sender.session().send(&SendRequest::new("/queue/a").body(large(11)).receipt(receipt)).unwrap();
@@ -184,10 +187,10 @@ async fn waiting_sender_resumes_when_its_share_is_free() {
     sender.receipt().await;
 }
 
-/// What each message of a COMMIT has room for, all of them together may not.
+/// Each message would fit alone, but not all of them together.
 #[tokio::test]
 async fn commit_waits_until_all_its_messages_fit() {
-    // Under the original one a queue is sent to by way of a binding, which is as new.
+    // In the original scheme a SEND reaches its queue through a binding that the same COMMIT creates.
     for scheme in [Scheme::Current, Scheme::Original] {
         check_commits(Config { scheme, ..Config::default() }).await;
     }
@@ -238,10 +241,10 @@ fn commit(peer: &mut Peer, numbers: Range<usize>) -> ReceiptId {
     receipt
 }
 
-/// Messages that all take up what they may together: who has little still gets through.
+/// When the memory that any queue can use is full, small messages still fit in their queue's share.
 #[tokio::test]
 async fn sender_that_fills_the_memory_does_not_block_others() {
-    // A share is as much as two small messages are.
+    // With these limits a queue's share holds two small messages.
     let limits = MemoryLimits {
         max_len: 22 * LARGE,
         max_queues: 150,
@@ -272,7 +275,7 @@ async fn sender_that_fills_the_memory_does_not_block_others() {
     greedy.receipt().await;
 }
 
-/// One thread has all connections, so that nobody else looks whether anything has come for the others.
+/// The broker has one thread, so the other client is served only if the flooded connection yields.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn flooding_client_does_not_starve_others() {
     let broker = start_in_memory(Config::default(), limits()).await;
@@ -280,9 +283,9 @@ async fn flooding_client_does_not_starve_others() {
     let address = broker.tcp;
     let flood = std::thread::spawn(move || {
         let mut stream = TcpStream::connect(address).unwrap();
-        let patience = Some(Duration::from_secs(60));
-        stream.set_read_timeout(patience).unwrap();
-        stream.set_write_timeout(patience).unwrap();
+        let timeout = Some(Duration::from_secs(60));
+        stream.set_read_timeout(timeout).unwrap();
+        stream.set_write_timeout(timeout).unwrap();
         let requests = "BEGIN\ntransaction:t\n\n\0ABORT\ntransaction:t\n\n\0".repeat(100_000);
         write!(stream, "CONNECT\n\n\0{requests}DISCONNECT\n\n\0").unwrap();
         stream.read_to_end(&mut Vec::new()).unwrap();
@@ -293,6 +296,6 @@ async fn flooding_client_does_not_starve_others() {
         rounds += 1;
     }
     flood.join().unwrap();
-    // 4 MB are 64 times what may be looked at in a row. A request alone takes two such times or three.
+    // The flood of 4 MB takes the broker about 64 turns, and a round trip takes two or three.
     assert!(rounds >= 8, "{rounds}");
 }

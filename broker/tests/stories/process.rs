@@ -1,4 +1,4 @@
-//! The program itself: what it prints, how it ends.
+//! The broker's binary: its options, its log and its exit status.
 
 #![cfg(unix)]
 
@@ -56,7 +56,8 @@ async fn warns_if_a_durable_queue_ends_with_its_session() {
     ] {
         let name = destination.rsplit('/').next().unwrap();
         let request = SubscribeRequest::new(destination).header("x-queue-name", name).id(name);
-        let request = headers.iter().fold(request, |it, (name, value)| it.header(name, value));
+        let request =
+            headers.iter().fold(request, |request, (name, value)| request.header(name, value));
         peer.subscribe(request).await;
     }
     peer.disconnect().await;
@@ -104,12 +105,16 @@ async fn allows_same_origin_and_listed_origins() {
     let program = spawn_broker(&["--ws", "127.0.0.1:0", "--allow-origin", "https://a.example"]);
     let address = program.address("ws");
     let own = format!("http://{address}");
-    for (origin, gets_in) in
+    for (origin, is_accepted) in
         [(&*own, true), ("https://a.example", true), ("https://b.example", false)]
     {
         let mut request = format!("ws://{address}/").into_client_request().unwrap();
         request.headers_mut().insert("origin", origin.parse().unwrap());
-        assert_eq!(tokio_tungstenite::connect_async(request).await.is_ok(), gets_in, "{origin}");
+        assert_eq!(
+            tokio_tungstenite::connect_async(request).await.is_ok(),
+            is_accepted,
+            "{origin}"
+        );
     }
     let log = program.terminate();
     assert!(log.contains("web pages of another origin are refused"), "{log}");
@@ -143,7 +148,7 @@ async fn exits_if_rabbitmq_is_unreachable() {
 #[tokio::test]
 async fn startup_check_times_out_if_rabbitmq_stops_answering() {
     let (closing, is_closing) = oneshot::channel();
-    let address = falling_silent(closing);
+    let address = start_unresponsive_amqp_server(closing);
     let amqp = Amqp::new(&format!("amqp://guest:secret@{address}/%2f")).unwrap();
     let (checked, ()) = tokio::join!(within(amqp.check()), async {
         is_closing.await.unwrap();
@@ -210,8 +215,9 @@ async fn refusal_by_a_limit_names_its_option_and_queue() {
     );
 }
 
-/// Where somebody lets in who comes over AMQP, and says nothing from then on.
-fn falling_silent(closing: oneshot::Sender<()>) -> SocketAddr {
+/// Starts a fake AMQP server that accepts a login, but never answers `connection.close`. It signals
+/// `closing` when that frame arrives.
+fn start_unresponsive_amqp_server(closing: oneshot::Sender<()>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -232,13 +238,13 @@ fn falling_silent(closing: oneshot::Sender<()>) -> SocketAddr {
         // connection.close.
         read_frame(&mut stream);
         closing.send(()).unwrap();
-        // Until the other end is gone, in whatever way.
+        // Keep the socket open until the client closes or resets it.
         let _ = stream.read_to_end(&mut Vec::new());
     });
     address
 }
 
-/// A method frame on channel 0.
+/// Writes a method frame on channel 0.
 fn write_method(stream: &mut TcpStream, method: &[u8]) {
     let mut frame = vec![1, 0, 0];
     frame.extend(u32::try_from(method.len()).unwrap().to_be_bytes());

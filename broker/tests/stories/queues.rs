@@ -1,4 +1,4 @@
-//! Queues: one message, one receiver.
+//! Queues, which deliver each message to one consumer.
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
@@ -16,11 +16,12 @@ async fn queued_message_is_delivered_unchanged() {
     peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let message = peer.message().await;
     assert_eq!((message.destination(), &*body(&message)), ("/queue/a".into(), "hi\0"));
-    let own: Vec<_> = message.headers().iter().map(|it| (it.name(), it.value())).collect();
-    let start = own.iter().position(|(name, _)| name == "destination").unwrap();
+    let headers: Vec<_> =
+        message.headers().iter().map(|header| (header.name(), header.value())).collect();
+    let start = headers.iter().position(|(name, _)| name == "destination").unwrap();
     let sent =
         [("redelivered", "false"), ("b", "1"), ("a", "x:y"), ("b", "2"), ("content-length", "3")];
-    assert_eq!(own[start + 1..], sent.map(|(name, value)| (name.into(), value.into())));
+    assert_eq!(headers[start + 1..], sent.map(|(name, value)| (name.into(), value.into())));
     peer.ack(&message);
     peer.disconnect().await;
 }
@@ -40,7 +41,7 @@ async fn consumers_take_turns() {
 }
 
 #[tokio::test]
-async fn a_consumer_has_no_more_unsettled_than_its_prefetch_count() {
+async fn prefetch_count_limits_unacknowledged_messages() {
     let broker = start().await;
     let mut peer = broker.client().await;
     for number in 0..5 {
@@ -73,7 +74,7 @@ async fn auto_delete_queue_is_deleted_with_its_last_consumer() {
     other.disconnect().await;
 }
 
-/// Each is gone when its consumer is, and there again for the next one.
+/// Each of these queues is deleted with its consumer, and created again for the next one.
 #[tokio::test]
 async fn auto_deleted_queue_is_declared_again() {
     for scheme in [Scheme::Current, Scheme::Original] {
@@ -95,7 +96,7 @@ async fn auto_deleted_queue_is_declared_again() {
                 assert_eq!(peer.bodies(1).await, ["hi"], "{scheme:?} {destination}");
                 peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
             }
-            // Under the original scheme no header has a say: what was not settled is still there.
+            // The original scheme ignores these headers, so its queues keep unacknowledged messages.
             let mut send = SendRequest::new(destination).body("hi");
             if destination == "/queue/again" && std::env::var("STOMP_BROKER_AMQP").is_ok() {
                 // RabbitMQ 4 deletes a shared queue in the background, and refuses other flags meanwhile.
@@ -108,20 +109,20 @@ async fn auto_deleted_queue_is_declared_again() {
 }
 
 #[tokio::test]
-async fn an_auto_delete_queue_stays_for_its_other_consumers() {
+async fn auto_delete_queue_stays_while_it_has_a_consumer() {
     let broker = start().await;
     let mut peer = broker.client().await;
     let request = || SubscribeRequest::new("/queue/a").header("auto-delete", "true");
     let first = peer.subscribe(request()).await;
     let second = peer.subscribe(request()).await;
     let mut other = broker.client().await;
-    let of_other = other.subscribe(request()).await;
+    let third = other.subscribe(request()).await;
     peer.unsubscribe(UnsubscribeRequest::new(first)).await;
     peer.unsubscribe(UnsubscribeRequest::new(second)).await;
     peer.request(SendRequest::new("/queue/a").header("auto-delete", "true").body("1")).await;
     assert_eq!(other.bodies(1).await, ["1"]);
-    other.unsubscribe(UnsubscribeRequest::new(of_other)).await;
-    // Nobody told the session that the queue is gone.
+    other.unsubscribe(UnsubscribeRequest::new(third)).await;
+    // This session does not know that the queue was deleted.
     peer.request(SendRequest::new("/queue/a").header("auto-delete", "true").body("2")).await;
     peer.subscribe(request()).await;
     assert_eq!(peer.bodies(1).await, ["2"]);
@@ -202,7 +203,7 @@ async fn queue_errors_use_rabbitmq_wording() {
 }
 
 #[tokio::test]
-async fn the_original_scheme_goes_through_the_direct_exchange() {
+async fn original_scheme_routes_queues_through_the_direct_exchange() {
     let broker = start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "1").await;
@@ -211,7 +212,7 @@ async fn the_original_scheme_goes_through_the_direct_exchange() {
     assert_eq!(peer.bodies(2).await, ["1", "2"]);
 }
 
-/// Those that last are not to keep out those that go with their sessions.
+/// Shared queues and the private queues of sessions count against the limit separately.
 #[tokio::test]
 async fn topics_work_at_the_limit_of_shared_queues() {
     let limits = MemoryLimits { max_queues: 2, ..MemoryLimits::default() };
@@ -228,14 +229,14 @@ async fn topics_work_at_the_limit_of_shared_queues() {
     let mut other = broker.client().await;
     other.session().subscribe(&SubscribeRequest::new("/topic/c")).unwrap();
     assert_eq!(other.error().await.0, "resource_error");
-    // Theirs went with it, and may be made again.
+    // A session's private queues are deleted with it, which frees capacity.
     peer.disconnect().await;
     let mut other = broker.client().await;
     other.subscribe(SubscribeRequest::new("/topic/c")).await;
 }
 
 #[tokio::test]
-async fn a_browsing_subscription_is_refused_and_consumes_nothing() {
+async fn browsing_subscription_is_refused_and_consumes_nothing() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "stays").await;

@@ -1,14 +1,12 @@
-//! What was not settled is delivered again.
+//! Redelivery of unacknowledged messages.
 
-use stomp_proto::client::{
-    AckMode, AckRequest, Event, SendRequest, SubscribeRequest, UnsubscribeRequest,
-};
+use stomp_proto::client::{AckMode, AckRequest, SendRequest, SubscribeRequest, UnsubscribeRequest};
 
 use crate::support::{Peer, TestBroker, body, is_redelivered, start};
 
 const INDIVIDUAL: AckMode = AckMode::ClientIndividual;
 
-/// A client that gets what there is in the queue.
+/// Returns a client that subscribes to the queue.
 async fn receiver(broker: &TestBroker) -> Peer {
     let mut peer = broker.client().await;
     peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
@@ -23,10 +21,11 @@ async fn send(broker: &TestBroker, bodies: &[&str]) {
     peer.disconnect().await;
 }
 
-async fn expect(peer: &mut Peer, expected: &[(&str, bool)]) {
-    for (text, again) in expected {
+/// Receives and acknowledges exactly these messages, given as body and `redelivered` flag.
+async fn expect_messages(peer: &mut Peer, expected: &[(&str, bool)]) {
+    for (text, redelivered) in expected {
         let message = peer.message().await;
-        assert_eq!((&*body(&message), is_redelivered(&message)), (*text, *again));
+        assert_eq!((&*body(&message), is_redelivered(&message)), (*text, *redelivered));
         peer.ack(&message);
     }
     peer.expect_silence().await;
@@ -42,18 +41,18 @@ async fn nack_requeues_in_order_as_redelivered() {
     let first = peer.message().await;
     assert!(!is_redelivered(&first));
     peer.nack(&first);
-    expect(&mut peer, &[("1", true), ("2", false)]).await;
+    expect_messages(&mut peer, &[("1", true), ("2", false)]).await;
 }
 
 #[tokio::test]
-async fn a_nack_without_requeue_drops_it() {
+async fn nack_without_requeue_drops_the_message() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
     let mut peer = receiver(&broker).await;
     let first = peer.message().await;
     let token = first.token().unwrap();
     peer.session().nack(AckRequest::new(&token).header("requeue", "false")).unwrap();
-    expect(&mut peer, &[("2", false), ("3", false)]).await;
+    expect_messages(&mut peer, &[("2", false), ("3", false)]).await;
 }
 
 #[tokio::test]
@@ -67,14 +66,14 @@ async fn messages_can_be_acknowledged_after_unsubscribe() {
     let (first, second, _) = (peer.message().await, peer.message().await, peer.message().await);
     peer.unsubscribe(UnsubscribeRequest::new(first.subscription().unwrap())).await;
     let mut other = receiver(&broker).await;
-    expect(&mut other, &[("4", false)]).await;
+    expect_messages(&mut other, &[("4", false)]).await;
 
     peer.ack(&first);
     peer.nack(&second);
     peer.expect_silence().await;
-    expect(&mut other, &[("2", true)]).await;
+    expect_messages(&mut other, &[("2", true)]).await;
     peer.disconnect().await;
-    expect(&mut other, &[("3", true)]).await;
+    expect_messages(&mut other, &[("3", true)]).await;
 }
 
 #[tokio::test]
@@ -94,7 +93,7 @@ async fn disconnect_and_connection_loss_requeue_messages() {
     drop(lost);
 
     let mut other = receiver(&broker).await;
-    expect(&mut other, &[("2", true), ("3", true)]).await;
+    expect_messages(&mut other, &[("2", true), ("3", true)]).await;
 }
 
 #[tokio::test]
@@ -129,7 +128,7 @@ async fn messages_are_requeued_before_the_client_closes_its_socket() {
 }
 
 #[tokio::test]
-async fn a_cumulative_ack_settles_all_up_to_it() {
+async fn cumulative_ack_covers_earlier_messages() {
     let broker = start().await;
     send(&broker, &["1", "2", "3"]).await;
     let mut peer = broker.client().await;
@@ -138,7 +137,7 @@ async fn a_cumulative_ack_settles_all_up_to_it() {
     peer.ack(&second);
     peer.disconnect().await;
     let mut other = receiver(&broker).await;
-    expect(&mut other, &[("3", true)]).await;
+    expect_messages(&mut other, &[("3", true)]).await;
 }
 
 #[tokio::test]
@@ -149,6 +148,6 @@ async fn sender_cannot_set_redelivered() {
     peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(INDIVIDUAL)).unwrap();
     let message = peer.message().await;
     peer.nack(&message);
-    let Event::Message(message) = peer.event().await else { panic!() };
+    let message = peer.message().await;
     assert!(is_redelivered(&message));
 }

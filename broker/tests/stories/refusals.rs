@@ -1,22 +1,22 @@
-//! What is refused before anybody is asked, and in which words.
+//! Requests that the broker refuses, and the wording of each ERROR.
 
 use stomp_broker::backend::MemoryLimits;
 use stomp_broker::{Config, Selectors};
 use stomp_proto::CloseReason;
 use stomp_proto::client::{Event, SubscribeRequest, UnsubscribeRequest};
 
-use crate::support::{run_script, start, start_in_memory};
+use crate::support::{commands, run_script, start, start_in_memory};
 
-/// The ERROR to that frame: message, and body.
+/// Sends a frame in a session with one subscription, and returns the message and body of the ERROR.
 async fn refusal(version: &str, frame: &str) -> (String, String) {
     let broker = start().await;
     let connect = format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0");
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:s\n\n\0";
     let steps = [(&*format!("{connect}{subscribe}"), 2), (frame, 3)];
-    parts(run_script(&broker, &steps).await.last().unwrap())
+    message_and_body(run_script(&broker, &steps).await.last().unwrap())
 }
 
-fn parts(error: &str) -> (String, String) {
+fn message_and_body(error: &str) -> (String, String) {
     let (head, body) = error.split_once("\n\n").unwrap();
     assert!(head.starts_with("ERROR\n"), "{error}");
     let message = head.lines().find_map(|line| line.strip_prefix("message:"));
@@ -24,7 +24,7 @@ fn parts(error: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn missing_required_header() {
+async fn missing_required_header_is_named() {
     for (version, frame, message, body) in [
         ("1.2", "SEND", "missing destination", "SEND without destination"),
         ("1.0", "SUBSCRIBE", "missing destination", "SUBSCRIBE without destination"),
@@ -46,7 +46,7 @@ async fn missing_required_header() {
         ("1.2", "ACK", "missing id", "ACK without id"),
         ("1.2", "BEGIN", "missing transaction", "BEGIN without transaction"),
         ("1.2", "ABORT", "missing transaction", "ABORT without transaction"),
-        // This crate wants an id on 1.1 and later.
+        // An id is required since 1.1.
         ("1.1", "SUBSCRIBE\ndestination:/queue/a", "invalid subscription", "id header required"),
     ] {
         let refusal = refusal(version, &format!("{frame}\n\n\0")).await;
@@ -54,7 +54,7 @@ async fn missing_required_header() {
     }
 }
 
-/// As people sent them, who were told "Processing error" and no more.
+/// A bare "Processing error" would not help users to find these mistakes.
 #[tokio::test]
 async fn invalid_header_value_is_named() {
     let subscribe = "SUBSCRIBE\nid:1\ndestination:/queue/b\nack:client";
@@ -103,13 +103,13 @@ async fn malformed_frame_error_has_line_and_receipt_id() {
     ] {
         let answers = run_script(&broker, &[(connect, 1), (frame, 2)]).await;
         let expected = ("malformed frame".to_owned(), body.to_owned());
-        assert_eq!(parts(&answers[1]), expected);
+        assert_eq!(message_and_body(&answers[1]), expected);
         assert!(answers[1].contains(&format!("\nreceipt-id:{receipt}\n")), "{answers:?}");
     }
 }
 
 #[tokio::test]
-async fn unknown_or_duplicate_name() {
+async fn unknown_or_duplicate_id_or_command_is_explained() {
     const UNKNOWN: &str = "unknown command at byte";
     let unknown = |byte, offset| format!("{UNKNOWN} {byte} of its line (stream offset {offset})");
     let delivery = "the message was never delivered or is already acknowledged";
@@ -170,7 +170,7 @@ async fn unknown_or_duplicate_name() {
             "unknown command",
             &(unknown(1, 84) + "; STOMP commands are upper case"),
         ),
-        // It may be a secret.
+        // The command is not quoted, because it could contain a secret.
         ("1.2", "SENDhush\nid:0", "unknown command", &unknown(5, 88)),
         (
             "1.2",
@@ -184,7 +184,7 @@ async fn unknown_or_duplicate_name() {
     }
 }
 
-/// STOMP 1.0, "SUBSCRIBE": a client that asks for some of the messages would count all as consumed.
+/// STOMP 1.0, "SUBSCRIBE": a client that expects a filter would consume messages meant for others.
 #[tokio::test]
 async fn selector_is_refused_unless_ignored() {
     let selector = "SUBSCRIBE\nid:1\ndestination:/queue/b\nselector:kind = 'x' AND n > 3";
@@ -203,14 +203,13 @@ async fn selector_is_refused_unless_ignored() {
              SEND\ndestination:/queue/b\nkind:other\n\n1\0"
         );
         let answers = run_script(broker, &[(&frames, 3), ("DISCONNECT\n\n\0", 3)]).await;
-        let commands: Vec<_> = answers.iter().map(|it| it.lines().next().unwrap()).collect();
-        assert_eq!(commands, ["CONNECTED", "RECEIPT", "MESSAGE"], "{answers:?}");
+        assert_eq!(commands(&answers), ["CONNECTED", "RECEIPT", "MESSAGE"], "{answers:?}");
     }
 }
 
-/// What AMQP cannot carry, so that a broker on one answers the same.
+/// Queues in memory have AMQP's limit too, so that both backends behave alike.
 #[tokio::test]
-async fn a_name_that_is_too_long() {
+async fn name_longer_than_255_bytes_is_refused() {
     let expected = "a name or property is longer than the 255 bytes of AMQP\n";
     let expected = ("Processing error".to_owned(), expected.to_owned());
     let long = "n".repeat(256);
@@ -233,7 +232,7 @@ async fn a_name_that_is_too_long() {
 }
 
 #[tokio::test]
-async fn one_transaction_too_many() {
+async fn transaction_beyond_the_limit_is_refused() {
     let begin = |number| format!("BEGIN\ntransaction:{number}\n\n\0");
     let begins: String = (0..17).map(begin).collect();
     let text = "more than 16 open transactions";
@@ -244,7 +243,7 @@ async fn one_transaction_too_many() {
 }
 
 #[tokio::test]
-async fn refused_handshake() {
+async fn refused_handshake_is_explained() {
     for (frame, message, body) in [
         (
             "CONNECT\naccept-version:9.9\nhost:h",
@@ -261,7 +260,7 @@ async fn refused_handshake() {
     ] {
         let broker = start().await;
         let answers = run_script(&broker, &[(&format!("{frame}\n\n\0"), 1)]).await;
-        assert_eq!(parts(&answers[0]), (message.into(), body.into()), "{frame}");
+        assert_eq!(message_and_body(&answers[0]), (message.into(), body.into()), "{frame}");
     }
 }
 
@@ -275,7 +274,7 @@ async fn error_names_its_subscription_and_lists_versions_only_if_relevant() {
     let (mut one, mut other) = (broker.client().await, broker.client().await);
     one.subscribe(durable()).await;
     let subscription = other.subscribe(durable()).await;
-    // The queue is deleted under the consumer of the other one.
+    // This deletes the queue that the first client is still consuming.
     other.unsubscribe(UnsubscribeRequest::new(subscription).header("durable", "true")).await;
     let Event::Closed(CloseReason::Error { frame, .. }) = one.event().await else { panic!() };
     let header = |name| frame.header(name).unwrap_or_default().into_owned();

@@ -5,7 +5,7 @@ use stomp_proto::client::{SendRequest, SubscribeRequest};
 use crate::support::{body, start, within};
 
 #[tokio::test]
-async fn a_reply_comes_to_the_temporary_queue_of_the_request() {
+async fn reply_arrives_in_the_temporary_queue_of_the_request() {
     let broker = start().await;
     let mut service = broker.client().await;
     service.subscribe(SubscribeRequest::new("/queue/service")).await;
@@ -37,14 +37,15 @@ async fn reply_queue_is_private_and_ends_with_its_session() {
     thief.session().subscribe(&SubscribeRequest::new(&to)).unwrap();
     assert_eq!(thief.error().await.0, "resource_locked");
     peer.disconnect().await;
-    // Its queues go when its stream has ended, which is behind the answer to DISCONNECT.
+    // The queue is deleted when the stream ends, which is after the RECEIPT of DISCONNECT.
     within(async {
         loop {
             let mut late = broker.client().await;
             late.session().subscribe(&SubscribeRequest::new(&to)).unwrap();
             match &*late.error().await.0 {
                 "resource_locked" => {}
-                error => break assert_eq!(error, "not_found"),
+                "not_found" => break,
+                error => panic!("unexpected error: {error}"),
             }
         }
     })

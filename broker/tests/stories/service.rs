@@ -103,7 +103,7 @@ fn bare_port_is_on_loopback() {
 }
 
 #[test]
-fn doubtful_options_cause_a_warning() {
+fn suspicious_options_cause_a_warning() {
     let sha256 = format!("b:{}", "5e88".repeat(16));
     for (options, expected) in [
         (&["--allow-origin", "*"][..], Some("--allow-origin is ignored")),

@@ -1,4 +1,4 @@
-//! The end of a broker, and sockets that are not to be had.
+//! Shutdown of the broker and of a session, and failure to bind a port.
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol};
@@ -19,8 +19,8 @@ async fn shutdown_sends_an_error_on_every_connection() {
     let mut socket = Socket::open(broker.ws, &["v12.stomp"]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0").await;
     socket.text().await;
-    // One that has not even said CONNECT.
-    let mute = TcpStream::connect(broker.tcp).await.unwrap();
+    // This client never sends CONNECT.
+    let silent = TcpStream::connect(broker.tcp).await.unwrap();
     broker.client().await.send("/queue/a", "before").await;
     broker.shut_down();
     let text = socket.text().await;
@@ -29,7 +29,7 @@ async fn shutdown_sends_an_error_on_every_connection() {
     assert_eq!(socket.next().await, None);
     assert_eq!(peer.error().await.0, "broker is shutting down");
     assert!(peer.next().await.is_none());
-    drop(mute);
+    drop(silent);
     let address = broker.tcp;
     broker.join().await;
     assert!(TcpStream::connect(address).await.is_err());
@@ -65,7 +65,7 @@ async fn disconnect_waits_for_receipts_while_messages_arrive() {
         match peer.event().await {
             Event::Message(_) => {}
             Event::Receipt(receipt) => confirmed = Some(receipt),
-            Event::Closed(reason) => break assert_eq!(reason, CloseReason::Disconnected),
+            Event::Closed(CloseReason::Disconnected) => break,
             other => panic!("{other:?}"),
         }
     }

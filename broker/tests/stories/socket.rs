@@ -1,15 +1,15 @@
-//! A WebSocket with nothing behind it: frames as text.
+//! A WebSocket client that sends and receives STOMP frames as text.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::{WebSocketStream, client_async};
+
+use crate::support::within;
 
 pub(crate) struct Socket {
     socket: WebSocketStream<TcpStream>,
@@ -34,21 +34,20 @@ impl Socket {
         self.socket.send(message.into()).await.unwrap();
     }
 
-    /// Writes bytes that need not be a frame.
+    /// Writes bytes directly to the TCP stream, without WebSocket framing.
     pub(crate) async fn raw(&mut self, bytes: &[u8]) {
         self.socket.get_mut().write_all(bytes).await.unwrap();
     }
 
-    /// The next message; `None`: the stream has ended.
+    /// Waits for the next message. Returns `None` at the end of the stream.
     pub(crate) async fn next(&mut self) -> Option<Message> {
-        let next = timeout(Duration::from_secs(20), self.socket.next());
-        next.await.expect("nothing came").map(Result::unwrap)
+        within(self.socket.next()).await.map(Result::unwrap)
     }
 
     pub(crate) async fn text(&mut self) -> String {
         match self.next().await {
             Some(Message::Text(text)) => text.as_str().to_owned(),
-            other => panic!("no text but {other:?}"),
+            other => panic!("expected a text message, got {other:?}"),
         }
     }
 }

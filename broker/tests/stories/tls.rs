@@ -128,7 +128,7 @@ impl Client {
         within(self.0.flush()).await.unwrap();
     }
 
-    /// Returns the next frame, or nothing after `close_notify`.
+    /// Returns the next frame, or an empty string after `close_notify`.
     async fn frame(&mut self) -> String {
         let mut frame = Vec::new();
         within(self.0.read_until(0, &mut frame)).await.unwrap();
@@ -191,7 +191,7 @@ async fn tls_listeners_replace_the_default_port_and_check_origins() {
     assert!(log.await.unwrap().contains("a page from https://b.example"));
 }
 
-/// TLS buffers output. Without heart-beats, nothing but a flush sends its end.
+/// TLS buffers output. Without heart-beats, only a flush sends the last bytes.
 #[tokio::test]
 async fn last_bytes_reach_a_slow_reader() {
     let identity = Identity::new();
@@ -302,7 +302,7 @@ pub(crate) fn saved_forms(pem: &str) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn files_work_as_people_save_them() {
+async fn pem_files_are_accepted_in_common_editor_formats() {
     let identity = Identity::new();
     let Identity { leaf, intermediate, key, .. } = &identity;
     for (certificates, key) in saved_forms(&identity.chain()).into_iter().zip(saved_forms(key)) {

@@ -1,11 +1,11 @@
-//! Topics and exchanges: one message, any number of receivers.
+//! Topics and exchanges, which copy each message to every matching subscriber.
 
 use stomp_proto::client::{SendRequest, SubscribeRequest, UnsubscribeRequest};
 
 use crate::support::start;
 
 #[tokio::test]
-async fn wildcards_choose_what_a_subscriber_gets() {
+async fn wildcards_select_messages_by_routing_key() {
     let broker = start().await;
     let mut sender = broker.client().await;
     let mut peers = Vec::new();
@@ -30,7 +30,7 @@ async fn wildcards_choose_what_a_subscriber_gets() {
 }
 
 #[tokio::test]
-async fn a_queue_with_two_bindings_that_fit_gets_a_message_once() {
+async fn queue_with_two_matching_bindings_gets_one_copy() {
     let broker = start().await;
     let mut peer = broker.client().await;
     for (id, topic) in [("1", "/topic/a.*"), ("2", "/topic/#")] {

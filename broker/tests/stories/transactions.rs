@@ -1,4 +1,4 @@
-//! Transactions: all of it or nothing.
+//! Transactions take effect completely or not at all.
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
@@ -15,12 +15,12 @@ async fn commit(peer: &mut Peer, transaction: Transaction) {
     peer.receipt().await;
 }
 
-/// What was open goes to the next subscriber, and nothing else does.
-async fn check_untouched(broker: &TestBroker) {
+/// Checks that the queue holds only the unacknowledged message from before the transaction.
+async fn assert_rolled_back(broker: &TestBroker) {
     let mut other = broker.client().await;
     other.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     let message = other.message().await;
-    assert_eq!((&*body(&message), is_redelivered(&message)), ("open", true));
+    assert_eq!((&*body(&message), is_redelivered(&message)), ("earlier", true));
     other.expect_silence().await;
 }
 
@@ -42,7 +42,7 @@ async fn transactional_sends_arrive_at_commit() {
 async fn aborted_transaction_has_no_effect() {
     let broker = start().await;
     let mut peer = broker.client().await;
-    peer.send("/queue/a", "open").await;
+    peer.send("/queue/a", "earlier").await;
     peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let message = peer.message().await;
     let transaction = peer.session().begin().unwrap();
@@ -52,11 +52,11 @@ async fn aborted_transaction_has_no_effect() {
     peer.session().abort(transaction).unwrap();
     peer.expect_silence().await;
     peer.disconnect().await;
-    check_untouched(&broker).await;
+    assert_rolled_back(&broker).await;
 }
 
 #[tokio::test]
-async fn a_commit_settles_what_it_acknowledges() {
+async fn commit_applies_its_acks_and_nacks() {
     let broker = start().await;
     let mut peer = broker.client().await;
     for number in ["1", "2"] {
@@ -74,10 +74,10 @@ async fn a_commit_settles_what_it_acknowledges() {
 }
 
 #[tokio::test]
-async fn a_commit_that_fails_does_nothing() {
+async fn failed_commit_has_no_effect() {
     let broker = start().await;
     let mut peer = broker.client().await;
-    peer.send("/queue/a", "open").await;
+    peer.send("/queue/a", "earlier").await;
     peer.session().subscribe(&SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client)).unwrap();
     let token = peer.message().await.token().unwrap();
     let transaction = peer.session().begin().unwrap();
@@ -88,12 +88,12 @@ async fn a_commit_that_fails_does_nothing() {
     }
     peer.session().commit(transaction).unwrap();
     assert_eq!(peer.error().await.0, "not_found");
-    check_untouched(&broker).await;
+    assert_rolled_back(&broker).await;
 }
 
 /// Each of the messages alone would be within the limit.
 #[tokio::test]
-async fn a_commit_that_is_over_a_limit_does_nothing() {
+async fn commit_that_exceeds_a_limit_has_no_effect() {
     let queues = MemoryLimits { max_queues: 1, ..MemoryLimits::default() };
     let bindings = MemoryLimits { max_bindings: 1, ..MemoryLimits::default() };
     for (scheme, limits, expected) in [
@@ -117,7 +117,7 @@ async fn a_commit_that_is_over_a_limit_does_nothing() {
         let mut other = broker.client().await;
         other.subscribe(SubscribeRequest::new("/queue/a")).await;
         other.expect_silence().await;
-        // And what there is may be named again.
+        // A queue that already exists does not count against the limit again.
         let transaction = other.session().begin().unwrap();
         for body in ["1", "2"] {
             let send = SendRequest::new("/queue/a").transaction(&transaction).body(body);

@@ -1,4 +1,4 @@
-//! Every version of the protocol, and what only one of them has.
+//! Protocol versions, the order of receipts and errors, and heart-beats.
 
 use core::time::Duration;
 
@@ -10,7 +10,9 @@ use stomp_proto::{ClientConfig, HeartBeat, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::{Peer, QUIET, advance_clock, run_script, start, start_in_memory};
+use crate::support::{
+    Peer, QUIET, advance_clock, commands, header, run_script, start, start_in_memory,
+};
 
 #[tokio::test]
 async fn clients_of_all_versions_share_a_queue() {
@@ -30,7 +32,7 @@ async fn clients_of_all_versions_share_a_queue() {
 }
 
 #[tokio::test]
-async fn on_1_0_a_subscription_may_have_no_id_and_ends_by_its_destination() {
+async fn subscription_in_1_0_needs_no_id_and_ends_by_destination() {
     let broker = start().await;
     let subscribe = "CONNECT\n\n\0SUBSCRIBE\ndestination:/queue/a\n\n\0\
         SEND\ndestination:/queue/a\n\n1\0";
@@ -38,9 +40,12 @@ async fn on_1_0_a_subscription_may_have_no_id_and_ends_by_its_destination() {
         SUBSCRIBE\nid:7\ndestination:/queue/a\n\n\0UNSUBSCRIBE\ndestination:/queue/a\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:s\n\n2\0DISCONNECT\nreceipt:d\n\n\0";
     let answers = run_script(&broker, &[(subscribe, 2), (unsubscribe, 5)]).await;
-    let commands: Vec<_> = answers.iter().map(|it| it.lines().next().unwrap()).collect();
-    assert_eq!(commands, ["CONNECTED", "MESSAGE", "RECEIPT", "RECEIPT", "RECEIPT"], "{answers:?}");
-    let id = crate::support::header(&answers[1], "message-id").unwrap();
+    assert_eq!(
+        commands(&answers),
+        ["CONNECTED", "MESSAGE", "RECEIPT", "RECEIPT", "RECEIPT"],
+        "{answers:?}"
+    );
+    let id = header(&answers[1], "message-id").unwrap();
     let message = format!(
         "MESSAGE\nmessage-id:{id}\ndestination:/queue/a\nredelivered:false\ncontent-length:1\n\n1"
     );
@@ -57,7 +62,7 @@ async fn earlier_receipt_precedes_a_later_error() {
     assert!(answers[2].starts_with("ERROR\nreceipt-id:2\nmessage:Unknown destination\n"));
 }
 
-/// A backend that takes its time may still have to confirm when the session finds the fault.
+/// With a slower backend, the receipt could still be pending when the malformed frame is decoded.
 #[tokio::test]
 async fn memory_backend_confirms_requests_before_a_later_error() {
     let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
@@ -80,7 +85,7 @@ async fn dialect_selects_the_accepted_deviations() {
 }
 
 #[tokio::test]
-async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
+async fn heart_beats_keep_an_idle_client_connected_and_a_silent_one_times_out() {
     // The interval is long and time is skipped, so that a slow machine cannot miss a heart-beat.
     let heart_beat = HeartBeat { outgoing: 60_000, incoming: 60_000 };
     let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
@@ -89,7 +94,7 @@ async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
     let agreed = peer.session().heart_beat();
     let interval = Some(Duration::from_secs(60));
     assert_eq!((agreed.outgoing, agreed.incoming), (interval, interval));
-    // More than twice the time after which either end gives the other one up.
+    // In total this is more than twice the heart-beat timeout of either side.
     for _ in 0..15 {
         advance_clock(Duration::from_secs(20)).await;
         peer.run_for(QUIET).await;
@@ -101,20 +106,21 @@ async fn heart_beats_keep_an_idle_connection_and_a_silent_client_is_cut_off() {
     silent.receive().await;
     advance_clock(Duration::from_secs(121)).await;
     let error = silent.receive().await;
-    let why = "nothing received for 120500 ms; a heart-beat every 60000 ms was agreed";
-    assert!(error.ends_with(why), "{error}");
+    let explanation = "nothing received for 120500 ms; a heart-beat every 60000 ms was agreed";
+    assert!(error.ends_with(explanation), "{error}");
     silent.expect_end().await;
 }
 
 #[tokio::test]
 async fn broker_agrees_to_the_requested_heart_beats() {
     let broker = start().await;
-    for (asked, answered) in [
+    for (requested, answered) in [
         ("heart-beat:4000,6000\n", "heart-beat:6000,4000"),
         ("heart-beat:100,0\n", "heart-beat:0,1000"),
         ("", "heart-beat:0,0"),
     ] {
-        let frames = format!("CONNECT\naccept-version:1.2\nhost:h\n{asked}\n\0DISCONNECT\n\n\0");
+        let frames =
+            format!("CONNECT\naccept-version:1.2\nhost:h\n{requested}\n\0DISCONNECT\n\n\0");
         let answers = run_script(&broker, &[(&frames, 1)]).await;
         assert!(answers[0].lines().any(|line| line == answered), "{answers:?}");
     }

@@ -29,7 +29,7 @@ async fn start() -> (TestBroker, Wire) {
     (broker, other)
 }
 
-/// Returns a worker that holds the job, and the head of its ACK.
+/// Returns a worker that holds the job, and the first lines of an ACK for it.
 async fn worker(broker: &TestBroker) -> (Wire, String) {
     let mut wire = broker.wire().await;
     wire.send(&format!("{CONNECT}{SUBSCRIBE}")).await;
@@ -49,7 +49,7 @@ async fn final_lengths(broker: &TestBroker) -> Vec<u64> {
     let page = get(broker, "/queues").await;
     let queues = page["queues"].as_array().unwrap().iter();
     queues
-        .map(|it| it["ready"].as_u64().unwrap() + it["unacknowledged"].as_u64().unwrap())
+        .map(|queue| queue["ready"].as_u64().unwrap() + queue["unacknowledged"].as_u64().unwrap())
         .collect()
 }
 
@@ -101,7 +101,7 @@ async fn orderly_close_stops_deliveries_and_keeps_the_order_of_requests() {
 /// contains such an ACK has no effect.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn reset_requeues_jobs_at_once_and_voids_later_acks() {
+async fn reset_requeues_jobs_at_once_and_ignores_later_acks() {
     let transaction = "transaction:t\n\n\0";
     for (sends_before, is_transaction, results) in [(0, false, 2), (0, true, 0), (1, true, 1)] {
         let (broker, mut other) = start().await;
@@ -126,7 +126,7 @@ async fn reset_requeues_jobs_at_once_and_voids_later_acks() {
 }
 
 #[tokio::test]
-async fn heart_beat_timeout_requeues_jobs_at_once_and_confirms_no_void_ack() {
+async fn heart_beat_timeout_requeues_jobs_at_once_and_does_not_confirm_an_ignored_ack() {
     for (last_frame, late_input) in [("", ""), ("DISCONNECT\nreceipt:d\n\n\0", ""), ("", "\n")] {
         let (broker, mut other) = start().await;
         let (mut worker, ack) = worker(&broker).await;
@@ -140,7 +140,7 @@ async fn heart_beat_timeout_requeues_jobs_at_once_and_confirms_no_void_ack() {
         make_space(&mut other).await;
         let answers = [worker.receive().await, worker.receive().await];
         assert_eq!(commands(&answers), ["RECEIPT", "ERROR"], "{answers:?}");
-        assert_eq!(answers.each_ref().map(|it| header(it, "receipt-id")), [Some("s"), None]);
+        assert_eq!(answers.each_ref().map(|frame| header(frame, "receipt-id")), [Some("s"), None]);
         worker.expect_end().await;
         assert_eq!(final_lengths(&broker).await, [1, 1]);
     }

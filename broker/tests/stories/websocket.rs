@@ -1,4 +1,4 @@
-//! The same over WebSocket.
+//! STOMP over WebSocket: the handshake, message boundaries and heart-beats.
 
 use core::time::Duration;
 
@@ -35,7 +35,7 @@ async fn highest_offered_subprotocol_determines_the_version() {
     }
 }
 
-/// A connection on which a handshake was sent, with such headers besides those that it must have.
+/// Opens a connection and sends a WebSocket handshake with these additional headers.
 pub(crate) async fn handshake(broker: &TestBroker, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(broker.ws).await.unwrap();
     let request = format!(
@@ -46,8 +46,8 @@ pub(crate) async fn handshake(broker: &TestBroker, headers: &str) -> TcpStream {
     stream
 }
 
-/// The head of the answer.
-pub(crate) async fn head(stream: &mut TcpStream) -> String {
+/// Reads the head of the HTTP response, and returns it in lower case.
+pub(crate) async fn response_head(stream: &mut TcpStream) -> String {
     let mut answer = Vec::new();
     while !answer.ends_with(b"\r\n\r\n") {
         answer.push(within(stream.read_u8()).await.unwrap());
@@ -55,18 +55,18 @@ pub(crate) async fn head(stream: &mut TcpStream) -> String {
     String::from_utf8(answer).unwrap().to_lowercase()
 }
 
-const TWO_LINES: &str =
+const REPEATED_SUBPROTOCOL_HEADER: &str =
     "Sec-WebSocket-Protocol: v10.stomp\r\nSec-WebSocket-Protocol: v12.stomp\r\n";
 
 #[tokio::test]
 async fn subprotocol_header_may_repeat() {
     let broker = start().await;
-    let answer = head(&mut handshake(&broker, TWO_LINES).await).await;
+    let answer = response_head(&mut handshake(&broker, REPEATED_SUBPROTOCOL_HEADER).await).await;
     assert!(answer.contains("\r\nsec-websocket-protocol: v12.stomp\r\n"), "{answer}");
 }
 
 #[tokio::test]
-async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
+async fn missing_required_subprotocol_is_refused_with_400() {
     let config = Config { subprotocol: Subprotocol::Required, ..Config::default() };
     let broker = start_in_memory(config, MemoryLimits::default()).await;
     for headers in
@@ -83,8 +83,8 @@ async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
         let length = format!("\r\ncontent-length: {}", expected.len());
         assert!(head.to_lowercase().contains(&length), "{answer}");
     }
-    // Whoever offers one is served as ever.
-    let answer = head(&mut handshake(&broker, TWO_LINES).await).await;
+    // A client that offers one is accepted.
+    let answer = response_head(&mut handshake(&broker, REPEATED_SUBPROTOCOL_HEADER).await).await;
     assert!(answer.starts_with("http/1.1 101 "), "{answer}");
     let mut socket = Socket::open(broker.ws, &["mqtt, v11.stomp"]).await;
     socket.send("CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0").await;
@@ -95,13 +95,13 @@ async fn a_required_subprotocol_that_is_not_offered_is_refused_with_400() {
 async fn each_frame_is_one_websocket_message_and_utf_8_is_sent_as_text() {
     let broker = start().await;
     let mut socket = Socket::open(broker.ws, &["v12.stomp"]).await;
-    // Bounds of messages mean nothing on the way in.
+    // Incoming frames need not be aligned with WebSocket messages.
     socket.send("CONNECT\naccept-ver").await;
     socket.send("sion:1.2\nhost:h\n\n\0SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0").await;
     assert!(socket.text().await.starts_with("CONNECTED\n"));
     socket.send("SEND\ndestination:/queue/a\n\nhi\0").await;
     assert!(socket.text().await.ends_with("\n\nhi\0"));
-    // It leaves in fragments, which end inside a character, and it is larger than the write buffer.
+    // This exceeds the write buffer, and is sent in fragments that end inside a character.
     let large = "\u{20ac}".repeat(1_000_000);
     socket.send(format!("SEND\ndestination:/queue/a\n\n{large}\0")).await;
     let message = socket.text().await;
@@ -151,7 +151,7 @@ async fn invalid_handshake_gets_an_explanation() {
     let broker = start().await;
     let good = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
-    for (request, status, why) in [
+    for (request, status, explanation) in [
         ("GET /health HTTP/1.1\r\nHost: h\r\n\r\n".to_owned(), 426, "speaks STOMP over WebSocket"),
         ("GET / HTTP/1.0\r\n\r\n".to_owned(), 400, "must be HTTP/1.1"),
         ("CONNECT\naccept-version:1.2\n\n\0".to_owned(), 400, "is not HTTP"),
@@ -171,7 +171,7 @@ async fn invalid_handshake_gets_an_explanation() {
         let mut answer = String::new();
         within(stream.read_to_string(&mut answer)).await.unwrap();
         assert!(
-            answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.contains(why),
+            answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.contains(explanation),
             "{request} {answer}"
         );
     }

@@ -7,12 +7,12 @@ use tokio::net::TcpStream;
 
 use crate::socket::Socket;
 use crate::support::{header, start, start_with_config, within};
-use crate::websocket::{handshake, head};
+use crate::websocket::{handshake, response_head};
 
 const ALL: [Version; 3] = Version::ALL;
 
 #[tokio::test]
-async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
+async fn highest_offered_subprotocol_is_chosen() {
     let broker = start().await;
     for (offered, chosen, version) in [
         (&["v12.stomp"][..], Some("v12.stomp"), "1.2"),
@@ -32,7 +32,6 @@ async fn one_of_the_offered_subprotocols_is_chosen_and_none_that_was_not() {
     }
 }
 
-/// The broker insists on a subprotocol only when it is told to.
 #[tokio::test]
 async fn subprotocol_header_can_be_optional_or_required() {
     const OFFER: &str = "Sec-WebSocket-Protocol: v12.stomp\r\n";
@@ -43,12 +42,12 @@ async fn subprotocol_header_can_be_optional_or_required() {
         (Subprotocol::default(), "", "http/1.1 101 "),
     ] {
         let broker = start_with_config(Config { subprotocol, ..Config::default() }).await;
-        let answer = head(&mut handshake(&broker, offer).await).await;
+        let answer = response_head(&mut handshake(&broker, offer).await).await;
         assert!(answer.starts_with(status), "{subprotocol:?}, {offer:?}: {answer}");
     }
 }
 
-/// RFC 6455, 4.1: a client fails the connection if the answer names what it did not offer.
+/// RFC 6455, 4.1: a client fails the connection if the server selects a subprotocol that it did not offer.
 #[tokio::test]
 async fn unknown_subprotocol_is_not_selected() {
     let broker = start().await;
@@ -98,7 +97,7 @@ async fn features_of_1_1_work_in_1_1_and_1_2() {
 
 /// The broker accepts CR LF in the other versions too.
 #[tokio::test]
-async fn on_1_2_lines_may_end_with_crlf_and_ack_has_a_header_of_its_own() {
+async fn version_1_2_accepts_crlf_and_acknowledges_by_id() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_2).await;
     wire.request("SUBSCRIBE\r\nid:0\r\ndestination:/queue/a\r\nack:client\r\nreceipt:r\r\n\r\n\0")
@@ -108,11 +107,14 @@ async fn on_1_2_lines_may_end_with_crlf_and_ack_has_a_header_of_its_own() {
     let ack = header(&message, "ack").unwrap();
     assert!(wire.request(&format!("ACK\r\nid:{ack}\r\nreceipt:r\r\n\r\n\0")).await.is_empty());
     wire.send("ACK\nmessage-id:1\nsubscription:0\n\n\0").await;
-    assert!(wire.receive().await.starts_with("ERROR\n"), "the form of 1.1");
+    assert!(
+        wire.receive().await.starts_with("ERROR\n"),
+        "an ACK in the form of 1.1 must be refused"
+    );
 }
 
 #[tokio::test]
-async fn a_body_has_its_length_and_type() {
+async fn message_has_content_length_and_content_type() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
@@ -127,7 +129,7 @@ async fn a_body_has_its_length_and_type() {
 }
 
 #[tokio::test]
-async fn stomp_opens_a_session_of_every_version() {
+async fn stomp_command_opens_a_session_in_every_version() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await;
@@ -154,7 +156,7 @@ async fn output_is_flushed_before_the_stream_ends() {
 }
 
 #[tokio::test]
-async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() {
+async fn subscription_and_transaction_ids_are_unique_per_connection() {
     let broker = start().await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0";
     let begin = "BEGIN\ntransaction:t\nreceipt:r\n\n\0";
@@ -164,8 +166,8 @@ async fn ids_of_subscriptions_and_transactions_are_unique_in_their_connection() 
         wire.request(frame).await;
         other.request(frame).await;
         wire.send(frame).await;
-        assert!(wire.receive().await.starts_with("ERROR\n"), "twice in one connection");
-        // In another one nobody minds, and when it has ended it is free.
+        assert!(wire.receive().await.starts_with("ERROR\n"), "a duplicate id must be refused");
+        // The other connection is unaffected, and can reuse the id after releasing it.
         other.request(&format!("{end}\n\n\0{frame}")).await;
     }
 }
@@ -180,7 +182,7 @@ async fn receipt_implies_that_earlier_frames_took_effect() {
         let sends = "SEND\ndestination:/queue/a\n\nx\0".repeat(5);
         let last = "SEND\ndestination:/queue/a\nreceipt:r\n\nlast\0";
         assert!(wire.request(&format!("{sends}{last}")).await.is_empty());
-        // All six are there at once.
+        // All six messages are already in the queue.
         receiver.send("SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0").await;
         for _ in 0..5 {
             assert!(receiver.receive().await.ends_with("\n\nx"));
@@ -191,7 +193,7 @@ async fn receipt_implies_that_earlier_frames_took_effect() {
     }
 }
 
-/// 1.0 defines neither. The default dialect serves both.
+/// 1.0 defines neither. The default dialect supports both.
 #[tokio::test]
 async fn heart_beats_and_nack_are_tolerated_on_1_0() {
     let broker = start().await;
@@ -199,7 +201,7 @@ async fn heart_beats_and_nack_are_tolerated_on_1_0() {
     wire.send("CONNECT\naccept-version:1.0\nheart-beat:5000,5000\n\n\0").await;
     let connected = wire.receive().await;
     assert_eq!(header(&connected, "version"), Some("1.0"));
-    assert_eq!(header(&connected, "heart-beat"), Some("5000,5000"), "the user is told");
+    assert_eq!(header(&connected, "heart-beat"), Some("5000,5000"));
     wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
     wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
     let message = wire.receive().await;
@@ -209,7 +211,7 @@ async fn heart_beats_and_nack_are_tolerated_on_1_0() {
 }
 
 #[tokio::test]
-async fn every_line_that_is_written_ends_with_lf_alone() {
+async fn broker_never_writes_crlf() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await;

@@ -13,19 +13,19 @@ async fn start() -> TestBroker {
     start_kubemq(Scheme::Current).await
 }
 
-/// The answer to a CONNECT with these lines.
-async fn answer(broker: &TestBroker, lines: &str) -> (String, Wire) {
+/// Sends CONNECT with these header lines, and returns the broker's answer and the connection.
+async fn connect(broker: &TestBroker, lines: &str) -> (String, Wire) {
     let mut wire = broker.wire().await;
     wire.send(&format!("CONNECT\nhost:h\n{lines}\n\0")).await;
     (wire.receive().await, wire)
 }
 
-fn negotiated(answer: &str) -> Option<&str> {
-    answer.starts_with("CONNECTED\n").then(|| header(answer, "version"))?
+fn negotiated_version(answer: &str) -> Option<&str> {
+    if answer.starts_with("CONNECTED\n") { header(answer, "version") } else { None }
 }
 
 #[tokio::test]
-async fn the_highest_common_version_is_chosen_and_echoed() {
+async fn highest_common_version_is_chosen() {
     let broker = start().await;
     for (lines, version) in [
         ("accept-version:1.0\n", "1.0"),
@@ -40,14 +40,13 @@ async fn the_highest_common_version_is_chosen_and_echoed() {
         ("accept-version: 1.1 ,1.0\n", "1.1"),
         ("accept-version:1.0,9.9\n", "1.0"),
     ] {
-        let (answer, _) = answer(&broker, lines).await;
-        assert_eq!(negotiated(&answer), Some(version), "{lines} {answer}");
+        let (answer, _) = connect(&broker, lines).await;
+        assert_eq!(negotiated_version(&answer), Some(version), "{lines} {answer}");
     }
 }
 
-/// Four connections are open at once, and the admin port shows the version of each.
 #[tokio::test]
-async fn the_record_of_a_connection_has_the_negotiated_version() {
+async fn admin_port_shows_the_version_of_each_connection() {
     let broker = start().await;
     let mut sessions = Vec::new();
     for (lines, version) in [
@@ -56,8 +55,8 @@ async fn the_record_of_a_connection_has_the_negotiated_version() {
         ("accept-version:1.0,1.1\n", "1.1"),
         ("accept-version:1.1,1.2,9.9\n", "1.2"),
     ] {
-        let (answer, wire) = answer(&broker, lines).await;
-        assert_eq!(negotiated(&answer), Some(version), "{lines}");
+        let (answer, wire) = connect(&broker, lines).await;
+        assert_eq!(negotiated_version(&answer), Some(version), "{lines}");
         let session = header(&answer, "session").unwrap().to_owned();
         sessions.push((session, version, wire));
     }
@@ -65,8 +64,9 @@ async fn the_record_of_a_connection_has_the_negotiated_version() {
         let record = within(async {
             loop {
                 let all = connections(&broker).await;
-                let record = all.into_iter().find(|it| it["session"] == session.as_str()).unwrap();
-                // It is noted behind CONNECTED.
+                let record =
+                    all.into_iter().find(|record| record["session"] == session.as_str()).unwrap();
+                // The version is recorded after CONNECTED is sent.
                 if !record["version"].is_null() {
                     break record;
                 }
@@ -80,13 +80,14 @@ async fn the_record_of_a_connection_has_the_negotiated_version() {
 #[tokio::test]
 async fn version_mismatch_lists_supported_versions_and_closes() {
     let broker = start().await;
-    let (answer, wire) = answer(&broker, "accept-version:9.9\n").await;
+    let (answer, wire) = connect(&broker, "accept-version:9.9\n").await;
     assert!(answer.starts_with("ERROR\n"), "{answer}");
     assert_eq!(header(&answer, "version"), Some("1.0,1.1,1.2"));
     wire.expect_end().await;
 }
 
-/// What comes to a subscriber of that version when the lines were sent by one of 1.2: its header lines.
+/// Sends a message with these header lines in version `from`, and returns the lines of the MESSAGE that
+/// a subscriber gets in version `to`.
 async fn relayed(broker: &TestBroker, from: Version, to: Version, lines: &str) -> Vec<String> {
     let mut receiver = broker.wire().await.connected(to).await;
     receiver.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
@@ -94,7 +95,7 @@ async fn relayed(broker: &TestBroker, from: Version, to: Version, lines: &str) -
     sender.request(&format!("SEND\ndestination:/topic/a\n{lines}receipt:r\n\nx\0")).await;
     let message = receiver.receive().await;
     assert!(message.starts_with("MESSAGE\n"), "{message}");
-    // The session goes on.
+    // The subscriber's session must still work.
     receiver.request("SEND\ndestination:/topic/other\nreceipt:r\n\n\0").await;
     message.lines().map(ToOwned::to_owned).collect()
 }
@@ -110,13 +111,13 @@ async fn each_version_has_its_escapes_in_names_and_values() {
         let lines = relayed(&broker, version, version, &format!("{written}\n")).await;
         assert!(lines.iter().any(|line| line == written), "{version} {lines:?}");
     }
-    // On 1.0 they were no escapes, but two characters.
+    // In 1.0 this is two ordinary characters, so the backslash is escaped for 1.2.
     let lines = relayed(&broker, Version::V1_0, Version::V1_2, "k:a\\n\n").await;
     assert!(lines.iter().any(|line| line == r"k:a\\n"), "{lines:?}");
 }
 
 #[tokio::test]
-async fn an_escape_that_the_version_does_not_have_is_fatal() {
+async fn undefined_escape_ends_the_session() {
     let broker = start().await;
     for (version, value) in [
         (Version::V1_1, r"a\r"),
@@ -135,9 +136,9 @@ async fn an_escape_that_the_version_does_not_have_is_fatal() {
 
 /// 1.1 has an escape for LF and none for CR. 1.0 has neither.
 #[tokio::test]
-async fn a_header_that_a_version_cannot_carry_is_dropped_and_the_connection_stays() {
+async fn header_that_the_subscriber_version_cannot_encode_is_dropped() {
     let broker = start().await;
-    for (to, name, carried) in [
+    for (to, name, is_relayed) in [
         (Version::V1_0, "cr", false),
         (Version::V1_0, "lf", false),
         (Version::V1_1, "cr", false),
@@ -148,13 +149,13 @@ async fn a_header_that_a_version_cannot_carry_is_dropped_and_the_connection_stay
         let sent = "cr:a\\rb\nlf:a\\nb\n";
         let lines = relayed(&broker, Version::V1_2, to, sent).await;
         let line = lines.iter().find(|line| line.starts_with(&format!("{name}:")));
-        assert_eq!(line.is_some(), carried, "{to} {lines:?}");
-        assert!(line.is_none_or(|line| sent.lines().any(|it| it == line)), "{lines:?}");
+        assert_eq!(line.is_some(), is_relayed, "{to} {lines:?}");
+        assert!(line.is_none_or(|line| sent.lines().any(|original| original == line)), "{lines:?}");
     }
 }
 
 #[tokio::test]
-async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
+async fn repeated_headers_are_relayed_in_order_and_the_first_applies() {
     let broker = start().await;
     for version in ALL {
         let mut receiver = broker.wire().await.connected(version).await;
@@ -168,7 +169,7 @@ async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
         sender.request(&send).await;
         let message = receiver.receive().await;
         if std::env::var("STOMP_BROKER_AMQP").is_ok() {
-            // A header table has one of each name, which is the first.
+            // An AMQP header table keeps only the first value of each name.
             assert!(message.contains("\nk:1\n") && !message.contains("\nk:2\n"), "{message}");
         } else {
             assert!(message.contains(&format!("\n{lines}")), "{version} {message}");
@@ -178,25 +179,25 @@ async fn of_a_repeated_header_the_first_counts_and_all_are_kept_in_order() {
 }
 
 #[tokio::test]
-async fn the_handshake_is_never_escaped() {
+async fn handshake_is_never_escaped() {
     let broker = start().await;
     for command in ["CONNECT", "STOMP"] {
         for version in ALL {
             let mut wire = broker.wire().await;
-            // An escape that no version knows is two characters like any other.
+            // In any other frame these undefined escapes would be an error.
             wire.send(&format!(
                 "{command}\naccept-version:{version}\nhost:h\na\\tb:a:b\\\nk:\\x\n\n\0"
             ))
             .await;
             let connected = wire.receive().await;
-            assert_eq!(negotiated(&connected), Some(version.as_str()), "{connected}");
+            assert_eq!(negotiated_version(&connected), Some(version.as_str()), "{connected}");
             assert!(!connected.contains('\\'), "{connected}");
         }
     }
 }
 
 #[tokio::test]
-async fn from_1_1_on_a_subscribe_needs_an_id() {
+async fn subscribe_requires_an_id_since_1_1() {
     let broker = start().await;
     for version in [Version::V1_1, Version::V1_2] {
         for id in ["", "id:\n"] {
@@ -213,7 +214,7 @@ async fn from_1_1_on_a_subscribe_needs_an_id() {
     wire.request("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
 }
 
-/// `subscription` comes from 1.1 on. `ack` comes on 1.2, and is a UUID.
+/// `subscription` is sent since 1.1. `ack` is sent in 1.2, and is a UUID.
 #[tokio::test]
 async fn message_headers_follow_the_version() {
     let broker = start().await;
@@ -237,8 +238,8 @@ async fn message_headers_follow_the_version() {
     }
 }
 
-/// The lines by which a message is acknowledged on a version.
-fn names(version: Version, message: &str) -> String {
+/// Returns the header lines of an ACK or NACK for a message.
+fn ack_headers(version: Version, message: &str) -> String {
     let value = |name| header(message, name).unwrap_or_default();
     match version {
         Version::V1_0 => format!("message-id:{}\n", value("message-id")),
@@ -257,12 +258,12 @@ async fn ack_works_in_every_version_and_mode() {
             wire.request(&format!("{subscribe}ack:{mode}\n\n\0")).await;
             wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
             let message = wire.receive().await;
-            wire.send(&format!("NACK\n{}\n\0", names(version, &message))).await;
+            wire.send(&format!("NACK\n{}\n\0", ack_headers(version, &message))).await;
             let again = wire.receive().await;
-            assert_eq!(header(&again, "redelivered"), Some("true"), "NACK is honoured: {again}");
-            let ack = format!("ACK\n{}receipt:r\n\n\0", names(version, &again));
+            assert_eq!(header(&again, "redelivered"), Some("true"), "{again}");
+            let ack = format!("ACK\n{}receipt:r\n\n\0", ack_headers(version, &again));
             assert!(wire.request(&ack).await.is_empty(), "{version} {mode}");
-            // It is settled: nothing is left for the next one.
+            // The message is acknowledged, so the next subscriber does not get it.
             wire.send("DISCONNECT\n\n\0").await;
             wire.expect_end().await;
         }
@@ -288,7 +289,7 @@ async fn ack_on_1_2_requires_the_ack_id() {
 }
 
 #[tokio::test]
-async fn on_1_0_an_ack_names_its_message_on_the_connection() {
+async fn ack_in_1_0_finds_its_message_in_any_subscription() {
     let broker = start().await;
     let mut wire = broker.wire().await.connected(Version::V1_0).await;
     for destination in ["/topic/a", "/topic/b"] {
@@ -301,16 +302,16 @@ async fn on_1_0_an_ack_names_its_message_on_the_connection() {
         wire.send(&format!("SEND\ndestination:{destination}\n\nx\0")).await;
         ids.push(header(&wire.receive().await, "message-id").unwrap().to_owned());
     }
-    // Whichever subscription it is of, in any order, and each alone: 1.0 is not cumulative here.
+    // In this dialect an ACK in 1.0 is not cumulative, so any order works.
     for id in ids.iter().rev() {
         wire.request(&format!("ACK\nmessage-id:{id}\nreceipt:r\n\n\0")).await;
     }
     wire.send(&format!("ACK\nmessage-id:{}\n\n\0", ids[0])).await;
-    assert!(wire.receive().await.starts_with("ERROR\n"), "nothing is pending any more");
+    assert!(wire.receive().await.starts_with("ERROR\n"), "a second ACK must be refused");
 }
 
 #[tokio::test]
-async fn on_1_0_alone_an_unsubscribe_names_a_destination() {
+async fn unsubscribe_by_destination_works_only_in_1_0() {
     let broker = start().await;
     for version in ALL {
         let mut wire = broker.wire().await.connected(version).await;
@@ -325,7 +326,7 @@ async fn on_1_0_alone_an_unsubscribe_names_a_destination() {
         assert_eq!(header(&answer, "receipt-id"), Some("u"));
         wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
         assert!(wire.receive().await.starts_with("MESSAGE\n"));
-        // The first one ended: the id of the second is still that of a subscription.
+        // Only the first subscription has ended.
         wire.request("UNSUBSCRIBE\nid:1\nreceipt:r\n\n\0").await;
         wire.send("UNSUBSCRIBE\nid:0\n\n\0").await;
         assert!(wire.receive().await.starts_with("ERROR\n"));
@@ -338,7 +339,7 @@ async fn lines_may_end_with_crlf_in_every_version() {
     for version in ALL {
         let mut wire = broker.wire().await;
         wire.send(&format!("CONNECT\r\naccept-version:{version}\r\nhost:h\r\n\r\n\0\r\n")).await;
-        assert_eq!(negotiated(&wire.receive().await), Some(version.as_str()));
+        assert_eq!(negotiated_version(&wire.receive().await), Some(version.as_str()));
         wire.request("SUBSCRIBE\r\nid:0\r\ndestination:/topic/a\r\nreceipt:r\r\n\r\n\0\r\n").await;
         wire.send("SEND\r\ndestination:/topic/a\r\nk:v\r\n\r\nx\r\n\0").await;
         let message = wire.receive().await;

@@ -1,4 +1,4 @@
-//! What each dialect and each scheme does, seen from a client.
+//! The behaviour of each dialect and each destination scheme, as a client sees it.
 
 mod defaults;
 mod kubemq;

@@ -25,28 +25,29 @@ async fn custom_headers_have_no_effect_and_are_relayed() {
         ("persistent", "no"),
     ];
     let mut peer = broker.client().await;
-    let subscribe = headers
-        .iter()
-        .fold(SubscribeRequest::new("/queue/a"), |it, (name, value)| it.header(name, value));
+    let subscribe =
+        headers.iter().fold(SubscribeRequest::new("/queue/a"), |request, (name, value)| {
+            request.header(name, value)
+        });
     peer.subscribe(subscribe).await;
     let send = headers
         .iter()
-        .fold(SendRequest::new("/queue/a"), |it, (name, value)| it.header(name, value));
+        .fold(SendRequest::new("/queue/a"), |request, (name, value)| request.header(name, value));
     peer.session().send(&send.body("hi")).unwrap();
     let message = peer.message().await;
     for (name, value) in headers {
         assert_eq!(message.headers().get(name).as_deref(), Some(value), "{name}");
     }
-    // Neither exclusive nor auto-delete.
+    // This would be refused if the queue were exclusive or auto-delete.
     let mut other = broker.client().await;
     other.subscribe(SubscribeRequest::new("/queue/a")).await;
 }
 
 #[tokio::test]
-async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
+async fn send_to_an_exchange_is_routed_by_its_key() {
     let broker = start().await;
     let mut peer = broker.client().await;
-    for (subscribed, sent, comes) in [
+    for (subscribed, sent, is_delivered) in [
         ("/exchange/amq.direct/k", "/exchange/amq.direct/k", true),
         ("/exchange/amq.direct/k", "/exchange/amq.direct/other", false),
         ("/exchange/amq.direct/k", "/exchange/amq.direct", false),
@@ -56,7 +57,7 @@ async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
     ] {
         let subscription = peer.subscribe(SubscribeRequest::new(subscribed)).await;
         peer.session().send(&SendRequest::new(sent).body("hi")).unwrap();
-        if comes {
+        if is_delivered {
             assert_eq!(peer.message().await.destination(), sent);
         } else {
             peer.expect_silence().await;
@@ -66,7 +67,7 @@ async fn a_send_to_an_exchange_goes_there_with_its_routing_key() {
 }
 
 #[tokio::test]
-async fn a_subscription_to_an_exchange_is_bound_only_by_a_pattern() {
+async fn exchange_subscription_without_a_pattern_gets_nothing() {
     let broker = start().await;
     let (mut with, mut without) = (broker.client().await, broker.client().await);
     with.subscribe(SubscribeRequest::new("/exchange/amq.fanout/pattern")).await;
@@ -88,7 +89,7 @@ async fn exchange_subscription_has_its_own_temporary_queue() {
     let mut sender = broker.client().await;
     sender.send("/exchange/amq.direct/k", "hi").await;
     for peer in &mut peers {
-        assert_eq!(peer.bodies(1).await, ["hi"], "a copy for each");
+        assert_eq!(peer.bodies(1).await, ["hi"], "each subscriber must get a copy");
     }
     let subscription = sender.subscribe(SubscribeRequest::new("/exchange/amq.direct/k")).await;
     sender.unsubscribe(UnsubscribeRequest::new(subscription)).await;
@@ -98,7 +99,7 @@ async fn exchange_subscription_has_its_own_temporary_queue() {
 }
 
 #[tokio::test]
-async fn a_queue_is_delivered_round_robin() {
+async fn queue_delivers_round_robin() {
     let broker = start().await;
     let (mut one, mut two) = (broker.client().await, broker.client().await);
     one.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -112,20 +113,20 @@ async fn a_queue_is_delivered_round_robin() {
 }
 
 #[tokio::test]
-async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
+async fn send_and_subscribe_bind_the_queue_to_the_direct_exchange() {
     let broker = start().await;
     let mut peer = broker.client().await;
-    // Made by SEND.
+    // A queue that SEND creates.
     peer.send("/queue/a", "1").await;
     peer.send("/exchange/amq.direct/a", "2").await;
     let mut receiver = broker.client().await;
     receiver.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(receiver.bodies(2).await, ["1", "2"]);
-    // Made by SUBSCRIBE.
+    // A queue that SUBSCRIBE creates.
     receiver.subscribe(SubscribeRequest::new("/queue/b")).await;
     peer.send("/exchange/amq.direct/b", "3").await;
     assert_eq!(receiver.bodies(1).await, ["3"]);
-    // What is sent to a queue goes through the exchange: others that are bound to it get it too.
+    // A SEND to a queue goes through the exchange, so other queues with that key get a copy.
     let mut other = broker.client().await;
     other.subscribe(SubscribeRequest::new("/exchange/amq.direct/b")).await;
     peer.send("/queue/b", "4").await;
@@ -133,7 +134,7 @@ async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
         (receiver.bodies(1).await, other.bodies(1).await),
         (vec!["4".into()], vec!["4".into()])
     );
-    // The subscription is of its session.
+    // The subscription ends with its session, but the queue stays.
     receiver.disconnect().await;
     peer.send("/queue/b", "5").await;
     other.session().subscribe(&SubscribeRequest::new("/queue/b")).unwrap();
@@ -142,9 +143,9 @@ async fn a_queue_is_bound_to_the_direct_exchange_by_send_and_by_subscribe() {
     assert_eq!(both, ["5", "5"]);
 }
 
-/// `amqp_restart` shows that it also outlives a RabbitMQ.
+/// `amqp_restart` shows that it also survives a restart of RabbitMQ.
 #[tokio::test]
-async fn a_queue_needs_no_subscriber_and_lasts() {
+async fn queue_keeps_messages_without_a_subscriber() {
     let broker = start().await;
     let mut peer = broker.client().await;
     peer.send("/queue/a", "1").await;
@@ -154,7 +155,7 @@ async fn a_queue_needs_no_subscriber_and_lasts() {
     assert_eq!(peer.bodies(1).await, ["1"]);
     peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     peer.disconnect().await;
-    // No SEND to the queue makes it again: it is still bound.
+    // This SEND does not declare the queue, so it shows that the binding still exists.
     let mut sender = broker.client().await;
     sender.send("/exchange/amq.direct/a", "2").await;
     sender.subscribe(SubscribeRequest::new("/queue/a")).await;
@@ -162,7 +163,7 @@ async fn a_queue_needs_no_subscriber_and_lasts() {
 }
 
 #[tokio::test]
-async fn a_topic_gives_a_copy_to_each_active_subscriber() {
+async fn topic_gives_a_copy_to_each_current_subscriber() {
     let broker = start().await;
     let mut sender = broker.client().await;
     sender.send("/topic/a.b", "to nobody").await;
@@ -176,7 +177,7 @@ async fn a_topic_gives_a_copy_to_each_active_subscriber() {
         sender.send(destination, destination).await;
         for peer in &mut peers {
             let message = peer.message().await;
-            assert_eq!(body(&message), destination, "and nothing from before it came");
+            assert_eq!(body(&message), destination, "an earlier message was delivered");
         }
     }
 }

@@ -19,20 +19,24 @@ async fn manual_table_matches_each_dialect_and_scheme() {
         for (scheme_name, scheme) in SCHEMES {
             let config = Config { dialect, scheme, ..Config::default() };
             let broker = start_with_config(config).await;
-            let of_dialect = [
-                without_host(&broker).await,
-                heart_beats(&broker).await,
-                nack(&broker).await,
-                without_id(&broker).await,
-                subscription(&broker).await,
-                ack_in_auto(&broker).await,
+            // Each function below tries one row of a table, and returns the text that its cell should have.
+            let dialect_cells = [
+                connect_without_host(&broker).await,
+                heart_beats_in_1_0(&broker).await,
+                nack_in_1_0(&broker).await,
+                two_subscriptions_without_id(&broker).await,
+                subscription_header_in_1_0(&broker).await,
+                ack_header_in_auto_mode(&broker).await,
                 second_ack(&broker).await,
-                blank_body(&broker).await,
+                line_ending_as_subscribe_body(&broker).await,
             ];
-            let of_scheme =
-                [plain_name(&broker).await, reached_from(&broker).await, durable(&broker).await];
-            assert_eq!(column("--dialect", dialect_name), of_dialect, "{scheme_name}");
-            assert_eq!(column("--scheme", scheme_name), of_scheme, "{dialect_name}");
+            let scheme_cells = [
+                destination_without_prefix(&broker).await,
+                queue_is_bound_to_direct_exchange(&broker).await,
+                durable_header(&broker).await,
+            ];
+            assert_eq!(column("--dialect", dialect_name), dialect_cells, "{scheme_name}");
+            assert_eq!(column("--scheme", scheme_name), scheme_cells, "{dialect_name}");
         }
     }
 }
@@ -50,51 +54,51 @@ async fn connected(broker: &TestBroker, version: Version) -> Wire {
     broker.wire().await.connected(version).await
 }
 
-/// What comes behind the frames, a command: a RECEIPT, say.
-async fn command(wire: &mut Wire, frames: &str) -> String {
+/// Sends frames, and returns the command of the next frame from the broker.
+async fn reply_command(wire: &mut Wire, frames: &str) -> String {
     wire.send(frames).await;
     wire.receive().await.lines().next().unwrap_or_default().to_owned()
 }
 
-fn passes(command: &str) -> String {
+fn accepted_or_error(command: &str) -> String {
     if command == "ERROR" { "ERROR".into() } else { "accepted".into() }
 }
 
-async fn without_host(broker: &TestBroker) -> String {
+async fn connect_without_host(broker: &TestBroker) -> String {
     let mut wire = broker.wire().await;
-    passes(&command(&mut wire, "CONNECT\naccept-version:1.2\n\n\0").await)
+    accepted_or_error(&reply_command(&mut wire, "CONNECT\naccept-version:1.2\n\n\0").await)
 }
 
-async fn heart_beats(broker: &TestBroker) -> String {
+async fn heart_beats_in_1_0(broker: &TestBroker) -> String {
     let mut wire = broker.wire().await;
     wire.send("CONNECT\nheart-beat:5000,5000\n\n\0").await;
     let answer = wire.receive().await;
     if header(&answer, "heart-beat").is_some() { "negotiated".into() } else { "ignored".into() }
 }
 
-async fn nack(broker: &TestBroker) -> String {
+async fn nack_in_1_0(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\nreceipt:r\n\n\0").await;
     wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
     let message = wire.receive().await;
     let id = header(&message, "message-id").unwrap_or_default();
-    match &*command(&mut wire, &format!("NACK\nmessage-id:{id}\n\n\0")).await {
+    match &*reply_command(&mut wire, &format!("NACK\nmessage-id:{id}\n\n\0")).await {
         "MESSAGE" => "redelivers".into(),
         other => other.into(),
     }
 }
 
-async fn without_id(broker: &TestBroker) -> String {
+async fn two_subscriptions_without_id(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:r\n\n\0";
     wire.request(subscribe).await;
-    match &*command(&mut wire, subscribe).await {
+    match &*reply_command(&mut wire, subscribe).await {
         "RECEIPT" => "`auto-1`, `auto-2`".into(),
         other => format!("{other} for the second"),
     }
 }
 
-async fn subscription(broker: &TestBroker) -> String {
+async fn subscription_header_in_1_0(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_0).await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
     wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
@@ -106,7 +110,7 @@ async fn subscription(broker: &TestBroker) -> String {
     }
 }
 
-async fn ack_in_auto(broker: &TestBroker) -> String {
+async fn ack_header_in_auto_mode(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\0").await;
     wire.send("SEND\ndestination:/topic/a\n\nx\0").await;
@@ -125,23 +129,25 @@ async fn second_ack(broker: &TestBroker) -> String {
     let message = wire.receive().await;
     let ack = format!("ACK\nid:{}\nreceipt:r\n\n\0", header(&message, "ack").unwrap_or_default());
     wire.request(&ack).await;
-    passes(&command(&mut wire, &ack).await)
+    accepted_or_error(&reply_command(&mut wire, &ack).await)
 }
 
-async fn blank_body(broker: &TestBroker) -> String {
+async fn line_ending_as_subscribe_body(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    passes(&command(&mut wire, "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\n\0").await)
+    accepted_or_error(
+        &reply_command(&mut wire, "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\n\0").await,
+    )
 }
 
-async fn plain_name(broker: &TestBroker) -> String {
+async fn destination_without_prefix(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
-    match &*command(&mut wire, "SEND\ndestination:plain\nreceipt:r\n\n\0").await {
+    match &*reply_command(&mut wire, "SEND\ndestination:plain\nreceipt:r\n\n\0").await {
         "RECEIPT" => "`/queue/name`".into(),
         other => other.into(),
     }
 }
 
-async fn reached_from(broker: &TestBroker) -> String {
+async fn queue_is_bound_to_direct_exchange(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
     let send = "SEND\ndestination:/exchange/amq.direct/a\n\nx\0";
@@ -156,12 +162,12 @@ async fn reached_from(broker: &TestBroker) -> String {
     }
 }
 
-async fn durable(broker: &TestBroker) -> String {
+async fn durable_header(broker: &TestBroker) -> String {
     let mut wire = connected(broker, Version::V1_2).await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/queue/b\ndurable:false\nreceipt:r\n\n\0").await;
     let mut other = connected(broker, Version::V1_2).await;
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0";
-    match &*command(&mut other, subscribe).await {
+    match &*reply_command(&mut other, subscribe).await {
         "ERROR" => "applied".into(),
         _ => "ignored".into(),
     }

@@ -21,6 +21,7 @@ fn core() -> Core {
     Core::new(limits)
 }
 
+/// Returns the steps of a SEND with a body of `len` bytes.
 fn send(destination: &str, len: usize) -> Vec<MemoryStep> {
     let frame = Frame::builder(Command::Send).header("destination", destination).build();
     let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
@@ -44,23 +45,25 @@ fn add_subscription(
     let frame = Frame::builder(Command::Subscribe)
         .header("destination", destination)
         .header("id", destination);
-    let frame = headers.iter().fold(frame, |it, (name, value)| it.header(name, value)).build();
+    let frame =
+        headers.iter().fold(frame, |frame, (name, value)| frame.header(name, value)).build();
     let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
     let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
     assert_eq!(core.perform(session, steps), Some(Ok(())));
 }
 
+/// Takes one message from a session's mailbox.
 fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
     let mut fetched = core.fetch(session);
     let first = fetched.pop_front()?;
     core.put_back(session, fetched);
     match first {
-        Mail::Message(it) => Some(it.token),
+        Mail::Message(message) => Some(message.token),
         Mail::Cancelled(_) => None,
     }
 }
 
-/// Commits to queues that nobody reads, and to topics whose subscribers settle now and then.
+/// Commits to queues that nobody reads, and to topics whose subscribers acknowledge occasionally.
 #[test]
 fn memory_limit_is_never_exceeded() {
     let mut core = core();
@@ -73,17 +76,19 @@ fn memory_limit_is_never_exceeded() {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         usize::try_from(state >> 40).unwrap() % max
     };
-    let (mut done, mut waiting, mut max) = (0, 0, 0);
+    let mut done = 0;
+    let mut waiting = 0;
+    let mut peak = 0;
     let start = Instant::now();
-    let mut open = Vec::new();
+    let mut unacknowledged = Vec::new();
     for _ in 0..20_000 {
         match random(8) {
             0 => {
                 let session = subscribers[random(3)];
-                open.extend(core::iter::from_fn(|| fetch(&mut core, session)));
+                unacknowledged.extend(core::iter::from_fn(|| fetch(&mut core, session)));
             }
-            1 if !open.is_empty() => {
-                let token = open.swap_remove(random(open.len()));
+            1 if !unacknowledged.is_empty() => {
+                let token = unacknowledged.swap_remove(random(unacknowledged.len()));
                 core.settle(Outcome::Consumed, &[token]);
             }
             2 => {
@@ -112,10 +117,10 @@ fn memory_limit_is_never_exceeded() {
                 }
             }
         }
-        max = max.max(core.usage.bytes());
+        peak = peak.max(core.usage.bytes());
         assert!(core.usage.bytes() <= MAX_LEN, "{}", core.usage.bytes());
     }
-    assert!(done > 1000 && waiting > 1000 && max > MAX_LEN / 2, "{done} {waiting} {max}");
+    assert!(done > 1000 && waiting > 1000 && peak > MAX_LEN / 2, "{done} {waiting} {peak}");
     for session in subscribers {
         core.close(session, &[]);
     }
@@ -159,8 +164,12 @@ fn withdraw(core: &mut Core, sender: SessionId) {
 
 /// Consumes all messages of a session and returns their number.
 fn drain(core: &mut Core, session: SessionId) -> usize {
-    core::iter::from_fn(|| fetch(core, session).map(|it| core.settle(Outcome::Consumed, &[it])))
-        .count()
+    let mut count = 0;
+    while let Some(token) = fetch(core, session) {
+        core.settle(Outcome::Consumed, &[token]);
+        count += 1;
+    }
+    count
 }
 
 /// Takes the result of a request that has waited, and returns whether there was one.
@@ -183,8 +192,9 @@ fn backlog_does_not_starve_other_subscriptions() {
         }
         assert_eq!(fill(&mut core, sender, "/queue/bulk", 1, 2000), 2000);
         assert_eq!(fill(&mut core, sender, "/topic/control", 1, 1), 1);
-        let (bulk, mut overtaking) = (core.names["bulk"], 0);
-        while let Some(job) = fetch(&mut core, session).filter(|it| it.queue == bulk) {
+        let bulk = core.names["bulk"];
+        let mut overtaking = 0;
+        while let Some(job) = fetch(&mut core, session).filter(|token| token.queue == bulk) {
             core.settle(Outcome::Consumed, &[job]);
             overtaking += 1;
         }
@@ -201,7 +211,7 @@ fn sender_waits_while_delivery_lags() {
         add_subscription(&mut core, session, "/topic/a", &[("ack", mode)]);
         let accepted = fill(&mut core, sender, "/topic/a", 10_000, 100);
         assert!(accepted < 100 && !is_done(&mut core, sender), "{accepted}");
-        // However long the broker takes, that is not the subscriber's fault.
+        // A delay in the broker's own delivery must not mark the subscriber as stalled.
         for check in 0..3 {
             core.check_for_stalls(Instant::now() + STALL_CHECK * check);
         }
@@ -305,7 +315,8 @@ fn every_memory_shortage_reclaims_from_stalled_subscribers() {
 #[test]
 fn subscribers_that_never_acknowledge_leave_memory_for_others() {
     let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
-    let (sender, mut now) = (core.open(Arc::default()), Instant::now());
+    let sender = core.open(Arc::default());
+    let mut now = Instant::now();
     for topic in (0..12).map(|number| format!("/topic/{number}")) {
         let session = subscribe(&mut core, &topic);
         for _ in 0..200 {

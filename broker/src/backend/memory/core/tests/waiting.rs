@@ -151,7 +151,7 @@ fn workers_can_send_to_the_full_queue_that_they_consume() {
 }
 
 #[test]
-fn excess_is_limited_by_the_holding_and_by_twice_the_limit() {
+fn worker_exceeds_a_full_queue_by_at_most_its_jobs_and_twice_the_limit() {
     let [limits, _] = small_limits();
     for (mode, prefetch, expected) in [("auto", "9", 0), ("client", "2", 2), ("client", "99", 6)] {
         let mut core = Core::new(limits.clone());
@@ -175,7 +175,7 @@ fn waiting_sender_proceeds_when_it_is_given_a_job() {
     assert!(fetch(&mut core, idle).is_some() && is_done(&mut core, idle));
 }
 
-/// After every operation, no first request of a line could be accepted by the queue that it waits for.
+/// After every operation, the first request that waits for each queue must still be too large for it.
 #[test]
 fn random_operations_leave_no_fitting_request_waiting() {
     const DESTINATIONS: [&str; 5] = ["/queue/a", "/queue/b", "/queue/c", "/topic/a", "/topic/b"];
