@@ -70,24 +70,30 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "acks-of-unknown-ids",
-        action: "1,000,000 ACK of invented ids",
-        expected: "ERROR unknown ack id",
-        logged: "protocol error: the message was never delivered",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
-        run: |target| flood(target, 1_000_000, |out, number| write!(out, "ACK\nid:{number}\n\n\0")),
-    },
-    Attack {
-        name: "nacks-of-unknown-ids",
-        action: "1,000,000 NACK of invented ids in the broker's own format",
+        action: "up to 1,000,000 ACK of invented ids",
         expected: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
         ceiling_mib: 32,
         wait_secs: 0,
         min_round_trips: 0,
         run: |target| {
-            flood(target, 1_000_000, |out, number| write!(out, "NACK\nid:a{number}-0\n\n\0"))
+            flood(target, repetitions(1_000_000), |out, number| {
+                write!(out, "ACK\nid:{number}\n\n\0")
+            })
+        },
+    },
+    Attack {
+        name: "nacks-of-unknown-ids",
+        action: "up to 1,000,000 NACK of invented ids in the broker's own format",
+        expected: "ERROR unknown ack id",
+        logged: "protocol error: the message was never delivered",
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
+        run: |target| {
+            flood(target, repetitions(1_000_000), |out, number| {
+                write!(out, "NACK\nid:a{number}-0\n\n\0")
+            })
         },
     },
     Attack {

@@ -153,6 +153,9 @@ pub(crate) async fn advance_clock(time: Duration) {
 /// How long a test waits to check that nothing arrives.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 
+/// How long a test idles so that a broker on the same thread can handle the bytes in its sockets.
+pub(crate) const BROKER_TURN: Duration = Duration::from_millis(20);
+
 /// A TCP connection that sends and receives frames as text.
 pub(crate) struct Wire {
     stream: TcpStream,

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::support::{
-    Peer, QUIET, advance_clock, commands, header, run_script, start, start_in_memory,
+    BROKER_TURN, Peer, advance_clock, commands, header, run_script, start, start_in_memory,
 };
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn heart_beats_keep_an_idle_client_connected_and_a_silent_one_times_out() 
     // In total this is more than twice the heart-beat timeout of either side.
     for _ in 0..15 {
         advance_clock(Duration::from_secs(20)).await;
-        peer.run_for(QUIET).await;
+        peer.run_for(BROKER_TURN).await;
     }
     peer.send("/queue/a", "alive").await;
 

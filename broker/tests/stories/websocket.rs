@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
 use crate::socket::Socket;
-use crate::support::{QUIET, TestBroker, advance_clock, start, start_in_memory, within};
+use crate::support::{BROKER_TURN, TestBroker, advance_clock, start, start_in_memory, within};
 
 #[tokio::test]
 async fn highest_offered_subprotocol_determines_the_version() {
@@ -204,7 +204,7 @@ async fn answer_to_slow_input(chunks: impl Iterator<Item = &[u8]>) -> String {
     assert!(socket.text().await.starts_with("CONNECTED\n"));
     for chunk in chunks {
         socket.raw(chunk).await;
-        match timeout(2 * QUIET, text_after_pongs(&mut socket)).await {
+        match timeout(BROKER_TURN, text_after_pongs(&mut socket)).await {
             Ok(frame) => return frame,
             Err(_) => advance_clock(Duration::from_secs(60)).await,
         }
