@@ -25,7 +25,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         ceiling_mib: 64,
         wait_secs: 5,
         min_round_trips: 0,
-        run: |target| endless(target, &format!("{SEND}\n")),
+        run: |target| endless(target, &format!("{SEND}\n"), PASSCODE),
     },
     Attack {
         name: "endless-header",
@@ -35,7 +35,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         ceiling_mib: 32,
         wait_secs: 5,
         min_round_trips: 0,
-        run: |target| endless(target, &format!("{SEND}passcode:")),
+        run: |target| endless(target, &format!("{SEND}passcode:"), PASSCODE),
     },
     Attack {
         name: "million-headers",
