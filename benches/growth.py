@@ -24,6 +24,7 @@ MORE_TIMES = 2
 READS = [16, 64, 256, 1448, 4096, 16 << 10, 64 << 10, 256 << 10, 1 << 20]
 OPEN = [10, 100, 1000, 10_000, 100_000, 1_000_000]
 SETTLED = [1, 10, 100, 1000, 10_000, 100_000]
+PENDING = [10, 100, 1000, 10_000, 60_000]
 CONNECTIONS = [10, 100, 1000, 10_000, 100_000]
 SUBSCRIPTIONS = [10, 100, 1000]
 BODIES = [64, 1 << 10, 4 << 10, 16 << 10, 64 << 10]
@@ -37,6 +38,10 @@ JOBS = {
     "ack/1.1": (OPEN, 2000, 5000),
     "ack/1.0": (OPEN, 2000, 5000),
     "settle": (SETTLED, 10, 10),
+    "receipts/in-order": (PENDING, 1, 1),
+    "receipts/used-scattered": (PENDING, 1, 1),
+    "receipts/confirmed-scattered": (PENDING, 1, 1),
+    "receipts/one-missing": (PENDING, 1, 1),
     "idle": (CONNECTIONS, 5000, 10_000),
     "relay": (BODIES, 500, 1000),
     "copy": (BODIES, 500, 1000),

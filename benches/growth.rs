@@ -28,11 +28,14 @@ use std::time::Instant;
 
 use bytes::Buf;
 use counting::{counted, held};
-use sessions::{Broker, deliver, relay, settle_batch, subscribed, subscribed_in};
+use sessions::{
+    Broker, confirm, connected, deliver, relay, send_with_receipt, settle_batch, subscribed,
+    subscribed_in,
+};
 use stomp_proto::codec::{Decoder, DecoderConfig, Item};
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::Event;
-use stomp_proto::{Io, Version};
+use stomp_proto::{HeartBeat, Io, Version};
 
 /// Runs the given number of operations, and returns the units of work that they covered.
 type Round = Box<dyn FnMut(usize) -> usize>;
@@ -40,7 +43,7 @@ type Round = Box<dyn FnMut(usize) -> usize>;
 /// Sets a job up for a size.
 type SetUp = fn(usize) -> Round;
 
-const JOBS: [(&str, SetUp); 10] = [
+const JOBS: [(&str, SetUp); 14] = [
     ("read/small", |read| reading(&corpus::SMALL.repeat(STREAM), read)),
     ("read/large-counted", |read| reading(&corpus::large_counted(), read)),
     ("read/large-to-nul", |read| reading(&corpus::large_to_nul(), read)),
@@ -48,6 +51,10 @@ const JOBS: [(&str, SetUp); 10] = [
     ("ack/1.1", |open| acknowledging(Version::V1_1, open)),
     ("ack/1.0", |open| acknowledging(Version::V1_0, open)),
     ("settle", settling),
+    ("receipts/in-order", |pending| confirming(pending, Order::Issued)),
+    ("receipts/used-scattered", |pending| confirming(pending, Order::UsedScattered)),
+    ("receipts/confirmed-scattered", |pending| confirming(pending, Order::ConfirmedScattered)),
+    ("receipts/one-missing", |pending| confirming(pending, Order::OneMissing)),
     ("idle", idling),
     ("relay", relaying),
     ("copy", copying),
@@ -55,6 +62,9 @@ const JOBS: [(&str, SetUp); 10] = [
 
 /// Small frames in a stream that is longer than the longest read.
 const STREAM: usize = 3328;
+
+/// A prime, so that stepping by it visits every slot.
+const STRIDE: usize = 611_953;
 
 fn main() {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
@@ -111,8 +121,6 @@ fn reading(stream: &[u8], read: usize) -> Round {
 
 /// Acknowledges messages in scattered order, and delivers a new one for each. Units: ACKs.
 fn acknowledging(version: Version, open: usize) -> Round {
-    /// A prime, so that stepping by it visits every slot.
-    const STRIDE: usize = 611_953;
     let (mut server, subscription) = subscribed_in(version, AckMode::ClientIndividual);
     deliver(&mut server, subscription, open as u64);
     // The number of the delivery in each place.
@@ -151,6 +159,43 @@ fn settling(open: usize) -> Round {
         assert_eq!(server.unacknowledged(), 0);
         count * open
     })
+}
+
+/// The order in which receipt ids are used and confirmed.
+#[derive(Clone, Copy, PartialEq)]
+enum Order {
+    Issued,
+    UsedScattered,
+    ConfirmedScattered,
+    /// In the order of issue, after a request that is never confirmed.
+    OneMissing,
+}
+
+/// Sends `pending` messages with receipts, and then confirms them. Units: messages.
+fn confirming(pending: usize, order: Order) -> Round {
+    let mut client = connected(HeartBeat::NONE);
+    if order == Order::OneMissing {
+        let receipt = client.next_receipt();
+        send_with_receipt(&mut client, receipt);
+    }
+    let send_stride = if order == Order::UsedScattered { STRIDE } else { 1 };
+    let confirm_stride = if order == Order::ConfirmedScattered { STRIDE } else { send_stride };
+    let mut buffer = Vec::new();
+    let mut round = move |count| {
+        for _ in 0..count {
+            let receipts: Vec<_> = (0..pending).map(|_| client.next_receipt()).collect();
+            for step in 0..pending {
+                send_with_receipt(&mut client, receipts[step * send_stride % pending]);
+            }
+            for step in 0..pending {
+                confirm(&mut client, receipts[step * confirm_stride % pending], &mut buffer);
+            }
+        }
+        count * pending
+    };
+    // Memory is measured after the set-up, and must not depend on the number of earlier rounds.
+    round(2);
+    Box::new(round)
 }
 
 /// Sessions that only beat, in one loop: the next that is due beats, and hears its peer. Units: turns

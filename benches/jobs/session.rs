@@ -10,10 +10,14 @@ use stomp_proto::{AckMode, HeartBeat, Io};
 
 use crate::corpus::{self, BATCH, SMALL};
 use crate::runner::Runner;
-use crate::sessions::{connected, deliver, drain, relay, settle_batch, subscribed, subscriber};
+use crate::sessions::{
+    confirm, connected, deliver, drain, relay, send_with_receipt, settle_batch, subscribed,
+    subscriber,
+};
 
 pub(crate) fn jobs(runner: &mut impl Runner) {
     runner.job("client/send", 1, send);
+    runner.job("client/confirm-one-of-1000", 1, || confirm_one(1000));
     runner.job("client/small/poll-event", BATCH, || receive(4 * SMALL.len()));
     runner.job("client/small/poll-event/one-a-read", BATCH, || receive(SMALL.len()));
     runner.job("server/deliver-built-anew", 1, || {
@@ -49,6 +53,24 @@ fn send() -> impl FnMut() {
         }
         client.send(&request).expect("a valid request");
         drain(&mut client);
+    }
+}
+
+/// Receives the RECEIPT of the oldest pending SEND, and queues a new SEND.
+fn confirm_one(in_flight: usize) -> impl FnMut() {
+    let mut client = subscriber();
+    let mut pending: Vec<_> = (0..in_flight).map(|_| client.next_receipt()).collect();
+    for receipt in &pending {
+        send_with_receipt(&mut client, *receipt);
+    }
+    let mut oldest = 0;
+    let mut buffer = Vec::new();
+    move || {
+        let receipt = pending.get_mut(oldest).expect("an index below `in_flight`");
+        confirm(&mut client, *receipt, &mut buffer);
+        *receipt = client.next_receipt();
+        send_with_receipt(&mut client, *receipt);
+        oldest = (oldest + 1) % in_flight;
     }
 }
 

@@ -2,9 +2,10 @@
 
 use core::hint::black_box;
 use core::time::Duration;
+use std::io::Write;
 
-use bytes::Buf;
-use stomp_proto::client::SubscribeRequest;
+use bytes::{Buf, Bytes};
+use stomp_proto::client::{ReceiptId, SendRequest, SubscribeRequest};
 use stomp_proto::codec::Limits;
 use stomp_proto::frame::AckMode;
 use stomp_proto::server::{ConnectResponse, Delivery, Event, Server, ServerConfig, SubscriptionId};
@@ -62,6 +63,23 @@ pub(crate) fn connected(beats: HeartBeat) -> Client<Duration> {
     assert!(matches!(connected, Some(client::Event::Connected(_))), "{connected:?}");
     drain(&mut client);
     client
+}
+
+/// Queues a SEND that asks for `receipt`, and removes it from the outbox.
+pub(crate) fn send_with_receipt(client: &mut Client<Duration>, receipt: ReceiptId) {
+    let body = Bytes::from_static(corpus::BODY);
+    let request = SendRequest::new(black_box("/queue/orders")).body(body).receipt(receipt);
+    client.send(&request).expect("a valid request");
+    drain(client);
+}
+
+/// Feeds the RECEIPT for `receipt` to the client. `buffer` is reused between calls.
+pub(crate) fn confirm(client: &mut Client<Duration>, receipt: ReceiptId, buffer: &mut Vec<u8>) {
+    buffer.clear();
+    write!(buffer, "RECEIPT\nreceipt-id:{receipt}\n\n\0").expect("a vector takes all bytes");
+    client.receive(buffer);
+    let event = client.poll_event(Duration::ZERO);
+    assert!(matches!(event, Some(client::Event::Receipt(id)) if id == receipt), "{event:?}");
 }
 
 /// Builds the message of [`corpus::SMALL`] from parts that the compiler cannot see.
