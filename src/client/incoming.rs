@@ -6,6 +6,7 @@ use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message};
 use super::notice::Notice;
+use super::receipts::Pending;
 use super::state::{Reply, SessionState};
 use super::validation::MessageMeta;
 use crate::codec::Layout;
@@ -75,6 +76,11 @@ impl<I: Instant> Client<I> {
     /// Handles any frame other than MESSAGE. An error ends the session.
     #[inline(never)]
     fn handle_frame(&mut self, layout: Layout, now: I) -> Result<Option<Event>, CloseReason> {
+        if layout.command == Command::Receipt {
+            if let Some(receipt) = self.handle_plain_receipt(layout) {
+                return Ok(Some(Event::Receipt(receipt)));
+            }
+        }
         let frame = self.connection.take_frame(layout);
         match (frame.command(), self.state.version()) {
             (Command::Receipt, Some(_)) => self.handle_receipt(&frame),
@@ -128,16 +134,30 @@ impl<I: Instant> Client<I> {
         Ok(Event::Connected(Connected { frame, version, heart_beat, not_renewed, deviations }))
     }
 
+    /// Handles a RECEIPT in place, without an owned frame, if it only confirms a pending request.
+    fn handle_plain_receipt(&mut self, layout: Layout) -> Option<ReceiptId> {
+        let headers = self.connection.inbox.decoder.found_headers(layout);
+        if headers.len() != 1 {
+            return None;
+        }
+        // A generated id consists of digits, so it has no escapes.
+        let id = headers.find(name::RECEIPT_ID)?.raw_value();
+        let (receipt, request) = self.receipts.confirm(id, self.connection.outbox.written())?;
+        self.connection.skip_frame(layout);
+        self.request_confirmed(receipt, request);
+        self.last_receipt = None;
+        Some(receipt)
+    }
+
     fn handle_receipt(&mut self, frame: &Frame) -> Result<Option<Event>, CloseReason> {
         let Some(receipt_id) = frame.headers().find(name::RECEIPT_ID) else {
             let (command, name) = (Command::Receipt, name::RECEIPT_ID);
             return Err(CloseReason::Protocol(ProtocolError::MissingHeader { command, name }));
         };
         let id = receipt_id.value_bytes();
-        if let Some((receipt, command)) = self.take_pending(&id) {
-            if command == Command::Subscribe {
-                self.resubscriptions.subscribe_confirmed();
-            }
+        let written = self.connection.outbox.written();
+        if let Some((receipt, request)) = self.receipts.confirm(&id, written) {
+            self.request_confirmed(receipt, request);
             self.keep_receipt_headers(frame);
             return Ok(Some(Event::Receipt(receipt)));
         }
@@ -147,7 +167,6 @@ impl<I: Instant> Client<I> {
             return Ok(None);
         }
         // The broker cannot confirm a frame that is not completely written.
-        let written = self.connection.outbox.written();
         if let SessionState::Disconnecting(_, disconnect) = &mut self.state {
             if disconnect.frame.end <= written
                 && self.receipts.issued(&id) == Some(disconnect.receipt)
@@ -172,10 +191,15 @@ impl<I: Instant> Client<I> {
         self.last_receipt = (receipt.headers().len() > 1).then(|| Box::new(receipt.to_compact()));
     }
 
-    /// Removes the pending request that a RECEIPT or ERROR identifies.
-    fn take_pending(&mut self, receipt_id: &[u8]) -> Option<(ReceiptId, Command)> {
-        let (receipt, request) =
-            self.receipts.confirm(receipt_id, self.connection.outbox.written())?;
+    fn request_confirmed(&mut self, receipt: ReceiptId, request: Pending) {
+        self.request_answered(receipt, request);
+        if request.command == Command::Subscribe {
+            self.resubscriptions.subscribe_confirmed();
+        }
+    }
+
+    /// Records that a RECEIPT or an ERROR has identified a request.
+    fn request_answered(&mut self, receipt: ReceiptId, request: Pending) {
         self.connection.confirm_output(request.frame.end);
         if let Some(deadlines) = &mut self.receipt_deadlines {
             deadlines.remove(request.frame);
@@ -183,7 +207,6 @@ impl<I: Instant> Client<I> {
         if request.command == Command::Unsubscribe {
             self.resubscriptions.unsubscribe_answered(receipt);
         }
-        Some((receipt, request.command))
     }
 
     /// Refines the close reason once no more frames can arrive.
@@ -216,19 +239,21 @@ impl<I: Instant> Client<I> {
         }
         let receipt_id = frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes);
         let is_named = receipt_id.is_some();
-        let (receipt, resubscription) = match receipt_id {
+        let written = self.connection.outbox.written();
+        let mut receipt = None;
+        let resubscription = match receipt_id {
             Some(id) => {
-                (self.take_pending(&id), self.resubscriptions.answer(&id).map(|(handle, _)| handle))
+                if let Some((refused, request)) = self.receipts.confirm(&id, written) {
+                    self.request_answered(refused, request);
+                    receipt = Some(refused);
+                }
+                self.resubscriptions.answer(&id).map(|(handle, _)| handle)
             }
-            None => (
-                None,
-                self.resubscriptions
-                    .guess_refused(self.receipts.received, self.connection.outbox.written()),
-            ),
+            None => self.resubscriptions.guess_refused(self.receipts.received, written),
         };
         if let Some(subscription) = resubscription {
             self.notices.push(Notice::RenewalRefused { subscription, is_named });
         }
-        CloseReason::Error { frame: Box::new(frame), receipt: receipt.map(|(receipt, _)| receipt) }
+        CloseReason::Error { frame: Box::new(frame), receipt }
     }
 }

@@ -57,6 +57,7 @@ mod headers;
 mod incoming;
 mod notice;
 mod outgoing;
+mod pending;
 mod receipts;
 mod request;
 mod resubscriptions;

@@ -1,7 +1,6 @@
 //! Tracks requests that are waiting for a receipt.
 
-use alloc::collections::btree_map::{BTreeMap, Entry};
-
+use super::pending::PendingMap;
 use crate::codec::HeadWriter;
 use crate::frame::{Command, name, text};
 use crate::session::{LimitExceeded, LimitKind, Owner, ReceiptId, RequestError, UsageError};
@@ -59,7 +58,7 @@ pub(super) struct Receipts {
     /// The most recently issued receipt number. Not reset on reconnect.
     last_issued: u64,
     /// Pending requests by receipt number.
-    pending: BTreeMap<u64, Pending>,
+    pending: PendingMap<Pending>,
     /// How many bytes the broker is known to have received.
     pub(super) received: u64,
 }
@@ -76,7 +75,7 @@ impl Receipts {
             owner,
             last_of_earlier_sessions: 0,
             last_issued: 0,
-            pending: BTreeMap::new(),
+            pending: PendingMap::new(),
             received: 0,
         }
     }
@@ -100,10 +99,7 @@ impl Receipts {
         if receipt.owner != self.owner || !self.is_issued(receipt.number) {
             return Err(UsageError::Stale.into());
         }
-        // Most requests use the newest id, which needs no search.
-        let is_newest =
-            self.pending.last_key_value().is_none_or(|(last, _)| *last < receipt.number);
-        if !is_newest && self.pending.contains_key(&receipt.number) {
+        if self.pending.contains(receipt.number) {
             return Err(UsageError::DuplicateReceipt.into());
         }
         Ok(LimitExceeded::check(LimitKind::PendingReceipts, self.pending.len() + 1, max)?)
@@ -112,8 +108,7 @@ impl Receipts {
     /// Starts tracking a frame that was just queued.
     pub(super) fn add_pending(&mut self, receipt: ReceiptId, command: Command, frame: OutboxRange) {
         debug_assert!(self.is_issued(receipt.number), "`check` has refused other receipts");
-        let earlier = self.pending.insert(receipt.number, Pending { command, frame });
-        debug_assert!(earlier.is_none(), "`check` has refused a pending receipt");
+        self.pending.insert(receipt.number, Pending { command, frame });
     }
 
     /// Parses a header value as a receipt id that this session issued.
@@ -130,10 +125,7 @@ impl Receipts {
         written: u64,
     ) -> Option<(ReceiptId, Pending)> {
         let number = parse_generated_id(receipt_id)?;
-        let request = match self.pending.entry(number) {
-            Entry::Occupied(entry) if entry.get().frame.end <= written => entry.remove(),
-            _ => return None,
-        };
+        let request = self.pending.remove_if(number, |request| request.frame.end <= written)?;
         self.answered(request.frame.start);
         Some((self.id(number), request))
     }
@@ -148,11 +140,8 @@ impl Receipts {
         self.pending.len()
     }
 
-    /// Frees the node that an empty map retains.
     pub(super) fn shrink(&mut self) {
-        if self.pending.is_empty() {
-            self.pending = BTreeMap::new();
-        }
+        self.pending.shrink();
     }
 
     /// Lists the pending requests, given the number of bytes `written` so far.
@@ -164,7 +153,7 @@ impl Receipts {
         };
         let pending = self.pending.iter();
         pending.map(move |(number, Pending { command, frame })| Unconfirmed {
-            receipt: self.id(*number),
+            receipt: self.id(number),
             command: *command,
             sent: sent(frame),
         })

@@ -260,6 +260,14 @@ impl<I: Instant> Connection<I> {
         self.inbox.take_frame(layout)
     }
 
+    /// Drops the frame that was found, after it has been read in place.
+    #[inline]
+    pub(crate) fn skip_frame(&mut self, layout: Layout) {
+        self.frames_received = self.frames_received.wrapping_add(1);
+        self.has_taken_frame = true;
+        self.inbox.decoder.buffer().advance(layout.consumed());
+    }
+
     /// Returns the close reason if the peer has missed a deadline.
     #[inline]
     pub(crate) fn timeout(&self) -> Option<CloseReason> {

@@ -198,7 +198,7 @@ fn an_idle_client_allocates_each_buffer_once() {
         client.ack(&message.token().unwrap()).unwrap();
         go_idle(&mut client, now + 5);
     });
-    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [6, 5]);
+    assert_eq!([confirmed_send.allocations, acknowledged_message.allocations], [5, 5]);
 }
 
 #[test]
