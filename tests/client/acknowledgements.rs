@@ -1,4 +1,4 @@
-//! ACK and NACK, in the form of each version.
+//! The headers of ACK and NACK in each version.
 
 use crate::prelude::*;
 
@@ -18,7 +18,10 @@ fn ack_headers_follow_the_version() {
                 assert_eq!(app.receive(message("0", "later").repeat(20)).len(), 20);
                 app.client.ack(&token).unwrap();
                 app.client.nack(&token.to_compact()).unwrap();
-                assert_eq!(app.written(), ["ACK", "NACK"].map(|it| format!("{it}\n{lines}\n\0")));
+                assert_eq!(
+                    app.written(),
+                    ["ACK", "NACK"].map(|command| format!("{command}\n{lines}\n\0"))
+                );
             }
         }
     }
@@ -84,7 +87,7 @@ fn late_message_uses_the_newest_ended_subscription_with_its_id() {
 /// requirement U-009
 #[test]
 fn ended_subscriptions_are_remembered_up_to_the_limit() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
     for id in ["a", "b", "c"] {
         app.subscribe_and_unsubscribe(id, AckMode::Client);
     }
@@ -93,7 +96,7 @@ fn ended_subscriptions_are_remembered_up_to_the_limit() {
 }
 
 #[test]
-fn id_headers_of_other_versions_need_send_frame() {
+fn id_headers_can_be_set_only_with_send_frame() {
     for version in Version::ALL {
         let mut app = ClientEnd::subscribed(version, AckMode::Client);
         let token = app.token(message("0", "m"));

@@ -1,4 +1,4 @@
-//! Any calls in any order: nothing panics, and the invariants hold.
+//! Random sequences of calls and input must not panic or break an invariant.
 
 use crate::prelude::*;
 use proptest::prelude::*;
@@ -11,27 +11,28 @@ const STEPS: &[(usize, &[&str])] = &[
     (12, &["write", "wait", "io", "send", "subscribe", "ack"]),
     (6, &["unsubscribe", "begin", "commit", "MESSAGE", "RECEIPT"]),
     (3, &["eof", "lost", "send_frame", "disconnect", "reconnect"]),
-    // Bytes of the broker.
+    // Input from the broker.
     (6, &["CONNECTED\nversion:1.2\nheart-beat:500,500\n\n\0"]),
     (2, &["\n", "CONNECTED\nsession: s\n\n\0", "MESSAGE\nmessage-id:1\ndestination:/q\n\nx\0"]),
     (1, &["ERROR\nreceipt-id:2\n\n\0", "noise"]),
 ];
 
-/// An application that makes any call, and keeps what it returns.
+/// An application that makes arbitrary calls and keeps their results.
 #[derive(Default)]
-struct Anybody {
+struct RandomApp {
     app: ClientApp,
     transactions: Vec<Transaction>,
     written: String,
     is_lost: bool,
 }
 
-impl Anybody {
+impl RandomApp {
     fn step(&mut self, end: &mut ClientEnd, (step, number): Step) {
         match step {
             "poll" => match end.event() {
                 Some(event) => self.app.process(event),
-                // A client owes no answer, so without events it has something to wait for.
+                // A client never waits for its application, so without events it must have I/O or a
+                // deadline to wait for.
                 None => assert!(end.driver().can_wait(), "{:?}", end.client),
             },
             "write" => self.written += &end.take_bytes(number % 200),
@@ -45,7 +46,8 @@ impl Anybody {
             "reconnect" => {
                 self.check_written(end);
                 end.reconnect(config());
-                (self.app.closed, self.is_lost) = (None, false);
+                self.app.closed = None;
+                self.is_lost = false;
             }
             "MESSAGE" => end.feed(message(&(number % 4).to_string(), "m")),
             "RECEIPT" => end.feed(receipt(&(number % 6).to_string())),
@@ -64,7 +66,8 @@ impl Anybody {
         }
     }
 
-    /// Whether the request says that it has queued a frame. `None`: there is nothing to ask for.
+    /// Makes a request, and returns whether it queued a frame. Returns `None` if there is nothing to
+    /// apply it to.
     fn request(&mut self, end: &mut ClientEnd, request: &str, number: usize) -> Option<bool> {
         let (client, app) = (&mut end.client, &mut self.app);
         Some(match request {
@@ -79,12 +82,12 @@ impl Anybody {
                 let request = SubscribeRequest::new("/q").with(id, SubscribeRequest::id);
                 app.subscribe(client, &request.ack_mode(mode)).is_ok()
             }
-            // Before CONNECTED it is of an earlier session, and is dropped without a frame.
+            // Before CONNECTED, the subscription belongs to an earlier session and is dropped without a frame.
             "unsubscribe" => {
                 client.unsubscribe(app.subscriptions.pop()?).is_ok() && client.version().is_some()
             }
             "ack" => client.ack(&app.messages.pop()?.token()?).is_ok(),
-            "begin" => client.begin().map(|it| self.transactions.push(it)).is_ok(),
+            "begin" => client.begin().map(|begun| self.transactions.push(begun)).is_ok(),
             "commit" => {
                 let result = client.commit(self.transactions.pop()?);
                 result.map_err(|refused| self.transactions.push(refused.value)).is_ok()
@@ -101,9 +104,11 @@ impl Anybody {
     /// CONNECT comes only first. Nothing follows DISCONNECT, not even a heart-beat.
     fn check_written(&mut self, end: &mut ClientEnd) {
         let written = core::mem::take(&mut self.written) + &end.take_bytes(usize::MAX);
-        assert!(!written.split('\0').skip(1).any(|it| it.trim_start().starts_with("CONNECT")));
+        assert!(
+            !written.split('\0').skip(1).any(|frame| frame.trim_start().starts_with("CONNECT"))
+        );
         let last = written.split_once("DISCONNECT").and_then(|(_, rest)| rest.split_once('\0'));
-        assert!(last.is_none_or(|(_, behind)| behind.is_empty()), "{written:?}");
+        assert!(last.is_none_or(|(_, after)| after.is_empty()), "{written:?}");
     }
 }
 
@@ -114,14 +119,14 @@ proptest! {
         steps in prop::collection::vec((select(weighted(STEPS)), 0..900usize), 0..60),
     ) {
         let mut end = ClientEnd::unwritten(config().heart_beat(beats(300, 300)));
-        let mut anybody = Anybody::default();
+        let mut random_app = RandomApp::default();
         for step in [&[(first, 0), ("poll", 0)], &*steps, &[("lost", 0)]].concat() {
-            anybody.step(&mut end, step);
+            random_app.step(&mut end, step);
         }
         while let Some(event) = end.event() {
-            anybody.app.process(event);
+            random_app.app.process(event);
         }
-        assert!(anybody.app.closed.is_some() && end.is_finished());
-        anybody.check_written(&mut end);
+        assert!(random_app.app.closed.is_some() && end.is_finished());
+        random_app.check_written(&mut end);
     }
 }

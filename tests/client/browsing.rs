@@ -44,7 +44,7 @@ fn end_marker_has_no_token() {
 }
 
 #[test]
-fn header_means_nothing_on_other_subscriptions() {
+fn browser_end_header_is_ignored_on_other_subscriptions() {
     let others: [&[_]; 4] = [
         &[],
         &[("browser", "false")],

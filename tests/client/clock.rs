@@ -21,10 +21,7 @@ fn session_works_near_clock_overflow() {
         for _ in 0..3 {
             let io = app.client.poll_io(app.now);
             let Io::Wait { deadline, .. } = io else { panic!("{io:?}") };
-            assert!(
-                deadline.is_none_or(|deadline| deadline > app.now),
-                "not due at once, for ever"
-            );
+            assert!(deadline.is_none_or(|deadline| deadline > app.now), "the driver would spin");
         }
         app.now = Duration::MAX;
         let last = app.disconnect();

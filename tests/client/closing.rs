@@ -1,4 +1,4 @@
-//! How a session ends: DISCONNECT, ERROR, and what the driver still does.
+//! How a session ends: DISCONNECT, ERROR, a lost connection, and the driver's remaining work.
 
 use crate::prelude::*;
 
@@ -17,48 +17,52 @@ fn disconnect_asks_for_a_receipt_and_is_last() {
 
 /// requirement D-007
 #[test]
-fn an_error_ends_the_wait_for_the_last_receipt() {
+fn error_ends_the_wait_for_the_disconnect_receipt() {
     let mut app = ClientEnd::connected(V1_2);
-    let last = app.disconnect();
-    let reason = app.close_reason(format!("ERROR\nreceipt-id:{last}\nmessage:no\n\n\0"));
-    assert!(matches!(reason, CloseReason::Error { receipt: None, .. }), "no receipt of theirs");
+    let receipt_id = app.disconnect();
+    let reason = app.close_reason(format!("ERROR\nreceipt-id:{receipt_id}\nmessage:no\n\n\0"));
+    assert!(
+        matches!(reason, CloseReason::Error { receipt: None, .. }),
+        "DISCONNECT's receipt is not the application's"
+    );
 }
 
 #[test]
 fn eof_before_disconnect_is_written_is_not_graceful() {
     let disconnect = "DISCONNECT\nreceipt:1\n\n\0".len();
-    for (written, told) in
+    for (written, expected) in
         [(0, "CLOSED Eof"), (disconnect - 1, "CLOSED Eof"), (disconnect, "CLOSED Disconnected")]
     {
         let mut app = ClientEnd::connected(V1_2);
         app.client.disconnect(app.now).unwrap();
         app.client.outbox().advance(written);
-        assert_eq!(app.receive_eof(), [told], "{written} bytes written");
+        assert_eq!(app.receive_eof(), [expected], "{written} bytes written");
     }
 }
 
 #[test]
 fn disconnect_times_out_without_a_receipt() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.disconnect_timeout = ms(700)), V1_2);
+    let mut app =
+        ClientEnd::connected_with(limited(|limits| limits.disconnect_timeout = ms(700)), V1_2);
     app.now = ms(1000);
     app.client.disconnect(app.now).unwrap();
-    assert_eq!(app.deadline(), Some(1700), "from the call, and not from the last poll");
+    assert_eq!(app.deadline(), Some(1700), "counted from `disconnect`");
     assert_eq!((app.events_at(500), app.deadline()), (vec![], Some(1700)), "the clock went back");
     app.assert_due(1700, "CLOSED TimedOut");
 }
 
 /// A broker may need longer than the disconnect timeout to send what it has queued.
 #[test]
-fn a_backlog_before_the_last_receipt_is_delivered() {
+fn backlog_before_the_disconnect_receipt_is_delivered() {
     let mut app = ClientEnd::connected(V1_2);
-    let last = app.disconnect();
+    let receipt_id = app.disconnect();
     for second in (4..56).step_by(4) {
         app.advance_to(second * 1000);
         assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
         assert_eq!(app.deadline(), Some(u128::from(second + 5) * 1000));
     }
     app.advance_to(56_999);
-    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Disconnected"]);
 }
 
 #[test]
@@ -76,16 +80,16 @@ fn frame_bytes_extend_the_disconnect_timeout_but_heart_beats_do_not() {
     for (at, beat) in [(17_000, "\n"), (18_000, "\r\n\0\0\n"), (20_000, "\n\n")] {
         app.advance_to(at);
         assert_eq!(app.receive(beat), NOTHING);
-        assert_eq!(app.deadline(), Some(21_000), "no progress");
+        assert_eq!(app.deadline(), Some(21_000), "heart-beats are not progress");
     }
     assert_eq!(app.events_at(21_000), ["CLOSED TimedOut"]);
 }
 
 #[test]
 fn messages_extend_the_disconnect_timeout_up_to_its_maximum() {
-    let longer = limited(|it| it.max_disconnect_timeout = ms(2000));
-    let longest = limited(|it| it.disconnect_timeout = ms(70_000));
-    for (config, end) in [(config(), 60_000), (longer, 5000), (longest, 70_000)] {
+    let short_maximum = limited(|limits| limits.max_disconnect_timeout = ms(2000));
+    let long_timeout = limited(|limits| limits.disconnect_timeout = ms(70_000));
+    for (config, end) in [(config(), 60_000), (short_maximum, 5000), (long_timeout, 70_000)] {
         let mut app = ClientEnd::connected_with(config, V1_2);
         app.disconnect();
         for at in (1000..end).step_by(1000) {
@@ -94,14 +98,14 @@ fn messages_extend_the_disconnect_timeout_up_to_its_maximum() {
             assert!(app.deadline() <= Some(u128::from(end)));
         }
         app.advance_to(end);
-        let told = app.receive(message("0", "m"));
-        assert_eq!(told, ["MESSAGE m", "CLOSED TimedOut"]);
+        let events = app.receive(message("0", "m"));
+        assert_eq!(events, ["MESSAGE m", "CLOSED TimedOut"]);
     }
 }
 
-/// Writing slowly is progress: the broker cannot answer before it has read.
+/// Slow writing counts as progress, because the broker cannot answer DISCONNECT before it has read it.
 #[test]
-fn a_slow_reader_gets_time_for_each_byte_within_a_maximum() {
+fn slow_writes_extend_the_disconnect_timeout_up_to_its_maximum() {
     for (last_byte, end) in [(40_000, 45_000), (56_000, 60_000)] {
         let mut app = ClientEnd::connected(V1_2);
         app.client.disconnect(app.now).unwrap();
@@ -158,26 +162,26 @@ fn confirmed_output_does_not_extend_the_disconnect_timeout() {
     }
 }
 
-/// The answer can be in the inbox behind messages that the application has not polled.
+/// The RECEIPT may be in the inbox, after messages that the application has not polled.
 #[test]
 fn slow_polling_does_not_cause_a_disconnect_timeout() {
-    let narrow = limited(|it| it.max_inbox_len = 100);
-    let mut app = ClientEnd::connected_with(narrow, V1_2);
-    let last = app.disconnect();
+    let small_inbox = limited(|limits| limits.max_inbox_len = 100);
+    let mut app = ClientEnd::connected_with(small_inbox, V1_2);
+    let receipt_id = app.disconnect();
     app.feed(message("0", "m").repeat(2));
     assert!(!app.wants_read());
     for at in (5000..60_000).step_by(5000) {
         app.advance_to(at);
     }
     assert_eq!(app.events(), ["MESSAGE m", "MESSAGE m"]);
-    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Disconnected"]);
 }
 
 #[test]
 fn timely_disconnect_receipt_counts_when_polled_late() {
     let mut app = ClientEnd::connected(V1_2);
-    let last = app.disconnect();
-    app.feed([message("0", "1"), receipt(&last)].concat());
+    let receipt_id = app.disconnect();
+    app.feed([message("0", "1"), receipt(&receipt_id)].concat());
     assert_eq!(app.events_at(60_000), ["MESSAGE 1", "CLOSED Disconnected"]);
 }
 
@@ -191,13 +195,16 @@ fn bytes_after_the_disconnect_timeout_do_not_count() {
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
     app.feed(message("0", "m"));
-    assert_eq!(app.events_at(5000), ["MESSAGE m"], "these came before it");
+    assert_eq!(app.events_at(5000), ["MESSAGE m"], "it arrived before the deadline");
     app.assert_due(10_000, "CLOSED TimedOut");
 }
 
 #[test]
-fn bytes_after_the_end_are_dropped_and_do_not_extend_the_close_timeout() {
-    let config = limited(|it| (it.max_inbox_len, it.close_timeout) = (10, ms(300)));
+fn input_after_closing_is_dropped_and_does_not_extend_the_close_timeout() {
+    let config = limited(|limits| {
+        limits.max_inbox_len = 10;
+        limits.close_timeout = ms(300);
+    });
     let mut app = ClientEnd::connected_with(config, V1_2);
     app.advance_to(1000);
     app.close_reason("ERROR\n\n\0");
@@ -229,11 +236,10 @@ fn version_header_of_an_error_does_not_set_the_version() {
     let mut app = ClientEnd::connected(V1_1);
     assert_eq!(app.receive("ERROR\nversion:1.0,1.1,1.2\nmessage:x\n\n\0"), ["CLOSED by ERROR: x"]);
     assert_eq!(app.client.version(), Some(V1_1));
-    let told = ClientEnd::connected(V1_0).receive("ERROR\nmessage:a\\cb\n\n\0");
-    assert_eq!(told, ["CLOSED by ERROR: a\\cb"], "nor does the highest offer count any more");
+    let events = ClientEnd::connected(V1_0).receive("ERROR\nmessage:a\\cb\n\n\0");
+    assert_eq!(events, ["CLOSED by ERROR: a\\cb"], "a 1.0 session does not unescape");
 }
 
-/// The ends are ERROR, end of stream, a protocol error and silence.
 #[test]
 fn closing_always_discards_unwritten_frames() {
     type Cause = fn(&mut ClientEnd);
@@ -244,19 +250,19 @@ fn closing_always_discards_unwritten_frames() {
         (|app| app.feed("no STOMP\n"), "CLOSED Protocol(Decode(DecodeError { kind: UnknownCommand"),
         (|app| app.advance_to(60_000), "CLOSED PeerSilent"),
     ];
-    for (end, told) in ends {
+    for (end, expected) in ends {
         let mut app = ClientEnd::with_heart_beats(config().heart_beat(beats(0, 1000)), "1000,0");
         app.send_with_receipts(2);
         app.send_with_receipt();
         end(&mut app);
-        // A driver that woke late looks at its socket first.
-        assert!(app.events_at(60_100).concat().starts_with(told), "{told}");
-        assert_eq!(app.written(), NOTHING, "{told}");
+        // A driver that wakes late gets 100 ms to read its socket before the timeout applies.
+        assert!(app.events_at(60_100).concat().starts_with(expected), "{expected}");
+        assert_eq!(app.written(), NOTHING, "{expected}");
     }
 }
 
 #[test]
-fn a_partly_written_frame_stays_when_the_session_ends() {
+fn partly_written_frame_is_completed_when_the_session_ends() {
     let mut app = ClientEnd::connected(V1_2);
     for body in ["1", "2"] {
         app.client.send(&SendRequest::new("/q").body(body)).unwrap();
@@ -281,9 +287,9 @@ fn a_lost_connection_is_reported_as_lost() {
     app.feed(message("0", "1"));
     app.client.handle_lost();
     assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
-    assert!(!app.is_finished(), "only after the last event");
-    assert_eq!(app.events(), ["MESSAGE 1", "CLOSED Lost"], "what came is told");
-    assert_eq!(app.written(), NOTHING, "and what was to go is discarded");
+    assert!(!app.is_finished(), "events are still to be polled");
+    assert_eq!(app.events(), ["MESSAGE 1", "CLOSED Lost"], "received input is still reported");
+    assert_eq!(app.written(), NOTHING, "unwritten output is discarded");
 }
 
 #[test]
@@ -304,7 +310,7 @@ fn after_a_failed_write_the_receipts_and_the_error_are_still_read() {
 }
 
 #[test]
-fn a_failed_write_and_the_end_of_the_stream_are_a_lost_connection_in_any_order() {
+fn failed_write_and_eof_in_either_order_report_a_lost_connection() {
     for is_eof_first in [false, true] {
         let mut app = ClientEnd::connected(V1_2);
         app.feed(message("0", "m") + "MESS");
@@ -379,15 +385,15 @@ fn paused_or_busy_application_keeps_its_close_timeout_after_a_failed_write() {
 fn a_handler_that_is_slower_than_the_disconnect_timeout_gets_all_messages() {
     for handler in [5000, 5050, 5900] {
         let mut app = ClientEnd::connected(V1_2);
-        let last = app.disconnect();
+        let receipt_id = app.disconnect();
         for _ in 0..10 {
             assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
             app.now += ms(handler);
             assert_eq!(app.events(), NOTHING);
-            assert_eq!(app.deadline(), Some(app.now.as_millis() + 100), "a look at the socket");
+            assert_eq!(app.deadline(), Some(app.now.as_millis() + 100), "time to read the socket");
             assert_eq!(app.events(), NOTHING);
         }
-        assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
+        assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Disconnected"]);
     }
 }
 
@@ -396,9 +402,9 @@ fn max_disconnect_timeout_stops_reading_and_drains_the_inbox() {
     let mut app = ClientEnd::connected(V1_2);
     app.disconnect();
     let (mut fed, mut taken) = (0, 0);
-    // One event a turn, from a broker that sends faster.
+    // Poll one event per turn, while the broker sends two.
     let reason = loop {
-        assert!(app.now < ms(200_000), "no end");
+        assert!(app.now < ms(200_000), "the session never closed");
         if app.wants_read() {
             app.feed(message("0", "m").repeat(2));
             fed += 2;
@@ -413,7 +419,7 @@ fn max_disconnect_timeout_stops_reading_and_drains_the_inbox() {
 }
 
 #[test]
-fn the_reason_shows_the_first_line_of_the_body_of_an_error() {
+fn close_reason_shows_the_first_line_of_the_error_body() {
     let long = "x".repeat(200);
     for (body, shown) in [
         ("access refused\r\npasscode:hush", ": \"access refused\""),
@@ -440,7 +446,7 @@ fn early_eof_is_not_graceful_even_if_polled_after_disconnect_is_written() {
 }
 
 #[test]
-fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
+fn error_with_an_undefined_escape_before_connected_can_be_re_encoded() {
     let reason = ClientEnd::new(config()).close_reason("ERROR\nmessage:no\\c \\temp\n\nx\0");
     let CloseReason::Error { frame, .. } = reason else { panic!("{reason:?}") };
     let mut out = BytesMut::new();
@@ -449,7 +455,7 @@ fn an_error_before_connected_with_an_undefined_escape_can_be_passed_on() {
 }
 
 #[test]
-fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
+fn driver_that_polls_one_event_per_turn_is_woken_until_closed() {
     let ends: [fn(&mut ClientEnd); 2] =
         [|app| app.client.handle_lost(), |app| app.advance_to(5000)];
     for end in ends {
@@ -460,7 +466,7 @@ fn a_driver_that_takes_one_event_a_turn_is_woken_until_the_end() {
         for _ in 0..3 {
             assert!(matches!(app.event(), Some(Event::Message(_))));
             assert_eq!(app.deadline(), Some(app.now.as_millis()));
-            assert_ne!(app.deadline(), Some(app.now.as_millis()), "once for each event");
+            assert_ne!(app.deadline(), Some(app.now.as_millis()), "one wake-up per event");
         }
         assert!(matches!(app.event(), Some(Event::Closed(_))));
     }

@@ -31,7 +31,7 @@ fn connect_has_sorted_versions_and_a_fixed_header_order() {
 
 /// requirements C-012, C-039
 #[test]
-fn stomp_opens_a_session_of_any_version_on_request() {
+fn stomp_command_can_replace_connect_in_any_version() {
     for versions in [&[V1_0][..], &[V1_2]] {
         let bytes = connect(offering(versions).connect_command(ConnectCommand::Stomp));
         assert!(bytes.starts_with("STOMP\naccept-version:"), "{bytes}");
@@ -39,7 +39,7 @@ fn stomp_opens_a_session_of_any_version_on_request() {
 }
 
 #[test]
-fn values_of_connect_are_escaped_on_request_only() {
+fn connect_values_are_escaped_only_on_request() {
     for command in [ConnectCommand::Connect, ConnectCommand::Stomp] {
         let config = config().passcode(r"a\b:c").connect_command(command);
         assert!(connect(config.clone()).contains("\npasscode:a\\b:c\n"));
@@ -103,7 +103,7 @@ fn connected_has_version_session_server_and_heart_beats() {
 
 /// requirement F-014
 #[test]
-fn a_raw_colon_and_a_backslash_in_connected_are_data() {
+fn colon_and_backslash_in_connected_are_literal() {
     let mut app = ClientEnd::new(config());
     let connected = app.receive_connected(
         "CONNECTED\nserver:ActiveMQ/6.0.0\nheart-beat:0,0\nsession:ID:host-1-2:3\\c\nversion:1.2\n\n\0",
@@ -127,13 +127,13 @@ fn a_version_that_was_not_offered_ends_the_session() {
     assert_eq!(receive(&[V1_1, V1_2], Fatal, "session:abc"), not_offered("1.0"));
     assert_eq!(receive(&[V1_2], Allowed, "version:1.1"), ["CONNECTED 1.1"], "stomp-broker-js");
     assert_eq!(receive(&[V1_0], Allowed, "version:1.1"), ["CONNECTED 1.1"]);
-    assert_eq!(receive(&[V1_2], Allowed, "version:1.3"), not_offered("1.3"), "nobody knows it");
+    assert_eq!(receive(&[V1_2], Allowed, "version:1.3"), not_offered("1.3"), "an unknown version");
     assert_eq!(ClientEnd::new(offering(&[V1_2])).receive("CONNECTED\n\n\0"), not_offered("1.0"));
 }
 
 /// requirements W-005, W-006
 #[test]
-fn a_subprotocol_narrows_the_offer_and_binds_the_broker() {
+fn subprotocol_fixes_the_offered_and_the_accepted_version() {
     let narrowed = |mismatch| config().subprotocol(V1_1).version_mismatch(mismatch);
     let (fatal, allowed) = (narrowed(VersionMismatch::Fatal), narrowed(VersionMismatch::Allowed));
     for config in [&fatal, &allowed] {
@@ -159,7 +159,11 @@ fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
         let bytes = format!("CONNECTED\n{version}session: \ts \nheart-beat: 500,0\n\nignored\0");
         let connected = app.receive_connected(bytes);
         assert_eq!(connected.version(), V1_0);
-        assert_eq!(connected.session().as_deref(), Some("s "), "leading blanks only");
+        assert_eq!(
+            connected.session().as_deref(),
+            Some("s "),
+            "only leading whitespace is trimmed"
+        );
         assert_eq!(connected.heart_beat().incoming, Some(ms(1000)));
         assert_eq!(connected.as_frame().body(), "", "1.0 ignores the body");
     }
@@ -185,10 +189,14 @@ fn a_body_in_connected_is_refused_from_1_1_on() {
 #[test]
 fn whitespace_around_heart_beat_numbers_is_ignored() {
     for theirs in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
-        let it = ClientEnd::with_heart_beats(config().heart_beat(beats(2000, 500)), theirs)
+        let agreed = ClientEnd::with_heart_beats(config().heart_beat(beats(2000, 500)), theirs)
             .client
             .heart_beat();
-        assert_eq!((it.outgoing, it.incoming), (Some(ms(3000)), Some(ms(1000))), "{theirs:?}");
+        assert_eq!(
+            (agreed.outgoing, agreed.incoming),
+            (Some(ms(3000)), Some(ms(1000))),
+            "{theirs:?}"
+        );
     }
 }
 
@@ -225,7 +233,7 @@ fn bytes_after_connected_follow_the_agreed_version() {
 
 /// requirement C-026
 #[test]
-fn an_error_before_connected_follows_the_highest_offer() {
+fn error_before_connected_is_unescaped_as_the_highest_offered_version() {
     let bytes = "ERROR\nversion:1.0,1.1,1.2\nmessage: bad\\c \\x\\r\\\n\ncontent\0";
     for (offer, message) in
         [(V1_0, "bad\\c \\x\\r\\"), (V1_1, " bad: \\x\\r\\"), (V1_2, " bad: \\x\r\\")]
@@ -235,7 +243,7 @@ fn an_error_before_connected_follows_the_highest_offer() {
         assert_eq!(frame.header("message").as_deref(), Some(message), "{offer}");
         assert_eq!(frame.headers().iter().nth(1).unwrap().name(), "message");
         let raw = frame.headers().iter().nth(1).unwrap().raw_value();
-        assert!(raw.ends_with(br"bad\c \x\r\"), "the raw value stays at hand");
+        assert!(raw.ends_with(br"bad\c \x\r\"), "the raw value is preserved");
         assert_eq!((&frame.body()[..], receipt), (&b"content"[..], None));
     }
 }
@@ -243,7 +251,7 @@ fn an_error_before_connected_follows_the_highest_offer() {
 /// requirement C-035
 #[test]
 fn slow_input_does_not_extend_the_connect_timeout() {
-    let mut app = ClientEnd::new(limited(|it| it.connect_timeout = ms(1000)));
+    let mut app = ClientEnd::new(limited(|limits| limits.connect_timeout = ms(1000)));
     assert_eq!(app.deadline(), Some(1000));
     for (index, byte) in "CONNECTED\nv".bytes().enumerate() {
         app.feed([byte]);
@@ -255,10 +263,10 @@ fn slow_input_does_not_extend_the_connect_timeout() {
 
 #[test]
 fn connected_in_time_counts_when_polled_late() {
-    let mut app = ClientEnd::new(limited(|it| it.connect_timeout = ms(1000)));
+    let mut app = ClientEnd::new(limited(|limits| limits.connect_timeout = ms(1000)));
     app.feed("CONNECTED\nversion:1.2\n\n\0");
     assert_eq!(app.events_at(5000), ["CONNECTED 1.2"]);
-    assert_eq!(app.events_at(99_000), NOTHING, "and there is no deadline any more");
+    assert_eq!(app.events_at(99_000), NOTHING, "the connect timeout no longer applies");
     assert_eq!(app.deadline(), None);
 }
 
@@ -294,7 +302,7 @@ fn credentials_are_never_shown() {
 /// `Debug` shows no bytes, because they can contain credentials.
 #[test]
 fn debug_shows_the_current_state() {
-    let shown = |it: &dyn core::fmt::Debug| format!("{it:?}");
+    let shown = |value: &dyn core::fmt::Debug| format!("{value:?}");
     let mut app = ClientEnd::unwritten(config().login("l").passcode("p"));
     let config = shown(&config().login("l").passcode("p").header("x-token", "t"));
     let start = r#"ClientConfig { host: Some("h"), login: Some("…"), passcode: Some("…"), headers: ["x-token"]"#;

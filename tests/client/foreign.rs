@@ -1,8 +1,8 @@
-//! The peer is no STOMP broker: the error names its protocol.
+//! When the peer is not a STOMP broker, the error names its protocol.
 
 use crate::prelude::*;
 
-/// What other servers send after a CONNECT, or before it, by the words that name them.
+/// Each expected error text, with the first bytes that such servers send.
 const SERVERS: &[(&str, &[&[u8]])] = &[
     ("peer speaks HTTP, not STOMP: \"HTTP/1.1 400 Bad\"", &[b"HTTP/1.1 400 Bad\r\n\r\n"]),
     ("peer speaks HTTP, not STOMP: \"HTTP/1.1 503 No\"", &[b"HTTP/1.1 503 No\r\nVia: x\r\n\r\n"]),
@@ -35,16 +35,16 @@ const SERVERS: &[(&str, &[&[u8]])] = &[
 
 #[test]
 fn a_foreign_protocol_is_named_with_its_bytes() {
-    for (words, all) in SERVERS {
-        for &bytes in *all {
+    for (text, samples) in SERVERS {
+        for &bytes in *samples {
             let mut app = ClientEnd::new(config());
             let reason = app.close_reason(bytes);
-            assert_eq!(reason.to_string(), format!("protocol error: {words}"));
+            assert_eq!(reason.to_string(), format!("protocol error: {text}"));
             assert_eq!((app.written(), app.client.rejected_bytes()), (vec![], bytes));
             for (start, rest) in (1..bytes.len()).map(|cut| bytes.split_at(cut)) {
                 let mut app = ClientEnd::new(config());
-                let told = [app.receive(start), app.receive(rest)].concat();
-                assert_eq!(told, [format!("CLOSED {reason:?}")], "{}", start.escape_ascii());
+                let events = [app.receive(start), app.receive(rest)].concat();
+                assert_eq!(events, [format!("CLOSED {reason:?}")], "{}", start.escape_ascii());
             }
         }
     }
@@ -67,20 +67,20 @@ fn a_status_line_is_bounded_and_printable() {
 
 #[test]
 fn ambiguous_prefix_is_classified_at_eof() {
-    for (bytes, words) in [
+    for (bytes, text) in [
         ("H", "peer speaks HTTP, not STOMP"),
         ("o", "stream starts with a SockJS frame, not with STOMP"),
     ] {
         let mut app = ClientEnd::new(config());
         assert_eq!(app.receive(bytes), [""; 0]);
         app.client.handle_eof();
-        assert_eq!(app.close_reason("").to_string(), format!("protocol error: {words}"));
-        assert_eq!(app.client.stats().bytes_received, 1, "also what was dropped");
+        assert_eq!(app.close_reason("").to_string(), format!("protocol error: {text}"));
+        assert_eq!(app.client.stats().bytes_received, 1, "discarded bytes count too");
     }
 }
 
 #[test]
-fn a_prefix_of_another_protocol_is_an_unknown_command() {
+fn near_miss_of_another_protocol_is_an_unknown_command() {
     for bytes in [
         &b"HELLO"[..],
         b"hello",
@@ -102,7 +102,7 @@ fn a_prefix_of_another_protocol_is_an_unknown_command() {
 
 #[test]
 fn protocol_detection_stops_after_connected() {
-    for bytes in SERVERS.iter().flat_map(|(_, all)| *all) {
+    for bytes in SERVERS.iter().flat_map(|(_, samples)| *samples) {
         assert_eq!(ClientEnd::connected(V1_2).decode_error(bytes), DecodeErrorKind::UnknownCommand);
     }
     assert_eq!(ClientEnd::connected(V1_2).client.rejected_bytes(), b"");

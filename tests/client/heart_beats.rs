@@ -1,4 +1,4 @@
-//! Heart-beats: agreed, sent in time, missed.
+//! Negotiating heart-beats, sending them on time, and detecting their absence.
 
 use crate::prelude::*;
 
@@ -20,7 +20,7 @@ fn negotiation_takes_the_longer_interval_per_direction() {
         let mut app = ClientEnd::new(ours);
         let agreed =
             app.receive_connected(format!("CONNECTED\nversion:1.2\n{theirs}\n\n\0")).heart_beat();
-        assert_eq!([agreed.outgoing, agreed.incoming], expected.map(|it| it.map(ms)));
+        assert_eq!([agreed.outgoing, agreed.incoming], expected.map(|millis| millis.map(ms)));
         assert_eq!(app.deadline().is_none(), expected == [None; 2]);
     }
 }
@@ -39,7 +39,7 @@ fn on_1_0_heart_beats_are_used_if_answered() {
 fn heart_beats_begin_with_the_connected_event() {
     let mut app = ClientEnd::new(offer(1000, 1000));
     app.feed("CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0");
-    assert_eq!(app.deadline(), Some(10_000), "for CONNECTED");
+    assert_eq!(app.deadline(), Some(10_000), "the connect timeout");
     assert!(app.event().is_some());
     app.now = ms(100);
     assert_eq!(app.deadline(), Some(750));
@@ -47,12 +47,12 @@ fn heart_beats_begin_with_the_connected_event() {
 
 /// TR-13, requirement HB-013
 #[test]
-fn no_beat_lands_inside_a_frame() {
+fn heart_beat_is_never_written_inside_a_frame() {
     let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
     app.client.send(&SendRequest::new("/q").body("a")).unwrap();
     app.client.outbox().advance(10);
     app.advance_to(100);
-    assert_eq!(app.deadline(), Some(750), "counted from when it can have left at the earliest");
+    assert_eq!(app.deadline(), Some(750), "counted from the earliest time of the write");
     app.advance_to(750);
     app.advance_to(1500);
     let rest = "nation:/q\ncontent-length:1\n\na\0";
@@ -64,7 +64,7 @@ fn no_beat_lands_inside_a_frame() {
 
 /// requirement HB-018
 #[test]
-fn several_missed_intervals_make_one_beat() {
+fn several_missed_intervals_send_one_heart_beat() {
     let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
     app.advance_to(10_000);
     assert_eq!(app.written_at(20_000), ["\n"]);
@@ -83,8 +83,8 @@ fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
     for (index, byte) in trickled.bytes().enumerate() {
         app.advance_to(6400 + index as u64 * 600);
         app.feed([byte]);
-        let whole = index + 1 == trickled.len();
-        assert_eq!(app.events().is_empty(), !whole, "any byte is a sign of life");
+        let is_complete = index + 1 == trickled.len();
+        assert_eq!(app.events().is_empty(), !is_complete, "any byte resets the timeout");
     }
     let last = 6400 + (trickled.len() as u64 - 1) * 600;
     assert_eq!(app.deadline(), Some(u128::from(last) + 2500));
@@ -93,7 +93,7 @@ fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
     assert_eq!(app.events_at(last + 2500), ["CLOSED PeerSilent"]);
 }
 
-/// The driver hands in the bytes late, and the application has not polled yet.
+/// The deadline has passed, but the driver reads input before the application polls.
 #[test]
 fn bytes_found_after_the_silence_deadline_count() {
     let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
@@ -102,44 +102,42 @@ fn bytes_found_after_the_silence_deadline_count() {
     assert_eq!(app.deadline(), Some(5000));
 }
 
-/// The only deadline is that of a beat or of silence, whether it is longer or shorter than the other
-/// timeouts.
-///
+/// The connect, disconnect and close timeouts set no deadline while connected.
 #[test]
 fn only_heart_beats_wake_a_connected_session() {
     for (interval, silence) in [(100, 700), (10_000, 20_500), (60_000, 120_500)] {
-        let hasty = limited(|limits| {
+        let short_timeouts = limited(|limits| {
             limits.connect_timeout = ms(2000);
             limits.disconnect_timeout = ms(2000);
             limits.close_timeout = ms(2000);
         });
         let mut app = ClientEnd::with_heart_beats(
-            hasty.heart_beat(beats(0, interval)),
+            short_timeouts.heart_beat(beats(0, interval)),
             &format!("{interval},0"),
         );
-        let mut heard = 0;
+        let mut last_input = 0;
         for _ in 0..100 {
-            assert_eq!(app.deadline(), Some(u128::from(heard + silence)));
-            heard += u64::from(interval);
-            app.advance_to(heard);
+            assert_eq!(app.deadline(), Some(u128::from(last_input + silence)));
+            last_input += u64::from(interval);
+            app.advance_to(last_input);
             assert_eq!(app.receive("\n"), NOTHING);
         }
-        assert_eq!(app.deadline(), Some(u128::from(heard + silence)));
-        app.advance_to(heard + silence);
-        assert_eq!(app.events(), ["CLOSED PeerSilent"], "at the first call, without a spin");
+        assert_eq!(app.deadline(), Some(u128::from(last_input + silence)));
+        app.advance_to(last_input + silence);
+        assert_eq!(app.events(), ["CLOSED PeerSilent"], "reported by the first poll");
     }
 }
 
 /// requirements HB-008, HB-015
 #[test]
-fn lf_and_crlf_are_beats_and_lf_is_sent() {
+fn lf_and_crlf_count_as_heart_beats_and_lf_is_sent() {
     let mut app = ClientEnd::with_heart_beats(offer(1000, 1000), "1000,1000");
     for beat in ["\n", "\r\n", "\r", "\n", "\n\n\n"] {
         assert_eq!(app.receive(beat), NOTHING);
     }
     assert_eq!(app.written_at(750), ["\n"]);
     let mut app = ClientEnd::connected(V1_2);
-    assert_eq!(app.receive("\n\n\n"), NOTHING, "also where none was agreed on");
+    assert_eq!(app.receive("\n\n\n"), NOTHING, "also without negotiated heart-beats");
 }
 
 /// requirement HB-012
@@ -154,8 +152,9 @@ fn no_heart_beat_is_sent_before_connected() {
 /// requirement HB-019
 #[test]
 fn disconnect_stops_heart_beats_but_not_their_timeout() {
-    let patient = limited(|it| it.disconnect_timeout = ms(60_000));
-    let mut app = ClientEnd::with_heart_beats(patient.heart_beat(beats(1000, 1000)), "1000,1000");
+    let long_timeout = limited(|limits| limits.disconnect_timeout = ms(60_000));
+    let mut app =
+        ClientEnd::with_heart_beats(long_timeout.heart_beat(beats(1000, 1000)), "1000,1000");
     app.disconnect();
     for at in [750, 1000, 2000, 2499] {
         assert_eq!(app.written_at(at), NOTHING);
@@ -165,13 +164,13 @@ fn disconnect_stops_heart_beats_but_not_their_timeout() {
 }
 
 #[test]
-fn an_error_named_heart_beat_is_fatal() {
+fn error_with_the_message_heartbeat_is_fatal() {
     let mut app = ClientEnd::with_heart_beats(offer(1000, 1000), "1000,1000");
     assert_eq!(app.receive("ERROR\nmessage:heartbeat\n\n\0"), ["CLOSED by ERROR: heartbeat"]);
     assert_eq!(app.written_at(900), NOTHING, "no beat follows");
 }
 
-/// The suite `server` has the cases of each field; both ends have one clock.
+/// Both ends share this code, and the `server` suite tests each field.
 #[test]
 fn heart_beat_timing_is_configurable() {
     let timing = HeartBeatTiming {

@@ -1,4 +1,4 @@
-//! The pair that the crate offers for its users' tests.
+//! `testing::Pair`, which the crate provides for its users' tests.
 
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::testing::{Pair, PairEvent};
@@ -7,11 +7,11 @@ use crate::prelude::*;
 
 const BEATS: HeartBeat = beats(1000, 1000);
 
-/// Accepts and confirms everything until that time. The result is what happened, and when.
+/// Accepts and confirms everything until `until` ms. Returns each event with its time.
 fn run(pair: &mut Pair<Duration>, until: u64) -> Vec<String> {
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     while let Some(event) = pair.next_event(ms(until)) {
-        let mut tell = |what: &str| told.push(format!("{} {what}", pair.now.as_millis()));
+        let mut record = |text: &str| events.push(format!("{} {text}", pair.now.as_millis()));
         match event {
             PairEvent::Server(server::Event::Connect { responder, .. }) => {
                 pair.server
@@ -19,21 +19,21 @@ fn run(pair: &mut Pair<Duration>, until: u64) -> Vec<String> {
                     .unwrap();
             }
             PairEvent::Server(server::Event::Send { frame, .. }) => {
-                tell(&format!("{} bytes", frame.body().len()));
+                record(&format!("{} bytes", frame.body().len()));
             }
             PairEvent::Server(server::Event::Disconnect { responder, .. }) => {
                 pair.server.confirm(responder);
             }
             PairEvent::Server(server::Event::Closed { reason, .. }) => {
-                tell(&format!("server {reason:?}"));
+                record(&format!("server {reason:?}"));
             }
-            PairEvent::Client(Event::Connected(_)) => tell("connected"),
-            PairEvent::Client(Event::Closed(reason)) => tell(&format!("client {reason:?}")),
+            PairEvent::Client(Event::Connected(_)) => record("connected"),
+            PairEvent::Client(Event::Closed(reason)) => record(&format!("client {reason:?}")),
             other => panic!("{other:?}"),
         }
     }
     assert_eq!(pair.now, ms(until));
-    told
+    events
 }
 
 fn connected() -> Pair<Duration> {
@@ -49,8 +49,8 @@ fn heart_beats_keep_a_pair_alive_until_it_disconnects() {
     assert_eq!(pair.server.stats().line_ends_received, 100);
     pair.client.send(&SendRequest::new("/q").body(vec![1; 100_000])).unwrap();
     pair.client.disconnect(pair.now).unwrap();
-    let told = ["75000 100000 bytes", "75000 server Disconnected", "75000 client Disconnected"];
-    assert_eq!(run(&mut pair, 90_000), told);
+    let events = ["75000 100000 bytes", "75000 server Disconnected", "75000 client Disconnected"];
+    assert_eq!(run(&mut pair, 90_000), events);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn short_stall_delays_bytes_and_long_stall_times_out() {
 }
 
 #[test]
-fn a_pair_that_was_broken_at_one_end_connects_again() {
+fn pair_reconnects_after_one_end_loses_the_connection() {
     let mut pair = connected();
     pair.server.handle_lost();
     pair.client.send(&SendRequest::new("/q")).unwrap();
@@ -77,7 +77,7 @@ fn a_pair_that_was_broken_at_one_end_connects_again() {
 }
 
 #[test]
-fn the_end_of_a_stream_arrives_after_a_stall() {
+fn eof_is_delayed_by_a_stall() {
     let mut pair = connected();
     pair.is_stalled = true;
     pair.client.receive(b"BEGIN\n\n\0");

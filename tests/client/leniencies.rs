@@ -1,4 +1,4 @@
-//! What brokers do although the texts forbid it: what is accepted by default, and what never is.
+//! Which violations of the specification a client accepts by default, and which it never accepts.
 
 use crate::prelude::*;
 
@@ -14,35 +14,37 @@ fn subscribed(config: ClientConfig, version: Version, ack: AckMode) -> ClientEnd
     app
 }
 
-fn of_message(message: &Message) -> Vec<Deviation> {
+fn deviations_of(message: &Message) -> Vec<Deviation> {
     message.deviations().collect()
 }
 
-/// The first is what `stomp-broker-js` writes for `server.send()`, the second what `coilmq` wrote.
+/// `stomp-broker-js` writes the first case for `server.send()`, and `coilmq` wrote the second.
 #[test]
 fn a_message_without_a_header_is_delivered_to_its_subscription() {
     use Deviation::{MissingDestination, MissingMessageId, MissingSubscription};
     let both = [MissingDestination, MissingMessageId];
-    for (lines, deviations, refused) in [
+    for (lines, deviations, missing_name) in [
         ("content-length:6\nsubscription:1", &both[..], "destination"),
         ("destination:/queue/a\nmessage-id:m-1", &[MissingSubscription], "subscription"),
         ("destination:/queue/a\nsubscription:1", &[MissingMessageId], "message-id"),
         ("message-id:m-1\nsubscription:1", &[MissingDestination], "destination"),
     ] {
         let bytes = format!("MESSAGE\n{lines}\n\npushed\0");
-        let values = ["/queue/a", "m-1"].map(|it| if lines.contains(it) { it } else { "" });
+        let values =
+            ["/queue/a", "m-1"].map(|value| if lines.contains(value) { value } else { "" });
         for version in [V1_1, V1_2] {
             let mut app = ClientEnd::connected(version);
-            let [id, _] = ["/queue/a", "/other"].map(|it| app.subscribe_to(it, AckMode::Auto));
-            assert_eq!(of_message(&app.message(message("1", "whole"))), []);
+            let [id, _] = ["/queue/a", "/other"]
+                .map(|destination| app.subscribe_to(destination, AckMode::Auto));
+            assert_eq!(deviations_of(&app.message(message("1", "whole"))), []);
             let message = app.message(&bytes);
             assert_eq!(message.body(), "pushed");
             assert_eq!((message.subscription(), message.token()), (Some(id), None));
-            assert_eq!(of_message(&message), deviations);
+            assert_eq!(deviations_of(&message), deviations);
             assert_eq!([message.destination(), message.message_id()], values);
             assert_eq!(
                 subscribed(strict(), version, AckMode::Auto).close_reason(&bytes),
-                missing(refused)
+                missing(missing_name)
             );
         }
     }
@@ -50,22 +52,22 @@ fn a_message_without_a_header_is_delivered_to_its_subscription() {
 
 /// Only 1.0 lets a broker leave `subscription` out.
 #[test]
-fn on_1_0_a_missing_subscription_is_no_deviation() {
+fn on_1_0_a_missing_subscription_is_not_a_deviation() {
     let bytes = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
     for config in [config(), strict()] {
         let message = subscribed(config, V1_0, AckMode::Auto).message(bytes);
         assert!(message.subscription().is_some());
-        assert_eq!(of_message(&message), []);
+        assert_eq!(deviations_of(&message), []);
     }
     let bytes = "MESSAGE\ndestination:/queue/a\n\nx\0";
     let message = subscribed(config(), V1_0, AckMode::Auto).message(bytes);
-    assert_eq!(of_message(&message), [Deviation::MissingMessageId]);
+    assert_eq!(deviations_of(&message), [Deviation::MissingMessageId]);
 }
 
 #[test]
 fn message_without_the_headers_for_its_ack_ends_the_session() {
     for mode in [AckMode::Client, AckMode::ClientIndividual] {
-        for (version, bytes, refused) in [
+        for (version, bytes, missing_name) in [
             (V1_0, "MESSAGE\ndestination:/queue/a\n\nx\0", "message-id"),
             (V1_1, "MESSAGE\ndestination:/queue/a\nsubscription:1\n\nx\0", "message-id"),
             (V1_1, "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0", "subscription"),
@@ -75,14 +77,13 @@ fn message_without_the_headers_for_its_ack_ends_the_session() {
         ] {
             assert_eq!(
                 subscribed(config(), version, mode).close_reason(bytes),
-                missing(refused),
+                missing(missing_name),
                 "{bytes:?}"
             );
         }
     }
 }
 
-/// A message can be acknowledged if the headers for its ACK are there.
 #[test]
 fn incomplete_message_has_a_token_if_its_ack_headers_are_present() {
     for (version, bytes, ack) in [
@@ -101,25 +102,28 @@ fn incomplete_message_has_a_token_if_its_ack_headers_are_present() {
 #[test]
 fn a_message_of_an_ambiguous_subscription_ends_the_session() {
     for version in [V1_1, V1_2] {
-        let nameless = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
-        let mut twice = subscribed(config(), version, AckMode::Auto);
-        twice.subscribe_to("/queue/a", AckMode::Auto);
-        assert_eq!(twice.close_reason(nameless), missing("subscription"));
-        assert_eq!(ClientEnd::connected(version).close_reason(nameless), missing("subscription"));
-        for (bytes, refused) in [
+        let without_subscription = "MESSAGE\ndestination:/queue/a\nmessage-id:m\n\nx\0";
+        let mut ambiguous = subscribed(config(), version, AckMode::Auto);
+        ambiguous.subscribe_to("/queue/a", AckMode::Auto);
+        assert_eq!(ambiguous.close_reason(without_subscription), missing("subscription"));
+        assert_eq!(
+            ClientEnd::connected(version).close_reason(without_subscription),
+            missing("subscription")
+        );
+        for (bytes, missing_name) in [
             ("MESSAGE\nsubscription:2\nmessage-id:m\n\nx\0", "destination"),
             ("MESSAGE\nsubscription:2\ndestination:/queue/a\n\nx\0", "message-id"),
             ("MESSAGE\nmessage-id:m\n\nx\0", "destination"),
             ("MESSAGE\n\nx\0", "destination"),
         ] {
             let mut app = subscribed(config(), version, AckMode::Auto);
-            assert_eq!(app.close_reason(bytes), missing(refused), "{bytes:?}");
+            assert_eq!(app.close_reason(bytes), missing(missing_name), "{bytes:?}");
         }
     }
-    let mut twice = subscribed(config(), V1_0, AckMode::Auto);
-    twice.subscribe_to("/queue/a", AckMode::Auto);
+    let mut ambiguous = subscribed(config(), V1_0, AckMode::Auto);
+    ambiguous.subscribe_to("/queue/a", AckMode::Auto);
     let bytes = "MESSAGE\ndestination:/queue/a\n\nx\0";
-    assert_eq!(twice.close_reason(bytes), missing("message-id"));
+    assert_eq!(ambiguous.close_reason(bytes), missing("message-id"));
 }
 
 /// A message that arrives after UNSUBSCRIBE is accepted if it would have been accepted before it.
@@ -138,18 +142,19 @@ fn an_incomplete_message_after_unsubscribe_is_accepted() {
     }
 }
 
-/// A leniency accepts one deviation; the others stay errors.
+/// Each setting accepts one deviation. The others remain errors.
 #[test]
 fn leniency_settings_are_independent() {
     let accept = Tolerance::Accept;
     let only_message_id = Leniency { missing_message_id: accept, ..Leniency::STRICT };
     let only_destination = Leniency { missing_destination: accept, ..Leniency::STRICT };
     let neither = "MESSAGE\nsubscription:1\n\nx\0";
-    for (leniency, refused) in [(only_message_id, "destination"), (only_destination, "message-id")]
+    for (leniency, missing_name) in
+        [(only_message_id, "destination"), (only_destination, "message-id")]
     {
         let config = config().leniency(leniency);
         let mut app = subscribed(config, V1_1, AckMode::Auto);
-        assert_eq!(app.close_reason(neither), missing(refused));
+        assert_eq!(app.close_reason(neither), missing(missing_name));
     }
     let message = "MESSAGE\nsubscription:1\ndestination:/queue/a\n\nx\0";
     let config = config().leniency(only_message_id);
@@ -172,7 +177,11 @@ fn an_invalid_heart_beat_in_connected_means_none() {
             assert!(connected.deviations().eq([Deviation::InvalidHeartBeat]), "{heart_beat:?}");
             assert_eq!(connected.heart_beat(), HeartBeatIntervals::default());
             assert_eq!(connected.headers().get("heart-beat").unwrap().trim(), heart_beat.trim());
-            assert_eq!((app.events_at(3_600_000), app.written()), (vec![], vec![]), "nobody beats");
+            assert_eq!(
+                (app.events_at(3_600_000), app.written()),
+                (vec![], vec![]),
+                "heart-beats are off"
+            );
         }
     }
     let bytes = "CONNECTED\nversion:1.2\nheart-beat:0,0\n\n\0";
@@ -183,11 +192,11 @@ fn an_invalid_heart_beat_in_connected_means_none() {
 fn deviations_display_their_cause() {
     let bytes = "MESSAGE\nsubscription:1\n\nx\0";
     let message = subscribed(config(), V1_2, AckMode::Auto).message(bytes);
-    let words: Vec<_> = message.deviations().map(|deviation| deviation.to_string()).collect();
-    assert_eq!(words, ["MESSAGE without destination", "MESSAGE without message-id"]);
+    let texts: Vec<_> = message.deviations().map(|deviation| deviation.to_string()).collect();
+    assert_eq!(texts, ["MESSAGE without destination", "MESSAGE without message-id"]);
     assert_eq!(Deviation::MissingSubscription.to_string(), "MESSAGE without subscription");
-    let words = Deviation::InvalidHeartBeat.to_string();
-    assert_eq!(words, "CONNECTED with an invalid heart-beat");
+    let text = Deviation::InvalidHeartBeat.to_string();
+    assert_eq!(text, "CONNECTED with an invalid heart-beat");
     assert_eq!(Leniency::default(), Leniency::LENIENT);
 }
 
@@ -205,7 +214,7 @@ fn missing_ack_is_accepted_only_when_configured() {
             let mut app = subscribed(config, V1_2, mode);
             let accepted = app.message(&bytes);
             assert!(accepted.subscription().is_some());
-            assert_eq!((accepted.token(), &*of_message(&accepted)), (None, deviations));
+            assert_eq!((accepted.token(), &*deviations_of(&accepted)), (None, deviations));
             assert!(app.message(message("1", "complete")).token().is_some());
         }
     }
@@ -220,6 +229,6 @@ fn missing_ack_is_accepted_only_when_configured() {
         let accepted =
             subscribed(config().accept_missing_ack(), version, AckMode::Client).message(bytes);
         assert_eq!(accepted.token(), None);
-        assert_eq!(of_message(&accepted), [MissingMessageId, MissingAck]);
+        assert_eq!(deviations_of(&accepted), [MissingMessageId, MissingAck]);
     }
 }

@@ -1,4 +1,4 @@
-//! The limits on what a broker sends: the limit is accepted, one more ends the session.
+//! Limits on a broker's frames: a frame at the limit is accepted, and a larger one ends the session.
 
 use crate::prelude::*;
 
@@ -8,7 +8,11 @@ const HEAD: &str = "MESSAGE\nsubscription:0\nmessage-id:m\ndestination:/q\n";
 #[test]
 fn limits_apply_to_incomplete_frames() {
     use DecodeErrorKind::{BodyTooLong, HeadTooLong, TooManyHeaders};
-    let config = limited(|it| (it.max_head_len, it.max_headers, it.max_body_len) = (100, 4, 9));
+    let config = limited(|limits| {
+        limits.max_head_len = 100;
+        limits.max_headers = 4;
+        limits.max_body_len = 9;
+    });
     let padded = |len: usize| format!("k:{}\n\n", "v".repeat(len - HEAD.len() - 4));
     let counted = |len: usize| format!("content-length:{len}\n\n");
     for (fits, beyond, kind) in [
@@ -32,31 +36,31 @@ fn before_connected_only_an_error_may_be_long() {
         let start = "CONNECTED\nversion:1.2\nk:";
         format!("{start}{}\n\n", "v".repeat(len - start.len() - "\n\n".len()))
     };
-    let config = || limited(|it| it.max_connect_head_len = 40);
+    let config = || limited(|limits| limits.max_connect_head_len = 40);
     let mut app = ClientEnd::new(config());
     assert_eq!(app.receive(connected(40) + "\0"), ["CONNECTED 1.2"]);
-    assert_eq!(app.receive(format!("{HEAD}\nx\0")), ["MESSAGE m"], "of more than 40 bytes");
+    assert_eq!(app.receive(format!("{HEAD}\nx\0")), ["MESSAGE m"], "no longer limited to 40 bytes");
     let kind = ClientEnd::new(config()).decode_error(connected(41));
     assert_eq!(kind, DecodeErrorKind::HeadTooLong { limit: 40 });
     let bytes = format!("CONNECTED\n\n{}", "x".repeat(41));
     let kind = ClientEnd::new(config()).decode_error(bytes);
-    assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "also what 1.0 ignores");
-    let explained = format!("ERROR\nmessage:no\n\n{}\0", "x".repeat(1000));
-    assert_eq!(ClientEnd::new(config()).receive(explained), ["CLOSED by ERROR: no"]);
+    assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "even a body that 1.0 ignores");
+    let long_error = format!("ERROR\nmessage:no\n\n{}\0", "x".repeat(1000));
+    assert_eq!(ClientEnd::new(config()).receive(long_error), ["CLOSED by ERROR: no"]);
 }
 
 /// requirement F-025
 #[test]
 fn line_endings_before_connected_are_counted() {
-    let app = || ClientEnd::new(limited(|it| it.max_idle_eols = 3));
+    let app = || ClientEnd::new(limited(|limits| limits.max_idle_eols = 3));
     assert_eq!(app().receive("\n\r\n\nCONNECTED\nversion:1.2\n\n\0"), ["CONNECTED 1.2"]);
     let kind = app().decode_error("\n\n\n\n");
     assert_eq!(kind, DecodeErrorKind::TooManyEols { limit: 3 });
 }
 
-/// A message that ended the session before its ACK would be delivered again without end.
+/// If such a message ended the session before its ACK, the broker would redeliver it forever.
 #[test]
-fn default_limits_take_what_large_brokers_relay() {
+fn default_limits_accept_the_largest_frames_that_brokers_relay() {
     let head = "MESSAGE\nsubscription:s\nmessage-id:m\ndestination:/q\nack:a\n";
     let lines = |count: usize| format!("{head}{}\nx\0", "p:v\n".repeat(count - 4));
     let padded = |len: usize| {
@@ -79,7 +83,7 @@ fn default_limits_take_what_large_brokers_relay() {
         }
         let mut app = ClientEnd::connected(version);
         let counted = |len: u32| format!("{HEAD}content-length:{len}\n\n");
-        assert_eq!(app.receive(counted(128 << 20)), [""; 0], "it is waited for");
+        assert_eq!(app.receive(counted(128 << 20)), [""; 0], "the client waits for the body");
         let kind = DecodeErrorKind::BodyTooLong { limit: 128 << 20 };
         assert_eq!(ClientEnd::connected(version).decode_error(counted((128 << 20) + 1)), kind);
     }

@@ -1,5 +1,4 @@
-//! Tests of the client's end of a session: an application that follows a script, a virtual clock, and
-//! every byte that is received or written.
+//! Tests of `Client` on its own, with scripted input and a virtual clock. They check each byte that it writes.
 
 #![cfg(test)]
 

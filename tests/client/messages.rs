@@ -42,21 +42,22 @@ fn a_message_without_a_required_header_ends_the_session() {
 
 /// requirement M-011
 #[test]
-fn on_1_2_an_acknowledged_message_needs_ack() {
+fn on_1_2_a_message_in_a_client_mode_needs_the_ack_header() {
     use AckMode::{Auto, Client, ClientIndividual};
     let bytes = "MESSAGE\nsubscription:0\nmessage-id:42\ndestination:/q\n\nx\0";
-    // The subscriptions that have ended, of which two are remembered; the mode of a live `0`.
+    // Each case: the ended subscriptions (two are remembered), and the mode of the active subscription `0`.
     for (ended, live, is_fatal) in [
         (&[][..], Some(Client), true),
         (&[], Some(ClientIndividual), true),
         (&[], Some(Auto), false),
         (&[("0", Client), ("1", Auto)], Some(Client), true),
-        // It can be a late message of an earlier subscription, also of a forgotten one.
+        // It may be a late message for an earlier subscription, even a forgotten one.
         (&[("0", Auto)], Some(Client), false),
         (&[("0", Auto), ("1", Auto), ("2", Auto)], Some(Client), false),
         (&[("0", Client)], None, false),
     ] {
-        let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+        let mut app =
+            ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
         for (id, mode) in ended {
             app.subscribe_and_unsubscribe(id, *mode);
         }
@@ -73,15 +74,11 @@ fn on_1_2_an_acknowledged_message_needs_ack() {
         ClientEnd::subscribed(version, Client).token(bytes);
         ClientEnd::subscribed(version, ClientIndividual).token(bytes);
     }
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 1), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 1), V1_2);
     (0..2).for_each(|id| app.subscribe_and_unsubscribe(&id.to_string(), Auto));
     app.subscribe("0", Client);
     crate::reconnecting::next_session(&mut app);
-    assert_eq!(
-        app.close_reason(bytes),
-        missing("ack"),
-        "no late message comes in the next session"
-    );
+    assert_eq!(app.close_reason(bytes), missing("ack"), "a new session has no late messages");
 }
 
 /// requirements U-005, M-010
@@ -110,17 +107,17 @@ fn on_1_0_the_destination_names_the_subscription() {
     let token = message.token().unwrap();
     let second = app.subscribe_to("/q", AckMode::Client);
     let message = app.message(bytes);
-    assert_eq!(message.subscription(), None, "one of two");
-    assert_eq!(message.token(), Some(token), "to be acknowledged whichever it is");
+    assert_eq!(message.subscription(), None, "two subscriptions match");
+    assert_eq!(message.token(), Some(token), "both need an acknowledgement");
     app.client.unsubscribe(second).unwrap();
     assert_eq!(app.message(bytes).subscription(), Some(first));
     let named = app.message("MESSAGE\nsubscription:a\nmessage-id:7\ndestination:/x\n\nx\0");
-    assert_eq!(named.subscription(), Some(first), "the name comes first where there is one");
+    assert_eq!(named.subscription(), Some(first), "the `subscription` header takes precedence");
 }
 
 /// requirement H-001
 #[test]
-fn on_1_0_a_backslash_is_data() {
+fn on_1_0_a_backslash_is_literal() {
     let mut app = ClientEnd::connected(V1_0);
     let message = app.message("MESSAGE\nmessage-id:1\ndestination:/q\npath:a\\nb\n\nx\0");
     assert_eq!(message.headers().get("path").as_deref(), Some("a\\nb"));
@@ -160,9 +157,9 @@ fn events_do_not_depend_on_read_sizes() {
         let all = ["MESSAGE 1", "RECEIPT 1, unknown", "MESSAGE 2", "CLOSED by ERROR: x"];
         for len in (1..40).chain([bytes.len()]) {
             let mut app = ClientEnd::new(config());
-            let told: Vec<_> =
-                bytes.as_bytes().chunks(len).flat_map(|it| app.receive(it)).collect();
-            assert_eq!(told[1..], all, "{version} in reads of {len}");
+            let events: Vec<_> =
+                bytes.as_bytes().chunks(len).flat_map(|chunk| app.receive(chunk)).collect();
+            assert_eq!(events[1..], all, "{version} in reads of {len}");
         }
     }
 }
@@ -179,7 +176,11 @@ fn only_an_idle_session_frees_its_memory() {
     assert_eq!(app.events_at(2), NOTHING);
     assert_eq!(app.client.buffers().0.capacity(), 0);
     assert_eq!((app.events_at(3), app.events_at(4)), (vec![], vec![]));
-    assert_eq!(app.message(message("0", "2")).subscription(), Some(subscription), "it is kept");
+    assert_eq!(
+        app.message(message("0", "2")).subscription(),
+        Some(subscription),
+        "subscriptions survive"
+    );
     app.client.unsubscribe(subscription).unwrap();
     assert_eq!(app.written(), ["UNSUBSCRIBE\nid:0\n\n\0"]);
 }

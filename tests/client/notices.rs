@@ -1,4 +1,4 @@
-//! Notices: which renewal was refused, and the ERROR that ends nothing.
+//! Notices: which resubscription the broker refused, and the one ERROR that does not end the session.
 
 use crate::prelude::*;
 
@@ -6,23 +6,24 @@ const REFUSED: &str = "ERROR\nmessage:access refused\n\n\0";
 const NOT_FOUND: &str = "ERROR\nmessage:Subscription not found\n\nno tag T_1\n\0\n";
 
 fn notices(app: &mut ClientEnd) -> Vec<String> {
-    let words = |notice| match notice {
+    let describe = |notice| match notice {
         Notice::RenewalRefused { subscription, .. } => format!("{subscription:?}"),
         Notice::SubscriptionNotFound { explanation, .. } => explanation.to_string(),
         other => panic!("{other:?}"),
     };
-    core::iter::from_fn(|| app.client.poll_notice()).map(words).collect()
+    core::iter::from_fn(|| app.client.poll_notice()).map(describe).collect()
 }
 
-/// Opens the next session, which allows one pending receipt. The renewals are still to be written.
+/// Starts the next session, which allows one pending receipt. Its SUBSCRIBE frames stay in the outbox.
 fn reconnect(app: &mut ClientEnd) {
-    app.reconnect(limited(|it| it.max_pending_receipts = 1).receipt_timeout(ms(1000)));
+    app.reconnect(limited(|limits| limits.max_pending_receipts = 1).receipt_timeout(ms(1000)));
     app.written();
     app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
 }
 
-/// The second session of a client with the subscriptions 1 to 3.
-fn renewing(has_confirmed: bool) -> ClientEnd {
+/// The second session of a client with subscriptions 1 to 3. `has_confirmed`: the broker confirmed a
+/// SUBSCRIBE in the first.
+fn resubscribing(has_confirmed: bool) -> ClientEnd {
     let mut app = ClientEnd::connected(V1_2);
     let request = SubscribeRequest::new("/q").receipt(app.client.next_receipt());
     app.client.subscribe(&request).unwrap();
@@ -38,40 +39,40 @@ fn renewing(has_confirmed: bool) -> ClientEnd {
 
 #[test]
 fn resubscription_is_blamed_only_with_evidence() {
-    let about = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
-    let renewed = |number| receipt(&format!("renewal-{number}"));
-    for (has_confirmed, frames, named) in [
-        (false, about("renewal-2"), Some(2)),
-        (true, about("2"), None),
-        (true, about("renewal-9"), None),
+    let error_for = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
+    let resubscribed = |number| receipt(&format!("renewal-{number}"));
+    for (has_confirmed, frames, blamed) in [
+        (false, error_for("renewal-2"), Some(2)),
+        (true, error_for("2"), None),
+        (true, error_for("renewal-9"), None),
         (false, String::new(), None),
         (true, String::new(), Some(1)),
-        (false, renewed(1), Some(2)),
-        (true, renewed(1) + &message("2", "m"), Some(3)),
-        (true, renewed(2), None),
-        (true, renewed(1) + &receipt("2"), None),
+        (false, resubscribed(1), Some(2)),
+        (true, resubscribed(1) + &message("2", "m"), Some(3)),
+        (true, resubscribed(2), None),
+        (true, resubscribed(1) + &receipt("2"), None),
         (true, receipt("of send_frame"), None),
-        (true, [1, 2, 3].map(renewed).concat(), None),
+        (true, [1, 2, 3].map(resubscribed).concat(), None),
     ] {
-        let mut app = renewing(has_confirmed);
+        let mut app = resubscribing(has_confirmed);
         app.send_with_receipts(1);
-        let told = app.receive(frames.clone() + REFUSED);
-        assert!(told.last().unwrap().starts_with("CLOSED by ERROR"), "{told:?}");
-        let named = named.map(|number| format!("SubscriptionHandle({number})"));
-        assert_eq!(notices(&mut app), Vec::from_iter(named), "{has_confirmed} {frames:?}");
+        let events = app.receive(frames.clone() + REFUSED);
+        assert!(events.last().unwrap().starts_with("CLOSED by ERROR"), "{events:?}");
+        let blamed = blamed.map(|number| format!("SubscriptionHandle({number})"));
+        assert_eq!(notices(&mut app), Vec::from_iter(blamed), "{has_confirmed} {frames:?}");
     }
 }
 
 #[test]
 fn a_resubscription_that_was_not_written_is_not_blamed() {
-    let mut app = renewing(true);
+    let mut app = resubscribing(true);
     app.close_reason(REFUSED);
     assert_eq!(notices(&mut app), NOTHING);
 }
 
 #[test]
 fn resubscribe_receipts_produce_no_event_and_ignore_the_limit() {
-    let mut app = renewing(true);
+    let mut app = resubscribing(true);
     app.written();
     assert_eq!((app.client.unconfirmed().count(), app.deadline()), (0, None));
     app.send_with_receipts(1);
@@ -90,8 +91,8 @@ fn unsubscribed() -> ClientEnd {
 #[test]
 fn subscription_not_found_after_unsubscribe_is_only_a_notice() {
     let mut app = unsubscribed();
-    let other_words = "ERROR\nmessage:No subscription found\n\n\0";
-    assert_eq!(app.receive([NOT_FOUND, other_words, &receipt("1")].concat()), ["RECEIPT 1"]);
+    let other_wording = "ERROR\nmessage:No subscription found\n\n\0";
+    assert_eq!(app.receive([NOT_FOUND, other_wording, &receipt("1")].concat()), ["RECEIPT 1"]);
     assert_eq!(notices(&mut app), ["no tag T_1", ""]);
     assert_eq!(app.client.stats().errors, 2);
     assert_eq!(app.receive(REFUSED), ["CLOSED by ERROR: access refused"]);
@@ -126,17 +127,17 @@ fn subscription_not_found_is_the_close_reason_if_eof_follows() {
     app.client.handle_lost();
     assert_eq!(app.events(), [by_error]);
 
-    let mut app = renewing(true);
+    let mut app = resubscribing(true);
     app.written();
     app.subscribe_and_unsubscribe("0", AckMode::Auto);
     app.feed(NOT_FOUND);
     assert_eq!(app.receive_eof(), [by_error]);
-    assert_eq!(notices(&mut app), ["no tag T_1"], "and no renewal is blamed for it");
+    assert_eq!(notices(&mut app), ["no tag T_1"], "no resubscription is blamed");
 }
 
 #[test]
 fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_resubscription() {
-    let mut app = renewing(true);
+    let mut app = resubscribing(true);
     app.written();
     app.close_reason(REFUSED);
     reconnect(&mut app);
@@ -148,13 +149,13 @@ fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_resubscription() 
 
 #[test]
 fn subscription_not_found_is_fatal_with_a_receipt_id() {
-    let told = unsubscribed().receive("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
-    assert_eq!(told, ["CLOSED by ERROR about 1: No subscription found"]);
+    let events = unsubscribed().receive("ERROR\nmessage:No subscription found\nreceipt-id:1\n\n\0");
+    assert_eq!(events, ["CLOSED by ERROR about 1: No subscription found"]);
 }
 
 #[test]
-fn after_one_resubscription_was_refused_and_dropped_the_next_can_be_named() {
-    let mut app = renewing(true);
+fn next_resubscription_can_be_blamed_after_a_refused_one_is_dropped() {
+    let mut app = resubscribing(true);
     for number in 1..=3 {
         app.written();
         app.close_reason(REFUSED);
@@ -169,8 +170,8 @@ fn after_one_resubscription_was_refused_and_dropped_the_next_can_be_named() {
 }
 
 #[test]
-fn a_broker_that_confirms_only_sends_gets_no_resubscription_blamed() {
-    let mut app = renewing(false);
+fn no_resubscription_is_blamed_if_the_broker_confirms_only_sends() {
+    let mut app = resubscribing(false);
     app.send_with_receipts(1);
     assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     reconnect(&mut app);
@@ -182,7 +183,7 @@ fn a_broker_that_confirms_only_sends_gets_no_resubscription_blamed() {
 #[test]
 fn notice_distinguishes_a_named_subscribe_from_a_guess() {
     for (header, expected) in [("receipt-id:renewal-1", true), ("message:shutting down", false)] {
-        let mut app = renewing(true);
+        let mut app = resubscribing(true);
         app.written();
         app.close_reason(format!("ERROR\n{header}\n\n\0"));
         let Some(Notice::RenewalRefused { is_named, .. }) = app.client.poll_notice() else {

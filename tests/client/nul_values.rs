@@ -1,4 +1,5 @@
-//! A NUL in a header: set aside in a value of a lenient client's MESSAGE, and fatal everywhere else.
+//! A NUL in a header. In a value of a MESSAGE, a lenient client keeps the line as malformed. Elsewhere
+//! it is fatal.
 
 use stomp_test::rng::Rng;
 

@@ -1,4 +1,4 @@
-//! What the tests of this suite use.
+//! Imports and helpers shared by this suite.
 
 pub(crate) use core::time::Duration;
 
@@ -7,7 +7,7 @@ pub(crate) use stomp_proto::codec::{ContentLength, DecodeErrorKind, EncodeError,
 pub(crate) use stomp_proto::{client::*, *};
 pub(crate) use stomp_test::{client_end::*, end::End, *};
 
-/// How a MESSAGE without that header ends a session.
+/// The close reason for a MESSAGE that lacks the header `name`.
 pub(crate) fn missing(name: &'static str) -> CloseReason {
     CloseReason::Protocol(ProtocolError::MissingHeader { command: Command::Message, name })
 }

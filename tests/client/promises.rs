@@ -1,4 +1,4 @@
-//! What the session says of its requests is true of the bytes that were written, whatever the broker
+//! What the client reports about its requests matches the bytes that were written, whatever the broker
 //! and the driver do.
 
 use crate::prelude::*;
@@ -14,31 +14,33 @@ const STEPS: &[(usize, &[&str])] = &[
 /// A request that was accepted.
 struct Request {
     receipt: ReceiptId,
-    /// Its place in `Story::queued`.
+    /// The range of its frame in `History::queued`.
     bytes: core::ops::Range<usize>,
     is_confirmed: bool,
 }
 
 #[derive(Default)]
-struct Story {
-    /// The frames of all requests, and what was written of them and of DISCONNECT.
+struct History {
+    /// The frames of all requests.
     queued: String,
+    /// The bytes that were written, which may include a DISCONNECT.
     written: String,
     requests: Vec<Request>,
     reason: Option<CloseReason>,
 }
 
-impl Story {
+impl History {
     fn step(&mut self, app: &mut ClientEnd, (step, number): Step) {
         match step {
             "send" => self.send(app, if number % 5 == 0 { 5000 } else { 0 }),
             "write" => self.written += &app.take_bytes(number % 80),
             "write a frame" => {
                 let frame = app.client.outbox().next_frame();
-                self.written.extend(frame.iter().map(|it| String::from_utf8_lossy(&it.bytes)));
+                self.written
+                    .extend(frame.iter().map(|frame| String::from_utf8_lossy(&frame.bytes)));
             }
             "ERROR" if number % 2 == 0 => app.feed("ERROR\n\n\0"),
-            // Of any request, written or not.
+            // The id may name any request, written or not.
             "RECEIPT" | "ERROR" => app.feed(format!("{step}\nreceipt-id:{}\n\n\0", number % 13)),
             "nonsense" => app.feed("NONSENSE\n"),
             "eof" => app.client.handle_eof(),
@@ -66,14 +68,15 @@ impl Story {
         match app.event() {
             Some(Event::Receipt(receipt)) => self.confirm(receipt),
             Some(Event::UnknownReceipt(id)) => {
-                let owner = self.requests.iter().find(|it| it.receipt.to_string() == *id);
-                assert!(
-                    owner.is_none_or(|it| it.is_confirmed || self.written.len() < it.bytes.end)
-                );
+                let owner = self.requests.iter().find(|request| request.receipt.to_string() == *id);
+                assert!(owner.is_none_or(
+                    |request| request.is_confirmed || self.written.len() < request.bytes.end
+                ));
             }
             Some(Event::Closed(reason)) => {
-                let has_left = self.written.contains("DISCONNECT") && self.written.ends_with('\0');
-                assert!(has_left || reason != CloseReason::Disconnected);
+                let has_disconnected =
+                    self.written.contains("DISCONNECT") && self.written.ends_with('\0');
+                assert!(has_disconnected || reason != CloseReason::Disconnected);
                 if let CloseReason::Error { receipt: Some(receipt), .. } = reason {
                     self.confirm(receipt);
                 }
@@ -83,31 +86,47 @@ impl Story {
         }
     }
 
-    /// A receipt is an event once, and only after the whole request was written.
+    /// A receipt must be reported once, and only after the whole request was written.
     fn confirm(&mut self, receipt: ReceiptId) {
-        let request = self.requests.iter_mut().find(|it| it.receipt == receipt).expect("asked for");
+        let request = self
+            .requests
+            .iter_mut()
+            .find(|request| request.receipt == receipt)
+            .expect("a requested receipt");
         assert!(!request.is_confirmed && request.bytes.end <= self.written.len(), "{receipt}");
         request.is_confirmed = true;
     }
 
-    /// What the session says at its end is still true when the driver has written the rest of the outbox.
+    /// Closes the session. Its report must still hold after the driver has written the rest of the outbox.
     fn finish(mut self, app: &mut ClientEnd) {
         app.client.handle_eof();
         while self.reason.is_none() {
             self.poll(app);
         }
-        let said: Vec<_> = app.client.unconfirmed().collect();
+        let reported: Vec<_> = app.client.unconfirmed().collect();
         self.written += &app.take_bytes(usize::MAX);
         assert!(self.queued.starts_with(&self.written) || self.written.starts_with(&self.queued));
-        let owed = self.requests.iter().filter(|it| !it.is_confirmed);
-        assert!(owed.clone().map(|it| it.receipt).eq(said.iter().map(|it| it.receipt)));
-        let confirmed = self.requests.iter().rfind(|it| it.is_confirmed);
-        for (owed, said) in owed.zip(&said) {
-            assert_eq!(said.sent == Sent::NotWritten, self.written.len() <= owed.bytes.start);
-            if confirmed.is_some_and(|it| owed.bytes.end <= it.bytes.start) {
-                assert_eq!(said.sent, Sent::Received, "a later one was confirmed");
-            } else if said.sent == Sent::Received {
-                assert_eq!(self.reason, Some(CloseReason::Disconnected), "else nothing says so");
+        let pending = self.requests.iter().filter(|request| !request.is_confirmed);
+        assert!(
+            pending
+                .clone()
+                .map(|request| request.receipt)
+                .eq(reported.iter().map(|entry| entry.receipt))
+        );
+        let confirmed = self.requests.iter().rfind(|request| request.is_confirmed);
+        for (pending, reported) in pending.zip(&reported) {
+            assert_eq!(
+                reported.sent == Sent::NotWritten,
+                self.written.len() <= pending.bytes.start
+            );
+            if confirmed.is_some_and(|later| pending.bytes.end <= later.bytes.start) {
+                assert_eq!(reported.sent, Sent::Received, "a later one was confirmed");
+            } else if reported.sent == Sent::Received {
+                assert_eq!(
+                    self.reason,
+                    Some(CloseReason::Disconnected),
+                    "no other evidence exists"
+                );
             }
         }
     }
@@ -119,10 +138,10 @@ proptest! {
         steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..900usize), 1..60),
     ) {
         let mut app = ClientEnd::with_heart_beats(config().heart_beat(beats(0, 500)), "500,0");
-        let mut story = Story::default();
+        let mut history = History::default();
         for step in steps {
-            story.step(&mut app, step);
+            history.step(&mut app, step);
         }
-        story.finish(&mut app);
+        history.finish(&mut app);
     }
 }

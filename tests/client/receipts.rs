@@ -1,8 +1,8 @@
-//! Receipts: asked for, matched, pending.
+//! Requesting receipts, matching them to requests, and receipt timeouts.
 
 use crate::prelude::*;
 
-/// Queues that many messages with a receipt each.
+/// Queues `count` messages with receipts, and leaves them in the outbox.
 fn queue(app: &mut ClientEnd, count: usize) {
     for _ in 0..count {
         app.send_with_receipt();
@@ -10,11 +10,11 @@ fn queue(app: &mut ClientEnd, count: usize) {
 }
 
 fn sent(app: &ClientEnd) -> Vec<Sent> {
-    app.client.unconfirmed().map(|it| it.sent).collect()
+    app.client.unconfirmed().map(|request| request.sent).collect()
 }
 
 fn pending(app: &ClientEnd) -> Vec<String> {
-    app.client.unconfirmed().map(|it| it.receipt.to_string()).collect()
+    app.client.unconfirmed().map(|request| request.receipt.to_string()).collect()
 }
 
 /// requirement RC-006
@@ -70,7 +70,7 @@ fn a_receipt_without_an_id_ends_the_session() {
 
 /// requirement RC-008
 #[test]
-fn a_pending_receipt_is_refused_to_a_second_request() {
+fn pending_receipt_id_cannot_be_used_again() {
     let mut app = ClientEnd::subscribed(V1_2, AckMode::Client);
     let token = app.token(message("0", "m"));
     let issued = app.client.next_receipt();
@@ -91,7 +91,8 @@ fn a_pending_receipt_is_refused_to_a_second_request() {
 
 #[test]
 fn pending_receipts_are_limited() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_pending_receipts = 2), V1_2);
+    let mut app =
+        ClientEnd::connected_with(limited(|limits| limits.max_pending_receipts = 2), V1_2);
     app.send_with_receipts(2);
     let third = app.client.next_receipt();
     let request = SendRequest::new("/q").receipt(third);
@@ -122,7 +123,11 @@ fn raw_frame_cannot_use_an_unissued_receipt_id() {
         assert_eq!(app.client.send_frame(&frame(receipt)), reserved, "{receipt}");
     }
     let repeated = Frame::builder(Command::Begin).header("receipt", "mine").header("receipt", "2");
-    assert_eq!(app.client.send_frame(&repeated.build()), reserved, "which does the broker heed?");
+    assert_eq!(
+        app.client.send_frame(&repeated.build()),
+        reserved,
+        "the broker may use either header"
+    );
     assert_eq!(app.written(), NOTHING);
     app.client.next_receipt();
     assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "issued now");
@@ -162,7 +167,7 @@ fn receipt_marks_earlier_requests_as_received() {
     assert_eq!(pending(&app), ["1", "2", "4", "5"]);
     assert_eq!(sent(&app), [Received, Received, Written, NotWritten]);
     assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
-    assert_eq!(sent(&app), [Received, Written, NotWritten], "it says nothing of later ones");
+    assert_eq!(sent(&app), [Received, Written, NotWritten], "later requests are unaffected");
     assert_eq!(app.receive("ERROR\nreceipt-id:4\n\n\0"), ["CLOSED by ERROR about 4: "]);
     assert_eq!(
         (pending(&app), sent(&app)),
@@ -180,7 +185,7 @@ fn received_follows_the_order_of_the_requests() {
     }
     app.written();
     app.receive(receipt("2"));
-    assert_eq!(sent(&app), [Sent::Written], "1 was queued behind 2");
+    assert_eq!(sent(&app), [Sent::Written], "1 was queued after 2");
 }
 
 /// requirement RC-003, STOMP 1.2, "DISCONNECT"
@@ -189,10 +194,10 @@ fn disconnect_receipt_marks_every_request_as_received() {
     let mut app = ClientEnd::connected(V1_2);
     app.send_with_receipts(2);
     assert_eq!(app.deadline(), None, "by default a receipt has no deadline");
-    let last = app.disconnect();
+    let receipt_id = app.disconnect();
     assert_eq!(pending(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
-    assert_eq!((&*last, &*app.client.next_receipt().to_string()), ("3", "4"));
-    assert_eq!(app.receive(receipt(&last)), ["CLOSED Disconnected"]);
+    assert_eq!((&*receipt_id, &*app.client.next_receipt().to_string()), ("3", "4"));
+    assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Disconnected"]);
     assert_eq!(sent(&app), [Sent::Received; 2]);
 }
 
@@ -207,10 +212,13 @@ fn a_receipt_of_a_partly_written_request_is_unknown() {
     }
     assert_eq!(pending(&app), ["1", "2"]);
     app.client.outbox().advance(1);
-    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"], "with its NUL");
+    assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"], "the frame is now complete");
     assert_eq!(app.receive(receipt("2")), ["RECEIPT 2, unknown"]);
     let reason = app.close_reason("ERROR\nreceipt-id:2\n\n\0");
-    assert!(matches!(reason, CloseReason::Error { receipt: None, .. }), "nor can it have failed");
+    assert!(
+        matches!(reason, CloseReason::Error { receipt: None, .. }),
+        "an unwritten request cannot fail"
+    );
     assert_eq!(sent(&app), [Sent::NotWritten]);
 }
 
@@ -270,18 +278,18 @@ fn overdue_receipt_is_reported_without_ending_the_session() {
     assert_eq!(app.deadline(), Some(1100));
     assert_eq!(app.events_at(1099), NOTHING);
     app.now = ms(1100);
-    assert_eq!(app.deadline(), Some(1100), "there is something to poll");
-    assert_eq!(app.deadline(), Some(1600), "which is said once");
+    assert_eq!(app.deadline(), Some(1100), "an event is ready");
+    assert_eq!(app.deadline(), Some(1600), "the expired deadline is returned once");
     assert_eq!(app.events(), ["RECEIPT 1 is overdue"]);
     assert_eq!(app.client.unconfirmed().count(), 2, "it can still come");
     assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
     app.advance_to(1600);
-    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"], "what has come is not overdue");
+    assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"], "it arrived, so it is not overdue");
     assert_eq!((app.events(), app.deadline()), (vec![], None));
     app.advance_to(5000);
     app.send_with_receipts(1);
     app.advance_to(5000);
-    assert_eq!(app.events_at(6000), ["RECEIPT 3 is overdue"], "each once");
+    assert_eq!(app.events_at(6000), ["RECEIPT 3 is overdue"], "reported once");
     assert_eq!((app.events_at(9000), app.deadline()), (vec![], None));
     assert_eq!(app.client.unconfirmed().count(), 1);
 }
@@ -298,8 +306,8 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
         } else {
             app.feed("ERROR\nmessage:x\n\n\0");
         }
-        let told = app.events();
-        assert!(told.len() == 1 && told[0].starts_with("CLOSED"), "{told:?}");
+        let events = app.events();
+        assert!(events.len() == 1 && events[0].starts_with("CLOSED"), "{events:?}");
         assert_eq!(app.events_at(2000), NOTHING);
         app.reconnect(config().receipt_timeout(ms(1000)));
         app.written();
@@ -311,7 +319,7 @@ fn no_receipt_is_overdue_in_a_session_that_has_ended_or_in_the_next() {
     }
 }
 
-/// A broker that never answers one request keeps no memory of those that it answers.
+/// One unanswered request must not make the client retain the later, confirmed ones.
 #[test]
 fn confirmed_receipts_are_forgotten_while_an_older_one_is_pending() {
     let mut app = with_receipt_timeout();
@@ -322,7 +330,7 @@ fn confirmed_receipts_are_forgotten_while_an_older_one_is_pending() {
         app.advance_to(number);
         assert_eq!(app.receive(receipt(&number.to_string())), [format!("RECEIPT {number}")]);
     }
-    assert_eq!(app.deadline(), Some(1002), "that of the first");
+    assert_eq!(app.deadline(), Some(1002), "the first request's deadline");
     assert_eq!(app.events_at(1002), ["RECEIPT 1 is overdue"]);
     assert_eq!(app.deadline(), None);
 }
@@ -342,8 +350,8 @@ fn a_receipt_that_waits_in_the_socket_during_a_slow_handler_is_not_overdue() {
 
 #[test]
 fn no_receipt_is_overdue_while_the_session_does_not_read() {
-    let narrow = limited(|it| it.max_inbox_len = 10).receipt_timeout(ms(1000));
-    let mut app = ClientEnd::connected_with(narrow, V1_2);
+    let small_inbox = limited(|limits| limits.max_inbox_len = 10).receipt_timeout(ms(1000));
+    let mut app = ClientEnd::connected_with(small_inbox, V1_2);
     app.send_with_receipts(1);
     app.feed(message("0", "m"));
     for at in [0, 1000, 3000] {
@@ -368,9 +376,9 @@ fn reused_receipt_id_gets_a_full_timeout_and_is_overdue_once() {
     app.advance_to(900);
     assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     app.client.send(&request).unwrap();
-    for (at, told) in [(1000, "RECEIPT 1 is overdue"), (1900, "RECEIPT 2 is overdue")] {
+    for (at, event) in [(1000, "RECEIPT 1 is overdue"), (1900, "RECEIPT 2 is overdue")] {
         assert_eq!(app.deadline(), Some(at.into()));
-        assert_eq!(app.events_at(at), [told]);
+        assert_eq!(app.events_at(at), [event]);
     }
     assert_eq!(app.deadline(), None);
 }
@@ -379,7 +387,8 @@ fn reused_receipt_id_gets_a_full_timeout_and_is_overdue_once() {
 fn receipt_timeout_fires_although_the_inbox_never_empties() {
     // The driver refills between events, and each message takes 10 ms.
     for max_inbox_len in [0, 500, usize::MAX] {
-        let config = limited(|it| it.max_inbox_len = max_inbox_len).receipt_timeout(ms(1000));
+        let config =
+            limited(|limits| limits.max_inbox_len = max_inbox_len).receipt_timeout(ms(1000));
         let mut app = ClientEnd::connected_with(config, V1_2);
         app.send_with_receipts(1);
         let mut buffered = 0;
@@ -405,8 +414,8 @@ fn slow_consumer_gets_the_timeout_after_one_more_read() {
     app.send_with_receipts(2);
     let mut reported = Vec::new();
     // The deadline passes during the first read's messages. The second read ends with a receipt.
-    for last in ["", &receipt("1")] {
-        app.feed(message("0", "m").repeat(10) + last);
+    for last_frame in ["", &receipt("1")] {
+        app.feed(message("0", "m").repeat(10) + last_frame);
         while let Some(event) = app.next_event() {
             app.now += ms(333);
             reported.push(event);
@@ -418,7 +427,7 @@ fn slow_consumer_gets_the_timeout_after_one_more_read() {
 
 #[test]
 fn zero_receipt_timeout_does_not_spin_while_reading_is_paused() {
-    let config = limited(|it| it.max_inbox_len = 10).receipt_timeout(Duration::ZERO);
+    let config = limited(|limits| limits.max_inbox_len = 10).receipt_timeout(Duration::ZERO);
     let mut app = ClientEnd::connected_with(config, V1_2);
     app.send_with_receipts(1);
     app.feed(message("0", "m"));
@@ -430,7 +439,7 @@ fn zero_receipt_timeout_does_not_spin_while_reading_is_paused() {
 
 #[test]
 fn untracked_receipt_has_no_limit_or_deadline_and_cannot_collide() {
-    let config = limited(|it| it.max_pending_receipts = 0).receipt_timeout(ms(1000));
+    let config = limited(|limits| limits.max_pending_receipts = 0).receipt_timeout(ms(1000));
     let mut app = ClientEnd::connected_with(config, V1_2);
     let request = SendRequest::new("/q").receipt(app.client.next_receipt());
     for id in ["1", "7", "renewal-1"] {

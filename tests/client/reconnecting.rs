@@ -1,16 +1,16 @@
-//! Reconnecting: what the next session keeps of the one before.
+//! What a new session keeps from the previous one.
 
 use crate::prelude::*;
-use crate::states::Scene;
+use crate::states::Fixture;
 
-/// Reconnects, up to the event of CONNECTED.
+/// Reconnects and completes the handshake.
 pub(crate) fn next_session(app: &mut ClientEnd) {
     app.reconnect(config());
     connect(app, V1_2);
     assert_eq!(app.events(), ["CONNECTED 1.2"]);
 }
 
-/// Takes CONNECT from the outbox and hands in the answer.
+/// Takes CONNECT from the outbox and feeds CONNECTED, without polling.
 fn connect(app: &mut ClientEnd, version: Version) {
     assert_eq!(app.written(), ["CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0"]);
     app.feed(format!("CONNECTED\nversion:{version}\n\n\0"));
@@ -46,10 +46,10 @@ fn live_subscriptions_are_resubscribed_before_the_connected_event() {
     );
     assert_eq!(app.client.unconfirmed().count(), 0, "only the session sees their receipts");
     assert_eq!(app.message(message("1", "m")).subscription(), Some(first));
-    let message_of_named = app.message(message("du\\crable", "m"));
-    assert_eq!(message_of_named.subscription(), Some(named));
-    app.client.ack(&message_of_named.token().unwrap()).unwrap();
-    assert_eq!(app.message(message("2", "m")).token(), None, "what had ended is forgotten");
+    let named_message = app.message(message("du\\crable", "m"));
+    assert_eq!(named_message.subscription(), Some(named));
+    app.client.ack(&named_message.token().unwrap()).unwrap();
+    assert_eq!(app.message(message("2", "m")).token(), None, "ended subscriptions are forgotten");
     app.written();
     app.client.unsubscribe(first).unwrap();
     assert_eq!(app.written(), ["UNSUBSCRIBE\nid:1\n\n\0"]);
@@ -91,10 +91,11 @@ fn reconnect_returns_the_unconfirmed_requests() {
     app.client.outbox().next_frame();
     app.client.handle_lost();
     app.events();
-    let said: Vec<_> = app.client.unconfirmed().collect();
+    let reported: Vec<_> = app.client.unconfirmed().collect();
     let unconfirmed = app.reconnect(config());
-    assert_eq!(unconfirmed, said);
-    let sent: Vec<_> = unconfirmed.iter().map(|it| (it.receipt.to_string(), it.sent)).collect();
+    assert_eq!(unconfirmed, reported);
+    let sent: Vec<_> =
+        unconfirmed.iter().map(|request| (request.receipt.to_string(), request.sent)).collect();
     assert_eq!(sent, [("1".to_owned(), Sent::Written), ("2".to_owned(), Sent::NotWritten)]);
     connect(&mut app, V1_2);
     app.events();
@@ -103,27 +104,32 @@ fn reconnect_returns_the_unconfirmed_requests() {
         app.send_with_receipt();
     }
     app.written();
-    assert_eq!(app.receive("RECEIPT\nreceipt-id:2\n\n\0"), ["RECEIPT 2, unknown"], "long gone");
+    assert_eq!(
+        app.receive("RECEIPT\nreceipt-id:2\n\n\0"),
+        ["RECEIPT 2, unknown"],
+        "from the previous session"
+    );
     assert_eq!(app.receive("RECEIPT\nreceipt-id:4\n\n\0"), ["RECEIPT 4"]);
 }
 
-/// Of another client, even if both have done the same, or of an earlier session of this one.
+/// This holds for another client, even one in an identical state, and for an earlier session of the same
+/// client.
 ///
 /// requirements SE-001, SE-002
 #[test]
 fn tokens_of_another_session_are_stale() {
-    let scene = |reconnects: usize| {
+    let fixture = |reconnects: usize| {
         let mut app = ClientEnd::connected(V1_2);
         (0..reconnects).for_each(|_| next_session(&mut app));
-        Scene::new(app)
+        Fixture::new(app)
     };
     for (ours, theirs) in [(0, 0), (1, 1), (0, 1), (2, 0)] {
-        let (mut ours, theirs) = (scene(ours), scene(theirs));
+        let (mut ours, theirs) = (fixture(ours), fixture(theirs));
         assert_ne!(ours.subscription, theirs.subscription);
         assert_eq!(ours.app.client.unsubscribe(theirs.subscription), Err(UsageError::Stale.into()));
         assert_stale(ours, &theirs.token, theirs.transaction, theirs.receipt);
     }
-    let Scene { mut app, subscription, token, transaction, receipt } = scene(0);
+    let Fixture { mut app, subscription, token, transaction, receipt } = fixture(0);
     app.client.unsubscribe(subscription).unwrap();
     let used = app.send_with_receipt();
     next_session(&mut app);
@@ -136,23 +142,23 @@ fn tokens_of_another_session_are_stale() {
         let reserved = UsageError::ReservedNumber("receipt");
         assert_eq!(app.client.send_frame(&frame), Err(reserved.into()));
     }
-    assert_stale(Scene::new(app), &token, transaction, receipt);
+    assert_stale(Fixture::new(app), &token, transaction, receipt);
 }
 
 /// requirement SE-001
 #[test]
 fn tokens_of_a_dropped_client_are_stale() {
     for _ in 0..20 {
-        let Scene { app, subscription, token, transaction, receipt } =
-            Scene::new(ClientEnd::connected(V1_2));
+        let Fixture { app, subscription, token, transaction, receipt } =
+            Fixture::new(ClientEnd::connected(V1_2));
         drop(app);
-        let mut next = Scene::new(ClientEnd::connected(V1_2));
+        let mut next = Fixture::new(ClientEnd::connected(V1_2));
         assert_eq!(next.app.client.unsubscribe(subscription), Err(UsageError::Stale.into()));
         assert_stale(next, &token, transaction, receipt);
     }
 }
 
-fn assert_stale(mut ours: Scene, token: &AckToken, transaction: Transaction, receipt: ReceiptId) {
+fn assert_stale(mut ours: Fixture, token: &AckToken, transaction: Transaction, receipt: ReceiptId) {
     assert!(ours.token != *token && ours.receipt != receipt);
     let (client, stale) = (&mut ours.app.client, Err(RequestError::from(UsageError::Stale)));
     assert_eq!(client.ack(token), stale);
@@ -163,14 +169,14 @@ fn assert_stale(mut ours: Scene, token: &AckToken, transaction: Transaction, rec
     assert_eq!(client.send(&SendRequest::new("/q").receipt(receipt)), stale);
     let refused = client.commit(transaction).unwrap_err();
     assert_eq!(Err(refused.error), stale);
-    assert_eq!(client.abort(refused.value).map_err(|it| it.error), stale);
+    assert_eq!(client.abort(refused.value).map_err(|refused| refused.error), stale);
     assert!(client.outbox().is_empty());
 
     client.ack(AckRequest::new(&ours.token).transaction(&ours.transaction)).unwrap();
     client.send(&SendRequest::new("/q").receipt(ours.receipt)).unwrap();
     client.commit(ours.transaction).unwrap();
     client.unsubscribe(ours.subscription).unwrap();
-    assert_eq!(ours.app.written().len(), 4, "its own are good");
+    assert_eq!(ours.app.written().len(), 4, "its own tokens work");
 }
 
 #[test]
@@ -187,21 +193,21 @@ fn a_subscription_that_cannot_be_resubscribed_ends() {
     assert_eq!(app.client.unsubscribe(plain), Ok(()));
 }
 
-/// Nothing of the old inbox, outbox and deadlines gets into the new session.
+/// The old inbox, outbox and deadlines must not carry over.
 #[test]
 fn a_client_reconnects_in_any_state() {
-    let ways: [fn(&mut ClientEnd); 5] = [
+    let states: [fn(&mut ClientEnd); 5] = [
         |app| _ = app.reconnect(config()),
         |app| _ = app.client.disconnect(app.now),
         |app| _ = app.receive_eof(),
         |app| _ = app.take_bytes(3),
         |app| app.feed("MESSAGE\nsubscr"),
     ];
-    for to_the_state in ways {
+    for enter_state in states {
         let mut app = ClientEnd::connected(V1_2);
         app.subscribe_to("/a", AckMode::Auto);
         app.advance_to(50_000);
-        to_the_state(&mut app);
+        enter_state(&mut app);
         app.reconnect(config());
         assert_eq!(app.deadline(), Some(60_000));
         connect(&mut app, V1_2);
@@ -219,16 +225,16 @@ fn a_refused_reconnect_leaves_the_session_unchanged() {
     let mut refused = |config| app.client.reconnect(config, app.now).err();
     assert_eq!(refused(offering(&[])), Some(UsageError::NoVersion.into()));
     let limit = LimitExceeded { kind: LimitKind::Subscriptions, max: 1 };
-    let limited_to = |most| limited(|it| it.max_subscriptions = most);
+    let limited_to = |max| limited(|limits| limits.max_subscriptions = max);
     assert_eq!(refused(limited_to(1)), Some(RequestError::Full(limit)));
     assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()));
     assert_eq!(app.written().len(), 3);
     assert_eq!(app.receive("RECEIPT\nreceipt-id:1\n\n\0"), ["RECEIPT 1"]);
     let accepted = app.client.reconnect(limited_to(2), app.now);
-    assert_eq!(accepted.err(), None, "as many as there are");
+    assert_eq!(accepted.err(), None, "a limit equal to the count");
 }
 
-/// Otherwise each session would renew it and end with ERROR again.
+/// Otherwise every session would resubscribe and end with the same ERROR.
 ///
 /// requirement SE-004
 #[test]
@@ -248,7 +254,7 @@ fn a_refused_subscription_can_be_dropped_before_resubscription() {
         "SUBSCRIBE\nid:1\ndestination:/good\nreceipt:renewal-1\n\n\0",
         "SUBSCRIBE\nid:2\ndestination:/bad\nreceipt:renewal-2\n\n\0",
     ];
-    assert_eq!(app.written(), again, "as long as nobody drops it");
+    assert_eq!(app.written(), again, "resubscribed until it is dropped");
     assert_eq!(
         app.receive("ERROR\nmessage:access refused\n\n\0"),
         ["CLOSED by ERROR: access refused"]
@@ -259,10 +265,10 @@ fn a_refused_subscription_can_be_dropped_before_resubscription() {
     assert_eq!(app.client.unsubscribe(bad), Err(RequestError::NotConnected), "nothing to drop");
     connect(&mut app, V1_2);
     let connected = app.receive_connected("");
-    assert_eq!(connected.not_renewed(), [], "it is gone, and nothing is said of it");
+    assert_eq!(connected.not_renewed(), [], "a dropped subscription is not reported");
     assert_eq!(app.written(), again[..1]);
     assert_eq!(app.message(message("1", "m")).subscription(), Some(good));
-    assert_eq!(app.message(message("2", "m")).token(), None, "it never was one of this session");
+    assert_eq!(app.message(message("2", "m")).token(), None, "unknown in this session");
     assert_eq!(app.client.unsubscribe(bad), Err(UsageError::UnknownSubscription.into()));
 }
 
@@ -277,10 +283,10 @@ fn unsubscribe_before_connected_queues_nothing() {
     assert_eq!(
         app.client.unsubscribe(request),
         Err(RequestError::NotConnected),
-        "who would answer?"
+        "a receipt needs a broker"
     );
-    let for_the_broker = UnsubscribeRequest::new(subscription).header("durable", "true");
-    assert_eq!(app.client.unsubscribe(for_the_broker), Err(RequestError::NotConnected));
+    let with_header = UnsubscribeRequest::new(subscription).header("durable", "true");
+    assert_eq!(app.client.unsubscribe(with_header), Err(RequestError::NotConnected));
     let owned = UnsubscribeRequest::new(subscription).header("id", "x");
     assert_eq!(app.client.unsubscribe(owned), Err(UsageError::OwnedHeader("id".into()).into()));
     assert_eq!(app.client.unsubscribe(subscription), Ok(()));
@@ -288,9 +294,13 @@ fn unsubscribe_before_connected_queues_nothing() {
     assert_eq!(app.client.unconfirmed().count(), 0);
     app.receive_connected("CONNECTED\nversion:1.2\n\n\0");
     assert_eq!(app.written(), NOTHING);
-    assert_eq!(app.client.send(&SendRequest::new("/q").receipt(receipt)), Ok(()), "still free");
+    assert_eq!(
+        app.client.send(&SendRequest::new("/q").receipt(receipt)),
+        Ok(()),
+        "the receipt is still free"
+    );
     let again = app.client.subscribe(&SubscribeRequest::new("/q").id("named"));
-    assert!(again.is_ok_and(|again| again != subscription), "and so is the id");
+    assert!(again.is_ok_and(|again| again != subscription), "the id is free too");
 }
 
 #[test]
@@ -316,10 +326,10 @@ fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
         app.client.unsubscribe(request.clone().receipt(receipts[1])),
         Err(UsageError::Stale.into())
     );
-    assert_eq!(app.written(), NOTHING, "it is not renewed, and a refused call queues nothing");
-    let namesake = app.subscribe("d", AckMode::Auto);
+    assert_eq!(app.written(), NOTHING, "no resubscription, and a refused call queues nothing");
+    let same_id = app.subscribe("d", AckMode::Auto);
     assert_eq!(app.client.unsubscribe(durable), Err(UsageError::DuplicateSubscription.into()));
-    app.client.unsubscribe(namesake).unwrap();
+    app.client.unsubscribe(same_id).unwrap();
     app.written();
 
     app.client.unsubscribe(request).unwrap();
@@ -334,7 +344,7 @@ fn an_unconfirmed_unsubscribe_can_be_repeated_once_in_a_later_session() {
 
 #[test]
 fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
     let ended = ["/a", "/b", "/c"].map(|destination| {
         let subscription = app.subscribe_to(destination, AckMode::Auto);
         let request = UnsubscribeRequest::new(subscription).receipt(app.client.next_receipt());
@@ -342,7 +352,10 @@ fn only_the_last_unconfirmed_unsubscribes_can_be_repeated() {
         subscription
     });
     next_session(&mut app);
-    assert_eq!(ended.map(|it| app.client.unsubscribe(it).is_ok()), [false, true, true]);
+    assert_eq!(
+        ended.map(|subscription| app.client.unsubscribe(subscription).is_ok()),
+        [false, true, true]
+    );
 }
 
 #[test]

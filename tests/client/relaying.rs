@@ -45,7 +45,7 @@ fn content_length_is_omitted_only_for_text_that_had_none() {
 }
 
 #[test]
-fn explicit_content_length_wins() {
+fn explicit_content_length_overrides_the_relayed_one() {
     for had_length in [false, true] {
         for (body, _) in BODIES {
             let frame = source(body, had_length);

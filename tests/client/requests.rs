@@ -1,7 +1,7 @@
-//! What is written for each request, and what is refused.
+//! The frame that each request writes, and which requests are refused.
 
 use crate::prelude::*;
-use crate::states::Scene;
+use crate::states::Fixture;
 
 /// The commands that `send_frame` takes.
 const REQUESTS: [Command; 8] = {
@@ -86,7 +86,7 @@ fn an_id_is_free_again_when_its_subscription_has_ended() {
     assert_ne!(first, second);
     assert_eq!(app.client.unsubscribe(first), Err(UsageError::UnknownSubscription.into()));
     let plain = app.client.subscribe(&SubscribeRequest::new("/q"));
-    assert!(plain.is_ok(), "a number is chosen that is no explicit id");
+    assert!(plain.is_ok(), "generated ids avoid explicit ones");
     assert_eq!(app.written().last().unwrap(), "SUBSCRIBE\nid:3\ndestination:/q\n\n\0");
 }
 
@@ -102,7 +102,7 @@ fn a_destination_is_needed() {
 }
 
 #[test]
-fn a_header_is_refused_by_the_requests_that_own_it() {
+fn reserved_headers_are_refused_per_command() {
     let all = "CONNECT STOMP SEND SUBSCRIBE UNSUBSCRIBE ACK NACK COMMIT ABORT";
     for (name, owners) in [
         ("receipt", all),
@@ -124,15 +124,15 @@ fn a_header_is_refused_by_the_requests_that_own_it() {
     ] {
         for version in Version::ALL {
             for command in all.split(' ') {
-                let mut scene = Scene::new(ClientEnd::connected(version));
+                let mut fixture = Fixture::new(ClientEnd::connected(version));
                 let mut name = name;
                 if owners.split(' ').any(|owner| owner == command) {
                     let owned = Err(UsageError::OwnedHeader(name.into()).into());
-                    assert_eq!(request(&mut scene, command, name), owned, "{command} {version}");
-                    name = "the refusal has changed nothing";
+                    assert_eq!(request(&mut fixture, command, name), owned, "{command} {version}");
+                    name = "a name that is not reserved";
                 }
-                request(&mut scene, command, name).unwrap();
-                let written = scene.app.written().concat();
+                request(&mut fixture, command, name).unwrap();
+                let written = fixture.app.written().concat();
                 assert!(written.starts_with(command) && written.matches('\0').count() == 1);
                 assert!(written.ends_with(&format!("\n{name}:7\n\n\0")), "{written}");
             }
@@ -140,9 +140,9 @@ fn a_header_is_refused_by_the_requests_that_own_it() {
     }
 }
 
-/// Makes a request with an added header of the value 7.
-fn request(scene: &mut Scene, command: &str, name: &str) -> Result<(), RequestError> {
-    let Scene { app: ClientEnd { client, .. }, subscription, token, .. } = scene;
+/// Makes a request with the extra header `name:7`.
+fn request(fixture: &mut Fixture, command: &str, name: &str) -> Result<(), RequestError> {
+    let Fixture { app: ClientEnd { client, .. }, subscription, token, .. } = fixture;
     let config = config().versions(client.version().unwrap()).header(name, "7");
     match command {
         "CONNECT" => *client = Client::new(config, ms(0))?,
@@ -188,7 +188,7 @@ fn a_header_that_the_version_cannot_carry_is_refused() {
         assert_eq!(refused, Err(unrepresentable(Command::Subscribe)));
         assert_eq!(app.written(), NOTHING);
         assert_eq!(app.client.unconfirmed().count(), 0, "the receipt is still free");
-        assert!(app.client.subscribe(&subscribe).is_ok(), "and so is the id");
+        assert!(app.client.subscribe(&subscribe).is_ok(), "the id is free too");
     }
 }
 
@@ -226,20 +226,21 @@ fn raw_frame_cannot_use_reserved_numeric_ids() {
     for command in [Command::Ack, Command::Nack] {
         let frame = Frame::builder(command).header("subscription", "7").header("id", "7");
         let sent = app.client.send_frame(&frame.build());
-        assert_eq!(sent, Ok(()), "{command} says what the broker wrote");
+        assert_eq!(sent, Ok(()), "{command} echoes the broker's ids");
     }
     app.written();
     app.subscribe("named", AckMode::Auto);
-    let mut raw = |it| app.client.send_frame(&Frame::builder(it).header("id", "named").build());
+    let mut raw =
+        |command| app.client.send_frame(&Frame::builder(command).header("id", "named").build());
     assert_eq!(raw(Command::Subscribe), Err(UsageError::DuplicateSubscription.into()));
     assert_eq!(raw(Command::Unsubscribe), Ok(()));
     assert_eq!(app.written(), ["UNSUBSCRIBE\nid:named\n\n\0"]);
 }
 
 #[test]
-fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
+fn raw_frame_with_a_wrong_command_or_body_is_refused() {
     let mut app = ClientEnd::connected(V1_2);
-    for command in Command::ALL.into_iter().filter(|it| !REQUESTS.contains(it)) {
+    for command in Command::ALL.into_iter().filter(|command| !REQUESTS.contains(command)) {
         let frame = Frame::builder(command).build();
         assert_eq!(app.client.send_frame(&frame), Err(UsageError::WrongCommand(command).into()));
     }
@@ -254,7 +255,7 @@ fn a_raw_frame_of_a_wrong_command_or_body_is_refused() {
 
 #[test]
 fn full_outbox_allows_only_commit_abort_and_disconnect() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
     let subscription = app.subscribe("0", AckMode::Client);
     let token = app.token(message("0", "m"));
     let (first, second) = (app.client.begin().unwrap(), app.client.begin().unwrap());
@@ -285,17 +286,17 @@ fn full_outbox_allows_only_commit_abort_and_disconnect() {
     assert_eq!(app.client.disconnect(app.now), Ok(()));
 }
 
-/// If the broker reads only while the client reads, each would wait for the other without end.
+/// Otherwise the client would deadlock with a broker that stops reading while its own writes block.
 #[test]
 fn frames_are_read_when_the_outbox_is_full() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
     app.client.send(&SendRequest::new("/q").body("x".repeat(100))).unwrap();
     assert_eq!(app.receive(message("0", "m")), ["MESSAGE m"]);
 }
 
 #[test]
 fn subscriptions_above_the_limit_are_refused() {
-    let mut app = ClientEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+    let mut app = ClientEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
     let first = app.subscribe("a", AckMode::Auto);
     app.subscribe("b", AckMode::Auto);
     let limit = RequestError::Full(LimitExceeded { kind: LimitKind::Subscriptions, max: 2 });
@@ -305,7 +306,7 @@ fn subscriptions_above_the_limit_are_refused() {
 }
 
 #[test]
-fn a_header_that_is_set_replaces_all_relayed_and_added_ones_of_its_name() {
+fn set_header_replaces_relayed_and_added_headers_of_that_name() {
     let frame = Frame::builder(Command::Send).header("destination", "/q").header("a", "old");
     let frame = frame.header("b", "old").header("a", "older").build();
     let mut app = ClientEnd::connected(V1_2);

@@ -1,4 +1,4 @@
-//! The table of client states: every frame, call, end and deadline in every state.
+//! The client's state table: every frame, call, connection loss and deadline in every state.
 
 use crate::prelude::*;
 
@@ -14,7 +14,7 @@ const STATES: [State; 4] =
     [State::Connecting, State::Connected, State::Disconnecting, State::Closed];
 
 /// A session with a subscription, a message to acknowledge, a transaction and a receipt to use.
-pub(crate) struct Scene {
+pub(crate) struct Fixture {
     pub(crate) app: ClientEnd,
     pub(crate) subscription: SubscriptionHandle,
     pub(crate) token: AckToken,
@@ -22,7 +22,7 @@ pub(crate) struct Scene {
     pub(crate) receipt: ReceiptId,
 }
 
-impl Scene {
+impl Fixture {
     pub(crate) fn new(mut app: ClientEnd) -> Self {
         let subscription = app.subscribe("0", AckMode::Client);
         let token = app.token(message("0", "m"));
@@ -33,19 +33,20 @@ impl Scene {
 }
 
 impl State {
-    /// From `Connected` on receipt 1 is pending. DISCONNECT asks for receipt 2.
-    fn scene(self) -> Scene {
-        let mut it = Scene::new(ClientEnd::connected(V1_2));
-        it.app.client.send(&SendRequest::new("/q").receipt(it.receipt)).unwrap();
-        it.app.written();
+    /// Builds a session in this state. Except in `Connecting`, receipt 1 is pending. DISCONNECT asks for
+    /// receipt 2.
+    fn fixture(self) -> Fixture {
+        let mut fixture = Fixture::new(ClientEnd::connected(V1_2));
+        fixture.app.client.send(&SendRequest::new("/q").receipt(fixture.receipt)).unwrap();
+        fixture.app.written();
         match self {
             // The tokens are of another session, but they are not checked in this state.
-            Self::Connecting => it.app = ClientEnd::new(config()),
+            Self::Connecting => fixture.app = ClientEnd::new(config()),
             Self::Connected => {}
-            Self::Disconnecting => assert_eq!(it.app.disconnect(), "2"),
-            Self::Closed => _ = it.app.close_reason("ERROR\nmessage:x\n\n\0"),
+            Self::Disconnecting => assert_eq!(fixture.app.disconnect(), "2"),
+            Self::Closed => _ = fixture.app.close_reason("ERROR\nmessage:x\n\n\0"),
         }
-        it
+        fixture
     }
 }
 
@@ -61,33 +62,37 @@ fn each_frame_has_its_event_in_each_state() {
         (Command::Receipt, "receipt-id:2", ["!", "RECEIPT 2, unknown", "CLOSED Disconnected"]),
         (Command::Error, "message:x", ["CLOSED by ERROR: x"; 3]),
     ];
-    let of_clients = Command::ALL.into_iter().filter(|it| it.sender() == Role::Client);
-    cases.extend(of_clients.map(|command| (command, "id:0", ["!"; 3])));
+    let client_commands =
+        Command::ALL.into_iter().filter(|command| command.sender() == Role::Client);
+    cases.extend(client_commands.map(|command| (command, "id:0", ["!"; 3])));
     for (command, lines, events) in cases {
         let frame = format!("{command}\n{lines}\ndestination:/q\n\n\0");
         for (state, event) in STATES.into_iter().zip(events) {
             let unexpected = format!("CLOSED Protocol(UnexpectedFrame({command:?}))");
             let event = if event == "!" { &unexpected } else { event };
-            assert_eq!(state.scene().app.receive(&frame), [event], "{state:?}");
+            assert_eq!(state.fixture().app.receive(&frame), [event], "{state:?}");
         }
-        assert_eq!(State::Closed.scene().app.receive(frame + "BOGUS\n"), NOTHING);
+        assert_eq!(State::Closed.fixture().app.receive(frame + "BOGUS\n"), NOTHING);
     }
     for state in &STATES[..3] {
-        assert_eq!(state.scene().app.decode_error("BOGUS\n\n\0"), DecodeErrorKind::UnknownCommand);
+        assert_eq!(
+            state.fixture().app.decode_error("BOGUS\n\n\0"),
+            DecodeErrorKind::UnknownCommand
+        );
     }
 }
 
 #[test]
-fn the_end_of_the_transport_ends_every_state() {
-    for (state, by_eof, by_loss) in [
+fn eof_and_connection_loss_close_every_state() {
+    for (state, after_eof, after_loss) in [
         (State::Connecting, "CLOSED Eof", "CLOSED Lost"),
         (State::Connected, "CLOSED Eof", "CLOSED Lost"),
         (State::Disconnecting, "CLOSED Disconnected", "CLOSED Lost"),
         (State::Closed, "", ""),
     ] {
-        let [mut ended, mut lost] = [state.scene().app, state.scene().app];
+        let [mut ended, mut lost] = [state.fixture().app, state.fixture().app];
         lost.client.handle_lost();
-        assert_eq!([ended.receive_eof().concat(), lost.events().concat()], [by_eof, by_loss]);
+        assert_eq!([ended.receive_eof().concat(), lost.events().concat()], [after_eof, after_loss]);
         assert!(ended.is_finished() && lost.is_finished() && !lost.has_closed_write());
     }
 }
@@ -95,20 +100,20 @@ fn the_end_of_the_transport_ends_every_state() {
 #[test]
 fn frames_before_eof_are_delivered_and_half_a_frame_fails() {
     for state in [State::Connected, State::Disconnecting] {
-        let mut app = state.scene().app;
+        let mut app = state.fixture().app;
         app.feed(message("0", "1") + "MESSA");
-        let told = app.receive_eof();
-        assert_eq!(told.len(), 2);
-        assert_eq!(told[0], "MESSAGE 1");
-        assert!(told[1].contains("{ kind: Truncated, "));
+        let events = app.receive_eof();
+        assert_eq!(events.len(), 2);
+        assert_eq!(events[0], "MESSAGE 1");
+        assert!(events[1].contains("{ kind: Truncated, "));
     }
 }
 
 #[test]
 fn each_state_has_its_deadline() {
     for state in STATES {
-        let mut app = state.scene().app;
-        let (deadline, told): (Option<u64>, &[&str]) = match state {
+        let mut app = state.fixture().app;
+        let (deadline, events): (Option<u64>, &[&str]) = match state {
             State::Connecting => (Some(10_000), &["CLOSED TimedOut"]),
             // There are no heart-beats.
             State::Connected => (None, &[]),
@@ -119,7 +124,7 @@ fn each_state_has_its_deadline() {
         assert_eq!(app.deadline(), deadline.map(u128::from), "{state:?}");
         assert_eq!(app.events_at(deadline.map_or(0, |deadline| deadline - 1)), NOTHING);
         assert!(!app.is_finished());
-        assert_eq!(app.events_at(deadline.unwrap_or(20_000)), told, "{state:?}");
+        assert_eq!(app.events_at(deadline.unwrap_or(20_000)), events, "{state:?}");
         assert_eq!(app.is_finished(), state == State::Closed);
     }
 }
@@ -133,7 +138,7 @@ fn requests_are_accepted_only_when_connected() {
         (State::Disconnecting, Some(RequestError::NotConnected), ""),
         (State::Closed, Some(RequestError::Ended), ""),
     ] {
-        let Scene { mut app, subscription, token, transaction, .. } = state.scene();
+        let Fixture { mut app, subscription, token, transaction, .. } = state.fixture();
         let client = &mut app.client;
         assert_eq!(client.send(&SendRequest::new("/q")).err(), error);
         assert_eq!(client.subscribe(&SubscribeRequest::new("/q")).err(), error);
@@ -142,12 +147,14 @@ fn requests_are_accepted_only_when_connected() {
         assert_eq!(client.nack(&token).err(), error);
         let (begun, committed) = (client.begin(), client.commit(transaction));
         assert_eq!(begun.as_ref().err(), error.as_ref());
-        assert_eq!(committed.as_ref().err().map(|it| &it.error), error.as_ref());
+        assert_eq!(committed.as_ref().err().map(|refused| &refused.error), error.as_ref());
         let open = begun.unwrap_or_else(|_| committed.unwrap_err().value);
-        assert_eq!(client.abort(open).err().map(|it| it.error), error);
+        assert_eq!(client.abort(open).err().map(|refused| refused.error), error);
         assert_eq!(client.send_frame(&Frame::builder(Command::Send).build()).err(), error);
         assert_eq!(client.disconnect(app.now).err(), error);
         let frames = app.written();
-        assert!(frames.iter().filter_map(|it| it.lines().next()).eq(written.split_whitespace()));
+        assert!(
+            frames.iter().filter_map(|frame| frame.lines().next()).eq(written.split_whitespace())
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Transactions: they begin, are used, and end once.
+//! BEGIN, COMMIT and ABORT, and the generated transaction ids.
 
 use crate::prelude::*;
 
@@ -33,22 +33,22 @@ fn each_transaction_gets_a_new_number() {
 fn failed_commit_or_abort_returns_the_transaction() {
     let mut app = ClientEnd::connected(V1_2);
     let transaction = app.client.begin().unwrap();
-    let drawn = app.send_with_receipt();
+    let pending = app.send_with_receipt();
     app.written();
     let Refused { error, value: token, .. } =
-        app.client.commit(EndTransaction::new(transaction).receipt(drawn)).unwrap_err();
+        app.client.commit(EndTransaction::new(transaction).receipt(pending)).unwrap_err();
     assert_eq!(error, UsageError::DuplicateReceipt.into());
     let Refused { error, value: token, .. } =
-        app.client.abort(EndTransaction::new(token).receipt(drawn)).unwrap_err();
+        app.client.abort(EndTransaction::new(token).receipt(pending)).unwrap_err();
     assert_eq!(error, UsageError::DuplicateReceipt.into());
     assert_eq!(app.written(), NOTHING);
     app.receive(receipt("1"));
-    app.client.abort(EndTransaction::new(token).receipt(drawn)).unwrap();
+    app.client.abort(EndTransaction::new(token).receipt(pending)).unwrap();
     assert_eq!(app.written(), ["ABORT\ntransaction:1\nreceipt:1\n\n\0"]);
 }
 
 #[test]
-fn a_transaction_that_is_refused_takes_no_number() {
+fn refused_begin_does_not_use_up_an_id() {
     let mut app = ClientEnd::new(config());
     assert_eq!(app.client.begin(), Err(RequestError::NotConnected));
     app.receive("CONNECTED\nversion:1.2\n\n\0");

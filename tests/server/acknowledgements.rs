@@ -1,10 +1,9 @@
-//! ACK and NACK: what each names and settles, in every version, mode and after the end of a
-//! subscription.
+//! Which deliveries an ACK or NACK identifies and settles, in each version and mode.
 
 use crate::prelude::*;
 
-/// Two subscriptions, each with a delivery under the message-id `m`.
-fn namesakes(version: Version) -> (ServerEnd, [Message; 2]) {
+/// Two subscriptions, each with a delivery whose `message-id` is `m`.
+fn with_duplicate_message_id(version: Version) -> (ServerEnd, [Message; 2]) {
     let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"; 2]);
     let messages =
         [broker.send(0, &with_message_id("m"), 1), broker.send(1, &with_message_id("m"), 2)];
@@ -13,11 +12,12 @@ fn namesakes(version: Version) -> (ServerEnd, [Message; 2]) {
 
 /// requirements A-001 to A-003, SU-011, SU-012, NK-003
 #[test]
-fn an_ack_in_client_mode_covers_what_was_delivered_before_in_its_subscription() {
+fn client_mode_ack_covers_earlier_deliveries_of_its_subscription() {
     for command in ["ACK", "NACK"] {
         for version in Version::ALL {
             let mut broker = ServerEnd::subscribed(LENIENT, version, &["client"; 2]);
-            let messages = [(0, 1), (1, 2), (0, 3), (0, 4)].map(|(of, it)| broker.deliver(of, it));
+            let messages = [(0, 1), (1, 2), (0, 3), (0, 4)]
+                .map(|(subscription, value)| broker.deliver(subscription, value));
             for (index, settled, left) in [(2, "#0 [1, 3]", 2), (3, "#0 [4]", 1), (1, "#1 [2]", 0)]
             {
                 let frame = messages[index].settle(command, "receipt:r\n");
@@ -56,8 +56,8 @@ fn nack_covers_earlier_unacknowledged_messages() {
     assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"), "requirement A-014");
 }
 
-/// The case: 1.1 needs subscription too; `Net::Stomp` leaves it out, see the dialects
-/// The case: server reads or writes the wrong header
+/// Known pitfall: 1.1 also needs `subscription`, which `Net::Stomp` omits (see `dialects.rs`).
+/// Known pitfall: the server reads or writes another version's id header.
 /// requirements A-001 to A-003
 #[test]
 fn each_version_requires_its_own_headers() {
@@ -85,7 +85,7 @@ fn each_version_requires_its_own_headers() {
 fn an_id_that_was_never_issued_is_an_error_in_every_dialect() {
     for dialect in PRESETS {
         for version in Version::ALL {
-            // Also the id of the subscription, and what only looks like the ids of the delivery.
+            // These include the subscription's id, and near misses of the delivery's ids.
             for id in ["nope", "", "0", "01-0", "a01-0", "a1-00", "a001-000"] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 broker.deliver(0, 1);
@@ -97,7 +97,7 @@ fn an_id_that_was_never_issued_is_an_error_in_every_dialect() {
 
 /// requirement A-010
 #[test]
-fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
+fn delivery_in_auto_mode_cannot_be_acknowledged() {
     for dialect in PRESETS {
         for (version, lines) in [
             (V1_0, "message-id:1\n"),
@@ -107,7 +107,7 @@ fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
         ] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["auto"]);
             let message = broker.deliver(0, 1);
-            // What it is acknowledged by, where the dialect has one, is none of these.
+            // If the dialect writes an `ack` header in `auto` mode, it matches none of these ids.
             let ack = (dialect == KUBEMQ && version == V1_2).then_some("c1");
             assert_eq!((message.header("message-id"), message.header("ack")), (Some("1"), ack));
             broker.refuses_ack(format!("ACK\n{lines}\n\0"));
@@ -120,19 +120,23 @@ fn what_was_delivered_in_auto_mode_cannot_be_acknowledged() {
 fn ack_in_auto_mode_is_ignored_if_the_dialect_writes_ack_ids() {
     let uuid = "0e1f8a7e-6d4c-4b43-9d6f-5a2f0e3b7c11";
     for chosen in [None, Some(uuid)] {
-        // Not even where an ACK of a settled delivery is an error.
+        // KubeMQ's dialect ignores it, although it rejects an ACK of a settled delivery.
         let mut broker = ServerEnd::subscribed(KUBEMQ, V1_2, &["auto", "client-individual"]);
         let message = broker.send(0, &plain().with(chosen, Delivery::with_ack_id), 1);
         let ack = message.header("ack").unwrap().to_owned();
         assert_eq!(ack, chosen.unwrap_or("c1"));
-        let open = broker.deliver(1, 2);
+        let unacked = broker.deliver(1, 2);
         broker.feed(format!("ACK\nid:{ack}\nreceipt:a\n\n\0NACK\nid:{ack}\nreceipt:n\n\n\0"));
         broker.feed(format!("BEGIN\ntransaction:t\n\n\0ACK\nid:{ack}\ntransaction:t\n\n\0"));
-        assert!(broker.events().is_empty(), "nothing was open");
+        assert!(broker.events().is_empty(), "nothing needed an acknowledgement");
         assert_eq!(broker.written(), [receipt("a"), receipt("n")]);
-        assert_eq!(broker.receive(open.ack()), ["ACK #1 [2]"]);
+        assert_eq!(broker.receive(unacked.ack()), ["ACK #1 [2]"]);
         broker.feed("ACK\nid:c9\n\n\0");
-        assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"], "never written");
+        assert_eq!(
+            broker.events(),
+            ["CLOSED Protocol(UnknownDelivery) []"],
+            "this id was never sent"
+        );
     }
 }
 
@@ -143,17 +147,17 @@ fn ack_id_in_auto_mode_never_matches_an_unacknowledged_message() {
     broker.send(1, &chosen("t"), 1);
     let refusal = broker.cannot_deliver(0, &chosen("t"));
     assert_eq!(refusal, UsageError::DuplicateAckId.into());
-    // Of the form of ours.
+    // A chosen id that looks like the next generated one.
     broker.send(1, &chosen("c3"), 3);
-    let ours = broker.deliver(0, 4);
-    assert_eq!(ours.header("ack"), Some("c4"));
+    let generated = broker.deliver(0, 4);
+    assert_eq!(generated.header("ack"), Some("c4"));
     assert_eq!(broker.receive("ACK\nid:c3\n\n\0"), ["ACK #1 [1, 3]"]);
 }
 
 /// requirement M-003: unique within a subscription, not within the connection
 #[test]
 fn subscription_header_disambiguates_a_message_id_on_1_1() {
-    let (mut broker, [first, second]) = namesakes(V1_1);
+    let (mut broker, [first, second]) = with_duplicate_message_id(V1_1);
     assert_eq!(broker.receive(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
 }
 
@@ -166,25 +170,25 @@ fn ack_on_1_0_settles_the_oldest_matching_delivery() {
     broker.send(1, &with_message_id("7"), 1);
     broker.send(0, &with_message_id("7"), 2);
     let ack = "ACK\nmessage-id:7\nsubscription:a\n\n\0";
-    assert_eq!(broker.receive(ack), ["ACK #1 [1]"], "whatever subscription is named");
+    assert_eq!(broker.receive(ack), ["ACK #1 [1]"], "`subscription` is ignored on 1.0");
     assert_eq!(broker.receive(ack), ["ACK #0 [2]"]);
     assert_eq!(broker.receive(ack), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
-/// The case: the 1.2 ACK id comes from MESSAGE.ack, not message-id
+/// Known pitfall: on 1.2, an ACK's `id` is the MESSAGE's `ack` header, not its `message-id`.
 /// requirement A-013
 #[test]
 fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
     let mut broker = ServerEnd::subscribed(SPEC, V1_2, &["client-individual"]);
-    let ours = broker.deliver(0, 1);
-    assert_ne!(ours.header("ack"), ours.header("message-id"));
+    let generated = broker.deliver(0, 1);
+    assert_ne!(generated.header("ack"), generated.header("message-id"));
     let uuid = "3f2c:8\\";
     let delivery = with_message_id("ID:A").with_ack_id(uuid);
-    let theirs = broker.send(0, &delivery, 2);
-    assert_eq!(theirs.header("message-id"), Some("ID\\cA"));
-    assert_eq!(theirs.header("ack"), Some("3f2c\\c8\\\\"));
-    broker.feed(theirs.ack());
-    assert_eq!(broker.receive(ours.ack()), ["ACK #0 [2]", "ACK #0 [1]"]);
+    let chosen = broker.send(0, &delivery, 2);
+    assert_eq!(chosen.header("message-id"), Some("ID\\cA"));
+    assert_eq!(chosen.header("ack"), Some("3f2c\\c8\\\\"));
+    broker.feed(chosen.ack());
+    assert_eq!(broker.receive(generated.ack()), ["ACK #0 [2]", "ACK #0 [1]"]);
     let third = broker.deliver(0, 3);
     let message_id = third.header("message-id").unwrap();
     broker.feed(format!("ACK\nid:{message_id}\n\n\0"));
@@ -192,7 +196,7 @@ fn on_1_2_the_ack_header_is_opaque_and_never_a_message_id() {
 }
 
 #[test]
-fn a_peer_that_leaves_a_colon_unescaped_names_the_same_delivery() {
+fn ack_matches_with_or_without_an_escaped_colon() {
     let mut broker = ServerEnd::connected(V1_1);
     broker.subscribe("a:b", "client-individual");
     broker.send(0, &with_message_id("ID:1"), 1);
@@ -214,27 +218,27 @@ fn chosen_ids_must_be_unique_while_unacknowledged() {
     assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
     broker.send(0, &acked_by("t"), 5);
     assert_eq!(broker.receive("ACK\nid:t\n\n\0ACK\nid:u\n\n\0"), ["ACK #0 [5]", "ACK #1 [4]"]);
-    let like_ours = with_message_id(broker.deliver(0, 6).header("message-id").unwrap());
-    assert_eq!(broker.cannot_deliver(0, &like_ours), UsageError::DuplicateMessageId.into());
-    broker.send(1, &like_ours, 7);
+    let like_generated = with_message_id(broker.deliver(0, 6).header("message-id").unwrap());
+    assert_eq!(broker.cannot_deliver(0, &like_generated), UsageError::DuplicateMessageId.into());
+    broker.send(1, &like_generated, 7);
 }
 
 #[test]
 fn generated_ids_avoid_chosen_ids() {
     for version in [V1_1, V1_2] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &["client-individual"]);
-        // What another session of ours would call its third delivery, passed on by a bridge.
+        // A bridge could relay these ids, which another session generated for its third delivery.
         let chosen = with_message_id("3-2").with_ack_id("a3-2");
         let chosen = broker.send(0, &chosen, 1);
-        let ours: Vec<_> = (2..=4).map(|value| broker.deliver(0, value)).collect();
-        for message in &ours {
+        let generated: Vec<_> = (2..=4).map(|value| broker.deliver(0, value)).collect();
+        for message in &generated {
             assert_ne!(message.header("message-id"), chosen.header("message-id"));
             assert!(
                 message.header("ack").is_none() || message.header("ack") != chosen.header("ack")
             );
         }
         assert_eq!(broker.receive(chosen.ack()), ["ACK #0 [1]"], "{version}");
-        for (message, value) in ours.iter().zip(2..) {
+        for (message, value) in generated.iter().zip(2..) {
             assert_eq!(broker.receive(message.ack()), [format!("ACK #0 [{value}]")], "{version}");
         }
     }
@@ -245,27 +249,27 @@ fn tags_are_skipped_only_when_an_id_is_generated() {
     let both = with_message_id("m").with_ack_id("t");
     let cases =
         [(0, both, "2"), (0, with_message_id("m"), "3"), (0, plain(), "3"), (1, plain(), "2")];
-    for (of, delivery, tag) in cases {
+    for (subscription, delivery, tag) in cases {
         let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual", "auto"]);
         broker.send(0, &with_message_id("2-1").with_ack_id("a2-1"), 1);
-        assert_eq!(broker.try_deliver(of, &delivery, 2).unwrap().tag.to_string(), tag);
+        assert_eq!(broker.try_deliver(subscription, &delivery, 2).unwrap().tag.to_string(), tag);
         assert_eq!(broker.receive("ACK\nid:a2-1\n\n\0"), ["ACK #0 [1]"]);
     }
 }
 
-/// Of two deliveries of one name an ACK means the one that no transaction settles.
+/// If two deliveries share an id, an ACK settles the one that no transaction holds.
 /// requirement A-009
 #[test]
 fn ack_skips_messages_held_by_a_transaction() {
     for (held, other) in [(0, "ACK #1 [2]"), (1, "ACK #0 [1]")] {
         let receive = |ack: &str| {
-            let (mut broker, messages) = namesakes(V1_1);
+            let (mut broker, messages) = with_duplicate_message_id(V1_1);
             broker.feed("BEGIN\ntransaction:t\n\n\0");
             broker.receive(messages[held].settle("ACK", "transaction:t\n") + ack)
         };
         assert_eq!(receive("ACK\nmessage-id:m\n\n\0"), [other]);
-        let of_held = format!("ACK\nsubscription:{held}\nmessage-id:m\n\n\0");
-        assert_eq!(receive(&of_held), ["CLOSED Protocol(UnknownDelivery) [1, 2]"]);
+        let ack_of_held = format!("ACK\nsubscription:{held}\nmessage-id:m\n\n\0");
+        assert_eq!(receive(&ack_of_held), ["CLOSED Protocol(UnknownDelivery) [1, 2]"]);
     }
 }
 
@@ -278,13 +282,17 @@ fn id_that_resembles_a_generated_one_does_not_match_it() {
 }
 
 #[test]
-fn an_ack_id_counts_only_where_it_is_written() {
+fn ack_id_is_ignored_if_the_message_has_no_ack_header() {
     for (version, mode) in [(V1_0, "client"), (V1_1, "client"), (V1_2, "auto")] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &[mode]);
         let delivery = Delivery::builder("/q").ack_id("t").body("x").build();
         for value in 1..=2 {
             let message = broker.send(0, &delivery, value);
-            assert_eq!(message.header("ack"), None, "{version}: nothing to be in use");
+            assert_eq!(
+                message.header("ack"),
+                None,
+                "{version}: an id that is not sent cannot collide"
+            );
         }
     }
 }
@@ -296,11 +304,15 @@ fn message_id_alone_must_be_unambiguous() {
         (V1_1, "ACK\nsubscription:none\nmessage-id:m\nreceipt:r\n\n\0", "WrongSubscription(Ack)"),
         (V1_2, "ACK\nid:m\nreceipt:r\n\n\0", "AckByMessageId(Ack)"),
     ] {
-        namesakes(version).0.refuses(ack, error, "unknown ack id");
+        with_duplicate_message_id(version).0.refuses(ack, error, "unknown ack id");
 
-        let (mut broker, [first, _]) = namesakes(version);
+        let (mut broker, [first, _]) = with_duplicate_message_id(version);
         assert_eq!(broker.receive(first.ack() + ack), ["ACK #0 [1]", "ACK #1 [2]"]);
-        assert_eq!((broker.receive(ack), broker.written()), (vec![], vec![receipt("r")]), "late");
+        assert_eq!(
+            (broker.receive(ack), broker.written()),
+            (vec![], vec![receipt("r")]),
+            "a repeated ACK is ignored"
+        );
         broker.refuses_ack(ack.replace("id:m", "id:never"));
     }
 }

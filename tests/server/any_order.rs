@@ -1,4 +1,5 @@
-//! Any calls in any order: no panic, no value lost or given twice, no byte that is not STOMP.
+//! Random sequences of calls and input must not panic, lose or repeat a delivery's value, or write
+//! invalid STOMP.
 
 use proptest::prelude::*;
 use stomp_proto::codec::{Decoder, DecoderConfig, Item};
@@ -15,11 +16,11 @@ const STEPS: &[(usize, &[&str])] = &[
     (2, &["DISCONNECT", "\n", "\r\n", "SEND\ndest", "fail", "eof", "lost"]),
 ];
 
-/// A session with all that can be said about it from outside.
+/// A session, its application, and the frames that it has written.
 struct Observer {
     end: ServerEnd,
     app: BrokerApp,
-    wire: Decoder,
+    decoder: Decoder,
     written: Vec<Frame>,
 }
 
@@ -40,14 +41,14 @@ impl Observer {
             "SEND" | "DISCONNECT" => end.feed(frame(&format!("destination:/q\n{inside}"))),
             "BEGIN" | "COMMIT" | "ABORT" => end.feed(frame(&transaction)),
             "ACK" | "NACK" => {
-                let messages = written.iter().filter(|it| it.command() == Command::Message);
+                let messages = written.iter().filter(|frame| frame.command() == Command::Message);
                 let Some(message) = messages.cycle().nth(number % 20) else { return };
-                let [ack, id, of] = ["ack", "message-id", "subscription"]
+                let [ack, id, subscription] = ["ack", "message-id", "subscription"]
                     .map(|name| message.header(name).unwrap_or_default());
                 let lines = match end.server.version() {
                     Some(V1_2) if ack.is_empty() => return,
                     Some(V1_2) => format!("id:{ack}\n"),
-                    _ => format!("message-id:{id}\nsubscription:{of}\n"),
+                    _ => format!("message-id:{id}\nsubscription:{subscription}\n"),
                 };
                 end.feed(frame(&(lines + inside)));
             }
@@ -55,28 +56,28 @@ impl Observer {
                 if let Some(event) = end.event() {
                     app.process(&mut end.server, event);
                 } else {
-                    let is_owed = matches!(app.pending.front(), Some(Pending::Connect(_)));
-                    assert!(end.driver().can_wait() || is_owed, "{:?}", end.server);
+                    let awaits_accept = matches!(app.pending.front(), Some(Pending::Connect(_)));
+                    assert!(end.driver().can_wait() || awaits_accept, "{:?}", end.server);
                 }
             }
             "confirm" if app.pending.is_empty() => {}
             "confirm" => _ = app.try_confirm(&mut end.server, number % app.pending.len()),
             "fail" => app.fail(&mut end.server, &ErrorResponse::new("a:b\nc")),
             "deliver" => {
-                // Ids of the kind that the session makes itself.
+                // Choose ids that look like generated ones.
                 let id = (number < 2000).then(|| format!("{}-{}", number / 16 % 8, number / 4 % 4));
                 let delivery = Delivery::builder("/q")
                     .header("k", "a\rb:c")
-                    .with(id, |it, id| it.message_id(&id).ack_id(&format!("a{id}")))
+                    .with(id, |builder, id| builder.message_id(&id).ack_id(&format!("a{id}")))
                     .body("x".repeat(if number % 11 == 0 { 3000 } else { 0 }));
                 _ = subscriber
-                    .map(|to| app.deliver(&mut end.server, to, &delivery.build(), serial));
+                    .map(|index| app.deliver(&mut end.server, index, &delivery.build(), serial));
             }
-            "release" => _ = subscriber.map(|of| app.release(&mut end.server, of)),
+            "release" => _ = subscriber.map(|index| app.release(&mut end.server, index)),
             "drain" => self.drain(number),
             "wait" => {
                 end.now += ms(number as u64 % 900);
-                // A deadline that has come may be named once, for the application to poll.
+                // An expired deadline may be returned once, to make the application poll.
                 _ = end.io();
                 assert!(end.driver().deadline().is_none_or(|next| next > end.now));
             }
@@ -88,8 +89,8 @@ impl Observer {
     }
 
     fn drain(&mut self, count: usize) {
-        self.wire.push(self.end.take_bytes(count).as_bytes());
-        while let Some(item) = self.wire.next_item().expect("what a server writes is STOMP") {
+        self.decoder.push(self.end.take_bytes(count).as_bytes());
+        while let Some(item) = self.decoder.next_item().expect("the output is valid STOMP") {
             let last = self.written.last().map(Frame::command);
             let Item::Frame(frame) = item else {
                 assert!(last.is_some(), "a beat before CONNECTED");
@@ -97,14 +98,17 @@ impl Observer {
             };
             match (last, frame.command()) {
                 (None, Command::Connected) => {
-                    self.wire.set_version(self.end.server.version().unwrap());
+                    self.decoder.set_version(self.end.server.version().unwrap());
                 }
                 (Some(Command::Error), _) => panic!("{frame:?} after ERROR"),
                 (_, Command::Error) | (Some(_), Command::Message | Command::Receipt) => {}
                 _ => panic!("{frame:?} after {last:?}"),
             }
             let id = frame.header("receipt-id");
-            assert!(id.is_none() || self.written.iter().all(|it| it.header("receipt-id") != id));
+            assert!(
+                id.is_none()
+                    || self.written.iter().all(|earlier| earlier.header("receipt-id") != id)
+            );
             self.written.push(frame);
         }
     }
@@ -120,26 +124,29 @@ proptest! {
         opens in prop::bool::weighted(0.95),
         steps in prop::collection::vec((prop::sample::select(weighted(STEPS)), 0..4000usize), 1..80),
     ) {
-        let config = limited(|it| {
-            (it.max_outbox_len, it.max_unacknowledged) = (4000, 6);
-            (it.max_subscriptions, it.max_transaction_frames) = (4, 4);
+        let config = limited(|limits| {
+            limits.max_outbox_len = 4000;
+            limits.max_unacknowledged = 6;
+            limits.max_subscriptions = 4;
+            limits.max_transaction_frames = 4;
         });
         let mut end = ServerEnd::new(config.dialect(dialect));
         if opens {
             end.feed(format!("STOMP\naccept-version:{version}\nhost:h\nheart-beat:1000,1000\n\n\0"));
         }
         let app = BrokerApp::new(ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
-        let wire = Decoder::new(DecoderConfig::default());
-        let mut it = Observer { end, app, wire, written: Vec::new() };
-        it.app.relays = false;
+        let decoder = Decoder::new(DecoderConfig::default());
+        let mut observer = Observer { end, app, decoder, written: Vec::new() };
+        observer.app.relays = false;
         let (start, end) = ([("poll", 0), ("confirm", 0)], [("drain", usize::MAX), ("lost", 0)]);
         for (step, serial) in [&start, &*steps, &end].concat().into_iter().zip(1..) {
-            it.step(step, serial);
+            observer.step(step, serial);
         }
         // Whatever happened, the session ends when its transport does.
-        while let Some(event) = it.end.event() {
-            it.app.process(&mut it.end.server, event);
+        while let Some(event) = observer.end.event() {
+            observer.app.process(&mut observer.end.server, event);
         }
-        assert!(it.app.closed.is_some() && it.end.is_finished() && it.end.written().is_empty());
+        assert!(observer.app.closed.is_some());
+        assert!(observer.end.is_finished() && observer.end.written().is_empty());
     }
 }

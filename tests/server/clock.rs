@@ -1,4 +1,4 @@
-//! A clock at its end: deadlines behind it are never reached, and nothing overflows.
+//! A clock near its largest value: later deadlines are never reached, and nothing overflows.
 
 use crate::prelude::*;
 
@@ -20,7 +20,7 @@ fn session_works_near_clock_overflow() {
             let io = broker.server.poll_io(broker.now);
             let Io::Wait { deadline, .. } = io else { panic!("{io:?}") };
             let is_due = deadline.is_some_and(|deadline| deadline <= broker.now);
-            assert!(!is_due, "not due at once, for ever");
+            assert!(!is_due, "the driver would spin");
         }
         broker.now = Duration::MAX;
         assert_eq!(broker.receive("DISCONNECT\nreceipt:bye\n\n\0"), ["DISCONNECT"]);
@@ -33,11 +33,11 @@ fn session_works_near_clock_overflow() {
 }
 
 #[test]
-fn a_session_that_was_idle_still_knows_its_subscriptions_and_transactions() {
+fn idle_session_keeps_its_subscriptions_and_transactions() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("a", "client");
     broker.feed("BEGIN\ntransaction:t\n\n\0SEND\ndestination:/q\ntransaction:t\n\nx\0");
-    // An idle session gives memory back.
+    // Let the session go idle, so that it frees memory.
     for second in 1..=4 {
         broker.advance_to(second * 1000);
         assert!(broker.event().is_none());

@@ -1,4 +1,4 @@
-//! How many frames went in and out.
+//! The counters of `Server::stats`.
 
 use crate::prelude::*;
 
@@ -12,16 +12,16 @@ fn frame_counters_exclude_heart_beats() {
     let mut broker = ServerEnd::default();
     assert_eq!(counts(&broker), (0, 0));
     broker.receive("\n\n");
-    assert_eq!(counts(&broker), (0, 0), "line ends are no frames");
+    assert_eq!(counts(&broker), (0, 0), "line endings are not frames");
 
     let mut broker = ServerEnd::connected(V1_2);
     assert_eq!(counts(&broker), (1, 1), "CONNECT and CONNECTED");
     broker.receive("\nBEGIN\ntransaction:t\nreceipt:b\n\n\0\nABORT\ntransaction:t\n\n\0\nSEND\n");
-    assert_eq!(counts(&broker), (3, 2), "what makes no event, and not half a frame");
+    assert_eq!(counts(&broker), (3, 2), "frames without events count, partial ones do not");
     broker.receive("destination:/q\n\n\0");
     assert_eq!(counts(&broker), (4, 2));
     broker.fail(&ErrorResponse::new("x"));
-    assert_eq!(counts(&broker), (4, 3), "what is queued counts before it is written");
+    assert_eq!(counts(&broker), (4, 3), "frames count when queued");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
     assert_eq!(stats.max_inbox_len, connect.len());
     broker.receive("BOGUS\n\n\0");
     let stats = broker.server.stats();
-    assert_eq!((stats.errors, stats.max_unacknowledged), (1, 3), "after the end too");
+    assert_eq!((stats.errors, stats.max_unacknowledged), (1, 3), "also after closing");
     let sent = connect.len() + "\nSUBSCRIBE\nid:0\ndestination:/q\nack:client\n\n\0".len();
     assert!(stats.bytes_received >= (sent + "ACK\nid:a3-2\n\n\0\n\n".len()) as u64);
 }

@@ -1,14 +1,14 @@
-//! MESSAGE: its bytes in each version and mode, what is relayed, dropped, shared or refused.
+//! The bytes of MESSAGE in each version and mode, and which headers are relayed, dropped or refused.
 
 use crate::prelude::*;
 
-/// How the MESSAGE of a delivery ends, behind the ids of the session.
+/// Returns the part of the delivery's MESSAGE that follows the generated ids.
 fn tail(delivery: DeliveryBuilder) -> String {
     let message = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]).send(0, &delivery.build(), 1);
     message.0.strip_prefix("MESSAGE\nsubscription:0\nmessage-id:1\n").unwrap().to_owned()
 }
 
-/// A SEND as the application gets it.
+/// Returns the frame that the application gets for this SEND.
 pub(crate) fn send(version: Version, head: &str, body: &str) -> SendFrame {
     let mut broker = ServerEnd::connected(version);
     broker.feed(format!("SEND\n{head}\n{body}\0"));
@@ -25,7 +25,7 @@ fn message_has_the_exact_expected_bytes() {
     let chosen = Delivery::builder("/q").message_id("m:1").ack_id("t:1").body("hi").build();
     let tail = "destination:/q\\c1\nfoo:a\\cb\ncontent-length:2\n\nhi\0";
     let plain = "destination:/q\ncontent-length:2\n\nhi\0";
-    for (version, mode, ours, theirs) in [
+    for (version, mode, generated_ids, chosen_ids) in [
         (V1_0, "auto", "message-id:1\n", "message-id:m:1\n"),
         (V1_0, "client", "message-id:1-0\n", "message-id:m:1\n"),
         (V1_1, "auto", "message-id:1\n", "message-id:m\\c1\n"),
@@ -39,9 +39,9 @@ fn message_has_the_exact_expected_bytes() {
         broker.subscribe("s:0", mode);
         let tail = if version == V1_0 { tail.replace("\\c", ":") } else { tail.to_owned() };
         let message = broker.send(0, &delivery, 1);
-        assert_eq!(message.0, format!("MESSAGE\nsubscription:s:0\n{ours}{tail}"));
+        assert_eq!(message.0, format!("MESSAGE\nsubscription:s:0\n{generated_ids}{tail}"));
         let message = broker.send(0, &chosen, 2);
-        assert_eq!(message.0, format!("MESSAGE\nsubscription:s:0\n{theirs}{plain}"));
+        assert_eq!(message.0, format!("MESSAGE\nsubscription:s:0\n{chosen_ids}{plain}"));
         let open = if mode == "auto" { 0 } else { 2 };
         assert_eq!(broker.server.unacknowledged(), open, "{version} {mode}");
     }
@@ -49,7 +49,7 @@ fn message_has_the_exact_expected_bytes() {
 
 /// requirement SU-010
 #[test]
-fn in_auto_mode_the_value_comes_back_at_once() {
+fn auto_mode_returns_the_value_immediately() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("a", "auto");
     broker.subscribe("c", "client");
@@ -58,7 +58,7 @@ fn in_auto_mode_the_value_comes_back_at_once() {
     assert_eq!((auto.settled, auto.dropped_headers), (Some(7), 0));
     let client = broker.try_deliver(1, &delivery, 8).unwrap();
     assert_eq!(client.settled, None);
-    assert!(auto.tag < client.tag, "numbered in one row");
+    assert!(auto.tag < client.tag, "both modes share one sequence");
     assert_eq!((auto.tag.to_string(), client.tag.to_string()), ("1".into(), "2".into()));
     broker.server.handle_eof();
     let Some(Event::Closed { open, .. }) = broker.event() else { panic!("not closed") };
@@ -70,7 +70,7 @@ fn in_auto_mode_the_value_comes_back_at_once() {
 
 /// requirements B-004, B-005
 #[test]
-fn content_length_is_there_with_a_body_unless_left_out_on_request() {
+fn message_with_a_body_has_content_length_unless_omitted() {
     for (body, length, line) in [
         ("", ContentLength::Automatic, ""),
         ("é", ContentLength::Automatic, "content-length:2\n"),
@@ -84,7 +84,7 @@ fn content_length_is_there_with_a_body_unless_left_out_on_request() {
 
 /// requirements S-005, S-008, M-006, M-009
 #[test]
-fn a_relayed_send_keeps_all_headers_but_those_of_the_server() {
+fn relayed_send_keeps_all_but_the_reserved_headers() {
     let owned = "subscription:9\nmessage-id:9\nack:9\nreceipt:9\ndestination:/b\n";
     let others = "content-type:text/plain\nFoo:1\nk\\\\:\\n\\c\nfoo:Hello\nempty:\n\
         redelivered:true\nmessage\\\\-id:1\n";
@@ -93,7 +93,7 @@ fn a_relayed_send_keeps_all_headers_but_those_of_the_server() {
     assert_eq!(tail(Delivery::relay(&send(V1_2, &head, "hi")).header("server", "s")), expected);
 }
 
-/// What waits in a queue must not keep the read buffer that it came in.
+/// A small queued message must not keep its whole read buffer alive.
 #[test]
 fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {
     for (len, is_shared) in [(64 * 1024, false), (64 * 1024 + 1, true)] {
@@ -111,12 +111,13 @@ fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {
 #[test]
 fn reserved_headers_are_dropped_from_any_source() {
     let names = "subscription message-id ack destination content-length receipt transaction";
-    let delivery = names.split(' ').fold(Delivery::builder("/q"), |it, name| it.header(name, "9"));
+    let delivery =
+        names.split(' ').fold(Delivery::builder("/q"), |builder, name| builder.header(name, "9"));
     assert_eq!(tail(delivery.body("x")), "destination:/q\ncontent-length:1\n\nx\0");
 }
 
 #[test]
-fn a_header_that_no_version_carries_is_dropped_in_all() {
+fn header_that_no_version_can_encode_is_always_dropped() {
     let delivery = Delivery::builder("/q").header("", "v").header("nul", "\0").header("n\0", "");
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::subscribed(LENIENT, version, &["auto"]);
@@ -153,13 +154,13 @@ fn destination_and_message_id_are_never_dropped() {
         assert_eq!(broker.written(), NOTHING, "nothing is queued");
         assert_eq!(broker.server.unacknowledged(), 0);
         let next = broker.deliver(0, 8);
-        assert_eq!(next.header("message-id"), Some("1-0"), "and no number is lost");
+        assert_eq!(next.header("message-id"), Some("1-0"), "the refusal used up no id");
     }
 }
 
 /// requirement W-007, W-008
 #[test]
-fn each_frame_is_one_message_text_or_binary() {
+fn each_outgoing_frame_is_marked_as_text_or_binary() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
     for body in [&b"hi"[..], b"\xff"] {
         broker.try_deliver(0, &Delivery::builder("/q").body(body).build(), 1).unwrap();
@@ -178,7 +179,7 @@ fn line_ending_after_frames_is_configurable() {
     broker.accept(&ConnectResponse::new("s1"));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s1\nheart-beat:0,0\n\n\0\n"]);
     broker.subscribe("0", "auto");
-    // Bodies that are copied and that are shared, of a session that gave its memory back before.
+    // A copied and a shared body, each after the idle session has freed its buffers.
     for (minute, body) in [(1, "x"), (2, &"x".repeat(5000))] {
         broker.advance_to(minute * 60_000);
         assert_eq!(broker.events_at(minute * 60_000 + 1), NOTHING);
@@ -217,7 +218,9 @@ fn with_header_changes_that_header_of_a_built_message_and_nothing_else() {
             Delivery::builder_with_body("/q", body.as_bytes()),
             Delivery::builder("/q").body(body),
         ]
-        .map(|it| it.header("k", value).message_id("m").ack_id("a").content_length(length));
+        .map(|builder| {
+            builder.header("k", value).message_id("m").ack_id("a").content_length(length)
+        });
         let changed =
             copied.header("redelivered", "false").build().with_header("redelivered", "true");
         let expected = shared.header("redelivered", "true").build();
@@ -231,9 +234,9 @@ fn with_header_changes_that_header_of_a_built_message_and_nothing_else() {
 }
 
 #[test]
-fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
-    for (two, is_text) in [(*b"ab", true), ([0xc3, 0xa9], true), ([0xa9, 0xc3], false)] {
-        let body = Bytes::from(two.repeat(1000));
+fn pieces_of_a_large_message_share_its_body_and_are_marked_as_text_or_binary() {
+    for (pair, is_text) in [(*b"ab", true), ([0xc3, 0xa9], true), ([0xa9, 0xc3], false)] {
+        let body = Bytes::from(pair.repeat(1000));
         let delivery = Delivery::builder("/q").body(body.clone()).build();
         for version in Version::ALL {
             let (mut broker, _) = ServerEnd::with_unacknowledged(version, "auto", 0);
@@ -242,16 +245,20 @@ fn the_pieces_of_a_large_message_share_its_body_and_know_whether_it_is_text() {
                 core::iter::from_fn(|| broker.server.outbox().next_piece()).collect();
             let head =
                 "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:2000\n\n";
-            assert!(pieces.iter().map(|it| &it.bytes[..]).eq([head.as_bytes(), &body, b"\0"]));
+            assert!(pieces.iter().map(|piece| &piece.bytes[..]).eq([
+                head.as_bytes(),
+                &body,
+                b"\0"
+            ]));
             assert_eq!(pieces[1].bytes.as_ptr(), body.as_ptr());
-            assert!(pieces.iter().all(|it| it.is_text == is_text));
+            assert!(pieces.iter().all(|piece| piece.is_text == is_text));
         }
     }
 }
 
-/// Head and body are copied or shared by their length.
+/// Their lengths decide whether head and body are copied or shared.
 #[test]
-fn a_relayed_message_is_whole_for_short_and_long_heads_and_bodies() {
+fn relayed_message_is_intact_for_any_head_and_body_length() {
     for escape in ["", "\\c"] {
         for value_len in [0, 500, 960, 1024] {
             let head = format!("destination:/q\nk:{escape}{}\n", "v".repeat(value_len));

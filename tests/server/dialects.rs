@@ -1,26 +1,26 @@
-//! The table of dialects: each leniency by itself, on each of the three presets.
+//! Tests each field of `Dialect` on its own, on top of each of the three presets.
 
 use crate::prelude::*;
 
-/// A row of the table: dialects, each with whether it has the first of the two values of a field.
+/// Returns the dialects with which to test one field, each with whether the field is `yes` in it.
 ///
-/// These are the presets, of which `expected` says it, and each preset with either value. So
-/// nothing but its own field may decide.
-fn row<V: Copy>(
+/// They are the three presets, for which `expected` gives that answer, and each preset with the field
+/// flipped. This shows that no other field affects the result.
+fn variants<V: Copy>(
     expected: [bool; 3],
     [yes, no]: [V; 2],
     field: fn(&mut Dialect) -> &mut V,
 ) -> Vec<(Dialect, bool)> {
-    let mut row = Vec::new();
+    let mut variants = Vec::new();
     for (mut dialect, expected) in PRESETS.into_iter().zip(expected) {
-        row.push((dialect, expected));
+        variants.push((dialect, expected));
         *field(&mut dialect) = if expected { no } else { yes };
-        row.push((dialect, !expected));
+        variants.push((dialect, !expected));
     }
-    row
+    variants
 }
 
-const ACCEPT: [Tolerance; 2] = [Tolerance::Accept, Tolerance::Refuse];
+const ACCEPT_OR_REFUSE: [Tolerance; 2] = [Tolerance::Accept, Tolerance::Refuse];
 
 #[test]
 fn the_default_is_lenient() {
@@ -32,14 +32,17 @@ fn the_default_is_lenient() {
 
 /// requirement C-023
 #[test]
-fn an_empty_accept_version_means_1_0_or_nothing() {
+fn dialect_controls_empty_accept_version() {
     let values = [EmptyAcceptVersion::Means1_0, EmptyAcceptVersion::NoVersion];
     let none = "NoCommonVersion { offered: {}, available: {V1_0, V1_1, V1_2}, subprotocol: None }";
-    for (dialect, passes) in row([false, true, true], values, |it| &mut it.empty_accept_version) {
+    for (dialect, is_accepted) in
+        variants([false, true, true], values, |dialect| &mut dialect.empty_accept_version)
+    {
         for value in ["", " \t"] {
             let connect = format!("CONNECT\naccept-version:{value}\nhost:h\n\n\0");
-            let told = if passes { "CONNECT 1.0" } else { &format!("CLOSED Protocol({none}) []") };
-            assert_eq!(ServerEnd::new(with_dialect(dialect)).receive(connect), [told]);
+            let expected =
+                if is_accepted { "CONNECT 1.0" } else { &format!("CLOSED Protocol({none}) []") };
+            assert_eq!(ServerEnd::new(with_dialect(dialect)).receive(connect), [expected]);
         }
     }
 }
@@ -47,11 +50,13 @@ fn an_empty_accept_version_means_1_0_or_nothing() {
 /// requirement C-007
 #[test]
 fn dialect_controls_missing_host() {
-    for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.missing_host) {
+    for (dialect, is_accepted) in
+        variants([false, true, true], ACCEPT_OR_REFUSE, |dialect| &mut dialect.missing_host)
+    {
         for version in Version::ALL {
             let mut broker = ServerEnd::new(with_dialect(dialect));
             let connect = format!("CONNECT\naccept-version:{version}\n\n\0");
-            if passes || version == V1_0 {
+            if is_accepted || version == V1_0 {
                 assert_eq!(broker.receive(connect), [format!("CONNECT {version}")]);
             } else {
                 broker.refuses_missing_header(connect, "host");
@@ -63,10 +68,12 @@ fn dialect_controls_missing_host() {
 /// requirement KQ-20
 #[test]
 fn dialect_controls_empty_subscription_id() {
-    for (dialect, passes) in row([true, true, false], ACCEPT, |it| &mut it.empty_subscription_id) {
+    for (dialect, is_accepted) in variants([true, true, false], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.empty_subscription_id
+    }) {
         for version in Version::ALL {
             let mut broker = ServerEnd::connected_with(with_dialect(dialect), version);
-            if passes || version == V1_0 {
+            if is_accepted || version == V1_0 {
                 broker.subscribe("", "client");
                 broker.unsubscribe("");
             } else {
@@ -87,15 +94,20 @@ fn assert_needs_1_1(mut broker: ServerEnd, frame: &str, what: &str) {
 
 /// requirement SU-005
 #[test]
-fn client_individual_on_1_0() {
-    for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.client_individual_on_1_0)
-    {
+fn dialect_controls_client_individual_on_1_0() {
+    for (dialect, is_accepted) in variants([false, true, true], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.client_individual_on_1_0
+    }) {
         ServerEnd::subscribed(dialect, V1_1, &["client-individual"]);
         let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
-        if passes {
+        if is_accepted {
             broker.subscribe("0", "client-individual");
             let [_, second] = [1, 2].map(|value| broker.deliver(0, value));
-            assert_eq!(broker.receive(second.ack()), ["ACK #0 [2]"], "and it is individual");
+            assert_eq!(
+                broker.receive(second.ack()),
+                ["ACK #0 [2]"],
+                "only this message is settled"
+            );
         } else {
             let frame = "SUBSCRIBE\ndestination:/q\nack:client-individual\nreceipt:r\n\n\0";
             assert_needs_1_1(broker, frame, "ack mode client-individual");
@@ -105,11 +117,13 @@ fn client_individual_on_1_0() {
 
 /// requirement NK-004
 #[test]
-fn nack_on_1_0() {
-    for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.nack_on_1_0) {
+fn dialect_controls_nack_on_1_0() {
+    for (dialect, is_accepted) in
+        variants([false, true, true], ACCEPT_OR_REFUSE, |dialect| &mut dialect.nack_on_1_0)
+    {
         let mut broker = ServerEnd::subscribed(dialect, V1_0, &["client"]);
         let nack = broker.deliver(0, 1).settle("NACK", "receipt:r\n");
-        if passes {
+        if is_accepted {
             assert_eq!(broker.receive(nack), ["NACK #0 [1]"]);
         } else {
             assert_needs_1_1(broker, &nack, "NACK");
@@ -119,9 +133,11 @@ fn nack_on_1_0() {
 
 /// requirement HB-014
 #[test]
-fn heart_beats_on_1_0() {
+fn dialect_controls_heart_beats_on_1_0() {
     let values = [HeartBeatOn1_0::Negotiate, HeartBeatOn1_0::Ignore];
-    for (dialect, agrees) in row([false, true, false], values, |it| &mut it.heart_beat_on_1_0) {
+    for (dialect, agrees) in
+        variants([false, true, false], values, |dialect| &mut dialect.heart_beat_on_1_0)
+    {
         let assert_answers = |theirs: &str, ours: &str, intervals: [Option<u64>; 2]| {
             let mut broker = ServerEnd::awaiting_accept(with_dialect(dialect), V1_0, theirs);
             broker.accept(&ConnectResponse::new("s").heart_beat(beats(2000, 500)));
@@ -130,7 +146,7 @@ fn heart_beats_on_1_0() {
                 [format!("CONNECTED\nversion:1.0\nsession:s\n{ours}\n\0")]
             );
             let agreed = broker.server.heart_beat();
-            assert_eq!([agreed.outgoing, agreed.incoming], intervals.map(|it| it.map(ms)));
+            assert_eq!([agreed.outgoing, agreed.incoming], intervals.map(|millis| millis.map(ms)));
         };
         let offer = "heart-beat: 1000,3000\n";
         assert_answers("", "", [None; 2]);
@@ -146,13 +162,15 @@ fn heart_beats_on_1_0() {
 /// requirement HB-001
 #[test]
 fn dialect_controls_whitespace_in_heart_beat() {
-    for (dialect, passes) in row([false, true, true], ACCEPT, |it| &mut it.heart_beat_blanks) {
+    for (dialect, is_accepted) in
+        variants([false, true, true], ACCEPT_OR_REFUSE, |dialect| &mut dialect.heart_beat_blanks)
+    {
         for value in ["1000, 3000", " 1000,3000", "1000 ,\t3000\t"] {
-            if passes {
-                let it = ServerEnd::with_heart_beats(with_dialect(dialect), value, "2000,500")
+            if is_accepted {
+                let agreed = ServerEnd::with_heart_beats(with_dialect(dialect), value, "2000,500")
                     .server
                     .heart_beat();
-                assert_eq!((it.outgoing, it.incoming), (Some(ms(3000)), Some(ms(1000))));
+                assert_eq!((agreed.outgoing, agreed.incoming), (Some(ms(3000)), Some(ms(1000))));
             } else {
                 crate::negotiation::assert_invalid_heart_beat(dialect, value);
             }
@@ -164,13 +182,15 @@ fn dialect_controls_whitespace_in_heart_beat() {
 #[test]
 fn dialect_controls_subscription_header_on_1_0() {
     let values = [SubscriptionOn1_0::IfNamed, SubscriptionOn1_0::Never];
-    for (dialect, has_it) in row([true, true, false], values, |it| &mut it.subscription_on_1_0) {
-        let cases = [(V1_0, "", false), (V1_1, "id:s\n", true), (V1_0, "id: s\n", has_it)];
-        for (version, id, has_it) in cases {
+    for (dialect, has_header) in
+        variants([true, true, false], values, |dialect| &mut dialect.subscription_on_1_0)
+    {
+        let cases = [(V1_0, "", false), (V1_1, "id:s\n", true), (V1_0, "id: s\n", has_header)];
+        for (version, id, has_header) in cases {
             let mut broker = ServerEnd::connected_with(with_dialect(dialect), version);
             broker.receive(format!("SUBSCRIBE\n{id}destination:/q\n\n\0"));
             broker.confirm();
-            assert_eq!(broker.deliver(0, 1).header("subscription"), has_it.then_some("s"));
+            assert_eq!(broker.deliver(0, 1).header("subscription"), has_header.then_some("s"));
         }
     }
 }
@@ -179,7 +199,9 @@ fn dialect_controls_subscription_header_on_1_0() {
 #[test]
 fn dialect_controls_names_of_subscriptions_without_id() {
     let values = [MissingIdOn1_0::Numbered, MissingIdOn1_0::Unnamed];
-    for (dialect, is_id) in row([false, false, true], values, |it| &mut it.missing_id_on_1_0) {
+    for (dialect, is_id) in
+        variants([false, false, true], values, |dialect| &mut dialect.missing_id_on_1_0)
+    {
         let receive = |frame: &str| {
             let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_0);
             for (number, name) in ["auto-1", "auto-2"].into_iter().enumerate() {
@@ -191,14 +213,14 @@ fn dialect_controls_names_of_subscriptions_without_id() {
             }
             broker.receive(frame)
         };
-        assert_eq!(receive("UNSUBSCRIBE\ndestination:/t\n\n\0"), ["UNSUBSCRIBE #0"], "the first");
+        assert_eq!(receive("UNSUBSCRIBE\ndestination:/t\n\n\0"), ["UNSUBSCRIBE #0"], "the oldest");
         let unsubscribe = "UNSUBSCRIBE\nid:auto-2\n\n\0";
-        let namesake = format!("SUBSCRIBE\nid:auto-2\ndestination:/u\n\n\0{unsubscribe}");
+        let same_id = format!("SUBSCRIBE\nid:auto-2\ndestination:/u\n\n\0{unsubscribe}");
         if is_id {
-            assert_eq!(receive(&namesake), ["CLOSED Protocol(DuplicateSubscription) []"]);
+            assert_eq!(receive(&same_id), ["CLOSED Protocol(DuplicateSubscription) []"]);
             assert_eq!(receive(unsubscribe), ["UNSUBSCRIBE #1"]);
         } else {
-            assert_eq!(receive(&namesake), ["SUBSCRIBE #2 /u auto", "UNSUBSCRIBE #2"]);
+            assert_eq!(receive(&same_id), ["SUBSCRIBE #2 /u auto", "UNSUBSCRIBE #2"]);
             assert_eq!(receive(unsubscribe), ["CLOSED Protocol(UnknownSubscription) []"]);
         }
     }
@@ -208,12 +230,14 @@ fn dialect_controls_names_of_subscriptions_without_id() {
 #[test]
 fn dialect_controls_ack_header_in_auto_mode() {
     let values = [AckInAuto::Written, AckInAuto::Omitted];
-    for (dialect, in_auto) in row([false, false, true], values, |it| &mut it.ack_in_auto) {
+    for (dialect, in_auto) in
+        variants([false, false, true], values, |dialect| &mut dialect.ack_in_auto)
+    {
         for version in Version::ALL {
             let mut broker = ServerEnd::subscribed(dialect, version, &["auto", "client"]);
-            for (subscription, has_it) in [(0, in_auto), (1, true)] {
+            for (subscription, has_header) in [(0, in_auto), (1, true)] {
                 let message = broker.send(subscription, &plain().with_ack_id("t"), 1);
-                assert_eq!(message.header("ack"), (has_it && version == V1_2).then_some("t"));
+                assert_eq!(message.header("ack"), (has_header && version == V1_2).then_some("t"));
             }
         }
     }
@@ -223,7 +247,9 @@ fn dialect_controls_ack_header_in_auto_mode() {
 #[test]
 fn dialect_controls_ack_scope_on_1_0() {
     let values = [AckScope::Cumulative, AckScope::Individual];
-    for (mut dialect, is_cumulative) in row([false, true, false], values, |it| &mut it.ack_on_1_0) {
+    for (mut dialect, is_cumulative) in
+        variants([false, true, false], values, |dialect| &mut dialect.ack_on_1_0)
+    {
         dialect.nack_on_1_0 = Tolerance::Accept;
         for (version, command) in [(V1_0, "ACK"), (V1_0, "NACK"), (V1_1, "ACK")] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
@@ -237,15 +263,15 @@ fn dialect_controls_ack_scope_on_1_0() {
 /// requirement A-002, as `Net::Stomp` sends it
 #[test]
 fn dialect_controls_ack_without_subscription() {
-    for (dialect, passes) in
-        row([false, true, false], ACCEPT, |it| &mut it.ack_without_subscription)
-    {
+    for (dialect, is_accepted) in variants([false, true, false], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.ack_without_subscription
+    }) {
         for command in ["ACK", "NACK"] {
             let mut broker = ServerEnd::subscribed(dialect, V1_1, &["client-individual"; 2]);
             broker.send(1, &with_message_id("m"), 1);
             broker.send(0, &with_message_id("m"), 2);
             let frame = format!("{command}\nmessage-id:m\n\n\0");
-            if passes {
+            if is_accepted {
                 assert_eq!(broker.receive(frame), [format!("{command} #1 [1]")]);
             } else {
                 broker.refuses_missing_header(frame, "subscription");
@@ -254,10 +280,16 @@ fn dialect_controls_ack_without_subscription() {
     }
 }
 
-/// ACK and NACK with header lines that name a delivery wrongly; `ID` stands for its message-id.
-/// They settle it, or they are that error with that text.
-fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error: &str, why: &str) {
-    for &(dialect, passes) in row {
+/// Sends ACK and NACK with `lines`, which misidentify a delivery. `ID` stands for its `message-id`. A
+/// dialect that accepts this must settle it, and any other must fail with `error` and the text `why`.
+fn assert_misnamed(
+    variants: &[(Dialect, bool)],
+    version: Version,
+    lines: &str,
+    error: &str,
+    why: &str,
+) {
+    for &(dialect, is_accepted) in variants {
         for command in [Command::Ack, Command::Nack] {
             for delivery in [plain(), with_message_id("ID:A").with_ack_id("ID:B")] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"; 2]);
@@ -265,7 +297,7 @@ fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error
                 let message = broker.send(0, &delivery, 2);
                 let lines = lines.replace("ID", message.header("message-id").unwrap());
                 let frame = format!("{command}\n{lines}receipt:r\n\n\0");
-                if passes {
+                if is_accepted {
                     assert_eq!(broker.receive(frame), [format!("{command} #0 [1, 2]")]);
                     assert_eq!(broker.confirm_and_write(), [receipt("r")]);
                 } else {
@@ -281,32 +313,43 @@ fn assert_misnamed(row: &[(Dialect, bool)], version: Version, lines: &str, error
 /// requirements A-011, A-002
 #[test]
 fn dialect_controls_ack_with_wrong_subscription() {
-    let row = row([false, true, false], ACCEPT, |it| &mut it.ack_with_wrong_subscription);
+    let variants = variants([false, true, false], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.ack_with_wrong_subscription
+    });
     let why = "ACK refers to a message of a different subscription";
     for lines in ["subscription:1\nmessage-id:ID\n", "subscription:none\nmessage-id:ID\n"] {
-        assert_misnamed(&row, V1_1, lines, "WrongSubscription", why);
+        assert_misnamed(&variants, V1_1, lines, "WrongSubscription", why);
     }
 }
 
-/// requirement A-003, as clients do for which one broker writes one value into both
+/// requirement A-003, for clients written against a broker that uses one value for both ids
 #[test]
 fn dialect_controls_ack_by_message_id() {
-    let row = row([false, true, false], ACCEPT, |it| &mut it.ack_by_message_id);
+    let variants =
+        variants([false, true, false], ACCEPT_OR_REFUSE, |dialect| &mut dialect.ack_by_message_id);
     let why = "ACK must use the ack header of the MESSAGE as its id, not the message-id";
-    assert_misnamed(&row, V1_2, "id:ID\nmessage-id:ID\nsubscription:0\n", "AckByMessageId", why);
+    assert_misnamed(
+        &variants,
+        V1_2,
+        "id:ID\nmessage-id:ID\nsubscription:0\n",
+        "AckByMessageId",
+        why,
+    );
 }
 
 /// requirement U-003
 #[test]
 fn dialect_controls_repeated_unsubscribe() {
-    for (dialect, passes) in row([false, true, false], ACCEPT, |it| &mut it.unsubscribe_of_ended) {
+    for (dialect, is_accepted) in variants([false, true, false], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.unsubscribe_of_ended
+    }) {
         let cases = [(V1_0, "id:0"), (V1_0, "destination:/q"), (V1_1, "id:0"), (V1_2, "id:0")];
         for (version, line) in cases {
             let mut broker = ServerEnd::subscribed(dialect, version, &["auto"]);
             let mut frame = format!("UNSUBSCRIBE\n{line}\nreceipt:u\n\n\0");
             assert_eq!(broker.receive(&frame), ["UNSUBSCRIBE #0"]);
             assert_eq!(broker.confirm_and_write(), [receipt("u")]);
-            if passes {
+            if is_accepted {
                 assert_eq!(
                     (broker.receive(&frame), broker.written()),
                     (vec![], vec![receipt("u")])
@@ -323,16 +366,20 @@ fn dialect_controls_repeated_unsubscribe() {
 /// requirement A-009
 #[test]
 fn dialect_controls_repeated_ack() {
-    for (dialect, passes) in row([false, true, false], ACCEPT, |it| &mut it.ack_of_settled) {
-        // A late ACK does not need the leniencies for ids in a wrong place.
+    for (dialect, is_accepted) in
+        variants([false, true, false], ACCEPT_OR_REFUSE, |dialect| &mut dialect.ack_of_settled)
+    {
+        // Ignoring a repeated ACK must not depend on the settings for misidentified deliveries.
         let no = Tolerance::Refuse;
         let exact = Dialect { ack_by_message_id: no, ack_with_wrong_subscription: no, ..dialect };
-        for (dialect, version) in Version::ALL.map(|it| [(dialect, it), (exact, it)]).concat() {
+        for (dialect, version) in
+            Version::ALL.map(|version| [(dialect, version), (exact, version)]).concat()
+        {
             for delivery in [plain(), with_message_id("m").with_ack_id("t")] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 let mut ack = broker.send(0, &delivery, 1).settle("ACK", "receipt:r\n");
                 assert_eq!(broker.receive(&ack), ["ACK #0 [1]"]);
-                if passes {
+                if is_accepted {
                     assert_eq!(
                         (broker.receive(ack), broker.written()),
                         (vec![], vec![receipt("r")])
@@ -353,7 +400,9 @@ fn dialect_controls_unrepresentable_headers() {
     let delivery = Delivery::relay(&frame).build();
     let without_cr = all.replace("cr:a\\rb\n", "");
     let cases = [(V1_0, "plain:p\\\n", 4), (V1_1, &without_cr, 1), (V1_2, all, 0)];
-    for (dialect, drops) in row([false, true, true], ACCEPT, |it| &mut it.unrepresentable_header) {
+    for (dialect, drops) in variants([false, true, true], ACCEPT_OR_REFUSE, |dialect| {
+        &mut dialect.unrepresentable_header
+    }) {
         for (version, lines, dropped) in cases {
             let mut broker = ServerEnd::subscribed(dialect, version, &["auto", "client"]);
             if drops || dropped == 0 {

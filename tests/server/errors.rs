@@ -1,12 +1,12 @@
-//! Every error that a server can produce: the event, and the bytes that the client gets.
+//! Every error that a server can report: its event, and the ERROR frame that the client gets.
 
 use crate::prelude::*;
 
-/// The body of the ERROR with that `message`, which is all that a session answers to bad bytes.
+/// Asserts that `bytes` cause a decode error and a single ERROR with this `message`. Returns its body.
 #[track_caller]
 fn explanation(mut broker: ServerEnd, bytes: impl AsRef<[u8]>, message: &str) -> String {
-    let told = broker.receive(bytes);
-    assert!(told.len() == 1 && told[0].starts_with("CLOSED Protocol(Decode("), "{told:?}");
+    let events = broker.receive(bytes);
+    assert!(events.len() == 1 && events[0].starts_with("CLOSED Protocol(Decode("), "{events:?}");
     assert_eq!(broker.written(), [broker.expected_error(message)]);
     broker.error_text
 }
@@ -15,14 +15,14 @@ fn explanation(mut broker: ServerEnd, bytes: impl AsRef<[u8]>, message: &str) ->
 #[test]
 fn decode_errors_report_their_position() {
     let connected = "CONNECT\naccept-version:1.2\nhost:h\n\n\0".len();
-    let assert_says = |bytes: &[u8], at: usize, message, text: &str| {
+    let assert_reports = |bytes: &[u8], at: usize, message, text: &str| {
         let body = explanation(ServerEnd::connected(V1_2), bytes, message);
         assert_eq!(body, format!("{text} (stream offset {})", connected + at));
     };
     for (bytes, at) in [("SENDX\n", 4), ("SENDS", 4), ("hello\n", 0), ("\rX", 1), ("GET / HTTP", 0)]
     {
         let text = format!("unknown command at byte {} of its line", at + 1);
-        assert_says(bytes.as_bytes(), at, "unknown command", &text);
+        assert_reports(bytes.as_bytes(), at, "unknown command", &text);
     }
     let conflict = "2 (content-length) conflicts with an earlier content-length";
     for (bytes, at, line) in [
@@ -37,18 +37,22 @@ fn decode_errors_report_their_position() {
         (b"SEND\ncontent-length:+3\n", 20, "1 (content-length) is not a plain decimal number"),
         (b"SEND\ncontent-length:3\ncontent-length:1\n", 37, conflict),
     ] {
-        assert_says(bytes, at, "malformed frame", &format!("header line {line}"));
+        assert_reports(bytes, at, "malformed frame", &format!("header line {line}"));
     }
     let text = "no NUL after the 1 bytes of body that content-length counts";
-    assert_says(b"SEND\ncontent-length:1\n\nxy\0", 24, "malformed frame", text);
+    assert_reports(b"SEND\ncontent-length:1\n\nxy\0", 24, "malformed frame", text);
     let text = "body on a frame that must not have one";
-    assert_says(b"BEGIN\ntransaction:t\n\nx\0", 21, "malformed frame", text);
+    assert_reports(b"BEGIN\ntransaction:t\n\nx\0", 21, "malformed frame", text);
 }
 
 /// requirements F-026, L-001, L-002
 #[test]
-fn decode_names_the_bound_that_was_exceeded() {
-    let config = limited(|it| (it.max_headers, it.max_head_len, it.max_body_len) = (2, 30, 3));
+fn decode_error_names_the_exceeded_limit() {
+    let config = limited(|limits| {
+        limits.max_headers = 2;
+        limits.max_head_len = 30;
+        limits.max_body_len = 3;
+    });
     let (head, body) = ("head too large", "body too large");
     for (lines, message, at, text) in [
         ("a:1\na:2\na:3\n", head, 49, "more than 2 header lines"),
@@ -62,8 +66,8 @@ fn decode_names_the_bound_that_was_exceeded() {
         ("\nabcd", body, 45, "body exceeds 3 bytes"),
     ] {
         let broker = ServerEnd::connected_with(config.clone(), V1_2);
-        let said = explanation(broker, format!("SEND\n{lines}"), message);
-        let (problem, _) = said.split_once("; the limit is max_").unwrap();
+        let reported = explanation(broker, format!("SEND\n{lines}"), message);
+        let (problem, _) = reported.split_once("; the limit is max_").unwrap();
         assert_eq!(problem, format!("{text} (stream offset {at})"));
     }
     let flood = |start| format!("CONNECT\n{start}{}", "x".repeat(70_000));
@@ -72,8 +76,8 @@ fn decode_names_the_bound_that_was_exceeded() {
         (flood("passcode:"), head, 16384, "head exceeds 16384 bytes in header line 1 (passcode)"),
         (flood("\n"), body, 16393, "body exceeds 16384 bytes"),
     ] {
-        let said = explanation(ServerEnd::default(), bytes, message);
-        let (problem, _) = said.split_once("; the limit is max_").unwrap();
+        let reported = explanation(ServerEnd::default(), bytes, message);
+        let (problem, _) = reported.split_once("; the limit is max_").unwrap();
         assert_eq!(problem, format!("{text} (stream offset {at})"));
     }
 }
@@ -87,21 +91,22 @@ fn decode_error_reports_where_the_stream_ended() {
         ("SEND\ndestination:/q", "15 of its header line 1 (destination) (stream offset 55)"),
         ("SEND\ndestination:/q\r\n", "1 of its header line 2 (stream offset 57)"),
         ("SEND\n\nab", "3 of its body (stream offset 44)"),
-        // It was cut off: nothing says that the client should not send it again.
+        // The ERROR has no `receipt-id`: the frame was truncated, not rejected, so the client may send
+        // it again.
         ("SEND\nreceipt:r\n\nab", "3 of its body (stream offset 54)"),
     ] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(bytes);
         broker.server.handle_eof();
-        let said = explanation(broker, "", "malformed frame");
-        assert_eq!(said, format!("stream ended inside a frame, before byte {place}"));
+        let reported = explanation(broker, "", "malformed frame");
+        assert_eq!(reported, format!("stream ended inside a frame, before byte {place}"));
     }
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("\n\n\r");
-    assert_eq!(broker.receive_eof(), ["CLOSED Eof []"], "line ends are no frame");
+    assert_eq!(broker.receive_eof(), ["CLOSED Eof []"], "line endings do not start a frame");
 }
 
-/// As clients sent them: a line without a colon, and an escape that there is not.
+/// Real clients sent the first two: a line without a colon, and an undefined escape.
 #[test]
 fn a_malformed_frame_is_answered_with_the_receipt_that_it_asked_for() {
     for (bytes, fault, at) in [
@@ -118,7 +123,7 @@ fn a_malformed_frame_is_answered_with_the_receipt_that_it_asked_for() {
     }
 }
 
-/// The case: frame before CONNECT, or a second CONNECT
+/// Known pitfall: accepting a frame before CONNECT, or a second CONNECT.
 /// requirements C-028, C-029, C-038, F-020
 #[test]
 fn unexpected_commands_are_rejected() {
@@ -143,10 +148,10 @@ fn unexpected_commands_are_rejected() {
     assert_eq!(ServerEnd::default().receive("STOMP\naccept-version:1.2\n"), NOTHING);
 }
 
-/// The case: RECEIPT and ERROR for the same frame
+/// Known pitfall: sending both RECEIPT and ERROR for one frame.
 /// requirements SU-003, S-001, SU-001, U-002, A-001, T-001, ER-005
 #[test]
-fn missing_header() {
+fn missing_header_is_an_error() {
     for (versions, start, name) in [
         (&Version::ALL[..], "SEND", "destination"),
         (&Version::ALL, "SUBSCRIBE\nid:0", "destination"),
@@ -171,10 +176,10 @@ fn missing_header() {
     }
 }
 
-/// The case: empty destination; one that the broker does not like is the application's matter
+/// Known pitfall: an empty destination. Any other destination is for the application to check.
 /// requirements S-001, SU-007, HB-001
 #[test]
-fn invalid_header() {
+fn invalid_header_is_an_error() {
     let no_mode = "none of auto, client and client-individual";
     for (version, command, lines, name, line, what) in [
         (V1_2, Command::Send, "destination:", "destination", 1, "empty"),
@@ -190,15 +195,15 @@ fn invalid_header() {
         let body = ServerEnd::connected(version).refuses(frame, &error, &format!("invalid {name}"));
         assert_eq!(body, format!("header line {line} ({name}) of {command} is {what}"));
     }
-    let told = ServerEnd::connected(V1_2).receive("SEND\ndestination:/queue/\n\nx\0");
-    assert_eq!(told, ["SEND /queue/ \"x\""], "opaque to the session");
+    let events = ServerEnd::connected(V1_2).receive("SEND\ndestination:/queue/\n\nx\0");
+    assert_eq!(events, ["SEND /queue/ \"x\""], "opaque to the session");
 }
 
 /// `replay/raw_errors.rs` has the bodies of these.
 ///
 /// requirements SU-004, U-003, T-004, T-006, A-009
 #[test]
-fn duplicate_and_unknown_names() {
+fn duplicate_and_unknown_ids_are_errors() {
     for (start, error, message) in [
         ("SUBSCRIBE\nid:0\ndestination:/q", "DuplicateSubscription", "subscription id is in use"),
         ("UNSUBSCRIBE\nid:1", "UnknownSubscription", "no such subscription"),
@@ -214,32 +219,50 @@ fn duplicate_and_unknown_names() {
 
 /// requirement T-014
 #[test]
-fn limit_exceeded() {
+fn exceeding_a_limit_is_an_error() {
     use LimitKind::{Subscriptions, TransactionBytes, TransactionFrames, Transactions};
-    let cases: [(Set, _, _, _, _); 10] = [
-        (|it| it.max_subscriptions = 0, "", "SUBSCRIBE 1", Subscriptions, 0),
-        (|it| it.max_transactions = 0, "", "BEGIN 1", Transactions, 0),
-        (|it| it.max_transactions = 2, "BEGIN 1 2, ABORT 1, BEGIN 3", "BEGIN 4", Transactions, 2),
-        (|_| {}, "BEGIN 0 1 2 3 4 5 6 7 8 9 a b c d e f", "BEGIN g", Transactions, 16),
-        (|it| it.max_transaction_frames = 0, "BEGIN 1", "SEND 1", TransactionFrames, 0),
-        (|it| it.max_transaction_frames = 1, "BEGIN 1 2, SEND 1 2", "SEND 1", TransactionFrames, 1),
-        (|_| {}, &format!("BEGIN 1, SEND{}", " 1".repeat(1024)), "SEND 1", TransactionFrames, 1024),
-        (|it| it.max_transaction_len = 0, "BEGIN 1", "SEND 1", TransactionBytes, 0),
-        // A SEND has 50 bytes.
-        (|it| it.max_transaction_len = 100, "BEGIN 1 2, SEND 1 2", "SEND 1", TransactionBytes, 100),
+    let cases: [(SetLimit, _, _, _, _); 10] = [
+        (|limits| limits.max_subscriptions = 0, "", "SUBSCRIBE 1", Subscriptions, 0),
+        (|limits| limits.max_transactions = 0, "", "BEGIN 1", Transactions, 0),
         (
-            |it| it.max_transaction_len = 50,
+            |limits| limits.max_transactions = 2,
+            "BEGIN 1 2, ABORT 1, BEGIN 3",
+            "BEGIN 4",
+            Transactions,
+            2,
+        ),
+        (|_| {}, "BEGIN 0 1 2 3 4 5 6 7 8 9 a b c d e f", "BEGIN g", Transactions, 16),
+        (|limits| limits.max_transaction_frames = 0, "BEGIN 1", "SEND 1", TransactionFrames, 0),
+        (
+            |limits| limits.max_transaction_frames = 1,
+            "BEGIN 1 2, SEND 1 2",
+            "SEND 1",
+            TransactionFrames,
+            1,
+        ),
+        (|_| {}, &format!("BEGIN 1, SEND{}", " 1".repeat(1024)), "SEND 1", TransactionFrames, 1024),
+        (|limits| limits.max_transaction_len = 0, "BEGIN 1", "SEND 1", TransactionBytes, 0),
+        // A SEND has 50 bytes.
+        (
+            |limits| limits.max_transaction_len = 100,
+            "BEGIN 1 2, SEND 1 2",
+            "SEND 1",
+            TransactionBytes,
+            100,
+        ),
+        (
+            |limits| limits.max_transaction_len = 50,
             "BEGIN 1 2, SEND 2, ABORT 2, SEND 1",
             "SEND 1",
             TransactionBytes,
             50,
         ),
     ];
-    // A frame of that command for each of the transactions after it.
+    // Expands `"BEGIN 1 2"` to one BEGIN frame for each listed transaction.
     let frames = |text: &str| {
         let (command, names) = text.split_once(' ').unwrap();
         let frame =
-            |it| format!("{command}\ndestination:/q\nid:0\ntransaction:{it}\nreceipt:r\n\n\0");
+            |name| format!("{command}\ndestination:/q\nid:0\ntransaction:{name}\nreceipt:r\n\n\0");
         names.split(' ').map(frame).collect::<Vec<_>>().concat()
     };
     for (set, fits, beyond, kind, max) in cases {
@@ -262,8 +285,7 @@ fn limit_exceeded() {
     }
 }
 
-/// What ends because time ran out is told so as well.
-/// requirement HB-009 to HB-011
+/// requirements HB-009 to HB-011
 #[test]
 fn timeouts_are_explained() {
     for bytes in ["", "CONNECT\nhost:h\n"] {
@@ -280,7 +302,7 @@ fn timeouts_are_explained() {
     let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,0", "0,800");
     assert_eq!(broker.deadline(), Some(2500));
     broker.assert_due(2500, "CLOSED PeerSilent []");
-    assert_eq!(broker.deadline(), Some(7500), "for the end of its stream");
+    assert_eq!(broker.deadline(), Some(7500), "the close timeout");
     let body = "nothing received for 2500 ms; a heart-beat every 1000 ms was agreed";
     assert_eq!(broker.written(), [error_with_body("", "heart-beat timeout", body)]);
     assert!(broker.has_closed_write());
@@ -330,7 +352,7 @@ fn headers_of_an_error_before_connected_are_not_escaped() {
 }
 
 #[test]
-fn an_error_names_one_of_many_frames_by_its_number_without_counting_heart_beats() {
+fn error_reports_the_frame_number_without_counting_heart_beats() {
     let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 1);
     broker.feed(messages[0].ack());
     broker.feed("\n\nNACK\nid:nope\n\n\0NACK\nid:neither\n\n\0");

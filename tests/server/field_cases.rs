@@ -1,9 +1,9 @@
-//! Faults that other STOMP servers have had, with the bytes of each case. Where a test of another
-//! file has the same case, its comment names the case.
+//! Bugs that other STOMP servers have had. In this suite, a comment that starts with "Known pitfall"
+//! marks such a case.
 
 use crate::prelude::*;
 
-/// The case: CONNECT without accept-version
+/// Known pitfall: rejecting a CONNECT without `accept-version`.
 #[test]
 fn plain_1_0_client_is_accepted() {
     let mut broker = ServerEnd::default();
@@ -18,21 +18,21 @@ fn plain_1_0_client_is_accepted() {
     );
 }
 
-/// The case: STOMP command as alias of CONNECT
+/// Known pitfall: not treating the STOMP command as an alias of CONNECT.
 #[test]
 fn stomp_is_handled_as_connect_is() {
     for command in ["CONNECT", "STOMP"] {
-        let told = ServerEnd::default().receive(format!("{command}\n\n\0"));
-        assert_eq!(told, [format!("{command} 1.0")]);
+        let events = ServerEnd::default().receive(format!("{command}\n\n\0"));
+        assert_eq!(events, [format!("{command} 1.0")]);
         let mut broker = ServerEnd::default();
         let frame = format!("{command}\naccept-version:1.1,1.2\nhost:/\npasscode:a\\tb\n\n\0");
-        assert_eq!(broker.receive(frame), [format!("{command} 1.2")], "no escape is undefined");
+        assert_eq!(broker.receive(frame), [format!("{command} 1.2")], "CONNECT is not unescaped");
         broker.accept(&ConnectResponse::new("s"));
         assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:0,0\n\n\0"]);
     }
 }
 
-/// The case: silent or slow peer before CONNECT
+/// Known pitfall: waiting forever for a silent or slow peer's CONNECT.
 #[test]
 fn connect_timeout_covers_the_whole_frame() {
     let connect = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
@@ -41,19 +41,19 @@ fn connect_timeout_covers_the_whole_frame() {
     for (number, byte) in connect.as_bytes().iter().enumerate().take(10) {
         slow.advance_to(1000 * number as u64);
         assert_eq!(slow.receive([*byte]), NOTHING);
-        assert_eq!(slow.deadline(), Some(10_000), "not put off");
+        assert_eq!(slow.deadline(), Some(10_000), "input does not extend it");
     }
     assert_eq!(slow.events_at(10_000), ["CLOSED TimedOut []"]);
 
     let mut busy = ServerEnd::default();
     busy.feed(connect);
-    assert_eq!(busy.events_at(20_000), ["CONNECT 1.2"], "it came in time, it is we who were late");
+    assert_eq!(busy.events_at(20_000), ["CONNECT 1.2"], "it arrived in time and was polled late");
     assert_eq!((busy.events_at(90_000), busy.deadline()), (vec![], None));
 }
 
-/// The case: missing header means 0,0
+/// Known pitfall: a missing `heart-beat` header means `0,0`.
 #[test]
-fn no_heart_beat_header_no_heart_beats() {
+fn missing_heart_beat_header_disables_heart_beats() {
     let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
     assert_eq!(broker.written(), ["CONNECTED\nversion:1.2\nsession:s\nheart-beat:1000,1000\n\n\0"]);
@@ -61,7 +61,7 @@ fn no_heart_beat_header_no_heart_beats() {
     assert_eq!((broker.written_at(1_000_000), broker.deadline()), (vec![], None));
 }
 
-/// The case: receiver without an error margin; sender too late
+/// Known pitfall: allowing no margin for a late heart-beat, or sending one late.
 #[test]
 fn late_heart_beats_are_tolerated_and_ours_are_sent_early() {
     let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,1000", "1000,1000");
@@ -72,7 +72,7 @@ fn late_heart_beats_are_tolerated_and_ours_are_sent_early() {
     }
 }
 
-/// The case: what counts as activity
+/// Known pitfall: counting only complete frames as activity, or mixing up the two directions.
 #[test]
 fn partial_frame_counts_as_activity_and_directions_are_timed_separately() {
     let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,1000", "1000,1000");
@@ -83,30 +83,34 @@ fn partial_frame_counts_as_activity_and_directions_are_timed_separately() {
         assert_eq!(broker.events_at(600 * turn), NOTHING);
         beats += broker.written().len();
     }
-    assert!(beats >= 8, "{beats} in 12 s: what comes in puts off nothing that goes out");
+    assert!(beats >= 8, "{beats} in 12 s: input must not delay our heart-beats");
     assert_eq!(broker.events_at(14_499), NOTHING);
-    let told = broker.events_at(14_500);
-    assert_eq!(told, ["CLOSED PeerSilent []"], "12,000 + 2,500: what goes out is no answer");
+    let events = broker.events_at(14_500);
+    assert_eq!(
+        events,
+        ["CLOSED PeerSilent []"],
+        "12,000 + 2,500: output does not reset the timeout"
+    );
 }
 
-/// The case: auto mode loses messages on a dead connection
+/// Known pitfall: losing messages in `auto` mode by delivering to a dead connection.
 #[test]
-fn nothing_is_consumed_on_a_transport_that_is_dead() {
+fn delivery_is_refused_after_the_connection_is_lost() {
     for mode in ["auto", "client"] {
         let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &[mode]);
         broker.server.handle_lost();
         assert_eq!(
             broker.cannot_deliver(0, &plain()),
             RequestError::Ended,
-            "before the end was polled"
+            "before `Closed` is polled"
         );
         assert_eq!((broker.written(), broker.server.unacknowledged()), (vec![], 0));
         assert_eq!(broker.events(), ["CLOSED Lost []"]);
-        assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended, "and after");
+        assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended, "after `Closed`");
     }
 }
 
-/// The case: NACK on 1.0 and meaning of NACK
+/// Known pitfall: accepting NACK on 1.0, or assuming what a NACK does to the message.
 #[test]
 fn nack_needs_1_1_and_the_application_decides_its_effect() {
     let mut strict = ServerEnd::connected_with(with_dialect(SPEC), V1_0);
@@ -121,9 +125,9 @@ fn nack_needs_1_1_and_the_application_decides_its_effect() {
     assert_eq!(broker.events(), NOTHING);
 }
 
-/// The case: double settlement on COMMIT; here the second one is ignored
+/// Known pitfall: settling a delivery twice on COMMIT. This server ignores the second attempt.
 #[test]
-fn a_delivery_is_settled_once_and_others_are_left_alone() {
+fn delivery_is_settled_once_within_a_transaction() {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
     let with_ack_id = |ack: &str| Delivery::builder("/q").ack_id(ack).body("x").build();
     broker.send(0, &with_ack_id("1"), 1);
@@ -131,10 +135,10 @@ fn a_delivery_is_settled_once_and_others_are_left_alone() {
     broker.feed("BEGIN\ntransaction:t\n\n\0ACK\nid:1\ntransaction:t\n\n\0");
     assert_eq!(broker.receive("ACK\nid:2\n\n\0"), ["ACK #0 [2]"], "outside of the transaction");
     broker.feed("NACK\nid:1\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:c\n\n\0");
-    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "settled by the first");
+    assert_eq!(broker.events(), ["COMMIT t: ACK #0 [1]"], "the first one counts");
 }
 
-/// The case: unbounded transactions; `errors::limit_exceeded` has their number and their frames
+/// Known pitfall: unbounded transactions. `errors.rs` tests the limits on their number and frames.
 #[test]
 fn transaction_size_is_limited() {
     let mut broker = ServerEnd::connected(V1_2);
@@ -145,8 +149,7 @@ fn transaction_size_is_limited() {
     assert_eq!(broker.receive(send), [format!("CLOSED Protocol({limit}) []")], "heads count too");
 }
 
-/// The case: smaller budget before login
-/// The case: header flood
+/// Known pitfall: buffering a flood of headers, especially before login.
 #[test]
 fn header_limit_applies_before_the_head_is_complete() {
     let long = format!("x-pad:{}\n", "a".repeat(993));
@@ -159,14 +162,16 @@ fn header_limit_applies_before_the_head_is_complete() {
     }
 }
 
-/// The case: defaults too small for honest peers
+/// Known pitfall: default limits that are too small for ordinary clients.
 #[test]
 fn default_limits_allow_login_tokens_and_large_sends() {
     let token = "a".repeat(12_000);
     let mut server = Server::<_, u64>::new(ServerConfig::default(), ms(0));
     let connect = format!("CONNECT\naccept-version:1.2\nhost:/\npasscode:{token}\n\n\0");
     server.receive(connect.as_bytes());
-    let Some(Event::Connect { frame, responder }) = server.poll_event(ms(0)) else { panic!("no") };
+    let Some(Event::Connect { frame, responder }) = server.poll_event(ms(0)) else {
+        panic!("no CONNECT")
+    };
     assert_eq!(frame.passcode().as_deref(), Some(&*token));
     server.accept(responder, &ConnectResponse::new("s")).unwrap();
     let selector = "s".repeat(50_000);
@@ -178,15 +183,15 @@ fn default_limits_allow_login_tokens_and_large_sends() {
     assert_eq!(frame.headers().get("selector").as_deref(), Some(&*selector));
 }
 
-/// The case: close without DISCONNECT, and work lost on DISCONNECT
+/// Known pitfall: dropping frames that precede an EOF or a DISCONNECT.
 #[test]
 fn frames_before_eof_are_processed() {
     let sends = "SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0";
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed(format!("{sends}DISCONNECT\nreceipt:77\n\n\0"));
     broker.server.handle_eof();
-    for told in ["SEND /q \"1\"", "SEND /q \"2\"", "DISCONNECT"] {
-        assert_eq!(broker.next_event().as_deref(), Some(told));
+    for expected in ["SEND /q \"1\"", "SEND /q \"2\"", "DISCONNECT"] {
+        assert_eq!(broker.next_event().as_deref(), Some(expected));
         broker.confirm();
     }
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);

@@ -1,10 +1,11 @@
-//! Clients of other protocols on the port of a server: named, and answered if that does no harm.
+//! When a client speaks another protocol, the error names it. An ERROR frame is sent only where that is
+//! harmless.
 
 use stomp_proto::ForeignProtocol::*;
 
 use crate::prelude::*;
 
-/// How clients of other protocols begin.
+/// The first bytes that clients of other protocols send.
 const CLIENTS: &[(&[u8], ForeignProtocol)] = &[
     (b"GET /stomp HTTP/1.1\r\nHost: h\r\n\r\n", Http),
     (b"POST /login?token=secret HTTP/1.1\r\n", Http),
@@ -53,8 +54,8 @@ const CLIENTS: &[(&[u8], ForeignProtocol)] = &[
     (b"[{\"channel\":\"/meta/handshake\"}]", Json),
 ];
 
-/// How the session ends when these bytes come one piece after the other.
-fn ends(broker: &mut ServerEnd, pieces: &[&[u8]]) -> ProtocolError {
+/// Feeds `pieces` one by one, and returns the protocol error that closes the session.
+fn protocol_error(broker: &mut ServerEnd, pieces: &[&[u8]]) -> ProtocolError {
     for piece in pieces {
         broker.feed(piece);
         if let Some(Event::Closed { reason, .. }) = broker.server.poll_event(broker.now) {
@@ -62,15 +63,15 @@ fn ends(broker: &mut ServerEnd, pieces: &[&[u8]]) -> ProtocolError {
             return error;
         }
     }
-    panic!("does not end: {pieces:?}");
+    panic!("the session did not close: {pieces:?}");
 }
 
 /// requirement F-030
 #[test]
-fn other_protocols_are_named_and_answered_if_that_does_no_harm() {
+fn other_protocols_are_named_and_get_an_error_only_if_harmless() {
     for (bytes, foreign) in CLIENTS {
         let mut broker = ServerEnd::default();
-        let error = ends(&mut broker, &[bytes]);
+        let error = protocol_error(&mut broker, &[bytes]);
         assert_eq!(error, ProtocolError::Foreign(foreign.clone()), "{}", bytes.escape_ascii());
         let written = broker.written().concat();
         if matches!(foreign, ProxyProtocol | SockJs | Utf16 | ByteOrderMark | Telnet | Xml | Json) {
@@ -81,22 +82,22 @@ fn other_protocols_are_named_and_answered_if_that_does_no_harm() {
         }
         assert!(broker.has_closed_write());
         for (start, rest) in (1..bytes.len()).map(|cut| bytes.split_at(cut)) {
-            assert_eq!(ends(&mut ServerEnd::default(), &[start, rest]), error);
+            assert_eq!(protocol_error(&mut ServerEnd::default(), &[start, rest]), error);
         }
     }
 }
 
-/// Each stream begins as one protocol and goes on as another, or as STOMP.
+/// Each stream starts as one protocol and continues as another, or as STOMP.
 #[test]
 fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
     let answer = |bytes: &[u8], len| {
         let mut broker = ServerEnd::default();
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for read in bytes.chunks(len) {
-            told.extend(broker.receive(read));
+            events.extend(broker.receive(read));
         }
-        told.extend(broker.receive_eof());
-        (told, broker.written())
+        events.extend(broker.receive_eof());
+        (events, broker.written())
     };
     let mut rng = Rng::new(1);
     for (start, _) in CLIENTS {
@@ -150,7 +151,7 @@ fn near_match_of_another_protocol_is_an_unknown_command() {
         b" CONNECT\n",
     ] {
         let mut broker = ServerEnd::default();
-        let error = ends(&mut broker, &[bytes]);
+        let error = protocol_error(&mut broker, &[bytes]);
         let label = bytes.escape_ascii();
         let ProtocolError::Decode(error) = error else { panic!("{label}: {error}") };
         assert_eq!(error.kind, DecodeErrorKind::UnknownCommand, "{label}");
@@ -159,13 +160,13 @@ fn near_match_of_another_protocol_is_an_unknown_command() {
     }
 }
 
-/// Once a client has said CONNECT it speaks STOMP, whatever goes wrong then.
+/// After CONNECT, the client is known to speak STOMP.
 #[test]
 fn protocol_detection_stops_after_connect() {
     for (bytes, foreign) in CLIENTS {
         let mut broker = ServerEnd::connected(V1_2);
-        let told = broker.receive(bytes).concat();
-        assert!(!told.contains("Foreign"), "{foreign:?}: {told}");
+        let events = broker.receive(bytes).concat();
+        assert!(!events.contains("Foreign"), "{foreign:?}: {events}");
     }
 }
 
@@ -173,14 +174,14 @@ fn protocol_detection_stops_after_connect() {
 fn rejected_bytes_are_available_but_never_displayed() {
     let request = b"GET /stomp?access_token=secret HTTP/1.1\r\nAuthorization: secret\r\n\r\n";
     let mut broker = ServerEnd::default();
-    let error = ends(&mut broker, &[request]);
+    let error = protocol_error(&mut broker, &[request]);
     assert_eq!(broker.server.rejected_bytes(), request);
     let shown = format!("{error} {error:?} {:?}", broker.server);
     assert!(!shown.contains("secret"), "{shown}");
 
     let mut broker = ServerEnd::default();
-    ends(&mut broker, &[&b"x".repeat(1000)]);
-    assert_eq!(broker.server.rejected_bytes(), b"x".repeat(128), "no more than that");
+    protocol_error(&mut broker, &[&b"x".repeat(1000)]);
+    assert_eq!(broker.server.rejected_bytes(), b"x".repeat(128), "at most 128 bytes are kept");
 
     let mut broker = ServerEnd::connected(V1_2);
     broker.receive("SEND\ndestination:/q\ncontent-length:1\n\nx\0rest of a body\0");
@@ -198,7 +199,9 @@ fn rejected_bytes_are_available_but_never_displayed() {
 #[test]
 fn foreign_protocol_is_detected_early_and_gets_no_reply() {
     let http = ["GET ", "POST /x", "PUT ", "HEAD ", "OPTIONS *", "PATCH ", "DELETE ", "TRACE "];
-    for (bytes, foreign) in http.map(|it| (it, "Http")).into_iter().chain([("\x16\x03", "Tls")]) {
+    for (bytes, foreign) in
+        http.map(|start| (start, "Http")).into_iter().chain([("\x16\x03", "Tls")])
+    {
         let mut broker = ServerEnd::default();
         assert_eq!(broker.receive(bytes), [format!("CLOSED Protocol(Foreign({foreign})) []")]);
         assert_eq!((broker.written(), broker.has_closed_write()), (vec![], true));
@@ -206,7 +209,7 @@ fn foreign_protocol_is_detected_early_and_gets_no_reply() {
 }
 
 #[test]
-fn a_stream_that_ends_in_its_first_byte_is_cut_off_and_not_foreign() {
+fn stream_that_ends_after_one_byte_is_truncated_not_foreign() {
     let mut broker = ServerEnd::default();
     broker.feed("D");
     broker.server.handle_eof();

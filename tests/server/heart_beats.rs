@@ -1,15 +1,14 @@
-//! Heart-beats: what is agreed, when one goes out, when the client counts as silent.
+//! Negotiating heart-beats, sending them on time, and detecting a silent client.
 
 use crate::prelude::*;
 
 const BEAT: [&str; 1] = ["\n"];
 
-fn lenient(theirs: &str, ours: &str) -> ServerEnd {
+fn negotiated(theirs: &str, ours: &str) -> ServerEnd {
     ServerEnd::with_heart_beats(ServerConfig::default(), theirs, ours)
 }
 
-/// The case: server rounds or clamps the interval
-/// The case: directions mixed up, or no maximum taken
+/// Known pitfall: rounding the interval, swapping the directions, or not taking the longer interval.
 /// requirements HB-002 to HB-006
 #[test]
 fn negotiation_takes_the_longer_interval_per_direction() {
@@ -23,7 +22,7 @@ fn negotiation_takes_the_longer_interval_per_direction() {
         ("8000,4000", "1,5000", Some(4000), Some(8000)),
         ("4294967296,1", "1,1", Some(1), Some(4_294_967_295)),
     ] {
-        let agreement = lenient(theirs, ours).server.heart_beat();
+        let agreement = negotiated(theirs, ours).server.heart_beat();
         assert_eq!(agreement.outgoing, outgoing.map(ms), "{theirs} {ours}");
         assert_eq!(agreement.incoming, incoming.map(ms), "{theirs} {ours}");
     }
@@ -34,27 +33,27 @@ fn negotiation_takes_the_longer_interval_per_direction() {
 /// requirements HB-007, HB-008, HB-018
 #[test]
 fn idle_server_sends_heart_beats_a_quarter_interval_early() {
-    let mut broker = lenient("0,1000", "1000,0");
+    let mut broker = negotiated("0,1000", "1000,0");
     assert_eq!(broker.deadline(), Some(750));
     assert_eq!(broker.written_at(749), NOTHING);
     assert_eq!(broker.written_at(750), BEAT);
     assert_eq!(broker.deadline(), Some(1500));
     assert_eq!(broker.written_at(1500), BEAT);
-    assert_eq!(broker.written_at(11_000), BEAT, "one for many that were missed");
+    assert_eq!(broker.written_at(11_000), BEAT, "one heart-beat for several missed intervals");
     assert_eq!(broker.deadline(), Some(11_750));
     assert_eq!(broker.written_at(10), NOTHING);
-    assert_eq!(broker.deadline(), Some(11_750), "a clock that goes back stands still");
-    assert_eq!(lenient("0,60000", "1,0").deadline(), Some(55_000), "at most five seconds early");
+    assert_eq!(broker.deadline(), Some(11_750), "an earlier time is ignored");
+    assert_eq!(negotiated("0,60000", "1,0").deadline(), Some(55_000), "at most five seconds early");
 }
 
 #[test]
-fn any_frame_resets_the_heart_beat_timeout() {
-    let mut broker = lenient("0,1000", "1000,0");
+fn any_written_frame_postpones_the_next_heart_beat() {
+    let mut broker = negotiated("0,1000", "1000,0");
     broker.subscribe("0", "auto");
     broker.advance_to(700);
     broker.deliver(0, 1);
     assert_eq!(broker.written_at(750), NOTHING);
-    assert_eq!(broker.deadline(), Some(1450), "750 after it left");
+    assert_eq!(broker.deadline(), Some(1450), "750 ms after the write");
     assert_eq!(broker.written_at(1450), BEAT);
 }
 
@@ -66,7 +65,7 @@ fn timing(set: impl FnOnce(&mut HeartBeatTiming)) -> ServerConfig {
 
 /// requirement HB-013
 #[test]
-fn a_beat_never_lands_inside_a_frame() {
+fn heart_beat_is_never_written_inside_a_frame() {
     for beats in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
         let config = timing(|timing| timing.policy = beats);
         let mut broker = ServerEnd::with_heart_beats(config, "0,1000", "1000,0");
@@ -81,17 +80,17 @@ fn a_beat_never_lands_inside_a_frame() {
         bytes += &broker.take_bytes(rest);
         let body = "x".repeat(5000);
         let head = "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\ncontent-length:5000\n\n";
-        // One, though two were due: they do not pile up for a peer that does not read.
+        // Two were due, but heart-beats do not pile up for a peer that does not read.
         let beat = if beats == HeartBeatPolicy::Always { "\n" } else { "" };
         assert_eq!(bytes, format!("{head}{body}\0{beat}"), "{beats:?}");
-        assert_eq!(broker.written_at(2250), BEAT, "the next one counts from when it left");
+        assert_eq!(broker.written_at(2250), BEAT, "the next is counted from the write");
     }
 }
 
-/// The case: EOL before CONNECTED
+/// Known pitfall: sending a heart-beat before CONNECTED.
 /// requirement HB-012
 #[test]
-fn there_is_no_beat_before_connected() {
+fn no_heart_beat_is_sent_before_connected() {
     let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "heart-beat:100,100\n");
     for at in [100, 1000, 10_000, 100_000] {
         assert_eq!(broker.written_at(at), NOTHING);
@@ -102,19 +101,19 @@ fn there_is_no_beat_before_connected() {
     broker.advance_to(100_090);
     let written = broker.written();
     assert_eq!(written.len(), 1);
-    assert!(written[0].starts_with("CONNECTED\n"), "and none while it waits to be written");
+    assert!(written[0].starts_with("CONNECTED\n"), "no heart-beat while CONNECTED is queued");
     assert_eq!(broker.written_at(100_165), BEAT);
 }
 
 #[test]
-fn there_is_no_beat_after_the_last_frame() {
+fn no_heart_beat_is_sent_after_the_last_frame() {
     for last in ["ACK\nid:nope\n\n\0", "DISCONNECT\nreceipt:d\n\n\0"] {
-        let mut broker = lenient("1000,1000", "1000,1000");
+        let mut broker = negotiated("1000,1000", "1000,1000");
         if broker.receive(last) == ["DISCONNECT"] {
             broker.confirm();
             assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
         }
-        assert_eq!(broker.deadline(), Some(5000), "neither for a beat nor for silence");
+        assert_eq!(broker.deadline(), Some(5000), "only the close timeout remains");
         assert_eq!(broker.written().len(), 1);
         assert_eq!((broker.written_at(4999), broker.deadline()), (vec![], Some(5000)));
     }
@@ -128,13 +127,13 @@ fn server_can_send_heart_beats_in_every_interval() {
     for turn in 1..=3 {
         broker.advance_to(750 * turn - 50);
         broker.deliver(0, turn);
-        assert_eq!(broker.written_at(750 * turn), BEAT, "although a frame just left");
+        assert_eq!(broker.written_at(750 * turn), BEAT, "although a frame was just written");
     }
 }
 
 #[test]
 fn input_found_by_a_late_poll_prevents_a_timeout() {
-    let mut broker = lenient("1000,0", "0,1000");
+    let mut broker = negotiated("1000,0", "0,1000");
     broker.feed(SEND);
     assert_eq!(broker.events_at(60_000), ["SEND /q \"x\""]);
     assert_eq!(broker.deadline(), Some(62_500));
@@ -142,7 +141,7 @@ fn input_found_by_a_late_poll_prevents_a_timeout() {
 
 #[test]
 fn no_heart_beat_timeout_while_reading_is_paused() {
-    let config = limited(|it| it.max_inbox_len = 10);
+    let config = limited(|limits| limits.max_inbox_len = 10);
     let mut broker = ServerEnd::with_heart_beats(config, "1000,0", "0,1000");
     broker.feed(SEND);
     assert!(!broker.wants_read());
@@ -153,13 +152,13 @@ fn no_heart_beat_timeout_while_reading_is_paused() {
     }
     assert_eq!(broker.events(), ["SEND /q \"x\""]);
     assert!(broker.wants_read());
-    assert_eq!(broker.events_at(11_500), ["CLOSED PeerSilent []"], "now it listens");
+    assert_eq!(broker.events_at(11_500), ["CLOSED PeerSilent []"], "reading has resumed");
 }
 
-/// A stream that has ended is not a silent one, however late what came with it is looked at.
+/// This holds however late the last input is polled.
 #[test]
 fn eof_is_not_a_heart_beat_timeout() {
-    let mut broker = lenient("1000,0", "0,1000");
+    let mut broker = negotiated("1000,0", "0,1000");
     broker.feed(SEND);
     broker.server.handle_eof();
     for at in [100, 2600, 60_000] {
@@ -169,11 +168,10 @@ fn eof_is_not_a_heart_beat_timeout() {
     assert_eq!(broker.events(), ["SEND /q \"x\"", "CLOSED Eof []"]);
 }
 
-/// What is queued between the deadline and the next poll fills the outbox: the server does not read
-/// on, but the silence was before.
+/// A full outbox pauses reading, which normally suspends the timeout. Here the timeout expired first.
 #[test]
 fn detected_timeout_is_reported_despite_a_full_outbox() {
-    let config = limited(|it| it.max_outbox_len = 100);
+    let config = limited(|limits| limits.max_outbox_len = 100);
     let mut broker = ServerEnd::with_heart_beats(config, "1000,0", "0,1000");
     broker.subscribe("0", "auto");
     broker.advance_to(2500);
@@ -183,25 +181,25 @@ fn detected_timeout_is_reported_despite_a_full_outbox() {
     assert_eq!(broker.events(), ["CLOSED PeerSilent []"]);
 }
 
-/// Once it has said DISCONNECT a client sends no more beats, however long the application takes.
+/// A client sends no heart-beats after DISCONNECT, however long the application takes to confirm it.
 #[test]
-fn no_heart_beat_timeout_after_the_client_left() {
-    let mut broker = lenient("1000,1000", "1000,1000");
+fn no_heart_beat_timeout_after_disconnect() {
+    let mut broker = negotiated("1000,1000", "1000,1000");
     assert_eq!(broker.receive("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
     for at in [750, 1500, 2500, 5000, 60_000] {
         let written = broker.written_at(at);
-        assert!(written.is_empty() || written == BEAT, "the client still watches: {written:?}");
+        assert!(written.is_empty() || written == BEAT, "only heart-beats may be sent: {written:?}");
     }
     assert_eq!(broker.confirm_and_write(), [receipt("d")]);
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
-    let mut broker = lenient("1000,0", "0,1000");
+    let mut broker = negotiated("1000,0", "0,1000");
     assert_eq!(broker.receive("DISCONNECT\n\n\0"), ["DISCONNECT"]);
     assert_eq!(broker.deadline(), None, "nothing to wake up for");
 }
 
 /// requirement HB-015
 #[test]
-fn beats_that_were_not_agreed_do_no_harm() {
+fn heart_beats_that_were_not_negotiated_are_ignored() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("\n\r\n\n");
     assert_eq!((broker.events(), broker.written(), broker.deadline()), (vec![], vec![], None));
@@ -224,21 +222,24 @@ fn heart_beat_timing_is_configurable() {
     assert_eq!(ServerEnd::with_heart_beats(config.clone(), "0,100", "1,0").deadline(), Some(50));
     assert_eq!(ServerEnd::with_heart_beats(config, "1000,0", "0,1").deadline(), Some(3000));
 
-    let config = timing(|it| (it.timeout_intervals, it.timeout_grace) = (1, ms(0)));
+    let config = timing(|timing| {
+        timing.timeout_intervals = 1;
+        timing.timeout_grace = ms(0);
+    });
     ServerEnd::with_heart_beats(config, "1000,0", "0,1000")
         .assert_due(1000, "CLOSED PeerSilent []");
 }
 
-/// Every driver is late, if only by a little.
+/// Each wake-up over 100 ms late earns a 100 ms grace period to read the socket, up to eight times.
 #[test]
 fn always_late_driver_still_detects_a_timeout() {
-    for (late, looks) in [(1, 0), (100, 0), (101, 8), (60_000, 8)] {
-        let mut broker = lenient("1000,0", "0,1000");
+    for (late, grace_periods) in [(1, 0), (100, 0), (101, 8), (60_000, 8)] {
+        let mut broker = negotiated("1000,0", "0,1000");
         let mut deadline = 2500;
-        for _ in 0..=looks {
+        for _ in 0..=grace_periods {
             assert_eq!(broker.events(), NOTHING);
             for _ in 0..3 {
-                assert_eq!(broker.deadline(), Some(deadline.into()), "asking changes nothing");
+                assert_eq!(broker.deadline(), Some(deadline.into()), "polling does not move it");
             }
             broker.advance_to(deadline + late);
             deadline += late + 100;
@@ -254,14 +255,15 @@ fn handled_deadline_is_replaced_by_a_later_one() {
     for send_margin_divisor in [0, 1, 2, 4, u32::MAX] {
         for beats in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
             let config = timing(|timing| {
-                (timing.send_margin_divisor, timing.policy) = (send_margin_divisor, beats);
+                timing.send_margin_divisor = send_margin_divisor;
+                timing.policy = beats;
             });
             let mut broker = ServerEnd::with_heart_beats(config, "1,1", "1,1");
             let mut last = ms(0);
             while let Io::Wait { deadline: Some(deadline), .. } = broker.io() {
                 assert!(
                     deadline > last,
-                    "{deadline:?} after {last:?}, a part of {send_margin_divisor}"
+                    "{deadline:?} after {last:?}, divisor {send_margin_divisor}"
                 );
                 broker.now = deadline;
                 let _ = broker.io();
@@ -269,14 +271,14 @@ fn handled_deadline_is_replaced_by_a_later_one() {
                 broker.written();
                 last = deadline;
             }
-            assert!(broker.is_finished(), "silent, and then its linger was over");
+            assert!(broker.is_finished(), "the heart-beat and close timeouts have expired");
         }
     }
 }
 
 #[test]
 fn partial_input_restarts_the_heart_beat_timeout() {
-    let mut broker = lenient("1000,0", "0,1000");
+    let mut broker = negotiated("1000,0", "0,1000");
     let timeout = broker.deadline().unwrap();
     broker.server.handle_partial_input();
     assert_eq!(broker.written_at(900), NOTHING);

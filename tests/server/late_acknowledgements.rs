@@ -1,8 +1,8 @@
-//! ACK and NACK that come late: of what is settled, released, or of a subscription that has ended.
+//! ACK and NACK for a delivery that is already settled or released, or whose subscription has ended.
 
 use crate::prelude::*;
 
-/// requirement A-013: it names nothing on 1.2, and never did, where the dialect does not say so
+/// requirement A-013: on 1.2 a `message-id` is not an ack id, unless the dialect allows it
 #[test]
 fn settled_message_id_is_not_an_ack_id_on_1_2() {
     let chosen = Delivery::builder("/q").message_id("m").ack_id("t").build();
@@ -15,8 +15,8 @@ fn settled_message_id_is_not_an_ack_id_on_1_2() {
     }
 }
 
-/// The case: ACK after UNSUBSCRIBE; id reused with another mode
-/// requirement U-006: ACK after UNSUBSCRIBE
+/// Known pitfall: an ACK after UNSUBSCRIBE, when the subscription id was reused with another mode.
+/// requirement U-006
 #[test]
 fn a_late_ack_settles_in_the_mode_of_its_delivery() {
     for version in [V1_0, V1_1, V1_2] {
@@ -24,16 +24,19 @@ fn a_late_ack_settles_in_the_mode_of_its_delivery() {
         broker.unsubscribe("0");
         broker.subscribe("0", "client-individual");
         let new: Vec<_> = (4..=5).map(|value| broker.deliver(1, value)).collect();
-        assert_eq!(broker.receive(new[1].ack()), ["ACK #1 [5]"], "{version}: one");
+        assert_eq!(broker.receive(new[1].ack()), ["ACK #1 [5]"], "{version}: individual");
         broker.feed(old[1].ack());
-        assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: cumulative, and not across");
+        assert_eq!(
+            broker.events(),
+            ["ACK #0 [1, 2]"],
+            "{version}: cumulative within the old subscription"
+        );
         broker.feed(new[0].ack());
         assert_eq!(broker.receive(old[2].ack()), ["ACK #1 [4]", "ACK #0 [3]"]);
         assert_eq!(broker.server.unacknowledged(), 0);
     }
 }
 
-/// On 1.1 a live subscription of the id comes first, then the ended ones, newest first.
 #[test]
 fn ack_on_1_1_prefers_the_active_subscription_then_the_newest() {
     let mut broker = ServerEnd::connected(V1_1);
@@ -44,39 +47,41 @@ fn ack_on_1_1_prefers_the_active_subscription_then_the_newest() {
             broker.unsubscribe("0");
         }
     }
-    for told in ["ACK #2 [3]", "ACK #1 [2]", "ACK #0 [1]"] {
-        assert_eq!(broker.receive("ACK\nsubscription:0\nmessage-id:m\n\n\0"), [told]);
+    for expected in ["ACK #2 [3]", "ACK #1 [2]", "ACK #0 [1]"] {
+        assert_eq!(broker.receive("ACK\nsubscription:0\nmessage-id:m\n\n\0"), [expected]);
     }
 }
 
 /// requirement U-006 does not apply: the application decides
 #[test]
 fn release_settles_unacknowledged_deliveries() {
-    for (dialect, passes) in [(SPEC, false), (LENIENT, true)] {
+    for (dialect, is_accepted) in [(SPEC, false), (LENIENT, true)] {
         let mut broker = ServerEnd::subscribed(dialect, V1_2, &["client"; 2]);
-        let messages: Vec<_> =
-            [(0, 1), (1, 2), (0, 3)].map(|(of, value)| broker.deliver(of, value)).into();
+        let messages: Vec<_> = [(0, 1), (1, 2), (0, 3)]
+            .map(|(subscription, value)| broker.deliver(subscription, value))
+            .into();
         broker.unsubscribe("0");
         assert_eq!(broker.release(0), [1, 3]);
         assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
         assert_eq!(broker.release(0), [0; 0]);
         assert_eq!(broker.server.unacknowledged(), 1);
         broker.feed(messages[2].ack());
-        let told = if passes { vec![] } else { vec!["CLOSED Protocol(UnknownDelivery) [2]"] };
-        assert_eq!(broker.events(), told);
+        let expected =
+            if is_accepted { vec![] } else { vec!["CLOSED Protocol(UnknownDelivery) [2]"] };
+        assert_eq!(broker.events(), expected);
     }
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client"]);
     broker.deliver(0, 1);
-    assert_eq!(broker.release(0), [1], "of a live one as well");
-    assert_eq!(broker.deliver(0, 2).header("subscription"), Some("0"), "which goes on");
+    assert_eq!(broker.release(0), [1], "an active subscription can be released");
+    assert_eq!(broker.deliver(0, 2).header("subscription"), Some("0"), "it stays active");
 }
 
 #[test]
-fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
+fn ack_by_message_id_alone_settles_a_redelivery() {
     let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..LENIENT };
     for dialect in [LENIENT, strict] {
         for (version, lines) in [(V1_1, "subscription:/q\nmessage-id"), (V1_2, "id")] {
-            // Also ids that look like those that the session makes.
+            // Include ids that look like generated ones.
             for id in ["m", "1-7", "a1-7"] {
                 let mut broker = ServerEnd::subscribed(dialect, version, &["client"]);
                 for (command, value) in [("NACK", 1), ("ACK", 2)] {
@@ -96,14 +101,15 @@ fn an_ack_by_the_message_id_alone_settles_a_message_that_was_delivered_again() {
 #[test]
 fn a_second_ack_does_not_settle_the_copy_of_another_subscription() {
     let strict = Dialect { ack_of_settled: Tolerance::Refuse, ..LENIENT };
-    for (dialect, then) in [(LENIENT, &[][..]), (strict, &["CLOSED Protocol(UnknownDelivery) [2]"])]
+    for (dialect, expected) in
+        [(LENIENT, &[][..]), (strict, &["CLOSED Protocol(UnknownDelivery) [2]"])]
     {
         for version in [V1_1, V1_2] {
             let mut broker = ServerEnd::subscribed(dialect, version, &["client"; 2]);
             let first = broker.send(0, &with_message_id("m").with_ack_id("m"), 1);
             broker.send(1, &with_message_id("m"), 2);
             assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
-            assert_eq!(broker.receive(first.ack()), then, "{version}");
+            assert_eq!(broker.receive(first.ack()), expected, "{version}");
         }
     }
 }
@@ -116,13 +122,19 @@ fn an_id_is_remembered_for_4096_deliveries_from_its_last_use() {
             broker.send(0, &with_message_id(&id).with_ack_id(&id), 1);
             broker.release(0);
         }
-        for (id, told) in [(0, &[][..]), (2, &[]), (1, &["CLOSED Protocol(UnknownDelivery) []"])] {
-            assert_eq!(broker.receive(format!("ACK\n{header}:{id}\n\n\0")), told, "{version} {id}");
+        for (id, expected) in
+            [(0, &[][..]), (2, &[]), (1, &["CLOSED Protocol(UnknownDelivery) []"])]
+        {
+            assert_eq!(
+                broker.receive(format!("ACK\n{header}:{id}\n\n\0")),
+                expected,
+                "{version} {id}"
+            );
         }
     }
 }
 
-/// A proxy passes on the ids of another session of this crate, which begin anew with each connection.
+/// A proxy relays the ids that another session generated, and those restart with each connection.
 #[test]
 fn chosen_ack_id_may_equal_a_generated_one_that_is_settled() {
     let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 1);
@@ -148,15 +160,15 @@ fn a_second_unsubscribe_of_a_numbered_subscription_is_ignored() {
 }
 
 #[test]
-fn an_ack_of_a_consumed_delivery_is_ignored_though_a_settled_one_had_its_id() {
+fn ack_in_auto_mode_is_ignored_even_if_a_settled_delivery_had_the_id() {
     for ack_by_message_id in [Tolerance::Accept, Tolerance::Refuse] {
         let dialect = Dialect { ack_by_message_id, ..KUBEMQ };
         let mut broker = ServerEnd::connected_with(with_dialect(dialect), V1_2);
-        for (mode, told) in [("client", &["ACK #0 [1]"][..]), ("auto", &[])] {
+        for (mode, expected) in [("client", &["ACK #0 [1]"][..]), ("auto", &[])] {
             broker.responders.clear();
             let subscription = broker.subscribe(mode, mode);
             let message = broker.send(subscription, &with_message_id("m").with_ack_id("t"), 1);
-            assert_eq!(broker.receive(message.ack()), told);
+            assert_eq!(broker.receive(message.ack()), expected);
         }
     }
 }

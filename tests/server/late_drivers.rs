@@ -1,4 +1,5 @@
-//! Random drivers that are late, with both ends: no healthy peer is cut off, and every other one is.
+//! Runs both ends with drivers that wake late at random. A healthy peer must never time out, and a dead
+//! one must.
 
 use stomp_test::client_end::{ClientEnd, config};
 
@@ -13,11 +14,11 @@ const SEEDS: u64 = 100;
 enum Select {
     ReadsFirst,
     WritesFirst,
-    /// Any of them. When the timer wins, it reads once more.
+    /// Picks at random. If the timer wins, it still reads once.
     Unbiased,
 }
 
-/// Where a driver loses time, in one turn of six.
+/// Where a driver is delayed, in one turn of six.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Sleeps {
     Never,
@@ -40,10 +41,11 @@ struct Peer {
     until: Duration,
 }
 
-const BEATS: Peer = Peer { byte: b'\n', every: INTERVAL, until: Duration::MAX };
-const DRIPS: Peer = Peer { byte: b'x', every: Duration::from_millis(900), until: Duration::MAX };
+const HEART_BEATS: Peer = Peer { byte: b'\n', every: INTERVAL, until: Duration::MAX };
+const SLOW_BODY: Peer =
+    Peer { byte: b'x', every: Duration::from_millis(900), until: Duration::MAX };
 
-/// When and why a session has ended; `None`: it lives after five minutes.
+/// When and why a session closed, or `None` if it is still open after five minutes.
 type Ending = Option<(Duration, String)>;
 
 fn drivers() -> impl Iterator<Item = Driver> {
@@ -91,16 +93,16 @@ impl Driver {
         None
     }
 
-    /// A prompt driver ends the session at `due`. A late one needs no more than its eight looks.
+    /// A prompt driver closes the session at `due`. A late one may also use up to eight grace periods.
     fn assert_ends(self, end: Ending, due: Duration, expected: &str) {
-        let (at, reason) = end.unwrap_or_else(|| panic!("{self:?}: no end"));
+        let (at, reason) = end.unwrap_or_else(|| panic!("{self:?}: the session did not close"));
         let late = if self.sleeps == Sleeps::Never { ms(0) } else { (LONGEST_SLEEP + ms(100)) * 9 };
         assert_eq!(reason.split(' ').nth(1), Some(expected), "{self:?}");
         assert!((due..=due + late).contains(&at), "{self:?}: {at:?}");
     }
 }
 
-/// A server with heart-beats in both directions, which has received `start` behind CONNECT.
+/// A server with heart-beats in both directions, which has received `start` after the handshake.
 fn server(start: &str) -> ServerEnd {
     let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "5000,5000", "5000,5000");
     broker.feed(start);
@@ -118,15 +120,15 @@ fn client(start: &str) -> ClientEnd {
 #[test]
 fn heart_beats_or_a_slow_body_prevent_a_timeout() {
     for driver in drivers() {
-        assert_eq!(driver.run(server(""), BEATS), None, "{driver:?}");
-        assert_eq!(driver.run(client(""), BEATS), None, "{driver:?}");
-        assert_eq!(driver.run(server("SEND\n\n"), DRIPS), None, "{driver:?}");
+        assert_eq!(driver.run(server(""), HEART_BEATS), None, "{driver:?}");
+        assert_eq!(driver.run(client(""), HEART_BEATS), None, "{driver:?}");
+        assert_eq!(driver.run(server("SEND\n\n"), SLOW_BODY), None, "{driver:?}");
     }
 }
 
 #[test]
 fn silent_peer_times_out() {
-    let peer = Peer { until: ms(30_000), ..BEATS };
+    let peer = Peer { until: ms(30_000), ..HEART_BEATS };
     for driver in drivers() {
         for end in [driver.run(server(""), peer), driver.run(client(""), peer)] {
             driver.assert_ends(end, ms(40_500), "PeerSilent");
@@ -139,9 +141,9 @@ fn slow_input_does_not_extend_a_total_timeout() {
     for driver in drivers() {
         let mut broker = ServerEnd::default();
         broker.feed("CONNECT\nlogin:");
-        driver.assert_ends(driver.run(broker, DRIPS), ms(10_000), "TimedOut");
+        driver.assert_ends(driver.run(broker, SLOW_BODY), ms(10_000), "TimedOut");
         let mut app = client("MESSAGE\n\n");
         app.disconnect();
-        driver.assert_ends(driver.run(app, DRIPS), ms(60_000), "TimedOut");
+        driver.assert_ends(driver.run(app, SLOW_BODY), ms(60_000), "TimedOut");
     }
 }

@@ -1,4 +1,4 @@
-//! The bounds: at each of them fine, one beyond and it is over, or refused; and back-pressure.
+//! Each limit accepts its exact value and rejects one more. Also tests back-pressure.
 
 use crate::prelude::*;
 
@@ -10,7 +10,11 @@ fn a_frame_is_bounded_after_login() {
     let lines = |count: usize| format!("{start}{}", "a:1\n".repeat(count - 1));
     let body = |len: usize| format!("{start}\n{}", "x".repeat(len));
     let counted = |len: usize| format!("{start}content-length:{len}\n\n");
-    let small = limited(|it| (it.max_head_len, it.max_headers, it.max_body_len) = (500, 7, 9));
+    let small = limited(|limits| {
+        limits.max_head_len = 500;
+        limits.max_headers = 7;
+        limits.max_body_len = 9;
+    });
     let default = ServerConfig::new();
     for (config, fits, beyond, kind, part) in [
         (&small, head(500), head(501), "HeadTooLong { limit: 500 }", "head"),
@@ -23,8 +27,8 @@ fn a_frame_is_bounded_after_login() {
         (&default, body(0), counted((16 << 20) + 1), "BodyTooLong { limit: 16777216 }", "body"),
     ] {
         let mut broker = ServerEnd::connected_with(config.clone(), V1_2);
-        let told = broker.receive(format!("{fits}\0{beyond}"));
-        assert!(told.len() == 2 && told[1].contains(kind), "{told:?}");
+        let events = broker.receive(format!("{fits}\0{beyond}"));
+        assert!(events.len() == 2 && events[1].contains(kind), "{events:?}");
         assert_eq!(broker.written(), [broker.expected_error(&format!("{part} too large"))]);
         assert!(broker.has_closed_write());
     }
@@ -32,22 +36,22 @@ fn a_frame_is_bounded_after_login() {
 
 #[test]
 fn limits_are_smaller_before_login() {
-    let config = limited(|it| it.max_connect_head_len = 200);
+    let config = limited(|limits| limits.max_connect_head_len = 200);
     // With this line the head of CONNECT has 200 bytes.
     let line = format!("x-pad:{}\n", "p".repeat(158));
     let mut broker = ServerEnd::awaiting_accept(config.clone(), V1_2, &line);
     broker.accept(&ConnectResponse::new("s"));
     assert_eq!(broker.receive(format!("SEND\ndestination:/q\n{line}{line}\n\0")), ["SEND /q \"\""]);
 
-    let told =
+    let events =
         ServerEnd::new(config).receive(format!("CONNECT\naccept-version:1.2\nhost:hh\n{line}\n"));
-    assert!(told[0].contains("HeadTooLong { limit: 200 }"), "{told:?}");
+    assert!(events[0].contains("HeadTooLong { limit: 200 }"), "{events:?}");
 }
 
 /// requirement F-025
 #[test]
 fn line_endings_before_connect_are_counted() {
-    let mut broker = ServerEnd::new(limited(|it| it.max_idle_eols = 3));
+    let mut broker = ServerEnd::new(limited(|limits| limits.max_idle_eols = 3));
     assert_eq!(
         broker.receive("\n\r\n\nCONNECT\naccept-version:1.2\nhost:h\n\n\0"),
         ["CONNECT 1.2"]
@@ -55,9 +59,9 @@ fn line_endings_before_connect_are_counted() {
     broker.accept(&ConnectResponse::new("s"));
     broker.written();
     assert_eq!(broker.receive("\n".repeat(1000)), NOTHING, "afterwards they are heart-beats");
-    let mut broker = ServerEnd::new(limited(|it| it.max_idle_eols = 3));
-    let told = broker.receive("\n\n\n\n");
-    assert!(told[0].contains("TooManyEols { limit: 3 }"), "{told:?}");
+    let mut broker = ServerEnd::new(limited(|limits| limits.max_idle_eols = 3));
+    let events = broker.receive("\n\n\n\n");
+    assert!(events[0].contains("TooManyEols { limit: 3 }"), "{events:?}");
     assert_eq!(broker.written(), [broker.expected_error("malformed frame")]);
 }
 
@@ -65,7 +69,8 @@ fn line_endings_before_connect_are_counted() {
 #[test]
 fn subscription_limit_counts_ended_ones_with_unacknowledged_messages() {
     let subscribe = |id: u64| format!("SUBSCRIBE\nid:{id}\ndestination:/q\nack:client\n\n\0");
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_subscriptions = 2), V1_2);
+    let mut broker =
+        ServerEnd::connected_with(limited(|limits| limits.max_subscriptions = 2), V1_2);
     broker.subscribe("1", "client");
     broker.subscribe("2", "client");
     let message = broker.deliver(0, 1);
@@ -82,7 +87,8 @@ fn subscription_limit_counts_ended_ones_with_unacknowledged_messages() {
 
 #[test]
 fn unacknowledged_limit_excludes_auto_mode() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_unacknowledged = 2), V1_2);
+    let mut broker =
+        ServerEnd::connected_with(limited(|limits| limits.max_unacknowledged = 2), V1_2);
     broker.subscribe("0", "client-individual");
     broker.subscribe("1", "auto");
     let first = broker.deliver(0, 1);
@@ -99,7 +105,7 @@ fn unacknowledged_limit_excludes_auto_mode() {
 
 #[test]
 fn acks_in_a_transaction_count_as_its_frames() {
-    let config = limited(|it| it.max_transaction_frames = 1);
+    let config = limited(|limits| limits.max_transaction_frames = 1);
     let mut broker = ServerEnd::connected_with(config, V1_2);
     broker.subscribe("0", "client-individual");
     let messages: Vec<_> = (1..=2).map(|value| broker.deliver(0, value)).collect();
@@ -114,8 +120,8 @@ fn acks_in_a_transaction_count_as_its_frames() {
 }
 
 #[test]
-fn an_application_that_does_not_poll_stops_the_reading() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_inbox_len = 100), V1_2);
+fn full_inbox_pauses_reading() {
+    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_inbox_len = 100), V1_2);
     let send = "SEND\ndestination:/q\n\nx\0";
     broker.feed(send.repeat(4));
     assert!(broker.wants_read());
@@ -126,7 +132,7 @@ fn an_application_that_does_not_poll_stops_the_reading() {
     assert_eq!(broker.next_event().as_deref(), Some("SEND /q \"x\""));
     assert!(broker.wants_read());
     assert_eq!(broker.events().len(), 3, "what was received is not lost");
-    // One frame may be larger than that: what was looked at does not count.
+    // A single frame may exceed the limit, because bytes that were already scanned do not count.
     for _ in 0..20 {
         assert_eq!(broker.receive(format!("SEND\ndestination:/q\nk:{}", "v".repeat(50))), NOTHING);
         assert!(broker.wants_read());
@@ -136,7 +142,7 @@ fn an_application_that_does_not_poll_stops_the_reading() {
 
 #[test]
 fn full_outbox_pauses_deliveries_and_reading() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
+    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
     broker.subscribe("0", "auto");
     let delivery = Delivery::builder("/q").body("x".repeat(200)).build();
     assert!(broker.server.has_room());
@@ -145,20 +151,20 @@ fn full_outbox_pauses_deliveries_and_reading() {
     let limit = RequestError::Full(LimitExceeded { kind: LimitKind::OutboxBytes, max: 100 });
     assert_eq!(broker.cannot_deliver(0, &delivery), limit);
     broker.feed("SEND\ndestination:/a\nreceipt:1\n\n\0SEND\ndestination:/b\nreceipt:2\n\n\0");
-    assert_eq!(broker.events(), NOTHING, "it waits for room");
+    assert_eq!(broker.events(), NOTHING, "input waits while the outbox is full");
     let message = broker.written();
     assert_eq!(message.len(), 1);
-    assert_eq!(broker.events(), ["SEND /a \"\"", "SEND /b \"\""], "and then nothing is lost");
+    assert_eq!(broker.events(), ["SEND /a \"\"", "SEND /b \"\""], "no input is lost");
     broker.try_deliver(0, &delivery, 3).unwrap();
     broker.confirm();
     broker.confirm();
     let written = broker.written();
-    assert_eq!(written[1..], [receipt("1"), receipt("2")], "never refused for space");
+    assert_eq!(written[1..], [receipt("1"), receipt("2")], "receipts ignore the limit");
 }
 
 #[test]
 fn the_outbox_is_full_one_byte_above_its_bound() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = 58), V1_0);
+    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = 58), V1_0);
     broker.subscribe("0", "auto");
     let delivery = Delivery::builder("/q").build();
     let frame = "MESSAGE\nsubscription:0\nmessage-id:1\ndestination:/q\n\n\0";
@@ -173,8 +179,8 @@ fn the_outbox_is_full_one_byte_above_its_bound() {
 }
 
 #[test]
-fn receipts_that_nobody_reads_stop_the_reading_too() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = 100), V1_2);
+fn unwritten_receipts_pause_frame_processing() {
+    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
     for number in 0..50 {
         broker.feed(format!("BEGIN\ntransaction:{number}\nreceipt:{number}\n\n\0"));
         broker.feed(format!("ABORT\ntransaction:{number}\n\n\0"));

@@ -1,5 +1,4 @@
-//! Stories about the server's end of a session: an application that follows a script, a virtual
-//! clock, and every byte that goes in or comes out.
+//! Tests of `Server` on its own, with scripted input and a virtual clock. They check each byte that it writes.
 
 #![cfg(test)]
 

@@ -1,4 +1,4 @@
-//! CONNECT and CONNECTED: which version, what is required, what is answered.
+//! The handshake: version negotiation, required headers, and the response.
 
 use crate::prelude::*;
 
@@ -15,14 +15,14 @@ fn unsupported(versions: &str, body: &str) -> Result<Version, String> {
     Err(error_with_body(&format!("version:{versions}\n"), "unsupported version", body))
 }
 
-/// These bytes as the application gets them.
+/// Returns the frame that the application gets for this CONNECT.
 fn frame_of(connect_escapes: ConnectEscapes, bytes: &str) -> ConnectFrame {
     let mut broker = ServerEnd::new(with_dialect(Dialect { connect_escapes, ..LENIENT }));
     broker.receive(bytes);
     broker.client.unwrap()
 }
 
-/// The case: misspelt negotiation header
+/// Known pitfall: a misspelt `accept-version` header, which means 1.0.
 /// requirements C-019, C-020, C-022, KQ-01 to KQ-06
 #[test]
 fn the_highest_common_version_is_negotiated() {
@@ -46,10 +46,10 @@ fn the_highest_common_version_is_negotiated() {
     }
 }
 
-/// The case: no common version
+/// Known pitfall: not listing the supported versions when there is no common one.
 /// requirements C-021, H-023, KQ-04
 #[test]
-fn no_common_version_is_an_error_that_lists_ours() {
+fn no_common_version_is_an_error_that_lists_the_supported_ones() {
     let all = unsupported("1.0,1.1,1.2", "Supported versions are 1.0, 1.1, 1.2\n");
     for offer in ["2.1", "2.0,2.1", "1.2;1.1", "1"] {
         for dialect in PRESETS {
@@ -81,7 +81,7 @@ fn a_websocket_subprotocol_narrows_the_choice() {
 
 /// requirements C-021, W-005, W-013
 #[test]
-fn an_error_about_a_subprotocol_names_what_this_connection_can_speak_and_why() {
+fn subprotocol_mismatch_error_names_the_allowed_version_and_the_reason() {
     for (version, name, lines, offer) in [
         (V1_0, "v10.stomp", "accept-version:1.2\n", "STOMP 1.2"),
         (V1_2, "v12.stomp", "accept-version:1.0,1.1\n", "STOMP 1.0,1.1"),
@@ -116,19 +116,19 @@ fn the_application_sees_the_whole_connect() {
     assert_eq!(frame.passcode().as_deref(), Some("a:b\\n"), "never unescaped");
     assert_eq!(frame.headers().get("client-id").as_deref(), Some("c1"));
     assert_eq!(frame.heart_beat(), beats(1000, 2000));
-    assert_eq!(server.version(), Some(V1_2), "to be shown before it is answered");
+    assert_eq!(server.version(), Some(V1_2), "known before CONNECT is answered");
 }
 
 /// requirement H-017
 #[test]
-fn escapes_in_connect_are_read_by_choice_and_never_fatal() {
+fn connect_is_unescaped_on_request_and_bad_escapes_are_not_fatal() {
     for (version, written, unescaped) in [
         (V1_2, "pa\\css", "pa:ss"),
         (V1_1, "pa\\css", "pa:ss"),
         (V1_0, "pa\\css", "pa\\css"),
         (V1_2, "a\\\\c\\n", "a\\c\n"),
         (V1_2, "a\\rb", "a\rb"),
-        // 1.1 does not define it: a client that writes it does not escape.
+        // 1.1 has no `\r` escape, so a client that writes it is not escaping at all.
         (V1_1, "a\\rb\\c", "a\\rb\\c"),
         (V1_2, "a\\tb\\c", "a\\tb\\c"),
         (V1_2, "a\\", "a\\"),
@@ -136,15 +136,21 @@ fn escapes_in_connect_are_read_by_choice_and_never_fatal() {
         (V1_2, "pa:ss", "pa:ss"),
         (V1_2, "", ""),
     ] {
-        let lines = ["host", "login", "passcode"].map(|it| format!("{it}:{written}\n")).concat();
+        let lines =
+            ["host", "login", "passcode"].map(|name| format!("{name}:{written}\n")).concat();
         for (escapes, read) in
             [(ConnectEscapes::Literal, written), (ConnectEscapes::Unescape, unescaped)]
         {
-            let it = frame_of(escapes, &format!("CONNECT\naccept-version:{version}\n{lines}\n\0"));
-            assert_eq!([it.host(), it.login(), it.passcode()].map(Option::unwrap), [read; 3]);
-            let ways = [it.literal("login"), it.headers().get("login"), it.unescaped("login")];
+            let frame =
+                frame_of(escapes, &format!("CONNECT\naccept-version:{version}\n{lines}\n\0"));
+            assert_eq!(
+                [frame.host(), frame.login(), frame.passcode()].map(Option::unwrap),
+                [read; 3]
+            );
+            let ways =
+                [frame.literal("login"), frame.headers().get("login"), frame.unescaped("login")];
             assert_eq!(ways.map(Option::unwrap), [written, written, unescaped], "{version}");
-            assert_eq!(it.unescaped("absent"), None);
+            assert_eq!(frame.unescaped("absent"), None);
         }
     }
     for dialect in PRESETS {
@@ -178,17 +184,19 @@ fn invalid_connect_response_returns_the_responder() {
     let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
     let mut responder = broker.connect.take().unwrap();
     let (command, version, accept) = (Command::Connected, V1_2, || ConnectResponse::new("s"));
-    let cannot = |name: &str| EncodeError::Unrepresentable { name: name.into(), command, version };
+    let unrepresentable =
+        |name: &str| EncodeError::Unrepresentable { name: name.into(), command, version };
     let unwritable = [
-        (ConnectResponse::new("a\nb"), cannot("session")),
-        (ConnectResponse::new("\0"), cannot("session")),
-        (accept().server("a\r"), cannot("server")),
-        (accept().header("a:b", "c"), cannot("a:b")),
+        (ConnectResponse::new("a\nb"), unrepresentable("session")),
+        (ConnectResponse::new("\0"), unrepresentable("session")),
+        (accept().server("a\r"), unrepresentable("server")),
+        (accept().header("a:b", "c"), unrepresentable("a:b")),
         (accept().header("", "c"), EncodeError::EmptyName),
     ];
     let unwritable = unwritable.map(|(accept, error)| (accept, UsageError::Encode(error)));
     let owned = ["version", "session", "server", "heart-beat", "content-length"];
-    let owned = owned.map(|it| (accept().header(it, "1"), UsageError::OwnedHeader(it.into())));
+    let owned =
+        owned.map(|name| (accept().header(name, "1"), UsageError::OwnedHeader(name.into())));
     for (accept, error) in unwritable.into_iter().chain(owned) {
         let refused = broker.server.accept(responder, &accept).unwrap_err();
         assert_eq!(refused.error, error);
@@ -212,8 +220,8 @@ fn connect_may_have_a_body_only_on_1_0() {
         }
     }
     let frame = frame_of(ConnectEscapes::Literal, "CONNECT\nlogin: u\n\nbody\0");
-    assert_eq!(frame.login().as_deref(), Some("u"), "padded as on 1.0");
-    assert!(frame.as_frame().body().is_empty(), "dropped");
+    assert_eq!(frame.login().as_deref(), Some("u"), "1.0 trims leading whitespace");
+    assert!(frame.as_frame().body().is_empty(), "1.0 ignores the body");
 }
 
 /// requirements H-018, H-019
@@ -227,7 +235,7 @@ fn leading_whitespace_is_significant_since_1_1() {
 
 /// requirements C-016, H-023
 #[test]
-fn a_refused_login_is_an_error_that_any_version_reads_alike() {
+fn error_for_a_refused_login_is_the_same_in_every_version() {
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), version, "");
         let responder = broker.connect.take().unwrap();
@@ -239,7 +247,7 @@ fn a_refused_login_is_an_error_that_any_version_reads_alike() {
     }
 }
 
-/// The case: session and server are optional; ours always sends `session`, `server` only on request
+/// Known pitfall: `session` and `server` are optional. We always send `session`, and `server` on request.
 /// requirement C-031
 #[test]
 fn connect_has_no_receipt() {
@@ -256,8 +264,8 @@ fn connect_has_no_receipt() {
 fn malformed_heart_beat_header_is_an_error() {
     let not_two = ["", "5", "5000", "10000", "0,0,0", "0, 0, 0", ",", " , "];
     let no_numbers = ["-1,0", "1e3,0", "1 0,0", "a,b", "18446744073709551616,0"];
-    let of_real_clients = ["0:00:00.000000,0:00:00.000000", "'44444,10000'"];
-    for value in [&not_two[..], &no_numbers, &of_real_clients].concat() {
+    let from_real_clients = ["0:00:00.000000,0:00:00.000000", "'44444,10000'"];
+    for value in [&not_two[..], &no_numbers, &from_real_clients].concat() {
         for dialect in PRESETS {
             assert_invalid_heart_beat(dialect, value);
         }

@@ -1,4 +1,4 @@
-//! Subscriptions that the broker opens of its own accord, for replies.
+//! Subscriptions that the broker opens itself, for example for replies.
 
 use crate::prelude::*;
 
@@ -8,9 +8,9 @@ fn server_opened_subscription_delivers_immediately_and_can_be_unsubscribed() {
         let mut broker = ServerEnd::connected(version);
         let opened = broker.server.open_subscription("/r/a:1").unwrap();
         assert_eq!(broker.server.subscription_name(opened).as_deref(), Some("/r/a:1"));
-        let responder = Delivery::builder("/r").body("x").build();
-        let delivered = broker.server.deliver(opened, &responder, 7).unwrap();
-        assert_eq!(delivered.settled, Some(7), "it is not acknowledged");
+        let delivery = Delivery::builder("/r").body("x").build();
+        let delivered = broker.server.deliver(opened, &delivery, 7).unwrap();
+        assert_eq!(delivered.settled, Some(7), "it needs no acknowledgement");
         let message = format!(
             "MESSAGE\nsubscription:{raw}\nmessage-id:1\ndestination:/r\ncontent-length:1\n\nx\0"
         );
@@ -24,7 +24,10 @@ fn server_opened_subscription_delivers_immediately_and_can_be_unsubscribed() {
         assert_eq!(frame.subscription(), opened);
         broker.server.confirm(responder);
         assert_eq!(broker.server.subscription_name(opened), None);
-        assert!(broker.server.open_subscription("/r/a:1").unwrap() > opened, "another one");
+        assert!(
+            broker.server.open_subscription("/r/a:1").unwrap() > opened,
+            "a new subscription id"
+        );
     }
 }
 
@@ -35,14 +38,15 @@ fn open_subscription_fails_when_delivery_is_impossible() {
 
     let mut broker = ServerEnd::connected(V1_0);
     let error = broker.server.open_subscription("a\nb").unwrap_err();
-    let words = "header \"subscription\" of MESSAGE cannot be written on STOMP 1.0: it must not \
+    let text = "header \"subscription\" of MESSAGE cannot be written on STOMP 1.0: it must not \
                  contain a line ending or NUL, a colon in its name, or whitespace at the start of \
                  its value";
-    assert_eq!(error.to_string(), words);
-    assert_eq!(core::error::Error::source(&error).unwrap().to_string(), words);
+    assert_eq!(error.to_string(), text);
+    assert_eq!(core::error::Error::source(&error).unwrap().to_string(), text);
     assert!(broker.server.open_subscription("a").is_ok(), "nothing has changed");
 
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_subscriptions = 1), V1_2);
+    let mut broker =
+        ServerEnd::connected_with(limited(|limits| limits.max_subscriptions = 1), V1_2);
     broker.subscribe("0", "auto");
     let limit = LimitExceeded { kind: LimitKind::Subscriptions, max: 1 };
     assert_eq!(broker.server.open_subscription("r"), Err(RequestError::Full(limit)));

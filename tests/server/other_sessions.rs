@@ -1,4 +1,4 @@
-//! What one session gave is of no use to another.
+//! Responders and subscription ids have no effect on another session.
 
 use crate::prelude::*;
 
@@ -34,15 +34,15 @@ fn a_responder_of_another_session_is_ignored() {
 fn a_subscription_of_another_session_is_stale_and_names_nothing() {
     let [mut ours, mut theirs] =
         [(); 2].map(|()| ServerEnd::with_unacknowledged(V1_2, "client", 2).0);
-    let (known, strange) = (ours.subscriptions[0], theirs.subscriptions[0]);
-    assert_ne!(known, strange, "though both are the first of their session");
+    let (known, foreign) = (ours.subscriptions[0], theirs.subscriptions[0]);
+    assert_ne!(known, foreign, "though both are the first of their session");
     let delivery = plain();
-    assert_eq!(refused(ours.server.deliver(strange, &delivery, 3), 3), UsageError::Stale.into());
+    assert_eq!(refused(ours.server.deliver(foreign, &delivery, 3), 3), UsageError::Stale.into());
     assert_eq!(ours.written(), NOTHING);
-    assert_eq!(ours.server.subscription_name(strange), None);
-    assert_eq!(ours.server.release(strange), []);
+    assert_eq!(ours.server.subscription_name(foreign), None);
+    assert_eq!(ours.server.release(foreign), []);
     assert_eq!(ours.server.unacknowledged(), 2);
-    assert_eq!(theirs.server.release(strange).len(), 2);
+    assert_eq!(theirs.server.release(foreign).len(), 2);
     assert_eq!(ours.server.subscription_name(known).as_deref(), Some("0"));
 }
 

@@ -1,4 +1,4 @@
-//! What the tests of this suite use.
+//! Imports and constants shared by this suite.
 
 pub(crate) use core::time::Duration;
 
@@ -13,4 +13,4 @@ pub(crate) const KUBEMQ: Dialect = Dialect::KUBEMQ;
 pub(crate) const SEND: &str = "SEND\ndestination:/q\n\nx\0";
 
 /// Changes a limit.
-pub(crate) type Set = fn(&mut Limits);
+pub(crate) type SetLimit = fn(&mut Limits);

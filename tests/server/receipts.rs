@@ -1,4 +1,4 @@
-//! RECEIPT: one for each request that asks, when it was carried out, with the client's own bytes.
+//! Each request with a `receipt` header gets one RECEIPT when it is confirmed, with the id exactly as sent.
 
 use crate::prelude::*;
 
@@ -7,15 +7,15 @@ use crate::prelude::*;
 fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 2);
-        let asks = "receipt:r\n";
-        broker.feed(format!("SEND\ndestination:/q\n{asks}\nx\0"));
-        broker.feed(format!("SUBSCRIBE\nid:1\ndestination:/q\n{asks}\n\0"));
-        broker.feed(format!("UNSUBSCRIBE\nid:1\n{asks}\n\0"));
-        broker.feed(messages[0].settle("ACK", asks));
-        broker.feed(messages[1].settle("NACK", asks));
+        let receipt_line = "receipt:r\n";
+        broker.feed(format!("SEND\ndestination:/q\n{receipt_line}\nx\0"));
+        broker.feed(format!("SUBSCRIBE\nid:1\ndestination:/q\n{receipt_line}\n\0"));
+        broker.feed(format!("UNSUBSCRIBE\nid:1\n{receipt_line}\n\0"));
+        broker.feed(messages[0].settle("ACK", receipt_line));
+        broker.feed(messages[1].settle("NACK", receipt_line));
         broker.feed("BEGIN\ntransaction:t\n\n\0");
-        broker.feed(format!("COMMIT\ntransaction:t\n{asks}\n\0"));
-        assert_eq!(broker.receive(format!("DISCONNECT\n{asks}\n\0")).len(), 7);
+        broker.feed(format!("COMMIT\ntransaction:t\n{receipt_line}\n\0"));
+        assert_eq!(broker.receive(format!("DISCONNECT\n{receipt_line}\n\0")).len(), 7);
         for _ in 0..7 {
             assert_eq!((broker.written(), broker.has_closed_write()), (vec![], false));
             assert_eq!(broker.confirm_and_write(), [receipt("r")]);
@@ -26,9 +26,9 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
 /// requirement B-021: the same bytes come back
 #[test]
 fn receipt_id_echoes_the_raw_value() {
-    let assert_echo = |version, asked: &str, id: &str| {
+    let assert_echo = |version, sent: &str, id: &str| {
         let mut broker = ServerEnd::connected(version);
-        assert_eq!(broker.receive(format!("BEGIN\ntransaction:t\nreceipt:{asked}\n\n\0")), NOTHING);
+        assert_eq!(broker.receive(format!("BEGIN\ntransaction:t\nreceipt:{sent}\n\n\0")), NOTHING);
         assert_eq!(broker.written(), [receipt(id)], "{version}");
     };
     for id in ["", "77", "a:b", " padded ", "ü", "with blanks", "a\\cb\\nc\\\\d", "\\c"] {
@@ -60,7 +60,7 @@ fn receipts_go_out_in_the_order_of_the_confirmations() {
 
 /// requirements RC-005, ER-005, ER-007
 #[test]
-fn a_request_gets_a_receipt_or_an_error_and_nothing_comes_after_the_error() {
+fn failed_request_gets_an_error_and_nothing_follows_it() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.feed("SEND\ndestination:/a\nreceipt:a\n\n\0SEND\ndestination:/b\nreceipt:b\\c\n\n\0");
     broker.feed("BEGIN\ntransaction:t\nreceipt:never\n\n\0");
@@ -76,7 +76,7 @@ fn a_request_gets_a_receipt_or_an_error_and_nothing_comes_after_the_error() {
 
 /// requirements ER-003, ER-004, ER-006
 #[test]
-fn an_error_has_one_line_and_may_explain_in_a_body() {
+fn error_message_is_one_line_and_the_explanation_is_the_body() {
     for (version, line) in
         [(V1_0, "a:b\\c\u{e9}  d"), (V1_1, "a\\cb\\\\c\u{e9}  d"), (V1_2, "a\\cb\\\\c\u{e9}  d")]
     {

@@ -1,4 +1,4 @@
-//! The end of a session: output first, then our end of the stream, then theirs, and silence.
+//! How a session ends: it writes its output, closes its write side, and waits for the peer's EOF.
 
 use crate::prelude::*;
 
@@ -8,8 +8,7 @@ fn failed() -> ServerEnd {
     broker
 }
 
-/// The case: ERROR lost because the close came first
-/// The case: ERROR without closing
+/// Known pitfall: closing before the ERROR is written, or not closing after it.
 /// requirement ER-002
 #[test]
 fn error_is_written_before_the_stream_is_closed() {
@@ -31,7 +30,8 @@ fn error_is_written_before_the_stream_is_closed() {
 
 #[test]
 fn peer_that_never_closes_gets_the_close_timeout() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.close_timeout = ms(700)), V1_2);
+    let mut broker =
+        ServerEnd::connected_with(limited(|limits| limits.close_timeout = ms(700)), V1_2);
     broker.now = ms(100);
     broker.server.fail(None::<Responder>, &ErrorResponse::new("x"));
     assert_eq!(broker.events(), ["CLOSED Failed: x []"]);
@@ -44,13 +44,13 @@ fn peer_that_never_closes_gets_the_close_timeout() {
     assert_eq!(broker.deadline(), None);
 }
 
-/// There is no drain rule: the deadline is there as soon as the last event is.
+/// The deadline is set as soon as `Closed` is returned, without a further `poll_event`.
 #[test]
 fn close_timeout_starts_with_the_closed_event() {
     for (mut broker, bytes) in [
         (ServerEnd::connected(V1_2), "ACK\nid:nope\n\n\0"),
         (ServerEnd::default(), "GET / HTTP/1.1\r\n"),
-        (ServerEnd::new(limited(|it| it.connect_timeout = ms(300))), ""),
+        (ServerEnd::new(limited(|limits| limits.connect_timeout = ms(300))), ""),
     ] {
         assert_eq!(broker.events_at(299), NOTHING);
         broker.advance_to(300);
@@ -98,7 +98,11 @@ fn lost_transport_discards_output() {
     broker.feed("SEND\ndestination:/q\nreceipt:r\n\nx\0BEGIN\ntransaction:t\nreceipt:b\n\n\0");
     broker.server.handle_lost();
     assert_eq!(broker.written(), NOTHING);
-    assert_eq!(broker.next_event().as_deref(), Some("SEND /q \"x\""), "what came before counts");
+    assert_eq!(
+        broker.next_event().as_deref(),
+        Some("SEND /q \"x\""),
+        "earlier input is still processed"
+    );
     assert_eq!(broker.confirm_and_write(), NOTHING, "the peer is gone");
     assert_eq!(broker.events(), ["CLOSED Lost [1]"]);
     assert!(broker.is_finished() && !broker.has_closed_write());
@@ -147,7 +151,7 @@ fn closed_lists_unacknowledged_deliveries_in_order() {
     broker.subscribe("a", "client");
     broker.subscribe("c", "auto");
     let first: Vec<_> = [(0, 1), (1, 2), (2, 3), (1, 4), (0, 5)]
-        .map(|(of, value)| broker.deliver(of, value))
+        .map(|(subscription, value)| broker.deliver(subscription, value))
         .into();
     assert_eq!(broker.receive(first[0].ack()), ["ACK #0 [1]"]);
     broker.unsubscribe("a");
@@ -171,7 +175,7 @@ fn debug_shows_the_current_state() {
 }
 
 #[test]
-fn a_client_that_has_ended_its_stream_gets_late_answers() {
+fn half_closed_client_still_gets_its_answers() {
     let mut broker = ServerEnd::default();
     broker
         .feed("CONNECT\naccept-version:1.2\n\n\0SUBSCRIBE\nid:0\ndestination:/q\nreceipt:1\n\n\0");
@@ -179,14 +183,14 @@ fn a_client_that_has_ended_its_stream_gets_late_answers() {
     assert_eq!(broker.receive_eof(), ["CONNECT 1.2"]);
     broker.advance_to(1000);
     broker.accept(&ConnectResponse::new("s"));
-    assert_eq!(broker.deadline(), Some(1000), "the driver is told to poll");
+    assert_eq!(broker.deadline(), Some(1000), "the driver must poll again");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto", r#"SEND /q "x""#]);
     broker.confirm();
     assert_eq!(broker.events(), NOTHING);
     assert_eq!(
         broker.cannot_deliver(0, &Delivery::builder("/q").build()),
         RequestError::Ended,
-        "it would count as consumed"
+        "`auto` mode would lose the message"
     );
     broker.confirm();
     assert_eq!(broker.deadline(), Some(1000));
@@ -195,7 +199,7 @@ fn a_client_that_has_ended_its_stream_gets_late_answers() {
 }
 
 #[test]
-fn answers_after_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
+fn half_closed_session_waits_for_answers_until_the_close_timeout() {
     for (mut broker, frame, closed) in [
         (ServerEnd::default(), "CONNECT\n\n\0", "CLOSED Eof []"),
         (ServerEnd::connected(V1_2), "SEND\ndestination:/q\nreceipt:r\n\n\0", "CLOSED Eof []"),
@@ -210,7 +214,7 @@ fn answers_after_the_end_of_the_stream_are_awaited_for_the_close_timeout() {
 }
 
 #[test]
-fn a_write_that_fails_after_the_end_of_the_stream_does_not_change_the_reason() {
+fn write_failure_after_eof_keeps_the_close_reason() {
     for (last, reason) in [("SEND\ndestination:/q", "Eof"), ("DISCONNECT", "Disconnected")] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(format!("SEND\ndestination:/q\nreceipt:1\n\n\0{last}\nreceipt:2\n\n\0"));

@@ -1,4 +1,4 @@
-//! The table of server states: every frame, call and end of the stream in every state.
+//! The server's state table: every frame, call and connection loss in every state.
 
 use crate::prelude::*;
 
@@ -9,7 +9,7 @@ enum State {
     Connected,
     /// After DISCONNECT, before it was confirmed.
     Closing,
-    /// After an ERROR that is still to be written; the event was handed out.
+    /// `Closed` was returned, and an ERROR is still in the outbox.
     Closed,
 }
 
@@ -17,8 +17,8 @@ const STATES: [State; 5] =
     [State::AwaitConnect, State::Answering, State::Connected, State::Closing, State::Closed];
 
 impl State {
-    /// A session in that state. From `Connected` on it has the subscription `#0`, delivery 7 of it
-    /// open, and the transaction `t`.
+    /// Builds a session in this state. From `Connected` on, it has subscription `#0` with the
+    /// unacknowledged delivery 7, and the transaction `t`.
     fn broker(self) -> ServerEnd {
         if self == Self::AwaitConnect {
             return ServerEnd::default();
@@ -41,13 +41,13 @@ impl State {
         broker
     }
 
-    /// What is still to be written in that state.
+    /// The contents of the outbox in this state.
     fn unwritten(self) -> Vec<String> {
         if self == Self::Closed { vec![error("enough")] } else { vec![] }
     }
 }
 
-/// A frame of every command that is sound by itself.
+/// Returns a well-formed frame with this command.
 fn frame(command: Command) -> String {
     let headers = match command {
         Command::Connect | Command::Stomp => "accept-version:1.2\nhost:h\n",
@@ -80,14 +80,14 @@ fn nothing_but_connect_or_stomp_opens_a_session() {
 }
 
 #[test]
-fn whatever_follows_connect_waits_for_its_answer() {
+fn frames_after_connect_wait_until_it_is_answered() {
     for frame in Command::ALL.map(frame) {
         let mut broker = State::Answering.broker();
         assert_eq!((broker.receive(&frame), broker.written()), (vec![], vec![]), "{frame}");
         assert!(!broker.wants_read());
         broker.accept(&ConnectResponse::new("s1"));
         assert!(broker.wants_read());
-        // Only now is it judged, as on any connected session.
+        // Only now is the frame processed, as in any connected session.
         let mut connected = ServerEnd::connected(V1_2);
         assert_eq!(broker.events(), connected.receive(frame));
         assert_eq!(broker.written()[1..], connected.written());
@@ -98,7 +98,7 @@ fn whatever_follows_connect_waits_for_its_answer() {
 fn a_connected_session_does_what_each_frame_asks_for() {
     for command in Command::ALL {
         let mut broker = State::Connected.broker();
-        let told = match command {
+        let expected = match command {
             Command::Send => "SEND /q \"\"",
             Command::Subscribe => "SUBSCRIBE #1 /q auto",
             Command::Unsubscribe => "UNSUBSCRIBE #0",
@@ -112,19 +112,19 @@ fn a_connected_session_does_what_each_frame_asks_for() {
             Command::Stomp => "CLOSED Protocol(AlreadyConnected(Stomp)) [7]",
             _ => &format!("CLOSED Protocol(ServerCommand({command:?})) [7]"),
         };
-        assert_eq!(broker.receive(frame(command)).concat(), told);
+        assert_eq!(broker.receive(frame(command)).concat(), expected);
         let written = broker.written();
-        assert_eq!(broker.has_closed_write(), told.starts_with("CLOSED"));
-        match told {
+        assert_eq!(broker.has_closed_write(), expected.starts_with("CLOSED"));
+        match expected {
             "" => assert_eq!(written, [receipt("r")]),
-            _ if told.starts_with("CLOSED") => assert!(written[0].starts_with("ERROR\n")),
+            _ if expected.starts_with("CLOSED") => assert!(written[0].starts_with("ERROR\n")),
             _ => assert_eq!((written, broker.confirm_and_write()), (vec![], vec![receipt("r")])),
         }
     }
 }
 
 #[test]
-fn what_follows_disconnect_or_the_end_is_not_read() {
+fn input_after_disconnect_or_close_is_ignored() {
     for state in [State::Closing, State::Closed] {
         for command in Command::ALL {
             let mut broker = state.broker();
@@ -135,10 +135,10 @@ fn what_follows_disconnect_or_the_end_is_not_read() {
     }
 }
 
-/// Only a dead transport drops what was to be written.
+/// Only a lost connection discards the outbox.
 #[test]
-fn the_end_of_the_stream_ends_every_state() {
-    for (state, by_eof, by_loss) in [
+fn eof_and_connection_loss_close_every_state() {
+    for (state, after_eof, after_loss) in [
         (State::AwaitConnect, "CLOSED Eof []", "CLOSED Lost []"),
         (State::Answering, "CLOSED Eof []", "CLOSED Lost []"),
         (State::Connected, "CLOSED Eof [7]", "CLOSED Lost [7]"),
@@ -154,21 +154,26 @@ fn the_end_of_the_stream_ends_every_state() {
             ended.advance_to(5000);
         }
         assert_eq!((ended.written(), lost.written()), (state.unwritten(), vec![]));
-        assert_eq!([ended.events().concat(), lost.events().concat()], [by_eof, by_loss]);
+        assert_eq!([ended.events().concat(), lost.events().concat()], [after_eof, after_loss]);
         assert!(ended.is_finished() && lost.is_finished() && !lost.has_closed_write());
     }
 }
 
 #[test]
-fn only_a_session_that_waits_for_connect_or_for_the_end_has_a_deadline() {
+fn only_the_connect_and_close_timeouts_set_a_deadline() {
     for (state, deadline) in STATES.into_iter().zip([Some(10_000), None, None, None, Some(5000)]) {
         let mut broker = state.broker();
         assert_eq!(broker.deadline(), deadline, "{state:?}");
-        // A driver that woke late looks at its socket first.
+        // A driver that wakes late gets 100 ms to read its socket before the timeout applies.
         broker.advance_to(3_600_000);
-        let told = Vec::from_iter((state == State::AwaitConnect).then_some("CLOSED TimedOut []"));
-        assert_eq!(broker.events_at(3_600_100), told);
-        assert_eq!(broker.written().len(), told.len(), "{state:?}: an ERROR, or nothing any more");
+        let expected =
+            Vec::from_iter((state == State::AwaitConnect).then_some("CLOSED TimedOut []"));
+        assert_eq!(broker.events_at(3_600_100), expected);
+        assert_eq!(
+            broker.written().len(),
+            expected.len(),
+            "{state:?}: only a timeout writes an ERROR"
+        );
         assert_eq!(broker.is_finished(), state == State::Closed);
     }
 }
@@ -182,10 +187,11 @@ fn result_of_each_call_depends_on_the_state() {
         (State::Closing, Some(RequestError::Ended), &[7]),
         (State::Closed, Some(RequestError::Ended), &[]),
     ] {
-        // What a state has none of comes from other sessions.
+        // Not every state has responders and a subscription, so borrow them from other sessions.
         let [mut broker, mut early, mut late] =
             [state, State::Answering, State::Closing].map(State::broker);
-        (broker.connect, broker.responders) = (early.connect.take(), late.responders.split_off(0));
+        broker.connect = early.connect.take();
+        broker.responders = late.responders.split_off(0);
         broker.subscriptions.push(late.subscriptions[0]);
         broker.accept(&ConnectResponse::new("s"));
         assert_eq!(
@@ -193,7 +199,7 @@ fn result_of_each_call_depends_on_the_state() {
             (state.unwritten(), vec![]),
             "{state:?}"
         );
-        assert_eq!(broker.try_deliver(0, &plain(), 8).err().map(|it| it.error), error);
+        assert_eq!(broker.try_deliver(0, &plain(), 8).err().map(|refused| refused.error), error);
         assert_eq!(broker.release(0), released, "{state:?}");
     }
 }
@@ -210,7 +216,7 @@ fn fail_closes_the_session_unless_already_closed() {
             None => broker.responders.pop(),
         };
         broker.server.fail(responder, &ErrorResponse::new("no"));
-        let (written, told) = match state {
+        let (written, expected) = match state {
             State::Closed => (state.unwritten(), vec![]),
             State::AwaitConnect | State::Answering => {
                 (vec![error("no")], vec!["CLOSED Failed: no []"])
@@ -218,7 +224,7 @@ fn fail_closes_the_session_unless_already_closed() {
             State::Connected => (vec![error_for("r", "no")], vec!["CLOSED Failed: no [7]"]),
             State::Closing => (vec![error_for("bye", "no")], vec!["CLOSED Failed: no [7]"]),
         };
-        assert_eq!(broker.events(), told, "{state:?}");
+        assert_eq!(broker.events(), expected, "{state:?}");
         assert_eq!(broker.written(), written, "{state:?}");
         assert!(broker.has_closed_write());
     }

@@ -1,12 +1,11 @@
-//! SUBSCRIBE and UNSUBSCRIBE: ids, destinations, modes, and from when to when messages flow.
+//! SUBSCRIBE and UNSUBSCRIBE: ids, destinations, modes, and when deliveries are allowed.
 
 use crate::prelude::*;
 
-/// The case: first MESSAGE versus the SUBSCRIBE receipt
-/// The case: receipt-id emitted twice
+/// Known pitfall: sending a MESSAGE before the receipt of SUBSCRIBE, or sending that receipt twice.
 /// requirements SU-018, U-004
 #[test]
-fn messages_flow_from_the_confirmation_to_the_end_of_a_subscription() {
+fn deliveries_are_allowed_between_confirmation_and_unsubscribe() {
     for version in [V1_0, V1_1, V1_2] {
         let mut broker = ServerEnd::connected(version);
         broker.feed("SUBSCRIBE\nid:0\ndestination:/q\nreceipt:r\n\n\0");
@@ -41,7 +40,7 @@ fn on_1_0_subscriptions_without_an_id_end_by_destination_oldest_first() {
         let message = broker.deliver(1, 1);
         assert_eq!(
             message.0, "MESSAGE\nmessage-id:1\ndestination:/q\ncontent-length:1\n\nx\0",
-            "no name of ours on the wire"
+            "no `subscription` header is invented"
         );
         for number in 0..2 {
             broker.feed("UNSUBSCRIBE\ndestination: /q\n\n\0");
@@ -61,7 +60,7 @@ fn unsubscribe_on_1_0_prefers_id_to_destination() {
     broker.refuses_missing_header("UNSUBSCRIBE\n\n\0", "destination");
 }
 
-/// The case: subscription ids: missing, empty, duplicate
+/// Known pitfall: accepting a duplicate subscription id.
 /// requirement SU-004
 #[test]
 fn subscription_id_is_reusable_after_unsubscribe() {
@@ -76,7 +75,11 @@ fn subscription_id_is_reusable_after_unsubscribe() {
     let mut broker = ServerEnd::connected(V1_2);
     broker.subscribe("a:b", "auto");
     broker.feed("SUBSCRIBE\nid:a\\cb\ndestination:/q\n\n\0");
-    assert_eq!(broker.events(), ["CLOSED Protocol(DuplicateSubscription) []"], "however written");
+    assert_eq!(
+        broker.events(),
+        ["CLOSED Protocol(DuplicateSubscription) []"],
+        "ids are compared unescaped"
+    );
 }
 
 #[test]
@@ -87,12 +90,16 @@ fn subscription_name_is_available_until_all_is_settled() {
     assert_eq!(broker.server.subscription_name(handle).unwrap(), "a:b");
     let message = broker.deliver(0, 1);
     broker.unsubscribe("a\\cb");
-    assert_eq!(broker.server.subscription_name(handle).unwrap(), "a:b", "something is open");
+    assert_eq!(
+        broker.server.subscription_name(handle).unwrap(),
+        "a:b",
+        "a delivery is unacknowledged"
+    );
     assert_eq!(broker.receive(message.ack()), ["ACK #0 [1]"]);
     assert_eq!(broker.server.subscription_name(handle), None);
 }
 
-/// The case: SUBSCRIBE without ack, or with an unknown mode
+/// Known pitfall: a SUBSCRIBE without an `ack` header, or with an unknown mode.
 /// requirements SU-005 to SU-007
 #[test]
 fn there_are_three_modes_and_auto_is_the_default() {
@@ -120,7 +127,7 @@ fn subscribe_headers_reach_the_application() {
         panic!("no SUBSCRIBE")
     };
     assert_eq!(frame.headers().get("selector").as_deref(), Some("a > 1"));
-    assert_eq!(frame.headers().get("transaction").as_deref(), Some("zz"), "not looked at");
+    assert_eq!(frame.headers().get("transaction").as_deref(), Some("zz"), "passed on unchecked");
     broker.server.confirm(responder);
     broker.feed("SUBSCRIBE\nid:1\ndestination:/q\nreceipt:r1\n\n\0");
     assert_eq!(broker.events(), ["SUBSCRIBE #0 /q auto"], "a second one to the same destination");
@@ -133,16 +140,19 @@ fn subscribe_headers_reach_the_application() {
 fn a_subscription_may_end_before_it_was_confirmed() {
     let mut broker = ServerEnd::connected(V1_2);
     let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\nreceipt:s\n\n\0";
-    let told =
+    let events =
         broker.receive([subscribe, "UNSUBSCRIBE\nid:0\nreceipt:u\n\n\0", subscribe].concat());
-    assert_eq!(told, ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0", "SUBSCRIBE #1 /q auto"]);
+    assert_eq!(events, ["SUBSCRIBE #0 /q auto", "UNSUBSCRIBE #0", "SUBSCRIBE #1 /q auto"]);
     assert_eq!(
         [broker.confirm_and_write(), broker.confirm_and_write()],
         [[receipt("s")], [receipt("u")]]
     );
     // The late answer does not confirm the subscription that has taken its place.
-    for of in [0, 1] {
-        assert_eq!(broker.cannot_deliver(of, &plain()), UsageError::UnknownSubscription.into());
+    for subscription in [0, 1] {
+        assert_eq!(
+            broker.cannot_deliver(subscription, &plain()),
+            UsageError::UnknownSubscription.into()
+        );
     }
 }
 
@@ -159,7 +169,7 @@ fn unsubscribe_on_1_0_needs_a_known_id_or_destination() {
 }
 
 #[test]
-fn the_debug_of_an_id_is_its_number() {
+fn debug_of_a_subscription_id_shows_its_number() {
     let ids = ServerEnd::subscribed(LENIENT, V1_2, &["auto"; 2]).subscriptions;
     assert_eq!(format!("{ids:?}"), "[SubscriptionId(1), SubscriptionId(2)]");
 }

@@ -1,4 +1,4 @@
-//! How long a session waits for a client that is slow, silent, or deaf, and what it never loses by it.
+//! Timeouts for a client that is slow, silent or not reading. No received frame may be lost to them.
 
 use std::time::Instant;
 
@@ -6,8 +6,8 @@ use crate::prelude::*;
 
 const KIB: usize = 1024;
 
-/// A broker that has queued ten messages and the last RECEIPT.
-fn leaving() -> ServerEnd {
+/// A closed session whose outbox holds ten messages and the RECEIPT for DISCONNECT.
+fn disconnected_with_backlog() -> ServerEnd {
     let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
     let delivery = Delivery::builder("/q").body(vec![b'x'; KIB]).build();
     for value in 0..10 {
@@ -21,7 +21,7 @@ fn leaving() -> ServerEnd {
 
 #[test]
 fn a_client_that_reads_slowly_gets_everything_to_the_last_receipt() {
-    let mut broker = leaving();
+    let mut broker = disconnected_with_backlog();
     let mut bytes = String::new();
     for second in 1.. {
         broker.advance_to(4000 * second);
@@ -40,43 +40,43 @@ fn a_client_that_reads_slowly_gets_everything_to_the_last_receipt() {
 
 #[test]
 fn close_timeout_starts_when_the_client_stops_reading() {
-    let mut broker = leaving();
+    let mut broker = disconnected_with_backlog();
     broker.advance_to(4000);
     broker.take_bytes(KIB);
     broker.advance_to(8000);
-    assert_eq!(broker.deadline(), Some(9000), "since it was last seen to read");
+    assert_eq!(broker.deadline(), Some(9000), "counted from the last write");
     broker.advance_to(9000);
     assert!(broker.is_finished());
 }
 
-/// It has ended its stream, and what is queued is more than is allowed: no frame is read any more.
+/// The client has half-closed, and the full outbox stops the server from processing its last frame.
 #[test]
-fn departed_client_that_never_reads_times_out() {
-    let mut broker = ServerEnd::connected_with(limited(|it| it.max_outbox_len = KIB), V1_2);
+fn half_closed_client_that_never_reads_times_out() {
+    let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = KIB), V1_2);
     broker.subscribe("0", "client");
     let delivery = Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build();
     broker.try_deliver(0, &delivery, 1).unwrap();
     broker.feed("SEND\ndestination:/q\n\nlast\0");
-    assert_eq!(broker.receive_eof(), NOTHING, "a RECEIPT would find no room");
+    assert_eq!(broker.receive_eof(), NOTHING, "the outbox has no space for a RECEIPT");
     assert_eq!(broker.deadline(), Some(5000));
     assert_eq!(broker.events_at(5000), ["SEND /q \"last\"", "CLOSED Lost [1]"]);
     assert!(broker.is_finished());
 }
 
-/// Not polling is back-pressure, and no reason to lose what has come.
+/// An application may apply back-pressure by not polling. That must not lose received frames.
 #[test]
 fn buffered_frames_are_delivered_before_a_heart_beat_timeout() {
-    let mut broker = beating(ServerConfig::new());
+    let mut broker = expecting_heart_beats(ServerConfig::new());
     broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0");
     broker.advance_to(1);
-    let told = broker.events_at(2501);
-    assert_eq!(told, ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent []"]);
+    let events = broker.events_at(2501);
+    assert_eq!(events, ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent []"]);
 }
 
 #[test]
 fn late_driver_reads_before_a_timeout() {
-    let mut broker = beating(ServerConfig::new());
-    assert_eq!(broker.events_at(60_000), NOTHING, "its beats may lie in the socket");
+    let mut broker = expecting_heart_beats(ServerConfig::new());
+    assert_eq!(broker.events_at(60_000), NOTHING, "heart-beats may be waiting in the socket");
     assert_eq!(broker.deadline(), Some(60_100));
     broker.feed("\n");
     assert_eq!(broker.events_at(60_500), NOTHING);
@@ -112,14 +112,17 @@ fn huge_timeouts_do_not_overflow_the_clock() {
     assert!(matches!(server.poll_event(now), Some(Event::Closed { .. })));
 }
 
-/// A client that promised a byte a second.
-fn beating(config: ServerConfig) -> ServerEnd {
+/// A session whose client promised a heart-beat every second.
+fn expecting_heart_beats(config: ServerConfig) -> ServerEnd {
     ServerEnd::with_heart_beats(config, "1000,0", "0,1000")
 }
 
-/// Such a client, with a full outbox.
+/// The same session with a full outbox.
 fn not_reading(set: impl FnOnce(ServerConfig) -> ServerConfig) -> ServerEnd {
-    let mut broker = beating(set(limited(|it| (it.max_outbox_len, it.max_inbox_len) = (KIB, 20))));
+    let mut broker = expecting_heart_beats(set(limited(|limits| {
+        limits.max_outbox_len = KIB;
+        limits.max_inbox_len = 20;
+    })));
     broker.subscribe("0", "client");
     broker.try_deliver(0, &Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build(), 1).unwrap();
     broker
@@ -131,7 +134,7 @@ fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout
     broker.feed("SEND\ndestination:/q\n\nlast\0");
     assert!(!broker.wants_read());
     assert_eq!(broker.events_at(59_999), NOTHING);
-    // The reason stays, however often the driver asks.
+    // Further polls must not change the close reason.
     broker.advance_to(60_000);
     assert_eq!(broker.events_at(60_001), ["SEND /q \"last\"", "CLOSED TimedOut [1]"]);
     assert_eq!((broker.written(), broker.is_finished()), (vec![], true));
@@ -159,7 +162,7 @@ fn client_that_does_not_read_survives_while_its_heart_beats_arrive() {
 }
 
 /// A subscriber with one small message waiting, after a write of about `written` bytes.
-fn strictly_watched(config: ServerConfig, heart_beat: &str, written: usize) -> ServerEnd {
+fn with_strict_write_timeout(config: ServerConfig, heart_beat: &str, written: usize) -> ServerEnd {
     let mut broker =
         ServerEnd::with_heart_beats(config.strict_write_timeout(ms(7000)), heart_beat, "0,1000");
     broker.subscribe("0", "client");
@@ -175,7 +178,7 @@ fn strict_write_timeout_closes_a_subscriber_that_does_not_read() {
     for (heart_beat, written, seconds) in
         [("0,0", 10, 7), ("1000,0", 10, 7), ("1000,0", 60 * KIB, 7), ("1000,0", 639 * KIB, 70)]
     {
-        let mut broker = strictly_watched(ServerConfig::new(), heart_beat, written);
+        let mut broker = with_strict_write_timeout(ServerConfig::new(), heart_beat, written);
         for second in 0..seconds {
             broker.advance_to(second * 1000);
             assert_eq!(broker.receive("\n"), NOTHING);
@@ -200,7 +203,7 @@ fn strict_write_timeout_starts_when_a_heart_beat_is_queued() {
 
 #[test]
 fn strict_write_timeout_spares_a_slow_reader_and_an_idle_client() {
-    let mut broker = strictly_watched(ServerConfig::new(), "0,0", 10);
+    let mut broker = with_strict_write_timeout(ServerConfig::new(), "0,0", 10);
     for at in (0..=60_000).step_by(6000) {
         broker.advance_to(at);
         assert_eq!((broker.take_bytes(1).len(), broker.events()), (1, vec![]));
@@ -229,7 +232,7 @@ fn after_a_failed_write_the_last_acknowledgements_are_still_read() {
 }
 
 #[test]
-fn the_write_timeout_does_not_run_for_an_application_that_only_does_not_poll() {
+fn write_timeout_does_not_run_while_only_polling_is_paused() {
     let mut broker = not_reading(|config| config);
     broker.written();
     broker.feed("SEND\ndestination:/q\n\nlast\0");

@@ -1,11 +1,11 @@
-//! BEGIN, COMMIT, ABORT: what is held, handed over as one, or given back.
+//! Transactions: frames are held until COMMIT reports them together, or ABORT undoes them.
 
 use crate::prelude::*;
 
 const BEGIN: &str = "BEGIN\ntransaction:t\n\n\0";
 const COMMIT: &str = "COMMIT\ntransaction:t\nreceipt:c\n\n\0";
 const ABORT: &str = "ABORT\ntransaction:t\nreceipt:a\n\n\0";
-const IN_T: &str = "transaction:t\n";
+const IN_TRANSACTION: &str = "transaction:t\n";
 
 /// requirements T-002, T-003, T-009, S-004
 #[test]
@@ -19,13 +19,13 @@ fn commit_reports_all_operations_in_order() {
         broker.feed("SEND\ndestination:/b\ntransaction:t\nreceipt:s4\n\ntwo\0");
         assert_eq!(broker.events(), NOTHING, "{version}");
         let receipts = ["b", "s1", "s2", "s3", "s4"].map(receipt);
-        assert_eq!(broker.written(), receipts, "each when it was accepted");
-        assert_eq!(broker.server.unacknowledged(), 3, "still open");
+        assert_eq!(broker.written(), receipts, "each is confirmed immediately");
+        assert_eq!(broker.server.unacknowledged(), 3, "still unacknowledged");
         broker.feed(COMMIT);
         let commit = r#"COMMIT t: SEND /a "one", ACK #0 [1, 2], NACK #0 [3], SEND /b "two""#;
         assert_eq!(broker.events(), [commit]);
         assert_eq!(broker.server.unacknowledged(), 0);
-        assert_eq!(broker.written(), NOTHING, "its receipt waits for its effect");
+        assert_eq!(broker.written(), NOTHING, "the application must confirm COMMIT");
         assert_eq!(broker.confirm_and_write(), [receipt("c")]);
     }
 }
@@ -47,16 +47,16 @@ fn the_frames_of_a_transaction_keep_their_headers() {
 
 /// requirement T-011, TR-10
 #[test]
-fn abort_drops_the_sends_and_gives_the_deliveries_back() {
+fn abort_drops_the_sends_and_undoes_the_acknowledgements() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
-        broker.feed(messages[0].settle("ACK", IN_T));
+        broker.feed(messages[0].settle("ACK", IN_TRANSACTION));
         assert_eq!(broker.receive(ABORT), NOTHING, "the application never sees it");
         assert_eq!(broker.written(), [receipt("a")]);
         broker.feed(messages[1].ack());
-        assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: both are open again");
+        assert_eq!(broker.events(), ["ACK #0 [1, 2]"], "{version}: both are unacknowledged again");
     }
 }
 
@@ -70,7 +70,7 @@ fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
                 let [message, later] = [1, 2].map(|value| broker.deliver(0, value));
                 broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
                 broker.feed(later.settle("ACK", "transaction:u\n"));
-                assert_eq!(broker.receive(message.settle("ACK", IN_T)), NOTHING);
+                assert_eq!(broker.receive(message.settle("ACK", IN_TRANSACTION)), NOTHING);
                 broker.refuses_ack(message.settle(command, &format!("{lines}receipt:r\n")));
             }
         }
@@ -81,7 +81,7 @@ fn delivery_held_by_a_transaction_cannot_be_settled_elsewhere() {
 fn cumulative_ack_skips_messages_held_by_a_transaction() {
     let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 5);
     broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
-    broker.feed(messages[1].settle("ACK", IN_T));
+    broker.feed(messages[1].settle("ACK", IN_TRANSACTION));
     broker.feed(messages[2].settle("NACK", "transaction:u\n"));
     assert_eq!(broker.receive(messages[3].ack()), ["ACK #0 [4]"]);
     broker.feed("ABORT\ntransaction:u\n\n\0");
@@ -94,9 +94,9 @@ fn abort_restores_delivery_order() {
     for version in [V1_0, V1_1, V1_2] {
         let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client", 6);
         broker.feed("BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:u\n\n\0");
-        broker.feed(messages[0].settle("ACK", IN_T));
+        broker.feed(messages[0].settle("ACK", IN_TRANSACTION));
         broker.feed(messages[1].settle("ACK", "transaction:u\n"));
-        broker.feed(messages[3].settle("ACK", IN_T));
+        broker.feed(messages[3].settle("ACK", IN_TRANSACTION));
         broker.feed(messages[4].settle("ACK", "transaction:u\n"));
         assert_eq!(broker.receive("ABORT\ntransaction:u\n\n\0ABORT\ntransaction:t\n\n\0"), NOTHING);
         broker.feed(messages[2].ack());
@@ -110,35 +110,37 @@ fn abort_restores_delivery_order() {
 fn a_transaction_settles_deliveries_of_a_subscription_that_has_ended() {
     let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client-individual", 3);
     broker.feed(BEGIN);
-    assert_eq!(broker.receive(messages[1].settle("ACK", IN_T)), NOTHING);
-    assert_eq!(broker.release(0), [1, 3], "all but that which the transaction settles");
+    assert_eq!(broker.receive(messages[1].settle("ACK", IN_TRANSACTION)), NOTHING);
+    assert_eq!(broker.release(0), [1, 3], "all but the held one");
     broker.unsubscribe("0");
     assert_eq!(broker.receive(COMMIT), ["COMMIT t: ACK #0 [2]"]);
     assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
 }
 
-/// The case: unknown transaction
+/// Known pitfall: accepting a frame for an unknown transaction.
 /// requirements T-001, T-006, T-007, S-007
 #[test]
 fn unknown_transaction_is_an_error() {
     for version in Version::ALL {
-        let open = || ServerEnd::with_unacknowledged(version, "client", 2);
-        let (_, messages) = open();
+        let session = || ServerEnd::with_unacknowledged(version, "client", 2);
+        let (_, messages) = session();
         for frame in [
             "COMMIT\ntransaction:u\n\n\0",
             "ABORT\ntransaction:u\n\n\0",
             "SEND\ndestination:/q\ntransaction:u\n\nx\0",
             "SEND\ndestination:/q\ntransaction:\n\nx\0",
             &messages[1].settle("ACK", "transaction:u\nreceipt:r\n"),
-            // Also what would settle nothing.
+            // Even an ACK that would otherwise be ignored.
             &messages[0].settle("ACK", "transaction:u\n"),
         ] {
-            let (mut broker, _) = open();
+            let (mut broker, _) = session();
             assert_eq!(broker.receive(messages[0].ack() + BEGIN), ["ACK #0 [1]"]);
             broker.refuses(frame, "UnknownTransaction", "no such transaction");
         }
         for command in ["BEGIN", "COMMIT", "ABORT"] {
-            open().0.refuses_missing_header(format!("{command}\nreceipt:r\n\n\0"), "transaction");
+            session()
+                .0
+                .refuses_missing_header(format!("{command}\nreceipt:r\n\n\0"), "transaction");
         }
     }
 }
@@ -146,11 +148,11 @@ fn unknown_transaction_is_an_error() {
 /// requirements T-004, T-005
 #[test]
 fn transaction_id_is_reusable_after_it_ends() {
-    for (end, told) in [(COMMIT, vec!["COMMIT t: "]), (ABORT, vec![])] {
+    for (end, expected) in [(COMMIT, vec!["COMMIT t: "]), (ABORT, vec![])] {
         let mut broker = ServerEnd::connected(V1_2);
         broker.feed(BEGIN);
         broker.feed(end);
-        assert_eq!(broker.receive(BEGIN), told);
+        assert_eq!(broker.receive(BEGIN), expected);
         broker.written();
         broker.refuses(
             "BEGIN\ntransaction:t\nreceipt:r\n\n\0",
@@ -172,7 +174,7 @@ fn transacted_frame_is_validated_immediately() {
     assert_eq!(broker.events(), ["CLOSED Protocol(UnknownDelivery) []"]);
 }
 
-/// The case: client call order under pipelining
+/// Known pitfall: reordering a client's pipelined frames.
 #[test]
 fn concurrent_transactions_are_independent() {
     let mut broker = ServerEnd::connected(V1_2);
@@ -182,12 +184,12 @@ fn concurrent_transactions_are_independent() {
     }
     broker.feed("SEND\ndestination:/q\n\noutside\0COMMIT\ntransaction:u\n\n\0");
     broker.feed(COMMIT);
-    let told = [
+    let expected = [
         r#"SEND /q "outside""#,
         r#"COMMIT u: SEND /q "2""#,
         r#"COMMIT t: SEND /q "1", SEND /q "3""#,
     ];
-    assert_eq!(broker.events(), told);
+    assert_eq!(broker.events(), expected);
 }
 
 /// requirements T-008, T-013
@@ -197,12 +199,12 @@ fn closing_returns_deliveries_held_by_transactions() {
         let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client", 2);
         broker.feed(BEGIN);
         broker.feed("SEND\ndestination:/a\ntransaction:t\n\none\0");
-        assert_eq!(broker.receive(messages[0].settle("ACK", IN_T)), NOTHING);
+        assert_eq!(broker.receive(messages[0].settle("ACK", IN_TRANSACTION)), NOTHING);
         broker
     };
     let mut broker = begun();
     assert_eq!(broker.receive("DISCONNECT\nreceipt:d\n\n\0"), ["DISCONNECT"]);
-    assert_eq!(broker.release(0), [1, 2], "aborted, and open again");
+    assert_eq!(broker.release(0), [1, 2], "DISCONNECT aborts the transaction");
     broker.confirm();
     assert_eq!(broker.events(), ["CLOSED Disconnected []"]);
     assert_eq!(broker.written(), [receipt("d")]);
@@ -216,7 +218,7 @@ fn closing_returns_deliveries_held_by_transactions() {
     assert_eq!(
         broker.events(),
         ["CLOSED Failed: disk full [2]"],
-        "the work is the application's by then"
+        "committed deliveries are not returned again"
     );
     assert_eq!(broker.written(), [error_for("c", "disk full")]);
 }
@@ -229,7 +231,9 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
         for message in [1, 0, 1] {
             broker.feed(messages[message].settle("ACK", "transaction:t\nreceipt:r\n"));
         }
-        broker.feed(messages[0].settle("ACK", IN_T).replace("subscription:0", "subscription:x"));
+        broker.feed(
+            messages[0].settle("ACK", IN_TRANSACTION).replace("subscription:0", "subscription:x"),
+        );
         assert_eq!(broker.receive(COMMIT), ["COMMIT t: ACK #0 [1, 2]"], "{version}");
         assert_eq!(broker.written(), ["r"; 3].map(receipt));
     }
@@ -240,7 +244,7 @@ fn a_second_ack_in_the_same_transaction_is_ignored_like_one_outside() {
 fn released_during_transaction(version: Version) -> ServerEnd {
     let (mut broker, messages) = ServerEnd::with_unacknowledged(version, "client-individual", 4);
     broker.feed([BEGIN, "SEND\ndestination:/a\ntransaction:t\n\none\0"].concat());
-    broker.feed(messages[1].settle("ACK", IN_T));
+    broker.feed(messages[1].settle("ACK", IN_TRANSACTION));
     broker.feed(messages[3].settle("NACK", "transaction:t\nrequeue:false\n"));
     broker.unsubscribe("0");
     assert_eq!(broker.release(0), [1, 3]);
@@ -300,7 +304,8 @@ fn aborted_deliveries_can_be_acknowledged_individually() {
     for (count, acked, left) in [(1, &[1][..], &[][..]), (9, &[5, 2, 9, 6], &[1, 3, 4, 7, 8])] {
         let (mut broker, messages) =
             ServerEnd::with_unacknowledged(V1_2, "client-individual", count);
-        let held: String = messages.iter().map(|it| it.settle("ACK", IN_T)).collect();
+        let held: String =
+            messages.iter().map(|message| message.settle("ACK", IN_TRANSACTION)).collect();
         broker.receive([BEGIN, &held, "UNSUBSCRIBE\nid:0\n\n\0", ABORT].concat());
         for number in acked {
             assert_eq!(broker.receive(messages[number - 1].ack()), [format!("ACK #0 [{number}]")]);
