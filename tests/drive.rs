@@ -42,7 +42,7 @@ fn driver_finishes_however_the_peer_closes() {
     thread::scope(|scope| {
         for how in CLOSE_KINDS {
             scope.spawn(move || {
-                client_finishes_when_peer_closes(SessionStage::Connected, how, &vec![b'x'; LARGE])
+                client_finishes_when_peer_closes(SessionStage::Connected, how, &vec![b'x'; LARGE]);
             });
         }
         for stage in SESSION_STAGES {

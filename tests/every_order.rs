@@ -194,7 +194,7 @@ fn server_after(model: &Model, path: &[Operation]) -> ServerEnd {
         match operation {
             Operation::Request(_, frame) => end.feed(frame),
             Operation::Deliver(number, delivery) => {
-                drop(end.try_deliver(newest, delivery, *number))
+                drop(end.try_deliver(newest, delivery, *number));
             }
             Operation::Release => drop(end.release(newest)),
             Operation::EndOfStream => end.server.handle_eof(),

@@ -98,16 +98,16 @@ fn encoding_does_not_allocate_once_the_buffer_has_grown() {
     for (name, frame, count) in corpora() {
         let mut decoder = decoder();
         decoder.push(&frame);
-        let Ok(Some(Item::Frame(decoded))) = decoder.next_item() else {
+        let Ok(Some(Item::Frame(received))) = decoder.next_item() else {
             panic!("no frame: {name}")
         };
-        let mut builder = Frame::builder(decoded.command());
-        for header in decoded.headers().iter() {
+        let mut builder = Frame::builder(received.command());
+        for header in received.headers().iter() {
             builder = builder.header(&header.name(), &header.value());
         }
-        let built = builder.body(decoded.body().clone()).build();
+        let built = builder.body(received.body().clone()).build();
         let mut out = BytesMut::new();
-        for frame in [&built, &decoded] {
+        for frame in [&built, &received] {
             let mut write = || {
                 out.clear();
                 encode(frame.as_frame_ref(), Version::V1_2, ContentLength::Automatic, &mut out)

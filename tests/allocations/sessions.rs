@@ -148,7 +148,7 @@ fn heart_beats_cost_no_allocation_in_either_direction() {
         now += Duration::from_secs(30);
         client.receive(b"\n");
         assert_eq!(client.poll_event(now), None);
-        let Io::Wait { write: true, .. } = client.poll_io(now) else { panic!("no beat is due") };
+        let Io::Wait { write: true, .. } = client.poll_io(now) else { panic!("no heart-beat is due") };
         let beats = client.outbox().remaining();
         client.outbox().advance(beats);
         beats
@@ -157,7 +157,7 @@ fn heart_beats_cost_no_allocation_in_either_direction() {
     let mut beats = 0;
     assert_eq!(counted(|| beats = (0..1000).map(|_| beat()).sum()), Count::NONE);
     assert_eq!(beats, 1000);
-    assert_eq!(client.unconfirmed().count(), 0, "a beat asks for no receipt");
+    assert_eq!(client.unconfirmed().count(), 0, "a heart-beat asks for no receipt");
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn disconnect_stops_heart_beats_but_not_their_timeout() {
 fn error_with_the_message_heartbeat_is_fatal() {
     let mut app = ClientEnd::with_heart_beats(offer(1000, 1000), "1000,1000");
     assert_eq!(app.receive("ERROR\nmessage:heartbeat\n\n\0"), ["CLOSED by ERROR: heartbeat"]);
-    assert_eq!(app.written_at(900), NOTHING, "no beat follows");
+    assert_eq!(app.written_at(900), NOTHING, "no heart-beat follows");
 }
 
 /// Both ends share this code, and the `server` suite tests each field.

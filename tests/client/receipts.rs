@@ -86,7 +86,7 @@ fn pending_receipt_id_cannot_be_used_again() {
     assert_eq!(app.client.send_frame(&frame).err(), duplicate);
     assert_eq!(app.written(), NOTHING);
     assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]);
-    assert_eq!(app.client.send(&request), Ok(()), "free again");
+    assert_eq!(app.client.send(&request), Ok(()), "the id is free again");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn raw_frame_cannot_use_an_unissued_receipt_id() {
     );
     assert_eq!(app.written(), NOTHING);
     app.client.next_receipt();
-    assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "issued now");
+    assert_eq!(app.client.send_frame(&frame("2")), Ok(()), "the id has now been issued");
     app.written();
     assert_eq!(app.disconnect(), "3", "so one RECEIPT never confirms two requests");
 }
@@ -150,7 +150,7 @@ fn unconfirmed_reports_whether_a_byte_was_written() {
     app.client.outbox().advance(1);
     assert_eq!(sent(&app), [Written, Written, NotWritten]);
     app.client.handle_lost();
-    assert_eq!(sent(&app), [Written, Written, NotWritten], "what was discarded was not written");
+    assert_eq!(sent(&app), [Written, Written, NotWritten], "discarded frames stay unwritten");
     assert_eq!(app.events(), ["CLOSED Lost"]);
     assert_eq!(sent(&app), [Written, Written, NotWritten]);
     assert_eq!(pending(&app), ["1", "2", "3"]);
@@ -244,7 +244,7 @@ fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let CloseReason::Error { frame, receipt: Some(failed) } = reason else { panic!("{reason:?}") };
     assert_eq!(failed.to_string(), "2");
     assert_eq!(frame.header("message").as_deref(), Some("no such queue"));
-    assert_eq!(pending(&app), ["1", "3"], "the one that failed is not in doubt");
+    assert_eq!(pending(&app), ["1", "3"], "the failed request is not listed");
     for bytes in ["ERROR\nreceipt-id:9\n\n\0", "ERROR\nreceipt-id:x\n\n\0", "ERROR\n\n\0"] {
         let mut app = ClientEnd::connected(V1_2);
         app.send_with_receipts(1);

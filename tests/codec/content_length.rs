@@ -3,12 +3,12 @@
 use crate::prelude::*;
 
 /// The commands that may have a body.
-const FRAMED: [Command; 3] = [Command::Send, Command::Message, Command::Error];
+const BODY_COMMANDS: [Command; 3] = [Command::Send, Command::Message, Command::Error];
 
 #[test]
 fn body_with_content_length_may_contain_nul() {
     for version in ANY_VERSION {
-        for command in FRAMED {
+        for command in BODY_COMMANDS {
             for body in [&b"a\0b\0c"[..], b"\0\0\0\0\0", b"abcd\0", b"\n\n\0\n\n"] {
                 let head = format!("{command}\nid:1\ncontent-length:5\n\n");
                 let bytes = [head.as_bytes(), body, b"\0"].concat();
@@ -36,7 +36,7 @@ fn terminating_nul_is_consumed_with_its_frame() {
 #[test]
 fn missing_nul_after_the_body_is_fatal() {
     for version in ANY_VERSION {
-        for command in FRAMED {
+        for command in BODY_COMMANDS {
             let head = format!("RECEIPT\n\n\0{command}\ncontent-length:3\n\n");
             let nul = head.len() as u64 + 3;
             let before = [frame(Command::Receipt, &[], b"")];
@@ -56,15 +56,19 @@ fn short_body_waits_and_is_truncated_at_eof() {
         let bytes = b"SEND\ndestination:/queue/a\ncontent-length:10\n\nabc\0";
         assert_eq!(decode_both(version, bytes), incomplete([], bytes, bytes.len() as u64));
         let headers = [("destination", "/queue/a"), ("content-length", "10")];
-        let eaten = [bytes, &b"SEND\n\n\0"[..]].concat();
+        let with_next_frame = [bytes, &b"SEND\n\n\0"[..]].concat();
         let expected = frame(Command::Send, &headers, b"abc\0SEND\n\n");
-        assert_eq!(decode_both(version, &eaten), complete([expected]), "a legal body");
+        assert_eq!(decode_both(version, &with_next_frame), complete([expected]), "a legal body");
     }
     for version in Version::ALL {
         let mut setup = Setup::of(version);
         setup.config.limits.max_body_len = 9;
         let outcome = setup.outcome(b"SEND\ndestination:/queue/a\ncontent-length:10\n\n");
-        assert_eq!(outcome, failed([], BodyTooLong { limit: 9 }, 41), "does not even wait");
+        assert_eq!(
+            outcome,
+            failed([], BodyTooLong { limit: 9 }, 41),
+            "fails before the body arrives"
+        );
     }
 }
 
@@ -103,7 +107,7 @@ fn length_must_be_decimal_and_within_the_limit() {
         let bytes = format!("{LINE}005\n\nhello\0");
         let headers = [("destination", "/q"), ("content-length", "005")];
         let expected = complete([frame(Command::Send, &headers, b"hello")]);
-        assert_eq!(decode_both(version, &bytes), expected, "zeros are digits");
+        assert_eq!(decode_both(version, &bytes), expected, "leading zeros are allowed");
     }
     for (version, value) in [(None, " 5 \t"), (Some(V1_0), "5 \t")] {
         let headers = [("destination", "/q"), ("content-length", value)];
@@ -158,8 +162,11 @@ fn length_excludes_the_terminating_nul() {
 fn limits_are_per_frame_and_not_per_connection() {
     let mut setup = Setup::default();
     let limits = &mut setup.config.limits;
-    (limits.max_body_len, limits.max_headers, limits.max_head_len) = (8, 2, 40);
-    (limits.max_connect_head_len, limits.max_idle_eols) = (40, 1);
+    limits.max_body_len = 8;
+    limits.max_headers = 2;
+    limits.max_head_len = 40;
+    limits.max_connect_head_len = 40;
+    limits.max_idle_eols = 1;
     let frames = [
         (&b"SEND\na:1\nb:2\n\nabcdefgh\0\n"[..], [("a", "1"), ("b", "2")]),
         (b"SEND\na:1\ncontent-length:8\n\nabcdefgh\0\n", [("a", "1"), ("content-length", "8")]),

@@ -19,7 +19,7 @@ fn after_an_error_bytes_are_dropped() {
 }
 
 #[test]
-fn nul_in_head() {
+fn nul_in_head_is_reported_with_its_position() {
     for version in ANY_VERSION {
         for (bytes, at, byte) in
             [("SEND\nk:v\0", 8, 4), ("BEGIN\na:\0b\n\n\0", 8, 3), ("ABORT\r\n\0", 7, 1)]
@@ -33,7 +33,7 @@ fn nul_in_head() {
 }
 
 #[test]
-fn head_too_long() {
+fn head_over_the_limit_is_reported_with_its_line() {
     for version in ANY_VERSION {
         let mut setup = Setup::of(version);
         let (limits, limit) = (&mut setup.config.limits, 11);
@@ -55,7 +55,7 @@ fn head_too_long() {
 }
 
 #[test]
-fn body_too_long() {
+fn body_over_the_limit_is_reported() {
     for version in ANY_VERSION {
         for command in [Command::Send, Command::Message, Command::Error] {
             let mut setup = Setup::of(version);
@@ -90,7 +90,7 @@ fn count_limits_name_their_setting() {
 }
 
 #[test]
-fn truncated() {
+fn truncated_frame_is_reported_with_its_position() {
     for version in ANY_VERSION {
         for (bytes, place) in [
             ("S", "byte 2 of its command line"),
@@ -113,7 +113,7 @@ fn truncated() {
         decoder.push(b"SEND\n");
         let position = Position::HeaderLine { line: 1, name: None, byte: 1 };
         let truncated = DecodeError { kind: Truncated, offset: 5, position };
-        assert_eq!(decoder.finish(), Err(truncated), "though it was not looked at");
+        assert_eq!(decoder.finish(), Err(truncated), "even if the input was never scanned");
     }
 }
 
@@ -132,7 +132,11 @@ fn errors_in_one_line_have_a_fixed_priority() {
         let bytes = [b"SEND\n", line, b"\n"].concat();
         assert_eq!(setup.outcome(&bytes), failed([], kind, at), "{}", line.escape_ascii());
         let unended = bytes.strip_suffix(b"\n").unwrap_or_default();
-        assert_eq!(setup.outcome(unended).rest, Ok(unended.to_vec()), "shown by the line end");
+        assert_eq!(
+            setup.outcome(unended).rest,
+            Ok(unended.to_vec()),
+            "reported only at the line ending"
+        );
     }
 }
 

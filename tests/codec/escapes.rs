@@ -2,6 +2,7 @@
 
 use crate::prelude::*;
 
+/// The commands whose headers are never escaped.
 const EXEMPT: [Command; 3] = [Command::Connect, Command::Stomp, Command::Connected];
 
 #[test]
@@ -42,10 +43,10 @@ fn unescaped_colons_are_accepted_but_undefined_escapes_are_not() {
             assert_eq!(outcome, complete([frame(Command::Send, &[destination], b"x")]));
         }
     }
-    let at_an_end = [r"k:\", r"k:a\", r"k\:v", r"k:\\\"];
+    let trailing = [r"k:\", r"k:a\", r"k\:v", r"k:\\\"];
     let undefined = [r"k:C:\temp", r"k:\N", r"k:\ n", r"k:\:", r"k:\é"];
-    let behind_others = [r"k:\n\t", r"k:n\t", r"k:\\\t"];
-    for line in [&at_an_end[..], &undefined, &behind_others].concat() {
+    let after_others = [r"k:\n\t", r"k:n\t", r"k:\\\t"];
+    for line in [&trailing[..], &undefined, &after_others].concat() {
         assert_malformed(
             &[Some(V1_1), Some(V1_2)],
             line.as_bytes(),
@@ -82,13 +83,14 @@ fn handshake_frames_have_no_escapes() {
         for passcode in ["p\"w\\9x:y\\c", "a\\tb", "\\", "\\n\\r\\\\", "C:\\temp\\"] {
             let bytes = format!("{command}\nhost:/\npasscode:{passcode}\n\n\0");
             for version in ANY_VERSION {
-                let opened = frame(command, &[("host", "/"), ("passcode", passcode)], b"");
-                assert_eq!(decode_both(version, &bytes), complete([opened]));
+                let handshake = frame(command, &[("host", "/"), ("passcode", passcode)], b"");
+                assert_eq!(decode_both(version, &bytes), complete([handshake]));
             }
-            let opened = Frame::builder(command).header("host", "/").header("passcode", passcode);
-            let opened = opened.build();
+            let handshake =
+                Frame::builder(command).header("host", "/").header("passcode", passcode);
+            let handshake = handshake.build();
             for version in Version::ALL {
-                assert_eq!(written(&opened, version), Ok(bytes.clone()));
+                assert_eq!(written(&handshake, version), Ok(bytes.clone()));
             }
         }
     }

@@ -80,9 +80,9 @@ fn crlf_is_accepted_from_the_first_frame() {
         {
             let [a, b, c, d] = eols;
             let bytes = format!("{command}{a}accept-version:1.2{b}host:/{c}{d}\0{a}");
-            let opened = frame(command, &[("accept-version", "1.2"), ("host", "/")], b"");
+            let handshake = frame(command, &[("accept-version", "1.2"), ("host", "/")], b"");
             for version in ANY_VERSION {
-                assert_eq!(decode_both(version, &bytes), complete([opened.clone(), Eol]));
+                assert_eq!(decode_both(version, &bytes), complete([handshake.clone(), Eol]));
             }
         }
     }
@@ -103,7 +103,7 @@ fn a_carriage_return_inside_a_command_line_is_never_dropped() {
 }
 
 #[test]
-fn a_carriage_return_inside_a_header_is_data_until_1_1_and_malformed_on_1_2() {
+fn carriage_return_inside_a_header_is_malformed_only_on_1_2() {
     for (line, value) in [("k:a\rb", "a\rb"), ("k:\ra", "\ra"), ("k:a\r\r", "a\r")] {
         let bytes = format!("SEND\ndestination:/q\n{line}\n\nx\0");
         for version in [None, Some(V1_0), Some(V1_1)] {
@@ -160,9 +160,9 @@ fn commands_are_matched_byte_for_byte() {
             let expected = failed(before, UnknownCommand, 10 + at);
             assert_eq!(decode_both(version, &bytes), expected, "{line}");
         }
-        let shouted = frame(Command::Send, &[("Destination", "/q")], b"");
+        let capitalised = frame(Command::Send, &[("Destination", "/q")], b"");
         let outcome = decode_both(version, b"SEND\nDestination:/q\n\n\0");
-        assert_eq!(outcome, complete([shouted]), "names are not folded either");
+        assert_eq!(outcome, complete([capitalised]), "header names keep their case");
     }
 }
 
@@ -187,7 +187,7 @@ fn other_protocols_fail_at_the_first_invalid_byte() {
     for (greeting, at) in greetings {
         assert_eq!(decode_both(None, greeting), failed([], UnknownCommand, at));
         let shortest = &greeting[..=at.try_into().unwrap()];
-        assert_eq!(decode_both(None, shortest), failed([], UnknownCommand, at), "no byte later");
+        assert_eq!(decode_both(None, shortest), failed([], UnknownCommand, at), "fails at once");
     }
     for version in Version::ALL {
         let openwire = decode_both(version, b"\0\0\x01\xf0\x01ActiveMQ\0\0");
@@ -201,7 +201,7 @@ fn utf_8_character_may_span_reads() {
         let bytes = "MESSAGE\nk\u{20ac}:\u{20ac}\u{1f600}\n\n\u{20ac}\0";
         let message =
             frame(Command::Message, &[("k\u{20ac}", "\u{20ac}\u{1f600}")], "\u{20ac}".as_bytes());
-        assert_eq!(decode_both(version, bytes), complete([message]), "cut anywhere");
+        assert_eq!(decode_both(version, bytes), complete([message]), "split at any byte");
     }
 }
 

@@ -15,7 +15,7 @@ fn crlf_ends_a_header_line_in_every_version() {
         }
         let body = frame(Command::Send, &[], b"a\r\n");
         let outcome = decode_both(version, b"SEND\n\na\r\n\0");
-        assert_eq!(outcome, complete([body]), "in a body it is data");
+        assert_eq!(outcome, complete([body]), "a body keeps its CRLF");
     }
 }
 

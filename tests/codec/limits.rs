@@ -44,12 +44,12 @@ fn unterminated_head_fails_at_max_head_len() {
             let flood = flood.as_bytes();
             let too_long = failed([], HeadTooLong { limit: 24 }, 24);
             assert_eq!(setup.outcome(flood), too_long);
-            assert_eq!(setup.outcome(&flood[..25]), too_long, "no byte later");
+            assert_eq!(setup.outcome(&flood[..25]), too_long, "fails at once");
             assert_eq!(setup.outcome(&flood[..24]), incomplete([], &flood[..24], 24));
         }
         let fits = setup.outcome(b"SEND\nkey:0123456789abc\n\nbody\0");
         let send = frame(Command::Send, &[("key", "0123456789abc")], b"body");
-        assert_eq!(fits, complete([send]), "24 bytes, the blank line among them");
+        assert_eq!(fits, complete([send]), "24 bytes, including the blank line");
     }
 }
 
@@ -66,7 +66,7 @@ fn pre_handshake_limit_applies_to_head_and_body() {
     let reason = "a".repeat(70_000);
     let error = frame(Command::Error, &[], reason.as_bytes());
     let bytes = format!("ERROR\n\n{reason}\0");
-    assert_eq!(outcome(None, bytes.as_bytes()), complete([error]), "says why there is no login");
+    assert_eq!(outcome(None, bytes.as_bytes()), complete([error]), "an ERROR may be longer");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The codec: vectors, properties, its errors, and a test for each known fault of other software.
+//! Tests of the codec: vectors, properties, errors, and bugs that other STOMP software has had.
 
 #![cfg(test)]
 

@@ -37,7 +37,7 @@ proptest! {
             }
         }
         let setup = Setup::of(version);
-        prop_assert_eq!(setup.outcome(&out), only(expected.clone()));
+        prop_assert_eq!(setup.outcome(&out), single_frame(expected.clone()));
         let decoded = setup.frame(&out);
         for (name, _) in &expected.headers {
             let all = expected.headers.iter().filter(|header| header.0 == *name);
@@ -57,7 +57,7 @@ proptest! {
         let mut out = BytesMut::new();
         encode(built(&frame).as_frame_ref(), version, ContentLength::Omit, &mut out).unwrap();
         let setup = Setup::of(version);
-        prop_assert_eq!(setup.outcome(&out), only(frame));
+        prop_assert_eq!(setup.outcome(&out), single_frame(frame));
     }
 
     /// requirements H-013, H-014, H-016, B-004, B-012
@@ -74,9 +74,9 @@ proptest! {
         }
         let mut out = BytesMut::from("before");
         let result = encode(built(&frame).as_frame_ref(), version, content_length, &mut out);
-        let refusal = refusal(&frame, version, content_length);
-        prop_assert_eq!(&out[..] == b"before", refusal.is_some());
-        prop_assert_eq!(result.err(), refusal);
+        let expected_error = expected_error(&frame, version, content_length);
+        prop_assert_eq!(&out[..] == b"before", expected_error.is_some());
+        prop_assert_eq!(result.err(), expected_error);
     }
 }
 
@@ -114,7 +114,7 @@ proptest! {
                 continue;
             }
             let Item::Frame(read) = frame.as_frame_ref().into() else { continue };
-            prop_assert_eq!(setup.decode(once(&out[..])), only(with_length(read)));
+            prop_assert_eq!(setup.decode(once(&out[..])), single_frame(with_length(read)));
         }
     }
 
@@ -189,7 +189,7 @@ proptest! {
         flood in select(FLOODS),
         sizes in read_sizes(),
     ) {
-        let most = limits.max_head_len.max(limits.max_connect_head_len)
+        let max_buffered = limits.max_head_len.max(limits.max_connect_head_len)
             + limits.max_body_len.max(limits.max_connect_head_len);
         let longest_read = sizes.iter().copied().max().unwrap_or_default();
         let mut setup = Setup::of(version);
@@ -202,9 +202,9 @@ proptest! {
             if decoder.next_item().is_err() {
                 break;
             }
-            prop_assert!(decoder.buffered() <= most);
+            prop_assert!(decoder.buffered() <= max_buffered);
             // `BytesMut` doubles, and may do so before it moves what is left to the front.
-            prop_assert!(decoder.buffer().capacity() <= 4 * most + 2 * longest_read.max(32));
+            prop_assert!(decoder.buffer().capacity() <= 4 * max_buffered + 2 * longest_read.max(32));
         }
     }
 
@@ -226,7 +226,7 @@ proptest! {
                 _ => decoder.push(&bytes),
             }
             match decoder.next_item() {
-                Ok(Some(codec::Item::Frame(frame))) => read_all_of(&frame),
+                Ok(Some(codec::Item::Frame(frame))) => call_all_accessors(&frame),
                 Ok(_) => {}
                 Err(error) => {
                     prop_assert_eq!(decoder.next_item(), Err(error));
@@ -250,7 +250,7 @@ proptest! {
             match scanner.advance(&buffer) {
                 Ok(Step::Frame { consumed, frame }) => {
                     prop_assert!(consumed <= buffer.len());
-                    read_all_of(&frame.to_frame());
+                    call_all_accessors(&frame.to_frame());
                 }
                 Ok(Step::Eol { consumed } | Step::Nul { consumed }) => {
                     prop_assert!(consumed <= buffer.len());
@@ -282,18 +282,19 @@ fn with_mutated_stream(setup: Setup) -> impl Strategy<Value = (Setup, Vec<u8>)> 
 
 /// A frame with the `content-length` that the encoder adds.
 fn with_length(mut frame: PlainFrame) -> PlainFrame {
-    if !frame.body.is_empty() && frame.headers.iter().all(|it| it.0 != name::CONTENT_LENGTH) {
+    if !frame.body.is_empty() && frame.headers.iter().all(|header| header.0 != name::CONTENT_LENGTH)
+    {
         frame.headers.push((name::CONTENT_LENGTH.into(), frame.body.len().to_string()));
     }
     frame
 }
 
-fn only(frame: PlainFrame) -> Outcome {
+fn single_frame(frame: PlainFrame) -> Outcome {
     Outcome { items: vec![Item::Frame(frame)], rest: Ok(Vec::new()), finish: Ok(()) }
 }
 
 /// Returns the error that encoding should report. The frame must not have an unexpected body.
-fn refusal(
+fn expected_error(
     frame: &PlainFrame,
     version: Version,
     content_length: ContentLength,
@@ -320,7 +321,7 @@ fn refusal(
 }
 
 /// Calls every accessor of a frame.
-fn read_all_of(frame: &Frame) {
+fn call_all_accessors(frame: &Frame) {
     let compact = frame.to_compact();
     assert_eq!(&compact, frame);
     assert_eq!(Item::from(compact.as_frame_ref()), Item::from(frame.as_frame_ref()));

@@ -87,15 +87,16 @@ fn version(ver: &Value) -> Option<Version> {
     }
 }
 
-/// Command, headers and body.
+/// Converts a JSON array of command, headers and body.
 fn plain(frame: &Value) -> PlainFrame {
     let command = Command::ALL.into_iter().find(|command| frame[0] == command.as_str()).unwrap();
     let text = |field: &Value| String::from_utf8(bytes(field)).unwrap();
-    let headers = list(&frame[1]).iter().map(|it| (text(&it[0]), text(&it[1]))).collect();
+    let headers =
+        list(&frame[1]).iter().map(|header| (text(&header[0]), text(&header[1]))).collect();
     PlainFrame { command, headers, malformed: Vec::new(), body: bytes(&frame[2]) }
 }
 
-/// The bytes that a string stands for as Latin-1; none if there is no string.
+/// Encodes a JSON string as Latin-1. Any other value gives no bytes.
 fn bytes(latin_1: &Value) -> Vec<u8> {
     let text = latin_1.as_str().unwrap_or_default();
     text.chars().map(|byte| u8::try_from(byte).unwrap()).collect()
@@ -105,8 +106,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// The name of a variant, without its fields.
-/// The vectors have one name for both things that can be wrong with a `content-length`.
+/// Returns the name of an error's variant. The vectors use one name for both `content-length` errors.
 fn variant(error: impl Debug) -> String {
     let error = format!("{error:?}").replace("ConflictingContentLength", "InvalidContentLength");
     error.chars().take_while(char::is_ascii_alphanumeric).collect()

@@ -112,7 +112,11 @@ fn line_ending_is_a_heart_beat_but_an_empty_message_is_not() {
         app.feed(message);
         assert_eq!(app.events_at(750 * turn), NOTHING);
         let beat = app.client.outbox().next_frame().unwrap();
-        assert_eq!((&beat.bytes[..], beat.is_text), (&b"\n"[..], true), "data, and no ping");
+        assert_eq!(
+            (&beat.bytes[..], beat.is_text),
+            (&b"\n"[..], true),
+            "a text message, not a ping"
+        );
         assert_eq!(app.written(), NOTHING);
     }
     app.assert_due(750 * 20 + 2500, "CLOSED PeerSilent");

@@ -45,7 +45,7 @@ fn parts(id: &str) -> Option<(&str, u32)> {
 
 /// Extracts the clause ids from text such as `M-001 to M-003, SU-010`, expanding ranges.
 fn clauses(text: &str) -> Vec<String> {
-    let words = text.split(|it: char| it != '-' && !it.is_ascii_alphanumeric());
+    let words = text.split(|c: char| c != '-' && !c.is_ascii_alphanumeric());
     let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
     let mut clauses = Vec::new();
     for (at, id) in words.iter().enumerate() {
@@ -85,9 +85,9 @@ fn every_test_listed_for_a_clause_exists() {
             let directory = if file.starts_with("src/") { "" } else { "tests" };
             let source = text(Path::new(directory).join(file).with_extension("rs"));
             let mut functions =
-                source.split("#[test]").skip(1).filter_map(|it| it.split_once("fn "));
+                source.split("#[test]").skip(1).filter_map(|test| test.split_once("fn "));
             assert!(
-                functions.any(|(_, it)| it.split('(').next() == Some(name)),
+                functions.any(|(_, signature)| signature.split('(').next() == Some(name)),
                 "{id}: there is no test {test}"
             );
         }
@@ -105,7 +105,7 @@ fn every_clause_cited_by_a_test_exists() {
     for file in files {
         for line in text(&file).lines().map(str::trim) {
             let Some((_, rest)) =
-                line.strip_prefix("/// ").and_then(|it| it.split_once("requirement"))
+                line.strip_prefix("/// ").and_then(|comment| comment.split_once("requirement"))
             else {
                 continue;
             };

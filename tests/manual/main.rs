@@ -27,7 +27,7 @@ fn every_link_of_a_packed_page_resolves_in_its_package() {
         let manifest = read(package.join("Cargo.toml"));
         let include = manifest.split_once("\ninclude = [").unwrap().1.split(']').next().unwrap();
         let names = include.split('"').skip(1).step_by(2);
-        let packed: Vec<_> = names.map(|it| package.join(it.trim_start_matches('/'))).collect();
+        let packed: Vec<_> = names.map(|name| package.join(name.trim_start_matches('/'))).collect();
         assert_eq!(dead_links(&packed), [""; 0]);
     }
 }
@@ -107,7 +107,7 @@ fn both_readmes_have_the_same_features_and_example() {
     for heading in ["Features\n", "Example\n"] {
         let [repository, packaged] = pages
             .each_ref()
-            .map(|page| page.split("\n## ").find(|it| it.starts_with(heading)).unwrap());
+            .map(|page| page.split("\n## ").find(|section| section.starts_with(heading)).unwrap());
         assert_eq!(repository, packaged);
     }
 }
@@ -137,13 +137,15 @@ fn a_changed_ratio_count_or_version_fails_the_ratio_check() {
 fn the_guide_names_each_error_variant() {
     let pages = ["src/guide/errors.md", "tokio/src/guide/guide.md"].map(read);
     let sections = pages.iter().flat_map(|page| page.split("\n#").skip(1));
-    let paths = ["src", "tokio/src"].iter().flat_map(|it| files(&root().join(it), "rs"));
+    let paths = ["src", "tokio/src"].iter().flat_map(|dir| files(&root().join(dir), "rs"));
     let source: String = paths.map(read).collect();
-    let core = ["RequestError", "UsageError", "CloseReason", "ProtocolError"].map(|it| (it, it));
+    let core =
+        ["RequestError", "UsageError", "CloseReason", "ProtocolError"].map(|name| (name, name));
     let tokio =
-        ["ConnectError", "SendError", "Error", "EndReason"].map(|it| (it, "about each error"));
+        ["ConnectError", "SendError", "Error", "EndReason"].map(|name| (name, "about each error"));
     for (name, heading) in core.into_iter().chain(tokio) {
-        let section = sections.clone().find(|it| it.lines().next().unwrap().contains(heading));
+        let section =
+            sections.clone().find(|section| section.lines().next().unwrap().contains(heading));
         let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1;
         let lines = body.lines().take_while(|line| *line != "}").map(str::trim);
         let variants: Vec<_> = lines.filter(|line| line.starts_with(char::is_uppercase)).collect();
@@ -184,14 +186,16 @@ fn assert_ratios(readme: &str, page: &str) {
 
 /// Asserts that the tables with these presets as columns list exactly their fields and values.
 fn assert_presets(page: &str, presets: &[(&str, impl Debug)]) {
-    let header: Vec<_> = ["Field"].into_iter().chain(presets.iter().map(|it| it.0)).collect();
+    let header: Vec<_> =
+        ["Field"].into_iter().chain(presets.iter().map(|preset| preset.0)).collect();
     let rows = rows(page, &header);
     assert!(!rows.is_empty(), "no table starts with {header:?}");
     for (column, (name, preset)) in (1..).zip(presets) {
         let mut documented: Vec<_> =
             rows.iter().map(|row| format!("{}: {},", row[0], debug_form(row[column]))).collect();
         let debug = format!("{preset:#?}");
-        let mut actual: Vec<_> = debug.lines().filter_map(|it| it.strip_prefix("    ")).collect();
+        let mut actual: Vec<_> =
+            debug.lines().filter_map(|line| line.strip_prefix("    ")).collect();
         documented.sort_unstable();
         actual.sort_unstable();
         assert_eq!(documented, actual, "{name}");
@@ -248,7 +252,7 @@ fn resolves(page: &Path, link: &str, within: &[PathBuf]) -> bool {
     let Ok(target) = target.canonicalize() else { return false };
     let is_its_heading = |line: &str| {
         let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        let is_punctuation = |it: char| !it.is_alphanumeric() && it != '-' && it != '_';
+        let is_punctuation = |c: char| !c.is_alphanumeric() && c != '-' && c != '_';
         line.starts_with('#') && title.replace(is_punctuation, "") == anchor
     };
     within.iter().any(|path| target.starts_with(path))
@@ -264,7 +268,7 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 fn files(path: &Path, extension: &str) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(path) else {
         return Vec::from_iter(
-            path.extension().filter(|it| *it == extension).map(|_| path.to_owned()),
+            path.extension().filter(|found| *found == extension).map(|_| path.to_owned()),
         );
     };
     let ours = entries.map(Result::unwrap).filter(|entry| {

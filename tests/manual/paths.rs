@@ -53,7 +53,7 @@ fn missing_paths<'a>(page: &Path, text: &'a str, sources: &[PathBuf]) -> Vec<&'a
 /// A word counts as a path if it names a source file, or starts with a directory that is at the
 /// root or beside the page. That leaves out destinations, media types and benchmark names.
 fn is_missing(page: &Path, word: &str, sources: &[PathBuf]) -> bool {
-    let is_plain = word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-*".contains(it));
+    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-*".contains(c));
     if !is_plain || word.starts_with(['/', '*']) || word.starts_with("..") {
         return false;
     }
@@ -66,7 +66,10 @@ fn is_missing(page: &Path, word: &str, sources: &[PathBuf]) -> bool {
     if bases.iter().any(|base| base.join(&path).exists()) {
         return false;
     }
-    if SOURCE_EXTENSIONS.iter().any(|name| path.extension().is_some_and(|it| it == *name)) {
+    if SOURCE_EXTENSIONS
+        .iter()
+        .any(|name| path.extension().is_some_and(|extension| extension == *name))
+    {
         return !sources.iter().any(|source| source.ends_with(&path));
     }
     let Some((first, _)) = word.split_once('/') else { return false };

@@ -2,23 +2,23 @@
 
 use crate::prelude::*;
 
-/// Bytes without a pattern that a lost or doubled one would not break.
+/// Pseudo-random bytes, so that a lost or repeated byte is noticed.
 fn noise(len: u32, seed: u32) -> Bytes {
     (0..len).map(|at| at.wrapping_mul(2_654_435_761).wrapping_add(seed).to_be_bytes()[1]).collect()
 }
 
-/// Bytes that an end takes in without looking at them.
+/// The inbox limit of both ends, and the size of the socket buffers.
 const INBOX: usize = 5000;
 
-/// Both ends bear so many bytes in their outboxes.
-fn with_outboxes(setup: Setup, most: usize) -> Setup {
-    Setup { capacity: INBOX, ..setup.buffers(INBOX, most) }
+/// Limits both outboxes to `max_len` bytes.
+fn with_outboxes(setup: Setup, max_len: usize) -> Setup {
+    Setup { capacity: INBOX, ..setup.buffers(INBOX, max_len) }
 }
 
-/// Neither end takes the other for silent meanwhile.
+/// Neither end may report a heart-beat timeout meanwhile.
 #[test]
-fn a_client_that_stops_reading_is_waited_for() {
-    for (setup, interval) in Setup::all().flat_map(|it| [(it.clone(), 0), (it, 1000)]) {
+fn server_waits_for_a_client_that_stops_reading() {
+    for (setup, interval) in Setup::all().flat_map(|setup| [(setup.clone(), 0), (setup, 1000)]) {
         let beats = beats(interval, interval);
         let mut pair = subscribed(with_outboxes(setup.heart_beats(beats, beats), 10_000));
         pair.app.events_per_turn = Some(0);
@@ -35,7 +35,7 @@ fn a_client_that_stops_reading_is_waited_for() {
     }
 }
 
-/// A pair with a subscription to `/down`, where all that the broker has is to go.
+/// Returns a connected pair whose client has subscribed to `/down`.
 fn subscribed(setup: Setup) -> Pair {
     let mut pair = setup.connected();
     pair.subscribe("/down", AckMode::Auto);
@@ -44,15 +44,15 @@ fn subscribed(setup: Setup) -> Pair {
     pair
 }
 
-/// What came in and what is to go out is bounded at either end, by a read or a frame beyond the limit.
+/// Asserts that no inbox or outbox exceeds its limit by more than one read or one frame.
 fn assert_bounded(pair: &mut Pair, outbox: usize) {
-    let most = outbox + 2000;
+    let max_len = outbox + 2000;
     for (inbox, waiting) in [
         (pair.client.buffers().0.len(), pair.client.outbox().remaining()),
         (pair.server.buffers().0.len(), pair.server.outbox().remaining()),
     ] {
-        assert!(inbox <= 2 * INBOX, "{inbox} bytes came in");
-        assert!(waiting <= most, "{waiting} bytes are to go out");
+        assert!(inbox <= 2 * INBOX, "{inbox} bytes in the inbox");
+        assert!(waiting <= max_len, "{waiting} bytes in the outbox");
     }
 }
 
@@ -66,7 +66,7 @@ fn large_messages_cross_in_both_directions_through_small_sockets() {
         pair.broker.publish("/down", delivery.build());
         pair.client.send(&SendRequest::new("/up").body(up.clone())).unwrap();
         pair.turn();
-        assert!(pair.up.waiting() == 5000 && pair.down.waiting() == 5000, "both at once");
+        assert!(pair.up.waiting() == 5000 && pair.down.waiting() == 5000, "both sockets are full");
         pair.drive();
         assert_eq!(pair.broker.events(), [format!("SEND /up {} bytes", up.len())]);
         assert_eq!(pair.app.events(), [format!("MESSAGE #0 {} bytes", down.len())]);
@@ -76,7 +76,7 @@ fn large_messages_cross_in_both_directions_through_small_sockets() {
 }
 
 #[test]
-fn two_ends_whose_outboxes_are_full_do_not_wait_for_each_other() {
+fn full_outboxes_at_both_ends_do_not_deadlock() {
     for setup in Setup::all() {
         let mut pair = subscribed(with_outboxes(setup, 1000));
         for number in 1..=3 {
@@ -109,7 +109,7 @@ fn slow_consumer_gets_all_messages_in_order_with_bounded_memory() {
                 pair.run_for(ms(10));
             }
         }
-        assert_eq!(pair.app.bodies(), bodies.iter().map(|it| &it[..]).collect::<Vec<_>>());
+        assert_eq!(pair.app.bodies(), bodies.iter().map(|body| &body[..]).collect::<Vec<_>>());
     }
 }
 
@@ -133,12 +133,12 @@ fn client_reports_a_full_outbox_when_the_server_stops_reading() {
         assert_bounded(&mut pair, 10_000);
         let transaction = pair.client.begin().unwrap_err();
         assert_eq!(transaction, RequestError::Full(limit));
-        pair.client.disconnect(pair.now).expect("that is always possible");
+        pair.client.disconnect(pair.now).expect("DISCONNECT ignores the outbox limit");
         pair.broker.is_paused = false;
         pair.drive();
-        let told = pair.broker.events();
-        assert_eq!(told[..sent], vec!["SEND /up 1000 bytes"; sent]);
-        assert_eq!(told[sent..], ["DISCONNECT", "CLOSED Disconnected []"]);
+        let events = pair.broker.events();
+        assert_eq!(events[..sent], vec!["SEND /up 1000 bytes"; sent]);
+        assert_eq!(events[sent..], ["DISCONNECT", "CLOSED Disconnected []"]);
         assert_eq!(pair.app.events(), ["CLOSED Disconnected"]);
     }
 }

@@ -13,16 +13,16 @@ fn beats_in_long_time() -> usize {
 }
 
 /// Makes both ends offer and request heart-beats at this interval.
-fn beating(setup: Setup, interval: u32) -> Setup {
+fn with_interval(setup: Setup, interval: u32) -> Setup {
     setup.heart_beats(beats(interval, interval), beats(interval, interval))
 }
 
 fn every_second() -> impl Iterator<Item = Pair> {
-    Setup::all().map(|setup| beating(setup, 1000).connected())
+    Setup::all().map(|setup| with_interval(setup, 1000).connected())
 }
 
-/// How late a byte may be: a peer is silent after two intervals and 500 ms, and a heart-beat is
-/// due a quarter early, or 5 s.
+/// The largest harmless network delay, in milliseconds: the timeout (two intervals and 500 ms) minus the
+/// time between heart-beats (a quarter of an interval early, at most 5 s).
 fn margin(interval: u64) -> u64 {
     2 * interval + 500 - (interval - (interval / 4).min(5000))
 }
@@ -32,7 +32,7 @@ fn margin(interval: u64) -> u64 {
 fn network_delay_does_not_cause_a_heart_beat_timeout() {
     for interval in [1000, 8000, 60_000] {
         for setup in Setup::all() {
-            let mut pair = beating(setup, interval).connected();
+            let mut pair = with_interval(setup, interval).connected();
             let interval = u64::from(interval);
             let mut rng = Rng::new(interval);
             while pair.now < long_time() {
@@ -81,7 +81,7 @@ fn directions_are_negotiated_independently() {
     for setup in Setup::all() {
         let mut pair = setup.heart_beats(beats(0, 1000), beats(1000, 1000)).connected();
         pair.run_for(long_time());
-        assert_eq!(pair.up.take_written(), "", "a client that cannot is not expected to");
+        assert_eq!(pair.up.take_written(), "", "the client offered no heart-beats");
         assert_eq!(pair.down.take_written().len(), beats_in_long_time());
         pair.up.discard_silently();
         pair.run_for(long_time());
@@ -108,7 +108,10 @@ fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {
         pair.turn();
         assert_eq!(pair.app.events(), ["MESSAGE #0 \"up\"", "MESSAGE #0 \"down\""]);
         assert_eq!(pair.up.take_written(), "\n");
-        assert!(pair.down.take_written().ends_with("up again\0"), "which is as good as a beat");
+        assert!(
+            pair.down.take_written().ends_with("up again\0"),
+            "a frame replaces the heart-beat"
+        );
         pair.run_for(long_time());
         assert_eq!(pair.app.events(), ["MESSAGE #0 \"up again\""]);
     }
@@ -118,10 +121,11 @@ fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {
 #[test]
 fn no_heart_beats_before_connected_or_from_a_disconnecting_client() {
     for setup in Setup::all() {
-        let mut setup = beating(setup, 1000);
-        let mut patient = Limits::CLIENT;
-        (patient.connect_timeout, patient.disconnect_timeout) = (2 * long_time(), 2 * long_time());
-        setup.client = setup.client.limits(patient);
+        let mut setup = with_interval(setup, 1000);
+        let mut limits = Limits::CLIENT;
+        limits.connect_timeout = 2 * long_time();
+        limits.disconnect_timeout = 2 * long_time();
+        setup.client = setup.client.limits(limits);
         let mut pair = setup.start();
         pair.broker.answers = Answers::Later;
         pair.run_for(long_time());
@@ -136,13 +140,13 @@ fn no_heart_beats_before_connected_or_from_a_disconnecting_client() {
         assert_eq!(
             pair.down.take_written().len(),
             beats_in_long_time(),
-            "the server has not said its last"
+            "the server continues until it confirms"
         );
         pair.broker.confirm(&mut pair.server);
         pair.drive();
         let version = pair.setup.version;
-        let told = [format!("CONNECT {version}"), "DISCONNECT".into()];
-        assert_eq!(pair.broker.events()[..2], told);
+        let expected = [format!("CONNECT {version}"), "DISCONNECT".into()];
+        assert_eq!(pair.broker.events()[..2], expected);
         assert_eq!(pair.app.events()[1..], ["CLOSED Disconnected"]);
         assert_eq!(pair.down.take_written(), "RECEIPT\nreceipt-id:1\n\n\0");
         pair.run_for(long_time());

@@ -1,5 +1,4 @@
-//! Stories about both ends of a session: a client and a server on a virtual clock, with an
-//! application behind each and a network in between.
+//! Tests of a client and a server together, on a simulated network and a virtual clock.
 
 #![cfg(test)]
 
@@ -7,6 +6,7 @@ extern crate alloc;
 
 mod back_pressure;
 mod cut_off;
+mod header_text;
 mod heart_beats;
 mod model;
 mod prelude;
@@ -14,4 +14,3 @@ mod properties;
 mod relaying;
 mod session;
 mod silence;
-mod texts;

@@ -1,4 +1,4 @@
-//! What the stories of this suite use.
+//! Imports shared by this suite.
 
 pub(crate) use core::time::Duration;
 

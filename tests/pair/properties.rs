@@ -1,4 +1,4 @@
-//! Both ends together under any operations in any order. The fuzz target `pair` plays the same.
+//! Property tests that apply random operations to both ends. The fuzz target `pair` plays the same operations.
 
 use proptest::prelude::*;
 use stomp_proto::server::Dialect;
@@ -16,12 +16,12 @@ pub(crate) fn cases(cases: u32) -> ProptestConfig {
 }
 
 fn operations() -> impl Strategy<Value = Vec<Operation>> {
-    let place = 0..100_usize;
+    let index = 0..100_usize;
     let rarely = || prop::option::weighted(0.3, 0..100_usize);
     let unchecked = || prop::bool::weighted(0.03);
     let subscribe = (prop::option::of(0..NAMES.len()), 0..MODES.len(), any::<bool>(), unchecked());
-    let settle = (any::<bool>(), place.clone(), rarely(), any::<bool>(), unchecked());
-    let deliver = (place.clone(), prop::option::of(0..100_usize), rarely(), unchecked());
+    let settle = (any::<bool>(), index.clone(), rarely(), any::<bool>(), unchecked());
+    let deliver = (index.clone(), prop::option::of(0..100_usize), rarely(), unchecked());
     let operation = prop_oneof![
         3 => subscribe.prop_map(|(name, mode, receipt, unchecked)| {
             Operation::Subscribe { name, mode, receipt, unchecked }
@@ -29,25 +29,25 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
         12 => settle.prop_map(|(nack, token, transaction, receipt, unchecked)| {
             Operation::Settle { nack, token, transaction, receipt, unchecked }
         }),
-        1 => (place.clone(), any::<bool>())
-            .prop_map(|(place, receipt)| Operation::Unsubscribe { place, receipt }),
-        2 => place.clone().prop_map(Operation::Renew),
+        1 => (index.clone(), any::<bool>())
+            .prop_map(|(index, receipt)| Operation::Unsubscribe { index, receipt }),
+        2 => index.clone().prop_map(Operation::Resubscribe),
         3 => (rarely(), any::<bool>())
             .prop_map(|(transaction, receipt)| Operation::Send { transaction, receipt }),
         1 => rarely().prop_map(|transaction| Operation::SendUntracked { transaction }),
         3 => Just(Operation::Begin),
-        3 => (any::<bool>(), place.clone(), any::<bool>())
-            .prop_map(|(commit, place, receipt)| Operation::End { commit, place, receipt }),
+        3 => (any::<bool>(), index.clone(), any::<bool>())
+            .prop_map(|(commit, index, receipt)| Operation::End { commit, index, receipt }),
         14 => deliver.prop_map(|(to, message_id, ack_id, unchecked)| {
             Operation::Deliver { to, message_id, ack_id, unchecked }
         }),
-        8 => place.clone().prop_map(Operation::Confirm),
-        2 => place.prop_map(Operation::Release),
+        8 => index.clone().prop_map(Operation::Confirm),
+        2 => index.prop_map(Operation::Release),
         6 => Just(Operation::Turn),
         12 => Just(Operation::Drive),
         3 => (1..2000_u64).prop_map(Operation::Wait),
     ];
-    // What ends the session comes once and late, or there would be little else.
+    // Each sequence ends its session once and late. Otherwise most operations would hit a closed session.
     let end = prop_oneof![
         Just(Operation::Disconnect),
         Just(Operation::Fail),
@@ -89,16 +89,15 @@ fn setups() -> impl Strategy<Value = (Setup, Answers)> {
 proptest! {
     #![proptest_config(cases(600))]
 
-    /// Each request does what the model says: which messages it settles and in which
-    /// order, what a transaction holds, carries out or gives back, what is left open at the end; and
-    /// what is against the rules, for which there is no other ERROR and no other end.
+    /// The model predicts which messages each request settles and in which order, the effect of
+    /// transactions, what is unacknowledged at the end, and the ERROR for each violation.
     #[test]
     fn both_ends_match_the_model(case in (setups(), operations())) {
         play(case);
     }
 
     #[test]
-    fn whatever_happens_sessions_end_and_the_counts_agree(
+    fn sessions_end_and_return_each_delivery_under_arbitrary_faults(
         version in prop::sample::select(&Version::ALL),
         chunking in prop_oneof![Just(Chunking::Whole), any::<u64>().prop_map(Chunking::Random)],
         [a, b, c, d] in prop::array::uniform4(prop_oneof![Just(0), 1..3000_u32]),
@@ -119,10 +118,10 @@ fn abort_after_release_returns_the_delivery() {
         Operation::Drive,
         Operation::Begin,
         Operation::Settle { nack: false, token: 0, transaction: Some(0), receipt, unchecked },
-        Operation::Unsubscribe { place: 0, receipt },
+        Operation::Unsubscribe { index: 0, receipt },
         Operation::Drive,
         Operation::Release(0),
-        Operation::End { commit: false, place: 0, receipt },
+        Operation::End { commit: false, index: 0, receipt },
         Operation::Drive,
     ];
     for version in Version::ALL {

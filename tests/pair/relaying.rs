@@ -1,4 +1,4 @@
-//! What a proxy needs: frames of one session passed on to another, in every pair of versions.
+//! Relaying frames from one session to another, as a proxy does, between all versions.
 
 use crate::prelude::*;
 
@@ -21,7 +21,7 @@ fn a_send_is_relayed_to_a_broker_of_another_version() {
         (V1_2, V1_0, plain, "SEND\ndestination:/queue/a\nk:v\ncontent-length:2\n\nhi\0"),
         (V1_2, V1_0, colon, "SEND\ndestination:/queue/a:b\nk:a:b\n\n\0"),
         (V1_1, V1_2, colon, "SEND\ndestination:/queue/a\\cb\nk:a\\cb\n\n\0"),
-        // 1.0 has no escapes: the backslash is data.
+        // 1.0 has no escapes, so the backslash is literal.
         (V1_0, V1_2, colon, "SEND\ndestination:/queue/a\\\\cb\nk:a\\\\cb\n\n\0"),
         (V1_0, V1_0, colon, "SEND\ndestination:/queue/a\\cb\nk:a\\cb\n\n\0"),
     ];
@@ -47,7 +47,7 @@ fn relayed_send_drops_session_headers_and_accepts_new_ones() {
 }
 
 #[test]
-fn a_relayed_frame_without_destination_is_refused_and_so_is_what_the_version_cannot_carry() {
+fn relayed_frame_is_refused_without_a_destination_or_with_an_unrepresentable_header() {
     let mut app = ClientEnd::connected(V1_0);
     let refused = |error: UsageError| Err(RequestError::from(error));
     let frame = Frame::builder(Command::Send).header("k", "v").build();
@@ -58,7 +58,7 @@ fn a_relayed_frame_without_destination_is_refused_and_so_is_what_the_version_can
     let frame = received(V1_2, "SEND\ndestination:/q\nk:a\\nb\n\n\0");
     let error = app.client.send(&SendRequest::relay(&frame)).unwrap_err();
     assert!(matches!(error, RequestError::Usage(UsageError::Encode(_))), "{error:?}");
-    assert_eq!(app.written(), [""; 0], "nothing is left of it");
+    assert_eq!(app.written(), [""; 0], "nothing is queued");
 }
 
 #[test]

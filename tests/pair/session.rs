@@ -1,4 +1,4 @@
-//! From CONNECT to the end: what one application says is what the other one learns.
+//! Whole sessions: what one application sends is what the other receives.
 
 use crate::prelude::*;
 
@@ -13,30 +13,33 @@ fn sets() -> impl Iterator<Item = VersionSet> {
 /// requirements C-018 to C-021, H-023
 #[test]
 fn the_highest_version_in_common_is_negotiated_or_none() {
-    for (offer, spoken) in sets().flat_map(|offer| sets().map(move |spoken| (offer, spoken))) {
+    for (offer, supported) in
+        sets().flat_map(|offer| sets().map(move |supported| (offer, supported)))
+    {
         for mut setup in Setup::of(V1_2) {
             setup.client = ClientConfig::new("h").versions(offer);
-            setup.server = setup.server.versions(spoken);
+            setup.server = setup.server.versions(supported);
             let mut pair = setup.start();
             pair.drive();
             let has_both =
-                |version: &Version| offer.contains(*version) && spoken.contains(*version);
+                |version: &Version| offer.contains(*version) && supported.contains(*version);
             let common = Version::ALL.into_iter().rfind(has_both);
-            assert_eq!(pair.client.version(), common, "{offer} and {spoken}");
+            assert_eq!(pair.client.version(), common, "{offer} and {supported}");
             assert_eq!(pair.server.version(), common);
             if let Some(version) = common {
                 assert_eq!(pair.broker.events(), [format!("CONNECT {version}")]);
                 assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
                 continue;
             }
-            let versions = format!("offered: {offer:?}, available: {spoken:?}, subprotocol: None");
+            let versions =
+                format!("offered: {offer:?}, available: {supported:?}, subprotocol: None");
             let closed = format!("CLOSED Protocol(NoCommonVersion {{ {versions} }}) []");
             assert_eq!(pair.broker.events(), [closed]);
             assert_eq!(pair.app.events(), ["CLOSED by ERROR: unsupported version"]);
             let body =
-                format!("Supported versions are {}\n", spoken.to_string().replace(',', ", "));
+                format!("Supported versions are {}\n", supported.to_string().replace(',', ", "));
             let error =
-                error_with_body(&format!("version:{spoken}\n"), "unsupported version", &body);
+                error_with_body(&format!("version:{supported}\n"), "unsupported version", &body);
             assert_eq!(pair.down.take_written(), error);
             assert!(pair.is_finished());
         }
@@ -48,14 +51,14 @@ fn the_highest_version_in_common_is_negotiated_or_none() {
 fn handshake_headers_reach_the_other_end() {
     let commands = [(ConnectCommand::Connect, "CONNECT"), (ConnectCommand::Stomp, "STOMP")];
     for (mut setup, (command, name)) in
-        Setup::all().flat_map(|setup| commands.map(|it| (setup.clone(), it)))
+        Setup::all().flat_map(|setup| commands.map(|command| (setup.clone(), command)))
     {
         let (version, config) = (setup.version, setup.client.connect_command(command));
         setup.client = config.login("alice").passcode("hu:sh").header("client-id", "c1");
         setup.accept = setup.accept.server("broker/1.0 (x)").header("user-name", "al:ice");
         let mut pair = setup.start();
         pair.broker.answers = Answers::Later;
-        // Nothing is asked for before the answer has come.
+        // Requests are refused until CONNECTED arrives.
         for _ in 0..2 {
             assert_eq!(pair.client.send(&SendRequest::new("/q")), Err(RequestError::NotConnected));
             assert_eq!(pair.client.begin(), Err(RequestError::NotConnected));
@@ -63,16 +66,17 @@ fn handshake_headers_reach_the_other_end() {
             pair.drive();
         }
         assert_eq!(pair.broker.events(), [format!("{name} {version}")]);
-        let it = pair.broker.client.take().unwrap();
-        assert_eq!(it.host().as_deref(), Some("h").filter(|_| version != V1_0));
-        let said = [it.login(), it.passcode(), it.headers().get("client-id")];
-        assert_eq!(said.map(Option::unwrap), ["alice", "hu:sh", "c1"]);
+        let connect = pair.broker.client.take().unwrap();
+        assert_eq!(connect.host().as_deref(), (version != V1_0).then_some("h"));
+        let values = [connect.login(), connect.passcode(), connect.headers().get("client-id")];
+        assert_eq!(values.map(Option::unwrap), ["alice", "hu:sh", "c1"]);
         pair.broker.confirm(&mut pair.server);
         pair.drive();
-        let it = pair.app.connected.take().unwrap();
-        let said = [it.session(), it.server(), it.headers().get("user-name")];
-        assert_eq!(said.map(Option::unwrap), ["s1", "broker/1.0 (x)", "al:ice"]);
-        pair.send("/q", "now it is taken");
+        let connected = pair.app.connected.take().unwrap();
+        let values =
+            [connected.session(), connected.server(), connected.headers().get("user-name")];
+        assert_eq!(values.map(Option::unwrap), ["s1", "broker/1.0 (x)", "al:ice"]);
+        pair.send("/q", "accepted now");
     }
 }
 
@@ -87,8 +91,8 @@ fn subprotocol_set_on_one_end_determines_the_version() {
     }
 }
 
-/// Headers that every version carries, down to the last byte.
-const CARRIED: [(&str, &str); 9] = [
+/// Headers that every version can carry unchanged.
+const PORTABLE_HEADERS: [(&str, &str); 9] = [
     ("plain", "x"),
     ("Plain", "y"),
     ("plain", "the second of its name"),
@@ -101,7 +105,7 @@ const CARRIED: [(&str, &str); 9] = [
 ];
 
 /// Headers that only some versions carry.
-const ODD: [(&str, &str, &[Version]); 5] = [
+const VERSIONED_HEADERS: [(&str, &str, &[Version]); 5] = [
     ("leading", " blank", &[V1_1, V1_2]),
     ("lines", "a\nb\n", &[V1_1, V1_2]),
     ("name:with\ncolon", "v", &[V1_1, V1_2]),
@@ -116,10 +120,15 @@ fn headers_arrive_as_they_were_sent() {
         let version = setup.version;
         let mut pair = setup.connected();
         pair.subscribe("/q:\\", AckMode::Auto);
-        let odd = ODD.iter().filter(|it| it.2.contains(&version)).map(|it| (it.0, it.1));
-        let sent: Vec<_> = CARRIED.into_iter().chain(odd).collect();
+        let versioned = VERSIONED_HEADERS
+            .iter()
+            .filter(|header| header.2.contains(&version))
+            .map(|header| (header.0, header.1));
+        let sent: Vec<_> = PORTABLE_HEADERS.into_iter().chain(versioned).collect();
         let request = SendRequest::new("/q:\\").body("x");
-        pair.client.send(&sent.iter().fold(request, |it, (k, v)| it.header(k, v))).unwrap();
+        pair.client
+            .send(&sent.iter().fold(request, |request, (k, v)| request.header(k, v)))
+            .unwrap();
         pair.drive();
         let message = pair.app.message("x");
         assert_eq!(message.destination(), "/q:\\");
@@ -144,7 +153,7 @@ fn destinations_are_opaque() {
             pair.drive();
             let message = pair.app.message("x");
             assert_eq!(message.destination(), destination);
-            assert_eq!(message.subscription(), Some(subscription), "and that of no other");
+            assert_eq!(message.subscription(), Some(subscription));
             pair.app.events();
         }
     }
@@ -153,7 +162,7 @@ fn destinations_are_opaque() {
 /// requirement S-006, SU-008, ER-005
 #[test]
 fn a_request_that_is_refused_ends_the_session_and_names_its_receipt() {
-    for told in ["SEND /q \"\"", "SUBSCRIBE #1 /q auto", "UNSUBSCRIBE #0"] {
+    for expected in ["SEND /q \"\"", "SUBSCRIBE #1 /q auto", "UNSUBSCRIBE #0"] {
         for setup in Setup::all() {
             let mut pair = setup.connected();
             let other = pair.subscribe("/other", AckMode::Auto);
@@ -161,13 +170,13 @@ fn a_request_that_is_refused_ends_the_session_and_names_its_receipt() {
             pair.broker.events();
             pair.broker.answers = Answers::Failing("no such queue");
             let (id, client) = (pair.client.next_receipt(), &mut pair.client);
-            match told.split_once(' ').unwrap().0 {
+            match expected.split_once(' ').unwrap().0 {
                 "SEND" => client.send(&SendRequest::new("/q").receipt(id)).unwrap(),
                 "SUBSCRIBE" => _ = client.subscribe(&SubscribeRequest::new("/q").receipt(id)),
                 _ => client.unsubscribe(UnsubscribeRequest::new(other).receipt(id)).unwrap(),
             }
             pair.drive();
-            assert_eq!(pair.broker.events(), [told, "CLOSED Failed: no such queue []"]);
+            assert_eq!(pair.broker.events(), [expected, "CLOSED Failed: no such queue []"]);
             assert_eq!(
                 pair.down.take_written(),
                 "ERROR\nreceipt-id:1\nmessage:no such queue\n\n\0"
@@ -187,8 +196,8 @@ fn disconnect_processes_earlier_frames_and_finishes_both_ends() {
         pair.client.disconnect(pair.now).unwrap();
         assert_eq!(pair.client.send(&SendRequest::new("/q")), Err(RequestError::NotConnected));
         pair.drive();
-        let told = ["SEND /q \"last words\"", "DISCONNECT", "CLOSED Disconnected []"];
-        assert_eq!(pair.broker.events(), told);
+        let expected = ["SEND /q \"last words\"", "DISCONNECT", "CLOSED Disconnected []"];
+        assert_eq!(pair.broker.events(), expected);
         assert_eq!(pair.app.events(), ["CLOSED Disconnected"]);
         assert!(pair.is_finished());
         assert_eq!((pair.client_driver.deadline(), pair.server_driver.deadline()), (None, None));
@@ -204,11 +213,12 @@ fn disconnect_processes_earlier_frames_and_finishes_both_ends() {
 #[test]
 fn close_reason_of_eof_depends_on_the_state() {
     for setup in Setup::all() {
-        for (owed, reason) in [("CONNECTED", "Eof"), ("", "Eof"), ("RECEIPT", "Disconnected")] {
+        for (pending, reason) in [("CONNECTED", "Eof"), ("", "Eof"), ("RECEIPT", "Disconnected")] {
             let [mut first, mut second] = [setup.clone(), setup.clone()].map(|setup| {
-                let mut pair = if owed == "CONNECTED" { setup.start() } else { setup.connected() };
+                let mut pair =
+                    if pending == "CONNECTED" { setup.start() } else { setup.connected() };
                 pair.broker.answers = Answers::Later;
-                if owed == "RECEIPT" {
+                if pending == "RECEIPT" {
                     pair.client.disconnect(pair.now).unwrap();
                 }
                 pair.drive();
@@ -217,14 +227,18 @@ fn close_reason_of_eof_depends_on_the_state() {
             });
             first.down.shut_down(first.now);
             first.drive();
-            assert_eq!(first.app.events(), [format!("CLOSED {reason}")], "{owed}");
+            assert_eq!(first.app.events(), [format!("CLOSED {reason}")], "{pending}");
             assert!(first.client_driver.is_finished(), "there is nothing to wait for");
 
             second.up.shut_down(second.now);
             second.drive();
-            assert_eq!(second.broker.closed.is_some(), owed.is_empty(), "it may still answer");
-            // The end is not read before CONNECT is answered.
-            if owed != "CONNECTED" {
+            assert_eq!(
+                second.broker.closed.is_some(),
+                pending.is_empty(),
+                "it waits for pending answers"
+            );
+            // The server does not read the EOF until CONNECT is answered.
+            if pending != "CONNECTED" {
                 second.run_for(ms(5000));
                 assert_eq!(second.broker.events(), [format!("CLOSED {reason} []")]);
                 assert!(second.server_driver.is_finished());

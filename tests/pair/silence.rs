@@ -1,5 +1,5 @@
-//! A silent peer: an end that was promised heart-beats and gets none ends the session, however late its
-//! driver wakes up; no other end does.
+//! An end that expects heart-beats times out a silent peer, however late its driver wakes. An end that
+//! expects none does not.
 
 use proptest::prelude::*;
 
@@ -36,24 +36,24 @@ proptest! {
         while pair.now < silent + ms(60_000) + 8 * sleep {
             pair.now += sleep;
             pair.turn();
-            let told = [pair.app.events(), pair.broker.events()];
-            // Who has convicted and gone is written to in vain.
-            let is_in_vain = [pair.up.is_closed(), pair.down.is_closed()];
-            for (end, told) in told.iter().enumerate().filter(|(_, told)| !told.is_empty()) {
+            let events = [pair.app.events(), pair.broker.events()];
+            // An end that has timed out closes its socket, so the other end's writes fail.
+            let has_peer_closed = [pair.up.is_closed(), pair.down.is_closed()];
+            for (end, events) in events.iter().enumerate().filter(|(_, events)| !events.is_empty()) {
                 has_closed[end] = true;
-                if told[0].starts_with("CLOSED Lost") {
-                    prop_assert!(is_in_vain[end]);
+                if events[0].starts_with("CLOSED Lost") {
+                    prop_assert!(has_peer_closed[end]);
                     continue;
                 }
-                prop_assert!(told[0].starts_with("CLOSED PeerSilent"), "{told:?}");
-                let interval = promised[end].expect("a promise");
+                prop_assert!(events[0].starts_with("CLOSED PeerSilent"), "{events:?}");
+                let interval = promised[end].expect("negotiated heart-beats");
                 let after = pair.now.saturating_sub(silent);
-                // The last sign of life came less than an interval before.
+                // The last input arrived less than one interval before the silence began.
                 prop_assert!(after > interval + ms(500), "{after:?} is too early for {interval:?}");
-                // A driver that is more than 100 ms late gets eight looks at most.
-                let reprieve = if sleep > ms(100) { 8 * sleep } else { ms(0) };
-                let most = 2 * interval + ms(500) + sleep + reprieve;
-                prop_assert!(after <= most, "{after:?} is too late for {interval:?}");
+                // A driver that is over 100 ms late gets at most eight grace periods.
+                let grace = if sleep > ms(100) { 8 * sleep } else { ms(0) };
+                let latest = 2 * interval + ms(500) + sleep + grace;
+                prop_assert!(after <= latest, "{after:?} is too late for {interval:?}");
             }
         }
         for end in [0, 1] {

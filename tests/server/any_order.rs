@@ -93,7 +93,7 @@ impl Observer {
         while let Some(item) = self.decoder.next_item().expect("the output is valid STOMP") {
             let last = self.written.last().map(Frame::command);
             let Item::Frame(frame) = item else {
-                assert!(last.is_some(), "a beat before CONNECTED");
+                assert!(last.is_some(), "a heart-beat before CONNECTED");
                 continue;
             };
             match (last, frame.command()) {

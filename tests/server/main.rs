@@ -18,7 +18,7 @@ mod late_acknowledgements;
 mod late_drivers;
 mod limits;
 mod negotiation;
-mod opened;
+mod open_subscription;
 mod other_sessions;
 mod prelude;
 mod receipts;

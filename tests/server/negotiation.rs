@@ -58,7 +58,7 @@ fn no_common_version_is_an_error_that_lists_the_supported_ones() {
     }
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2]));
     let newer = unsupported("1.1,1.2", "Supported versions are 1.1, 1.2\n");
-    assert_eq!(connect(&config, "login:guest\npasscode:guest\n"), newer, "a client of 1.0");
+    assert_eq!(connect(&config, "login:guest\npasscode:guest\n"), newer, "a 1.0 client");
     assert_eq!(connect(&config, "accept-version:1.0,1.1\n"), Ok(V1_1));
 }
 

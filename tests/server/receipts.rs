@@ -23,7 +23,7 @@ fn every_request_gets_its_receipt_when_it_is_confirmed_and_not_before() {
     }
 }
 
-/// requirement B-021: the same bytes come back
+/// requirement B-021
 #[test]
 fn receipt_id_echoes_the_raw_value() {
     let assert_echo = |version, sent: &str, id: &str| {

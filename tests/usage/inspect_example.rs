@@ -1,4 +1,4 @@
-//! The command line of the example `inspect`: what it prints and how it ends.
+//! The output and exit status of the `inspect` example.
 
 #[path = "../../examples/inspect/main.rs"]
 #[expect(dead_code, reason = "its `main` would need a process of its own")]
@@ -18,8 +18,8 @@ const NO_READ: &str =
 const NO_ESCAPE: &str =
     "a backslash needs n, r, t, a backslash, a quote, or x and two digits after it";
 
-/// A session on 1.1: a client in a hurry, beats, a malformed header that the broker relays, a body
-/// in two reads, and a client that ends with an escape of no version.
+/// A 1.1 session with a SUBSCRIBE before CONNECTED, heart-beats, a relayed malformed header, a body in
+/// two reads, and finally an invalid escape from the client.
 const SESSION: &str = r"# STOMP transcript: session
 # ms, direction, bytes
 connection 1 tcp
@@ -77,7 +77,7 @@ connection 1 (tcp)
   2215 ms → 2 EOLs
   2300 ms → error: header line 1 (message-id) has an undefined escape at byte 13 (stream offset 169), in line 14 of the input
 ";
-    assert_eq!(inspect(&["-"], SESSION), ended(Broken, shown.trim_start_matches('\n')));
+    assert_eq!(inspect(&["-"], SESSION), printed(Broken, shown.trim_start_matches('\n')));
 }
 
 #[test]
@@ -96,7 +96,7 @@ connection probe/12 (ws)
      6 ms ← ERROR
               [2 bytes] no
 ";
-    assert_eq!(inspect(&["-"], TWO_CONNECTIONS), ended(Broken, shown.trim_start_matches('\n')));
+    assert_eq!(inspect(&["-"], TWO_CONNECTIONS), printed(Broken, shown.trim_start_matches('\n')));
     let (_, json) = inspect(&["--json", "-"], TWO_CONNECTIONS).unwrap();
     let headings: Vec<_> = json.lines().step_by(5).collect();
     assert_eq!(headings, [r#"{"connection":"probe/10"}"#, r#"{"connection":"probe/12"}"#]);
@@ -106,9 +106,9 @@ connection probe/12 (ws)
 fn plain_output_omits_unknown_times_and_truncates_bodies() {
     let long = "é\t".repeat(40);
     let shown = format!("→ SEND\n    [120 bytes] {}…\n→ 1 EOL\n", r"é\t".repeat(32));
-    assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), ended(Valid, &shown));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{long}\0\n")), printed(Valid, &shown));
     let shown = format!("→ SEND\n    [64 bytes] {}\n", "x".repeat(64));
-    assert_eq!(inspect(&["-"], format!("SEND\n\n{}\0", "x".repeat(64))), ended(Valid, &shown));
+    assert_eq!(inspect(&["-"], format!("SEND\n\n{}\0", "x".repeat(64))), printed(Valid, &shown));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn plain_output_hides_credentials() {
     Authorization: …
     malformed header: …
 ";
-    assert_eq!(inspect(&["--from", "server", "-"], connect), ended(Valid, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], connect), printed(Valid, shown));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn json_has_one_line_per_frame_eol_run_or_error() {
     assert_json(&["-"], "\n".repeat(65), Broken, &[r#"{"from":"client","eols":64}"#, error]);
 }
 
-/// What people get for these reads of one connection, with single blanks and in one line.
+/// Returns the plain output for these reads of one connection, collapsed into one line.
 fn timeline(reads: &[&str]) -> String {
     let file = format!("connection 1 tcp\n{}\n", reads.join("\n"));
     let (_, shown) = inspect(&["-"], file).unwrap_or_else(|failure| (Broken, failure));
@@ -188,7 +188,7 @@ fn frame_from_either_side_ends_a_run_of_eols() {
 }
 
 #[test]
-fn an_error_stops_its_direction_alone() {
+fn error_stops_only_its_own_direction() {
     let shown = "1 ms → error: peer speaks HTTP, not STOMP, in line 2 of the input 3 ms ← ERROR";
     assert_eq!(timeline(&[r"1 c2s GET / HTTP/1.1\n", r"2 c2s \n", r"3 s2c ERROR\n\n\x00"]), shown);
     let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
@@ -203,7 +203,7 @@ fn a_client_that_is_never_connected_has_no_version() {
 }
 
 #[test]
-fn the_version_is_the_given_one_or_else_that_of_the_stream() {
+fn version_option_overrides_the_version_in_the_stream() {
     let connect = "CONNECT\naccept-version:1.2\n\n\0";
     for (option, first, value) in [
         ("--version=pre", "", r" a\\n"),
@@ -227,7 +227,7 @@ fn the_version_is_the_given_one_or_else_that_of_the_stream() {
     }
 }
 
-/// A client reads more header lines than a server, and so does who looks at what it was sent.
+/// A client accepts more header lines than a server, and `inspect` applies the receiver's limits.
 #[test]
 fn from_option_selects_the_limits() {
     let lines = "a:1\n".repeat(129);
@@ -264,7 +264,7 @@ fn plain_output_escapes_misleading_characters() {
     let bytes = format!("SEND\n{misleading}:{misleading}\n\n{misleading}\0");
     let len = misleading.len();
     let shown = format!("→ SEND\n    {shown}: {shown}\n    [{len} bytes] {shown}\n");
-    assert_eq!(inspect(&["-"], bytes), ended(Valid, &shown));
+    assert_eq!(inspect(&["-"], bytes), printed(Valid, &shown));
 
     let (_, shown) = inspect(
         &["-"],
@@ -289,8 +289,8 @@ fn json_escapes_misleading_characters() {
 #[test]
 fn files_of_another_kind_get_a_hint() {
     let assert_hint = |start: &[u8], kind: &str, command: &str| {
-        let said = format!("standard input is {kind} {command} | inspect -");
-        assert_eq!(inspect(&["-"], start), Err(said));
+        let message = format!("standard input is {kind} {command} | inspect -");
+        assert_eq!(inspect(&["-"], start), Err(message));
     };
     let assert_packets = |start: &[u8], kind| {
         let kind = format!("a {kind} file: packets, not a stream; take the stream out of it with");
@@ -312,15 +312,15 @@ fn files_of_another_kind_get_a_hint() {
     assert_hint(b"\xff\xfeS\0", kind, "try iconv -f UTF-16 -t UTF-8 FILE");
     let kind = "text with a byte order mark, which STOMP has none of:";
     assert_hint(b"\xef\xbb\xbfSEND\n", kind, "try tail -c +4 FILE");
-    // Line ends in front of a frame are STOMP, though a pcapng file starts with them.
-    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), ended(Valid, "→ 2 EOLs\n→ SEND\n"));
+    // A pcapng file starts with line endings too, but these are STOMP.
+    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), printed(Valid, "→ 2 EOLs\n→ SEND\n"));
 }
 
 #[test]
 fn a_line_of_any_length_is_one_read() {
     let connected =
         r#"{"from":"server","command":"CONNECTED","headers":[],"body":"","body_len":0,"at_ms":1}"#;
-    // Escapes and the line end stand astride the pieces that the line is read in.
+    // Escapes and the line ending straddle the chunks in which the line is read.
     for shift in 0..5 {
         let start = "x".repeat(16_384 - 40 + shift);
         let body = format!("{start}{}", r"\xe9\n\\".repeat(8_000));
@@ -341,12 +341,12 @@ fn a_line_of_any_length_is_one_read() {
     let file = format!("# STOMP transcript {comment}\nconnection 1 tcp\n# {comment}\n");
     assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#]);
     let file = format!("# STOMP transcript\nconnection {comment} tcp\n");
-    let said = format!("line 2 of the transcript is malformed: {NO_TITLE}");
-    assert_eq!(inspect(&["-"], file), Err(said));
+    let message = format!("line 2 of the transcript is malformed: {NO_TITLE}");
+    assert_eq!(inspect(&["-"], file), Err(message));
 }
 
 #[test]
-fn a_version_that_comes_too_late_is_not_waited_for() {
+fn output_does_not_wait_long_for_the_version() {
     let sends = format!("2 c2s SEND\\nk:a\\\\nb\\n\\n{}\\x00\n", "x".repeat(4_000));
     let [early, late] = [200, 300].map(|count| {
         let file = format!(
@@ -360,7 +360,7 @@ fn a_version_that_comes_too_late_is_not_waited_for() {
 }
 
 #[test]
-fn what_precedes_a_malformed_line_is_printed() {
+fn entries_before_a_malformed_line_are_printed() {
     let file = "# STOMP transcript\nconnection 1 tcp\n1 c2s SEND\\n\\n\\x00\\n\nnonsense\n";
     let mut out = Vec::new();
     let failure = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
@@ -370,8 +370,8 @@ fn what_precedes_a_malformed_line_is_printed() {
 }
 
 #[test]
-fn what_was_read_is_printed_before_more_is_read() {
-    /// Gives one frame, and fails when it is asked for more before that was printed.
+fn each_frame_is_printed_before_the_next_read() {
+    /// Returns one frame, and fails if it is read again before that frame was printed.
     struct Slow<'a>(&'a Cell<usize>, &'a [u8]);
     impl io::Read for Slow<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -397,7 +397,7 @@ fn what_was_read_is_printed_before_more_is_read() {
     assert_eq!(verdict, Valid);
 }
 
-/// The test runs itself as the process whose memory is looked at.
+/// The test runs itself as a child process, and measures that process's peak memory.
 #[cfg(target_os = "linux")]
 #[test]
 fn memory_does_not_grow_with_the_input() {
@@ -438,8 +438,8 @@ fn memory_does_not_grow_with_the_input() {
         }
         drop(stdin);
         let output = child.wait_with_output().unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        let peak = said.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+        let message = String::from_utf8(output.stderr).unwrap();
+        let peak = message.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
         let peak: u64 = peak.trim().strip_suffix(" kB").unwrap().parse().unwrap();
         assert!(peak < BOUND, "{peak} KiB for {args} and {start:?}");
     }
@@ -466,7 +466,7 @@ fn help_is_printed_at_once() {
 #[test]
 fn wrong_usage_is_reported_in_one_line() {
     let both = "--from and --version are not for transcripts, which tell both";
-    for (args, said) in [
+    for (args, message) in [
         (&[][..], "no FILE given, see --help"),
         (&["a", "b"], "unexpected argument \"b\""),
         (&["--yaml", "a"], "invalid option '--yaml'"),
@@ -477,10 +477,10 @@ fn wrong_usage_is_reported_in_one_line() {
         (&["--from", "client", "-"], both),
         (&["--version", "1.2", "-"], both),
     ] {
-        assert_eq!(inspect(args, SESSION), Err(said.to_owned()));
+        assert_eq!(inspect(args, SESSION), Err(message.to_owned()));
     }
-    let said = inspect(&["no such file"], "").unwrap_err();
-    assert!(said.starts_with("no such file: ") && said.lines().count() == 1, "{said}");
+    let message = inspect(&["no such file"], "").unwrap_err();
+    assert!(message.starts_with("no such file: ") && message.lines().count() == 1, "{message}");
 }
 
 #[test]
@@ -496,9 +496,9 @@ fn malformed_transcripts_are_refused_with_the_line() {
         ("connection 1 tcp\n1 c2s \\x0", NO_ESCAPE),
         ("connection 1 tcp\n1 c2s \\x0g", NO_ESCAPE),
     ] {
-        let said =
+        let message =
             format!("line {} of the transcript is malformed: {why}", 1 + line.lines().count());
-        assert_eq!(inspect(&["-"], format!("# STOMP transcript\n{line}")), Err(said));
+        assert_eq!(inspect(&["-"], format!("# STOMP transcript\n{line}")), Err(message));
     }
 }
 
@@ -519,14 +519,14 @@ fn transcripts_may_have_other_line_endings_and_every_escape() {
 fn broken_pipe_is_not_an_error() {
     for (kind, failure) in [(ErrorKind::BrokenPipe, false), (ErrorKind::StorageFull, true)] {
         for args in [&["-"][..], &["--json", "-"], &["--help"]] {
-            let ended =
+            let result =
                 inspect::run(args, &mut SESSION.as_bytes(), &mut stomp_test::peer::Failing(kind));
-            assert_eq!(ended.is_err(), failure, "{kind} {args:?}");
+            assert_eq!(result.is_err(), failure, "{kind} {args:?}");
         }
     }
 }
 
-/// A text as editors save it.
+/// Returns `text` with the line endings, padding and byte order mark that editors may add.
 fn as_saved(text: &str) -> [String; 9] {
     let (marked, padded) = (format!("\u{feff}{text}"), format!("\n \n{text}  \n\n"));
     let [crlf, cr, space, spaces, tab] =
@@ -543,8 +543,8 @@ fn a_transcript_is_read_however_it_was_saved() {
     {
         assert_eq!(inspect(&["--json", "-"], &text).unwrap(), expected, "{text}");
     }
-    let said = format!("line 1 of the transcript is malformed: {NO_TITLE}");
-    assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(said));
+    let message = format!("line 1 of the transcript is malformed: {NO_TITLE}");
+    assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(message));
 }
 
 #[test]
@@ -601,7 +601,7 @@ fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
     ] {
         for text in as_saved(dump) {
             let shown = format!("{connect}{answer}{send}");
-            assert_eq!(inspect(&["-"], &text), ended(Valid, &shown), "{text}");
+            assert_eq!(inspect(&["-"], &text), printed(Valid, &shown), "{text}");
         }
     }
     // The tab puts the two digits of one byte into two pieces of the line.
@@ -613,8 +613,8 @@ fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
 fn a_capture_that_starts_with_the_server_has_the_right_senders() {
     let text = "========\n524543454950540a6b3a5c630a0a00\n\t41434b0a0a00\n";
     let shown = "← RECEIPT\n    k: :\n→ ACK\n";
-    assert_eq!(inspect(&["--version", "1.2", "-"], text), ended(Valid, shown));
-    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), ended(Valid, "← 1 EOL\n"));
+    assert_eq!(inspect(&["--version", "1.2", "-"], text), printed(Valid, shown));
+    assert_eq!(inspect(&["--from", "server", "-"], "========\n0a\n"), printed(Valid, "← 1 EOL\n"));
 }
 
 #[test]
@@ -623,7 +623,7 @@ fn capture_that_starts_after_the_handshake_has_no_handshake_limits() {
     for (command, direction) in [("SEND", "c2s"), ("MESSAGE", "s2c")] {
         let raw = format!("\n{command}\ndestination:/q\n\n{body}\0{}", "\n".repeat(100));
         let (first, rest) = raw.as_bytes().split_at(2);
-        let reads = [first, rest].map(|it| format!("0 {direction} {}\n", it.escape_ascii()));
+        let reads = [first, rest].map(|read| format!("0 {direction} {}\n", read.escape_ascii()));
         for input in [&raw, &format!("connection 1 tcp\n{}", reads.concat())] {
             let (verdict, shown) = inspect(&["-"], input).unwrap();
             assert!(verdict == Valid && shown.contains("[70000 bytes]"), "{shown}");
@@ -655,7 +655,7 @@ fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
 
 #[test]
 fn damaged_hexadecimal_text_is_refused_with_the_line() {
-    for (text, said) in [
+    for (text, message) in [
         ("53454e44\n0a0\n", "2: the number of digits is odd"),
         ("53454e44\n0g\n", "2: `g` is not a hexadecimal digit"),
         ("53454e44\n\t0a\n", "2: a second direction needs the heading of tshark"),
@@ -665,7 +665,7 @@ fn damaged_hexadecimal_text_is_refused_with_the_line() {
         ("========\nFollow: tcp,ascii\n", "2: bytes are lost in this form; use follow,tcp,raw"),
         ("========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow one at a time"),
     ] {
-        assert_eq!(inspect(&["-"], text), Err(format!("standard input: line {said}")));
+        assert_eq!(inspect(&["-"], text), Err(format!("standard input: line {message}")));
     }
 }
 
@@ -680,7 +680,7 @@ fn another_protocol_is_named_as_a_session_names_it() {
     ] {
         assert_eq!(
             inspect(&["-"], bytes),
-            ended(Broken, &format!("→ error: peer speaks {name}\n"))
+            printed(Broken, &format!("→ error: peer speaks {name}\n"))
         );
     }
     let (_, shown) = inspect(&["-"], "connection 1 tcp\n1 s2c \\x15\\x03\\x03\\x00\\x02").unwrap();
@@ -690,7 +690,7 @@ fn another_protocol_is_named_as_a_session_names_it() {
     );
 }
 
-/// Runs the example: how it ended, or what failure it had.
+/// Runs the example, and returns its verdict and output, or its error message.
 fn inspect(args: &[&str], stdin: impl AsRef<[u8]>) -> Result<(Verdict, String), String> {
     let mut out = Vec::new();
     let verdict = inspect::run(args, &mut stdin.as_ref(), &mut out);
@@ -700,7 +700,7 @@ fn inspect(args: &[&str], stdin: impl AsRef<[u8]>) -> Result<(Verdict, String), 
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "to compare with what `inspect` returns")]
-fn ended(verdict: Verdict, shown: &str) -> Result<(Verdict, String), String> {
+fn printed(verdict: Verdict, shown: &str) -> Result<(Verdict, String), String> {
     Ok((verdict, shown.to_owned()))
 }
 
@@ -708,5 +708,5 @@ fn ended(verdict: Verdict, shown: &str) -> Result<(Verdict, String), String> {
 fn assert_json(args: &[&str], stdin: impl AsRef<[u8]>, verdict: Verdict, lines: &[&str]) {
     let args = [&["--json"], args].concat();
     let shown: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
-    assert_eq!(inspect(&args, stdin), ended(verdict, &shown));
+    assert_eq!(inspect(&args, stdin), printed(verdict, &shown));
 }

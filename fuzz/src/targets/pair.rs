@@ -79,13 +79,13 @@ fn operation(choices: &mut Choices<'_>, kind: usize) -> Operation {
             receipt: choices.flip(),
             unchecked: choices.one_in(32),
         },
-        6 => Operation::Unsubscribe { place: choices.below(100), receipt: choices.flip() },
-        7 => Operation::Renew(choices.below(100)),
+        6 => Operation::Unsubscribe { index: choices.below(100), receipt: choices.flip() },
+        7 => Operation::Resubscribe(choices.below(100)),
         8 => Operation::Send { transaction: choices.option(100), receipt: choices.flip() },
         9 => Operation::Begin,
         10 => Operation::End {
             commit: choices.flip(),
-            place: choices.below(100),
+            index: choices.below(100),
             receipt: choices.flip(),
         },
         11..=15 => Operation::Deliver {

@@ -139,7 +139,7 @@ fn a_queue_is_declared_once() {
     let plan = subscribe(&mut planner, &[("id", "1"), ("destination", "/queue/a")]).unwrap();
     assert!(matches!(plan[..], [Action::Consume { .. }]));
     let bad = [("destination", "/queue/a"), ("durable", "perhaps")];
-    assert_eq!(send(&mut planner, &bad), Err(invalid("durable")), "known or not");
+    assert_eq!(send(&mut planner, &bad), Err(invalid("durable")), "checked even for a known queue");
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn an_auto_delete_queue_is_declared_again_after_its_last_consumer() {
         }
         assert!(declares(subscribe(&mut planner, &first)));
         planner.forget("T_0").unwrap();
-        assert!(declares(subscribe(&mut planner, &first)), "however it ended");
+        assert!(declares(subscribe(&mut planner, &first)), "also after `forget`");
     }
 }
 
@@ -238,14 +238,19 @@ fn a_temporary_queue_is_exclusive_and_auto_delete() {
 
     let quorum = [("destination", "/topic/t"), ("x-expires", "1"), ("x-queue-type", "quorum")];
     let plan = subscribe(&mut planner, &quorum).unwrap();
-    let is_durable = |it: &_| matches!(it, Action::Declare { flags, .. } if flags.durable == yes);
+    let is_durable =
+        |action: &_| matches!(action, Action::Declare { flags, .. } if flags.durable == yes);
     assert!(plan.iter().any(is_durable), "unlike a quorum queue: {plan:?}");
 }
 
 #[test]
 fn planner_limits_are_enforced() {
-    let mut config = PlannerConfig::default();
-    (config.max_queues, config.max_subscriptions, config.max_temp_queues) = (2, 2, 1);
+    let config = PlannerConfig {
+        max_queues: 2,
+        max_subscriptions: 2,
+        max_temp_queues: 1,
+        ..PlannerConfig::default()
+    };
     let mut planner = Planner::new(config);
     let exceeded = |kind, max| PlanError::LimitExceeded { kind, max };
     for queue in ["a", "b"] {
@@ -271,24 +276,28 @@ fn planner_limits_are_enforced() {
 
 #[test]
 fn a_name_is_requested_only_for_an_unnamed_queue() {
-    let asked = |headers: &[(&str, &str)]| {
-        let mut asked = None;
+    let requested_name = |headers: &[(&str, &str)]| {
+        let mut requested_name = None;
         let name = |unnamed: Unnamed<'_>| {
-            asked = Some(format!("{unnamed:?}"));
+            requested_name = Some(format!("{unnamed:?}"));
             "generated".into()
         };
         planner().subscribe(frame(headers).headers(), name).unwrap();
-        asked
+        requested_name
     };
     let (topic, exchange) = (("destination", "/topic/t"), ("destination", "/exchange/e/k"));
     let (id, durable) = (("id", "0"), ("durable", "true"));
-    let by = |exchange, key| format!("{:?}", Unnamed::Durable { exchange, key, id: "0" });
-    assert_eq!(asked(&[topic, id]).as_deref(), Some("Subscription"));
-    assert_eq!(asked(&[topic, id, durable]), Some(by("amq.topic", "t")));
-    assert_eq!(asked(&[exchange, id, durable]), Some(by("e", "k")));
+    let durable_name = |exchange, key| format!("{:?}", Unnamed::Durable { exchange, key, id: "0" });
+    assert_eq!(requested_name(&[topic, id]).as_deref(), Some("Subscription"));
+    assert_eq!(requested_name(&[topic, id, durable]), Some(durable_name("amq.topic", "t")));
+    assert_eq!(requested_name(&[exchange, id, durable]), Some(durable_name("e", "k")));
     let empty = [topic, id, ("x-queue-name", "")];
-    assert_eq!(asked(&empty).as_deref(), Some("Subscription"), "an empty name is none");
-    assert_eq!(asked(&[topic, id, ("x-queue-name", "mine")]), None);
-    assert_eq!(asked(&[("destination", "/queue/a"), id, durable]), None);
-    assert_eq!(asked(&[("destination", "/amq/queue/a"), id]), None);
+    assert_eq!(
+        requested_name(&empty).as_deref(),
+        Some("Subscription"),
+        "an empty name counts as missing"
+    );
+    assert_eq!(requested_name(&[topic, id, ("x-queue-name", "mine")]), None);
+    assert_eq!(requested_name(&[("destination", "/queue/a"), id, durable]), None);
+    assert_eq!(requested_name(&[("destination", "/amq/queue/a"), id]), None);
 }

@@ -1,4 +1,5 @@
-//! Destinations and plans: the vectors, faults of real software, and the rules that they do not cover.
+//! Destination parsing and planning: the vectors, bugs seen in other software, and rules that those do
+//! not cover.
 
 mod current;
 mod error;
@@ -20,7 +21,9 @@ fn parsing_matches_the_vectors() {
     for vector in vectors("parse", 34) {
         let text = string(&vector["in"]);
         match Destination::parse(text) {
-            Ok(destination) => assert_eq!(read_out(&destination), vector["out"], "{vector}"),
+            Ok(destination) => {
+                assert_eq!(destination_json(&destination), vector["out"], "{vector}");
+            }
             Err(error) => assert_error(error.message(), &error.body(), &vector),
         }
     }
@@ -192,7 +195,11 @@ fn durable_queue_is_reused_until_a_durable_unsubscribe() {
         assert_eq!(first.1, second.1, "the same queue, by its name");
         let (mut planner, plan) = first;
         let cancel = json!(["cancel", "T_s1"]);
-        assert_eq!(unsubscribe(&mut planner, &[("id", "s1")]), Ok(vec![cancel.clone()]), "stays");
+        assert_eq!(
+            unsubscribe(&mut planner, &[("id", "s1")]),
+            Ok(vec![cancel.clone()]),
+            "queue kept"
+        );
         assert_eq!(subscribe(&mut planner, &headers).unwrap(), plan, "the id is free again");
         let plan = unsubscribe(&mut planner, &[("id", "s1"), (alias, "True")]);
         assert_eq!(plan, Ok(vec![cancel, json!(["delete", "durable amq.topic t s1"])]));
@@ -250,7 +257,7 @@ fn plan(
         Command::Unsubscribe => planner.unsubscribe(headers),
         other => panic!("{other}"),
     };
-    Ok(plan?.into_iter().map(plain).collect())
+    Ok(plan?.into_iter().map(action_json).collect())
 }
 
 fn generated(unnamed: Unnamed<'_>) -> String {
@@ -261,17 +268,17 @@ fn generated(unnamed: Unnamed<'_>) -> String {
     }
 }
 
-fn plain(action: Action<'_>) -> Value {
+fn action_json(action: Action<'_>) -> Value {
     match action {
         Action::CheckTopicRead { exchange, key } => json!(["check_topic_read", *exchange, *key]),
-        Action::Declare { queue, flags, arguments: of_queue } => {
-            json!(["declare", *queue, flags_of(flags), arguments(of_queue)])
+        Action::Declare { queue, flags, arguments: queue_args } => {
+            json!(["declare", *queue, flags_of(flags), arguments(queue_args)])
         }
         Action::Bind { queue, exchange, key } => json!(["bind", *queue, *exchange, *key]),
         Action::Qos { prefetch_count } => json!(["qos", prefetch_count]),
-        Action::Consume { queue, tag, mode, arguments: of_consumer } => {
+        Action::Consume { queue, tag, mode, arguments: consumer_args } => {
             let no_ack = mode == AckMode::Auto;
-            match arguments(of_consumer) {
+            match arguments(consumer_args) {
                 none if none.is_empty() => json!(["consume", *queue, tag.as_str(), no_ack]),
                 some => json!(["consume", *queue, tag.as_str(), no_ack, some]),
             }
@@ -306,7 +313,7 @@ fn arguments(arguments: Arguments) -> Map<String, Value> {
     arguments.into_iter().map(|(name, argument)| (name.into(), value(argument))).collect()
 }
 
-fn read_out(destination: &Destination<'_>) -> Value {
+fn destination_json(destination: &Destination<'_>) -> Value {
     match destination {
         Destination::Exchange { name, key } => json!(["exchange", name, key]),
         Destination::Queue(name) => json!(["queue", name]),
@@ -322,7 +329,7 @@ fn assert_error(message: &str, body: &str, vector: &Value) {
 }
 
 fn string(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no string"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
 fn list(value: &Value) -> &[Value] {

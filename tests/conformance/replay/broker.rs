@@ -1,15 +1,15 @@
-//! The scripted application around a `Server`: it plays the broker that was recorded.
+//! The application of a `Server` in a replay. It imitates the recorded broker.
 
 use super::prelude::*;
 
 type Session = Server<Duration, u64>;
 
-/// What came of a replay.
+/// The result of a replay.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) record: Record,
     pub(crate) log: Log,
-    /// Recorded messages that the session would not take, before it ended.
+    /// Recorded messages that the session refused while it was still open.
     pub(crate) undelivered: Vec<(u64, RequestError)>,
     pub(crate) agreement: HeartBeatIntervals,
     pub(crate) closed: Option<CloseReason>,
@@ -17,15 +17,14 @@ pub(crate) struct Outcome {
 
 /// Replays what the recorded client sent.
 ///
-/// The dialect is the default, `LENIENT`. The application accepts, confirms and delivers. Deliveries
-/// are the recorded broker's, at the time when it made them and under its ids; the ledger has their
-/// numbers, counted from 1.
+/// The dialect is the default, `LENIENT`. The application confirms everything, and delivers the recorded
+/// broker's messages with their original times and ids. The log numbers them from 1.
 pub(crate) fn replay(recording: &Recording) -> Outcome {
     replay_in(recording, usize::MAX)
 }
 
-/// The same in reads of so many bytes at the most.
-pub(crate) fn replay_in(recording: &Recording, most: usize) -> Outcome {
+/// Like [`replay`], in reads of at most `max_read_len` bytes.
+pub(crate) fn replay_in(recording: &Recording, max_read_len: usize) -> Outcome {
     let server = Session::new(ServerConfig::default(), Duration::ZERO);
     let answer = recording.answer();
     let mut accept = ConnectResponse::new(header(answer, name::SESSION).unwrap_or_default());
@@ -38,13 +37,13 @@ pub(crate) fn replay_in(recording: &Recording, most: usize) -> Outcome {
     let mut app = BrokerApp::new(accept);
     app.relays = false;
     let mut broker = Broker { app, answer, delivered: 0, outcome: Outcome::default() };
-    let record = drive(recording, Role::Client, most, server, &mut broker);
+    let record = drive(recording, Role::Client, max_read_len, server, &mut broker);
     Outcome { record, log: broker.app.log, closed: broker.app.closed, ..broker.outcome }
 }
 
 struct Broker<'a> {
     app: BrokerApp,
-    /// What the recorded broker answered CONNECT with.
+    /// The recorded broker's answer to CONNECT.
     answer: &'a Frame,
     delivered: u64,
     outcome: Outcome,
@@ -104,13 +103,13 @@ impl Broker<'_> {
         self.app.deliver(server, receiver, &delivery.build(), self.delivered)
     }
 
-    /// The newest subscription of the id that a MESSAGE names or, on 1.0, of its destination.
+    /// Finds the newest subscription with the message's `subscription` id or, without one, its destination.
     fn receiver(&self, message: &Frame) -> Option<usize> {
         let id = message.header(name::SUBSCRIPTION);
         let destination = message.header(name::DESTINATION).unwrap_or_default();
-        self.app.subscribers.iter().rposition(|it| match &id {
-            Some(id) => it.id.as_deref() == Some(id),
-            None => it.destination == destination,
+        self.app.subscribers.iter().rposition(|subscriber| match &id {
+            Some(id) => subscriber.id.as_deref() == Some(id),
+            None => subscriber.destination == destination,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What recorded brokers sent, read by a `Client`.
+//! Replays the recorded brokers' output through a `Client`.
 
 use super::prelude::*;
 use super::user::{self, Outcome, Received};
@@ -14,7 +14,7 @@ fn relayed_nul_header_does_not_end_the_session() {
         assert_eq!(outcome.received.len(), sent, "{name}");
         let mut kept = outcome.frames.iter().flat_map(Frame::malformed_headers);
         assert!(kept.any(|line| line == b"x:a\0b"), "{name}");
-        assert!(ended_well(outcome.closed.as_ref()), "{name}: {:?}", outcome.closed);
+        assert!(closed_without_error(outcome.closed.as_ref()), "{name}: {:?}", outcome.closed);
     }
 }
 
@@ -26,7 +26,9 @@ fn only_a_relayed_nul_header_is_a_protocol_error_for_a_stricter_client() {
             broken.push(format!("{}: {error}", recording.name()));
         }
         Some(CloseReason::Error { .. }) => {}
-        closed => assert!(ended_well(closed.as_ref()), "{}: {closed:?}", recording.name()),
+        closed => {
+            assert!(closed_without_error(closed.as_ref()), "{}: {closed:?}", recording.name());
+        }
     });
     assert_eq!(
         broken,
@@ -72,7 +74,7 @@ fn stomp_broker_js_chooses_a_version_that_was_not_offered() {
 fn first_error_frame_ends_the_session() {
     let mut count = 0;
     for_all(|recording, outcome| {
-        let error = eventful(recording).find(|it| it.command() == Command::Error);
+        let error = event_frames(recording).find(|frame| frame.command() == Command::Error);
         let reported = match &outcome.closed {
             Some(CloseReason::Error { frame, .. }) => Some(&**frame),
             _ => None,
@@ -100,12 +102,12 @@ fn messages_are_routed_to_their_subscription() {
                 Some(id) => assert_eq!(subscription.id.as_deref(), Some(&*id)),
                 None => assert_eq!(subscription.destination, message.destination()),
             }
-            let by_client = subscription.mode != AckMode::Auto;
-            assert_eq!(message.token().is_some(), by_client, "{}", recording.name());
+            let needs_ack = subscription.mode != AckMode::Auto;
+            assert_eq!(message.token().is_some(), needs_ack, "{}", recording.name());
             count += 1;
         }
     });
-    assert_eq!(count, 400, "all but one, which comes behind an ERROR");
+    assert_eq!(count, 400, "all but one, which follows an ERROR");
 }
 
 #[test]
@@ -113,7 +115,8 @@ fn ack_headers_match_the_recorded_client() {
     let (mut count, mut added) = (0, Vec::new());
     let acknowledges = |frame: &&Frame| matches!(frame.command(), Command::Ack | Command::Nack);
     for_all(|recording, outcome| {
-        let bytes: Vec<u8> = outcome.record.written.iter().flat_map(|it| it.1.to_vec()).collect();
+        let bytes: Vec<u8> =
+            outcome.record.written.iter().flat_map(|write| write.1.to_vec()).collect();
         let written = recording::decode(Role::Client, recording.version, &bytes);
         let recorded = recording.frames(Role::Client).filter(acknowledges);
         for (written, recorded) in written.iter().filter(acknowledges).zip(recorded) {
@@ -127,7 +130,7 @@ fn ack_headers_match_the_recorded_client() {
             count += 1;
         }
     });
-    assert_eq!(count, 272, "all but two, which come behind an ERROR");
+    assert_eq!(count, 272, "all but two, which follow an ERROR");
     // Net::Stomp leaves it out (`Dialect::ack_without_subscription`).
     let left_out = ["perl-net-stomp-1.1-activemq 1", "perl-net-stomp-1.1-rabbitmq 1"];
     assert_eq!(added, left_out.map(|name| format!("{name}: subscription")));
@@ -136,9 +139,11 @@ fn ack_headers_match_the_recorded_client() {
 #[test]
 fn requests_are_refused_only_after_disconnect_or_close() {
     let mut refused = Vec::new();
-    for recording in recording::all().filter(|it| !it.capture.starts_with("raw-error-")) {
+    for recording in
+        recording::all().filter(|recording| !recording.capture.starts_with("raw-error-"))
+    {
         for run in user::replay(recording).refused.chunk_by(|a, b| a.1 == b.1) {
-            let commands: Vec<_> = run.iter().map(|it| it.0.as_str()).collect();
+            let commands: Vec<_> = run.iter().map(|refusal| refusal.0.as_str()).collect();
             refused.push(format!("{}, {:?}: {}", recording.name(), run[0].1, commands.join(" ")));
         }
     }
@@ -157,7 +162,7 @@ fn requests_are_refused_only_after_disconnect_or_close() {
 fn events_do_not_depend_on_how_bytes_arrive() {
     for_all(|recording, whole| {
         let split = user::replay_with(recording, user::config_of(recording), 1);
-        assert_eq!(split.record.told, whole.record.told, "{}", recording.name());
+        assert_eq!(split.record.events, whole.record.events, "{}", recording.name());
         assert_eq!(split.record.written, whole.record.written, "{}", recording.name());
     });
 }
@@ -177,20 +182,20 @@ fn for_all_refusing_nul(mut check: impl FnMut(&Recording, &Outcome)) {
     }
 }
 
-/// The frames that events are made of: all up to an ERROR.
+/// The frames that must become events: all up to the first ERROR.
 fn events_of(recording: &Recording, outcome: &Outcome) -> Vec<Frame> {
-    let frames = recording::through(Command::Error, eventful(recording)).into_iter();
-    // A DISCONNECT asks for a receipt of the session's own naming, which is one of the recorded ones
-    // by chance alone. Then it is the end.
+    let frames = recording::through(Command::Error, event_frames(recording)).into_iter();
+    // The session's DISCONNECT asks for receipt 1. A recorded RECEIPT that happens to have this id
+    // closes the session instead of producing an event.
     let frames = frames.filter(|frame| {
         outcome.closed != Some(CloseReason::Disconnected)
             || frame.header(name::RECEIPT_ID).as_deref() != Some("1")
     });
-    frames.map(receipt_alone).collect()
+    frames.map(strip_receipt).collect()
 }
 
-/// A RECEIPT without what some brokers add to it.
-fn receipt_alone(frame: &Frame) -> Frame {
+/// Strips a RECEIPT of the extra headers that some brokers add.
+fn strip_receipt(frame: &Frame) -> Frame {
     match frame.header(name::RECEIPT_ID) {
         Some(receipt_id) if frame.command() == Command::Receipt => {
             Frame::builder(Command::Receipt).header(name::RECEIPT_ID, &receipt_id).build()
@@ -199,8 +204,8 @@ fn receipt_alone(frame: &Frame) -> Frame {
     }
 }
 
-/// The frames of the broker, without the ERROR by which a RabbitMQ answers an UNSUBSCRIBE and goes on.
-fn eventful(recording: &Recording) -> impl Iterator<Item = &Frame> {
+/// The broker's frames, except RabbitMQ's non-fatal ERROR for an unknown subscription.
+fn event_frames(recording: &Recording) -> impl Iterator<Item = &Frame> {
     let frames = recording.frames(Role::Server);
-    frames.filter(|it| it.header(name::MESSAGE).as_deref() != Some("No subscription found"))
+    frames.filter(|frame| frame.header(name::MESSAGE).as_deref() != Some("No subscription found"))
 }

@@ -1,32 +1,32 @@
-//! Drives a session through a recording, read by read and on a clock that shows recorded times.
+//! Drives a session through a recording, with the recorded reads and times.
 
 use super::prelude::*;
 
-/// What stands behind a session.
+/// The application of a replayed session.
 pub(crate) trait Application<S: Session> {
-    /// Acts on an event, and puts it in words.
+    /// Handles an event, and returns its description.
     fn handle(&mut self, session: &mut S, event: S::Event, now: Duration) -> String;
 
-    /// Does what the recorded end did when it wrote those frames.
+    /// Makes the calls that correspond to frames that the recorded end wrote.
     fn act(&mut self, session: &mut S, frames: &[Frame], now: Duration);
 }
 
-/// What a session said.
+/// A session's events and output.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
-    /// The events, one a line, each with its time.
-    pub(crate) told: Vec<String>,
+    /// One line per event, starting with its time.
+    pub(crate) events: Vec<String>,
     /// Frames and beats, each with the time when it was written.
     pub(crate) written: Vec<(Duration, Bytes)>,
 }
 
-/// Replays what the peer sent, in reads of so many bytes at the most.
+/// Replays what the peer sent, in reads of at most `max_read_len` bytes.
 ///
-/// Where a recording ends without the end of a stream, the transport dies.
+/// At the end of the recording, the connection is reported as lost.
 pub(crate) fn drive<S, A>(
     recording: &Recording,
     peer: Role,
-    most: usize,
+    max_read_len: usize,
     session: S,
     application: &mut A,
 ) -> Record
@@ -43,7 +43,7 @@ where
         } else if read.bytes.is_empty() {
             driver.session.handle_eof();
         } else {
-            driver.receive(&read.bytes, most);
+            driver.receive(&read.bytes, max_read_len);
         }
         driver.turn();
     }
@@ -54,8 +54,7 @@ where
     driver.record
 }
 
-/// Whether a session ended with neither end blamed for it.
-pub(crate) fn ended_well(closed: Option<&CloseReason>) -> bool {
+pub(crate) fn closed_without_error(closed: Option<&CloseReason>) -> bool {
     matches!(closed, Some(CloseReason::Disconnected | CloseReason::Eof | CloseReason::Lost))
 }
 
@@ -68,7 +67,7 @@ struct Replay<'a, S, A> {
 }
 
 impl<S: Session<Instant = Duration>, A: Application<S>> Replay<'_, S, A> {
-    /// Meets the deadlines up to that time.
+    /// Advances the clock to `now`, and stops at each deadline on the way.
     fn run_until(&mut self, now: Duration) {
         while let Some(deadline) = self.deadline().filter(|deadline| *deadline <= now) {
             self.now = deadline;
@@ -84,22 +83,22 @@ impl<S: Session<Instant = Duration>, A: Application<S>> Replay<'_, S, A> {
         self.driver.deadline()
     }
 
-    /// Takes bytes in: copied if they come as they were recorded, else read into place.
-    fn receive(&mut self, bytes: &[u8], most: usize) {
-        if bytes.len() <= most {
+    /// Passes a whole read through `receive`, and smaller chunks through the inbox, to cover both paths.
+    fn receive(&mut self, bytes: &[u8], max_read_len: usize) {
+        if bytes.len() <= max_read_len {
             return self.session.receive(bytes);
         }
-        for chunk in bytes.chunks(most) {
+        for chunk in bytes.chunks(max_read_len) {
             self.session.buffers().0.extend_from_slice(chunk);
             self.turn();
         }
     }
 
-    /// Acts on what there is to act on, and writes what there is to write.
+    /// Handles all events and records all output.
     fn turn(&mut self) {
         while let Some(event) = self.session.poll_event(self.now) {
             let line = self.application.handle(&mut self.session, event, self.now);
-            self.record.told.push(format!("{} {line}", self.now.as_millis()));
+            self.record.events.push(format!("{} {line}", self.now.as_millis()));
         }
         while let Some(frame) = self.session.outbox().next_frame() {
             self.record.written.push((self.now, frame.bytes));

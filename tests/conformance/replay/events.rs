@@ -1,11 +1,10 @@
-//! Holds the events of a replay against those that are kept in `events/`, one file a client.
+//! Compares the events of replays with the snapshots in `events/`, which has one file per client.
 //!
-//! A section starts with the name of its capture and the end that was replayed; then comes a line
-//! an event: milliseconds, and what happened. Both ends of at least one capture of each client,
-//! broker and version are there.
+//! A section starts with the name of a capture and the replayed role. Each further line is an event with
+//! its time in milliseconds. Both roles are covered for each client, broker and version.
 //!
-//! To add a section, add its first line and run the test. To regenerate all of them, run it too:
-//! where a file is not as it should be, the test writes the one that should be and says where.
+//! To add a section, add its first line and run the test. If a snapshot differs, the test writes the new
+//! version to a temporary file and prints the `diff` command.
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,7 +14,7 @@ use super::{broker, recording, user};
 
 const EVENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/replay/events");
 
-/// What starts the first line of a section.
+/// The prefix of a section's first line.
 const SECTION: &str = "# ";
 
 #[test]
@@ -26,22 +25,24 @@ fn events_match_the_snapshots() {
 
 #[test]
 fn snapshots_cover_every_client_broker_version_and_role() {
-    let (captures, sections) =
-        (recording::all().map(|it| it.capture.clone()).collect::<HashSet<_>>(), sections());
+    let (captures, sections) = (
+        recording::all().map(|recording| recording.capture.clone()).collect::<HashSet<_>>(),
+        sections(),
+    );
     for end in ["client", "server"] {
-        let of_end = sections.iter().filter(|section| section.1 == end);
-        let shown = of_end.map(|section| section.0.clone()).collect();
-        assert_eq!(kinds(&shown), kinds(&captures), "{end}");
-        assert_eq!(brokers(&shown), brokers(&captures), "{end}");
+        let for_role = sections.iter().filter(|section| section.1 == end);
+        let covered = for_role.map(|section| section.0.clone()).collect();
+        assert_eq!(kinds(&covered), kinds(&captures), "{end}");
+        assert_eq!(brokers(&covered), brokers(&captures), "{end}");
     }
     assert_eq!(
         sections.iter().collect::<HashSet<_>>().len(),
         sections.len(),
-        "none is there twice"
+        "a section is repeated"
     );
 }
 
-/// What a file has otherwise than it should, in words.
+/// Returns a `diff` command if the snapshot is out of date.
 fn difference(file: &Path) -> Option<String> {
     let expected = fs::read_to_string(file).expect("text");
     let actual = regenerate(&expected);
@@ -54,7 +55,7 @@ fn difference(file: &Path) -> Option<String> {
     Some(format!("diff {} {}", file.display(), written.display()))
 }
 
-/// The file with the same sections and what they should hold.
+/// Returns the file with the same sections and today's events.
 fn regenerate(file: &str) -> String {
     let titles = file.lines().filter(|line| line.starts_with(SECTION));
     let lines = titles.flat_map(|title| [vec![title.to_owned()], events(title)].concat());
@@ -67,8 +68,8 @@ fn events(title: &str) -> Vec<String> {
     let recordings = recording::starting_with(&format!("{capture} "));
     let [recording] = &recordings[..] else { panic!("{capture}: not one connection") };
     match end {
-        "client" => user::replay(recording).record.told,
-        "server" => broker::replay(recording).record.told,
+        "client" => user::replay(recording).record.events,
+        "server" => broker::replay(recording).record.events,
         end => panic!("{end}: neither client nor server"),
     }
 }
@@ -78,7 +79,7 @@ fn capture_and_end(title: &str) -> (&str, &str) {
     title.split_once(' ').expect("a capture and an end")
 }
 
-/// Client, version and broker of each capture whose name tells them; all probes are one client.
+/// The client, version and broker in each capture's name. All `raw-` probes count as one client.
 fn kinds(captures: &HashSet<String>) -> HashSet<(&str, &str, &str)> {
     let kinds = captures.iter().filter_map(|capture| {
         let (rest, broker) = capture.rsplit_once('-')?;

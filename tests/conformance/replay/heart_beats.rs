@@ -1,12 +1,12 @@
-//! Recorded heart-beats: what was agreed on, and that it keeps both ends alive.
+//! Checks the heart-beat intervals negotiated in the recordings, and that they keep both ends alive.
 
 use stomp_test::ms;
 
-use super::drive::ended_well;
+use super::drive::closed_without_error;
 use super::{broker, recording, user};
 
-/// Recordings with heart-beats: the longest pause that client and server may make, in milliseconds,
-/// and how many beats a session of ours writes in place of either.
+/// The recordings with heart-beats: the client's and the server's interval in milliseconds, and how many
+/// heart-beats our session writes in each role.
 const AGREED: [(&str, [u64; 2], [usize; 2]); 22] = [
     ("aiostomp-1.1-activemq 1", [1000, 1000], [3, 3]),
     ("aiostomp-1.1-rabbitmq 1", [1000, 1000], [3, 3]),
@@ -39,22 +39,27 @@ fn heart_beats_are_sent_within_the_negotiated_interval() {
     for recording in recording::all() {
         let (name, user, broker) =
             (recording.name(), user::replay(recording), broker::replay(recording));
-        let (_, pauses, beats) = table.next_if(|row| row.0 == name).unwrap_or_default();
-        let agreed = pauses.map(|pause| (pause > 0).then_some(ms(pause)));
+        let (_, intervals, beats) = table.next_if(|row| row.0 == name).unwrap_or_default();
+        let agreed = intervals.map(|interval| (interval > 0).then_some(ms(interval)));
         assert_eq!([user.agreement.outgoing, user.agreement.incoming], agreed, "{name}");
         assert_eq!([broker.agreement.incoming, broker.agreement.outgoing], agreed, "{name}");
         for (end, written) in [&user.record.written, &broker.record.written].iter().enumerate() {
-            assert_eq!(written.iter().filter(|it| it.1 == "\n").count(), beats[end], "{name}");
-            let is_kept = |pause| written.windows(2).all(|it| it[1].0 < it[0].0 + pause);
-            assert!(agreed[end].is_none_or(is_kept), "{name}");
+            assert_eq!(
+                written.iter().filter(|write| write.1 == "\n").count(),
+                beats[end],
+                "{name}"
+            );
+            let is_on_time =
+                |interval| written.windows(2).all(|pair| pair[1].0 < pair[0].0 + interval);
+            assert!(agreed[end].is_none_or(is_on_time), "{name}");
         }
-        // No end falls silent for the other, unless it sends nothing behind its CONNECT at 0 ms.
-        assert!(pauses == [0; 2] || ended_well(user.closed.as_ref()), "{name}");
+        // No end times out, except against a client that sends nothing after its CONNECT at 0 ms.
+        assert!(intervals == [0; 2] || closed_without_error(user.closed.as_ref()), "{name}");
         if name.starts_with("raw-heartbeat-silent-client-") {
-            let end = format!("{} CLOSED PeerSilent []", 2 * pauses[0] + 500);
-            assert_eq!(broker.record.told.last(), Some(&end));
+            let end = format!("{} CLOSED PeerSilent []", 2 * intervals[0] + 500);
+            assert_eq!(broker.record.events.last(), Some(&end));
         } else {
-            assert!(pauses == [0; 2] || ended_well(broker.closed.as_ref()), "{name}");
+            assert!(intervals == [0; 2] || closed_without_error(broker.closed.as_ref()), "{name}");
         }
     }
     assert_eq!(table.next(), None);

@@ -1,5 +1,5 @@
-//! Replays the captures through the sessions: what recorded clients sent drives a `Server`, what
-//! recorded brokers sent drives a `Client`, read by read and at the recorded times.
+//! Replays the captures with their recorded reads and times. A recorded client drives a `Server`, and a
+//! recorded broker drives a `Client`.
 //!
 //! `tests/captures/README.md` says where the captures are from.
 
@@ -9,7 +9,7 @@ mod drive;
 mod events;
 mod heart_beats;
 #[path = "../../../examples/inspect/main.rs"]
-#[expect(dead_code, reason = "what is above its decoding has tests of its own")]
+#[expect(dead_code, reason = "only its decoding is used here")]
 mod inspect;
 mod prelude;
 mod raw_errors;

@@ -1,4 +1,4 @@
-//! What the files of this suite use.
+//! Imports shared by the replay tests.
 
 pub(crate) use core::time::Duration;
 

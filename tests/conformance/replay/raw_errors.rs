@@ -1,14 +1,14 @@
-//! The probes of `raw-error-*`, one bad frame at a time: what a server answers them with, and which
-//! of them a client will not send.
+//! The `raw-error-*` captures each send one bad frame. Checks the server's response, and which of these
+//! frames the client refuses to send.
 
 use super::broker::{self, Outcome};
 use super::prelude::*;
 use super::user;
 
-/// What a server answers: command, receipt and message of each frame, and its body if it has one.
+/// The expected response to a probe: each frame's command, receipt id, message and body.
 ///
-/// An ERROR is the end. Without one the session goes on, and a SEND with the receipt `alive` that
-/// some of the probes end with gets its RECEIPT.
+/// An ERROR ends the session. Otherwise it continues, and confirms the SEND with the receipt `alive`
+/// that follows some probes.
 fn answer(probe: &str, version: &str) -> String {
     let error = |message: &str, body: &str| format!("ERROR e1: {message} [{body}]");
     let second = |message: &str, body: &str| format!("RECEIPT e1, ERROR e2: {message} [{body}]");
@@ -90,9 +90,9 @@ fn invalid_frames_get_the_expected_response_in_every_version() {
     assert_eq!(recordings.len(), 2 * 3 * 35, "both brokers, three versions");
     for recording in &recordings {
         let outcome = broker::replay(recording);
-        let answers = answers_to(recording);
-        assert_eq!(answered(&outcome), answers, "{}", recording.name());
-        match outcome.closed.expect("an end") {
+        let answers = expected_response(recording);
+        assert_eq!(actual_response(&outcome), answers, "{}", recording.name());
+        match outcome.closed.expect("a close reason") {
             CloseReason::Protocol(_) => assert!(answers.contains("ERROR"), "{}", recording.name()),
             CloseReason::Disconnected => assert_eq!(answers, "", "{}", recording.name()),
             CloseReason::Lost => assert!(answers.starts_with("RECEIPT"), "{}", recording.name()),
@@ -105,10 +105,10 @@ fn invalid_frames_get_the_expected_response_in_every_version() {
 fn client_refuses_to_send_detectably_invalid_frames() {
     for recording in &recording::starting_with("raw-error-") {
         let errors = user::replay(recording).refused.into_iter().map(|(_, error)| error);
-        // Behind an ERROR it refuses everything.
+        // After an ERROR the client refuses everything.
         let errors = errors.filter(|error| *error != RequestError::Ended);
         let errors: Vec<_> = errors.map(|error| error.to_string()).collect();
-        // What else is wrong is for the broker to judge.
+        // The client leaves other mistakes for the broker to find.
         let expected = match recording.connection.split_once("/1").expect("a version") {
             ("CR_in_the_middle_of_a_header_value", "0") => {
                 "header \"x\" of SEND cannot be written on STOMP 1.0: it must not contain a line \
@@ -122,7 +122,7 @@ fn client_refuses_to_send_detectably_invalid_frames() {
             ("SUBSCRIBE_same_id_twice", _) => {
                 "duplicate subscription id: an active subscription already uses it"
             }
-            // The blank behind the number is no padding.
+            // 1.0 trims only leading whitespace, so the space after the number is part of the value.
             ("content-length_with_spaces", "0") => {
                 "content-length does not match the 3 bytes of the body"
             }
@@ -133,36 +133,37 @@ fn client_refuses_to_send_detectably_invalid_frames() {
     }
 }
 
-/// All that a server answers a recording with.
-fn answers_to(recording: &Recording) -> String {
+/// The complete expected response to a recording.
+fn expected_response(recording: &Recording) -> String {
     let (probe, version) = recording.connection.split_once('/').expect("a version");
     let answer = answer(probe, version);
     let mut frames = recording.frames(Role::Client);
-    let asks = frames.any(|frame| frame.header("receipt").as_deref() == Some("alive"));
-    let goes_on = asks && !answer.contains("ERROR");
-    format!("{answer}{}", if goes_on { ", RECEIPT alive" } else { "" })
+    let has_final_send = frames.any(|frame| frame.header("receipt").as_deref() == Some("alive"));
+    let is_confirmed = has_final_send && !answer.contains("ERROR");
+    format!("{answer}{}", if is_confirmed { ", RECEIPT alive" } else { "" })
 }
 
-/// What was written behind CONNECTED, the messages left out.
-fn answered(outcome: &Outcome) -> String {
+/// Describes the frames that the server wrote, except CONNECTED and MESSAGE.
+fn actual_response(outcome: &Outcome) -> String {
     let frames = outcome.record.written.iter().map(|(_, bytes)| core::str::from_utf8(bytes));
     let answers = frames.map(|frame| describe(frame.expect("text")));
-    let own = [Command::Connected, Command::Message].map(Command::as_str);
-    let answers = answers.filter(|answer| !own.iter().any(|own| answer.starts_with(own)));
+    let skipped = [Command::Connected, Command::Message].map(Command::as_str);
+    let answers =
+        answers.filter(|answer| !skipped.iter().any(|skipped| answer.starts_with(skipped)));
     answers.collect::<Vec<_>>().join(", ")
 }
 
-/// A frame in the words of the table, its values as they are on the wire.
+/// Describes a frame in the format of [`answer`], with its values still escaped.
 fn describe(frame: &str) -> String {
     let (head, body) = frame.split_once("\n\n").expect("a head");
     let value = |name: &str| head.lines().find_map(|line| line.strip_prefix(name));
     let command = head.lines().next().unwrap_or_default();
     let receipt = value("receipt-id:").map(|receipt| format!(" {receipt}")).unwrap_or_default();
     let message = value("message:").map(|message| format!(": {message}")).unwrap_or_default();
-    let words = format!("{command}{receipt}{message}");
+    let summary = format!("{command}{receipt}{message}");
     match body.trim_end_matches('\0') {
-        "" => words,
-        // Where in the stream it is depends on what was negotiated.
-        body => format!("{words} [{}]", body.split(" (stream offset").next().unwrap_or_default()),
+        "" => summary,
+        // Omit the stream offset, which depends on the handshake.
+        body => format!("{summary} [{}]", body.split(" (stream offset").next().unwrap_or_default()),
     }
 }

@@ -1,4 +1,4 @@
-//! The captures, connection by connection: each read with the frames that it completes.
+//! Loads the captures as connections, in which each read has the frames that it completes.
 
 use core::time::Duration;
 use std::fs;
@@ -16,16 +16,16 @@ const CAPTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/captures");
 /// A recorded connection.
 #[derive(Debug)]
 pub(crate) struct Recording {
-    /// The name of its file, without the ending.
+    /// The name of its file, without the extension.
     pub(crate) capture: String,
     /// Its name in the file.
     pub(crate) connection: String,
-    /// What CONNECTED says.
+    /// The version in CONNECTED.
     pub(crate) version: Option<Version>,
     pub(crate) reads: Vec<Read>,
 }
 
-/// What arrived from one end at once; without bytes: the end of its stream.
+/// One read from one end. A read without bytes is an EOF.
 #[derive(Debug)]
 pub(crate) struct Read {
     pub(crate) at: Duration,
@@ -37,19 +37,20 @@ pub(crate) struct Read {
 /// All connections of all captures.
 pub(crate) fn all() -> impl Iterator<Item = &'static Recording> {
     static ALL: LazyLock<Vec<Recording>> = LazyLock::new(|| {
-        let files = fs::read_dir(CAPTURES).expect("captures").map(|it| it.expect("a file").path());
+        let files =
+            fs::read_dir(CAPTURES).expect("captures").map(|entry| entry.expect("a file").path());
         let files = files.filter(|path| path.extension() == Some("txt".as_ref()));
         let mut all: Vec<_> = files.flat_map(connections).collect();
-        all.sort_by_key(|it| it.capture.clone());
+        all.sort_by_key(|recording| recording.capture.clone());
         all.iter_mut().for_each(Recording::decode);
         all
     });
     ALL.iter()
 }
 
-/// Those whose names start so.
+/// The recordings whose names start with `prefix`.
 pub(crate) fn starting_with(prefix: &str) -> Vec<&'static Recording> {
-    all().filter(|it| it.name().starts_with(prefix)).collect()
+    all().filter(|recording| recording.name().starts_with(prefix)).collect()
 }
 
 fn connections(path: PathBuf) -> Vec<Recording> {
@@ -62,9 +63,9 @@ fn connections(path: PathBuf) -> Vec<Recording> {
                 let (capture, connection) = (capture.clone(), title.name);
                 all.push(Recording { capture, connection, version: None, reads: Vec::new() });
             }
-            Line::Read(it) => {
-                let at = Duration::from_millis(it.at_ms);
-                let read = Read { at, from: it.from, bytes: it.bytes, frames: Vec::new() };
+            Line::Read(line) => {
+                let at = Duration::from_millis(line.at_ms);
+                let read = Read { at, from: line.from, bytes: line.bytes, frames: Vec::new() };
                 all.last_mut().expect("a connection").reads.push(read);
             }
         }
@@ -72,20 +73,19 @@ fn connections(path: PathBuf) -> Vec<Recording> {
     all
 }
 
-/// What a stream says in those bytes.
+/// Decodes the frames in `bytes`.
 pub(crate) fn decode(from: Role, version: Option<Version>, bytes: &[u8]) -> Vec<Frame> {
     let mut entries = Vec::new();
     Stream::new(from, VersionSource::Agreed(version)).receive(bytes, None, &mut entries);
     entries.iter().filter_map(Entry::frame).cloned().collect()
 }
 
-/// The frames up to and with the first of that command.
+/// The frames up to and including the first with the command `last`.
 pub(crate) fn through<'a>(last: Command, all: impl Iterator<Item = &'a Frame>) -> Vec<&'a Frame> {
     let all: Vec<_> = all.collect();
     all.split_inclusive(|frame| frame.command() == last).next().unwrap_or_default().to_vec()
 }
 
-/// The value of a header.
 pub(crate) fn header(frame: &Frame, name: &str) -> Option<String> {
     frame.header(name).map(String::from)
 }
@@ -107,10 +107,14 @@ impl Recording {
     }
 
     pub(crate) fn bytes(&self, from: Role) -> Vec<u8> {
-        self.reads.iter().filter(|it| it.from == from).flat_map(|it| it.bytes.clone()).collect()
+        self.reads
+            .iter()
+            .filter(|read| read.from == from)
+            .flat_map(|read| read.bytes.clone())
+            .collect()
     }
 
-    /// What tells it from all others.
+    /// A name that is unique among all recordings.
     pub(crate) fn name(&self) -> String {
         format!("{} {}", self.capture, self.connection)
     }

@@ -1,4 +1,4 @@
-//! What recorded clients sent, read by a `Server`.
+//! Replays the recorded clients' output through a `Server`.
 
 use std::collections::HashMap;
 
@@ -11,16 +11,16 @@ const WRONG_PASSCODE: &str =
 const NO_LOGIN: &str =
     "session closed by the application: \"User name [null] or password is invalid.\"";
 
-/// Recordings that a server ends before the client does, and the last words of the reason.
+/// The recordings that our server closes before the client does, each with the end of the reason's text.
 const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
-    // It acknowledges what is no message: `ACK\nmessage-id:\n\n\0`. ActiveMQ answers ERROR, too.
+    // It acknowledges an empty id: `ACK\nmessage-id:\n\n\0`. ActiveMQ answers with ERROR too.
     ("perl-net-stomp-1.1-activemq 1", "the message was never delivered or is already acknowledged"),
     // Requirement C-016: the recorded broker refused the login.
     ("raw-auth-bad-activemq_auth_42211 1", WRONG_PASSCODE),
     ("raw-auth-bad-activemq_auth_42212 1", WRONG_PASSCODE),
     ("raw-auth-none-activemq_auth_42211 1", NO_LOGIN),
     ("raw-auth-none-activemq_auth_42212 1", NO_LOGIN),
-    // They promise heart-beats and send none. So did the recorded brokers end it.
+    // These clients promise heart-beats and send none. The recorded brokers closed them too.
     (
         "raw-heartbeat-silent-client-1.2-activemq 1",
         "heart-beat timeout: the peer sent nothing within the agreed interval",
@@ -43,10 +43,11 @@ const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
 fn server_closes_only_the_known_faulty_sessions() {
     let mut expected = ENDED_BY_THE_SERVER.iter();
     for_all(|recording, outcome| {
-        if !ended_well(outcome.closed.as_ref()) {
-            let reason = outcome.closed.as_ref().expect("an end").to_string();
-            let is_it = |it: &(&str, &str)| it.0 == recording.name() && reason.ends_with(it.1);
-            assert!(expected.next().is_some_and(is_it), "{}: {reason}", recording.name());
+        if !closed_without_error(outcome.closed.as_ref()) {
+            let reason = outcome.closed.as_ref().expect("a close reason").to_string();
+            let is_expected =
+                |entry: &(&str, &str)| entry.0 == recording.name() && reason.ends_with(entry.1);
+            assert!(expected.next().is_some_and(is_expected), "{}: {reason}", recording.name());
         }
     });
     assert_eq!(expected.next(), None);
@@ -55,7 +56,7 @@ fn server_closes_only_the_known_faulty_sessions() {
 #[test]
 fn client_frames_become_events() {
     for_all(|recording, outcome| {
-        assert_told(recording, &outcome.log.frames, &events_of(recording));
+        assert_matches(recording, &outcome.log.frames, &events_of(recording));
     });
 }
 
@@ -64,9 +65,10 @@ fn every_requested_receipt_is_sent() {
     for_all(|recording, outcome| {
         let frames = written(recording, outcome, Command::Receipt);
         let written = frames.iter().map(|frame| header(frame, name::RECEIPT_ID));
-        let asked = requests(recording).into_iter().filter_map(|frame| frame.header(name::RECEIPT));
-        let asked: Vec<_> = asked.map(|receipt| Some(receipt.into())).collect();
-        assert_told(recording, &written.collect::<Vec<_>>(), &asked);
+        let requested =
+            requests(recording).into_iter().filter_map(|frame| frame.header(name::RECEIPT));
+        let requested: Vec<_> = requested.map(|receipt| Some(receipt.into())).collect();
+        assert_matches(recording, &written.collect::<Vec<_>>(), &requested);
     });
 }
 
@@ -75,12 +77,13 @@ fn acks_settle_the_matching_deliveries() {
     let (mut count, mut cumulative) = (0, Vec::new());
     for_all(|recording, outcome| {
         for (frame, deliveries) in &outcome.log.settled {
-            let (ours, theirs) = match recording.version.expect("connected") {
+            let (ack_header, message_header) = match recording.version.expect("connected") {
                 Version::V1_0 | Version::V1_1 => (name::MESSAGE_ID, name::MESSAGE_ID),
                 Version::V1_2 => (name::ID, name::ACK),
             };
-            let is_meant = |message: &&Frame| header(message, theirs) == header(frame, ours);
-            let number = (1..).zip(messages(recording)).find(|(_, message)| is_meant(message));
+            let is_named =
+                |message: &&Frame| header(message, message_header) == header(frame, ack_header);
+            let number = (1..).zip(messages(recording)).find(|(_, message)| is_named(message));
             let number = number.map(|(number, _)| number);
             assert_eq!(deliveries.last().copied(), number, "{}: {frame:?}", recording.name());
             count += 1;
@@ -89,8 +92,8 @@ fn acks_settle_the_matching_deliveries() {
             }
         }
     });
-    assert_eq!(count, 255, "all but the one that nobody knows of");
-    // Everybody else acknowledges each message as it comes.
+    assert_eq!(count, 255, "all but the ACK with an empty id");
+    // All other clients acknowledge each message individually.
     let probes = ["raw-ack-cumulative-1.2-activemq 1", "raw-ack-cumulative-1.2-rabbitmq 1"];
     assert_eq!(cumulative, probes.map(|probe| (probe.to_owned(), vec![1, 2, 3])));
 }
@@ -102,7 +105,7 @@ fn messages_are_written_as_the_recorded_broker_wrote_them() {
         let written = written(recording, outcome, Command::Message);
         let written: Vec<_> = written.iter().map(without_extras).collect();
         let recorded: Vec<_> = messages(recording).map(without_extras).collect();
-        assert_told(recording, &written, &recorded);
+        assert_matches(recording, &written, &recorded);
     });
 }
 
@@ -110,31 +113,36 @@ fn messages_are_written_as_the_recorded_broker_wrote_them() {
 fn events_do_not_depend_on_how_bytes_arrive() {
     for recording in recording::all() {
         let (whole, split) = (broker::replay(recording), broker::replay_in(recording, 1));
-        assert_eq!(split.record.told, whole.record.told, "{}", recording.name());
-        // An ERROR about a malformed frame leaves at once. It names the receipt only if that line was
-        // before the malformed one, or came in the same read.
-        let is_malformed = whole.record.told.iter().any(|it| it.contains("Protocol(Decode("));
+        assert_eq!(split.record.events, whole.record.events, "{}", recording.name());
+        // An ERROR for a malformed frame is written at once. It names the receipt only if that header
+        // came before the malformed line, or in the same read.
+        let is_malformed =
+            whole.record.events.iter().any(|event| event.contains("Protocol(Decode("));
         let late = if is_malformed { "ERROR\nreceipt-id:e1\n" } else { "ERROR\n" };
-        let text =
-            |(at, it): (_, Bytes)| (at, String::from_utf8_lossy(&it).replace(late, "ERROR\n"));
-        let [split, whole] = [split, whole].map(|it| it.record.written.into_iter().map(text));
+        let text = |(at, bytes): (_, Bytes)| {
+            (at, String::from_utf8_lossy(&bytes).replace(late, "ERROR\n"))
+        };
+        let [split, whole] =
+            [split, whole].map(|outcome| outcome.record.written.into_iter().map(text));
         assert!(split.eq(whole), "{}", recording.name());
     }
 }
 
 /// All recordings but those of [`raw_errors`](super::raw_errors).
 fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
-    for recording in recording::all().filter(|it| !it.capture.starts_with("raw-error-")) {
+    for recording in
+        recording::all().filter(|recording| !recording.capture.starts_with("raw-error-"))
+    {
         check(recording, &broker::replay(recording));
     }
 }
 
-/// Of a session that was ended early only the beginning is told.
-fn assert_told<T: core::fmt::Debug + PartialEq>(recording: &Recording, told: &[T], all: &[T]) {
+/// Asserts that `actual` equals `all`, or is a prefix of it if the server closed the session early.
+fn assert_matches<T: core::fmt::Debug + PartialEq>(recording: &Recording, actual: &[T], all: &[T]) {
     if ENDED_BY_THE_SERVER.iter().any(|(name, _)| *name == recording.name()) {
-        assert!(all.starts_with(told), "{}: {told:?}, not {all:?}", recording.name());
+        assert!(all.starts_with(actual), "{}: {actual:?}, not {all:?}", recording.name());
     } else {
-        assert_eq!(told, all, "{}", recording.name());
+        assert_eq!(actual, all, "{}", recording.name());
     }
 }
 
@@ -143,7 +151,7 @@ fn requests(recording: &Recording) -> Vec<&Frame> {
     recording::through(Command::Disconnect, recording.frames(Role::Client))
 }
 
-/// The frames that events are made of: those of a transaction when it is committed.
+/// The frames that must become events. Those of a transaction follow its COMMIT.
 fn events_of(recording: &Recording) -> Vec<Frame> {
     let mut events = Vec::new();
     let mut transactions: HashMap<String, Vec<Frame>> = HashMap::new();
@@ -178,8 +186,8 @@ fn written(recording: &Recording, outcome: &Outcome, command: Command) -> Vec<Fr
     frames.into_iter().filter(|frame| frame.command() == command).collect()
 }
 
-/// The headers of a MESSAGE in the order of their names, and its body. Without `content-length`,
-/// which not every broker writes, and what `RabbitMQ` copies out of a SEND.
+/// The sorted headers and the body of a MESSAGE. Omits `content-length`, which not every broker writes,
+/// and the headers that `RabbitMQ` copies from the SEND.
 fn without_extras(message: &Frame) -> (Vec<(String, String)>, &[u8]) {
     let extras = [name::CONTENT_LENGTH, name::RECEIPT, name::TRANSACTION];
     let mut headers = describe::headers(message.headers());

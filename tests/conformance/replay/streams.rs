@@ -1,4 +1,4 @@
-//! The captures through the decoder: it finds what a second decoder wrote into `frames.tsv`.
+//! Decodes the captures, and compares the result with `frames.tsv`, which an independent decoder wrote.
 
 use stomp_proto::Role;
 
@@ -8,7 +8,7 @@ use super::inspect::timeline::Timeline;
 use super::inspect::transcript::Read;
 use super::recording::{self, Recording};
 
-/// File, connection, direction, frames, line ends, commands, digest and error of each stream.
+/// One row per stream: file, connection, direction, frame count, line endings, commands, digest and error.
 fn table() -> impl Iterator<Item = &'static str> {
     include_str!("../../captures/frames.tsv").lines().filter(|line| !line.starts_with('#'))
 }
@@ -18,12 +18,19 @@ fn streams_decode_as_recorded_byte_by_byte_and_whole() {
     let mut expected: Vec<_> = table().collect();
     expected.sort_unstable();
     let chunkings: [fn(&Recording) -> Vec<_>; 3] = [
-        |it| it.reads.iter().map(|read| (read.from, read.bytes.clone())).collect(),
-        |it| it.reads.iter().flat_map(|it| it.bytes.iter().map(|b| (it.from, vec![*b]))).collect(),
-        |it| [Role::Client, Role::Server].map(|from| (from, it.bytes(from))).into(),
+        |recording| recording.reads.iter().map(|read| (read.from, read.bytes.clone())).collect(),
+        |recording| {
+            recording
+                .reads
+                .iter()
+                .flat_map(|read| read.bytes.iter().map(|b| (read.from, vec![*b])))
+                .collect()
+        },
+        |recording| [Role::Client, Role::Server].map(|from| (from, recording.bytes(from))).into(),
     ];
     for reads in chunkings {
-        let mut rows: Vec<_> = recording::all().flat_map(|it| rows(it, reads(it))).collect();
+        let mut rows: Vec<_> =
+            recording::all().flat_map(|recording| rows(recording, reads(recording))).collect();
         rows.sort();
         assert_eq!(rows.iter().zip(&expected).find(|(row, expected)| row != *expected), None);
         assert_eq!(rows.len(), expected.len());
@@ -34,7 +41,8 @@ fn streams_decode_as_recorded_byte_by_byte_and_whole() {
 #[test]
 fn only_four_non_probe_streams_fail_to_decode() {
     let rows = table().map(|row| row.split('\t').collect::<Vec<_>>());
-    let broken = rows.filter(|it| it[7] != "-" && (it[2] == "s2c" || !it[0].starts_with("raw-")));
+    let broken =
+        rows.filter(|row| row[7] != "-" && (row[2] == "s2c" || !row[0].starts_with("raw-")));
     let expected = [
         "raw-error-activemq.txt body_on_SUBSCRIBE/10 s2c NulInHead",
         "raw-error-rabbitmq.txt body_on_SUBSCRIBE/10 s2c NulInHead",
@@ -42,7 +50,7 @@ fn only_four_non_probe_streams_fail_to_decode() {
         "stomper-1.1-rabbitmq.txt 1 c2s NulInHead",
     ];
     assert_eq!(
-        broken.map(|it| [it[0], it[1], it[2], it[7]].join(" ")).collect::<Vec<_>>(),
+        broken.map(|row| [row[0], row[1], row[2], row[7]].join(" ")).collect::<Vec<_>>(),
         expected
     );
 }
@@ -59,15 +67,18 @@ fn rows(recording: &Recording, reads: Vec<(Role, Vec<u8>)>) -> Vec<String> {
     }
     timeline.finish(&mut sink).expect("decoded");
     let directions = [(Role::Client, "c2s"), (Role::Server, "s2c")].into_iter();
-    let rows = directions.filter(|it| !recording.bytes(it.0).is_empty()).map(|(from, name)| {
-        let cells = describe(entries.iter().filter(|entry| entry.from == from).cloned().collect());
-        format!("{}.txt\t{}\t{name}\t{cells}", recording.capture, recording.connection)
-    });
+    let rows = directions.filter(|direction| !recording.bytes(direction.0).is_empty()).map(
+        |(from, name)| {
+            let cells =
+                describe(entries.iter().filter(|entry| entry.from == from).cloned().collect());
+            format!("{}.txt\t{}\t{name}\t{cells}", recording.capture, recording.connection)
+        },
+    );
     rows.collect()
 }
 
 fn describe(mut entries: Vec<Entry>) -> String {
-    // A run of line ends goes on over what the other end did in the meantime.
+    // Merge runs of line endings that the other direction has interrupted.
     entries.dedup_by(|next, last| match (&mut last.happening, &next.happening) {
         (Happening::Eols { count, .. }, Happening::Eols { count: more, .. }) => {
             *count += more;
@@ -81,7 +92,7 @@ fn describe(mut entries: Vec<Entry>) -> String {
             Happening::Frame(frame) => commands.push(frame.command().as_str()),
             Happening::Eols { count, .. } => eols += count,
             Happening::Error { error, .. } => {
-                // The table has one name for a length that is none and for two that differ.
+                // The table uses one name for an invalid and a conflicting `content-length`.
                 kind = format!("{:?}", error.kind).replace("Conflicting", "Invalid");
                 break;
             }

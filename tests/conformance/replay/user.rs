@@ -1,27 +1,25 @@
-//! The scripted application around a `Client`: it asks for what the recorded client asked for.
+//! The application of a `Client` in a replay. It makes the requests that the recorded client made.
 
 use super::prelude::*;
 
 type Session = Client<Duration>;
 
-/// What came of a replay.
+/// The result of a replay.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) record: Record,
-    /// The frames that the events were made of; of a RECEIPT its id alone.
+    /// The frames of all events. A RECEIPT has only its `receipt-id`.
     pub(crate) frames: Vec<Frame>,
     pub(crate) received: Vec<Received>,
-    /// What the recorded client sent and this one would not.
+    /// The recorded requests that this client refused.
     pub(crate) refused: Vec<(Command, RequestError)>,
     pub(crate) agreement: HeartBeatIntervals,
     pub(crate) closed: Option<CloseReason>,
 }
 
-/// A MESSAGE.
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) message: Message,
-    /// What it came for.
     pub(crate) subscription: Option<Subscription>,
 }
 
@@ -34,15 +32,17 @@ pub(crate) struct Subscription {
     pub(crate) mode: AckMode,
 }
 
-/// A client that is set up as the recorded one was.
+/// Returns a configuration like that of the recorded client.
 pub(crate) fn config_of(recording: &Recording) -> ClientConfig {
     let connect = recording.connect();
     let offer = connect.header(name::ACCEPT_VERSION);
-    // `aiostomp` names no host, not even on 1.1. This client has to.
+    // `aiostomp` sends no `host`, even on 1.1, but our client requires one.
     let host = header(connect, name::HOST).unwrap_or_else(|| "no-host".to_owned());
-    let heart_beat = connect.header(name::HEART_BEAT).map(|it| HeartBeat::parse(&it).expect("two"));
+    let heart_beat = connect
+        .header(name::HEART_BEAT)
+        .map(|value| HeartBeat::parse(&value).expect("two numbers"));
     let stomp = (connect.command() == Command::Stomp).then_some(ConnectCommand::Stomp);
-    // That broker answers 1.1 to everybody (requirement C-025).
+    // `stomp-broker-js` always answers with 1.1 (requirement C-025).
     let mismatch = recording.capture.ends_with("stompbrokerjs").then_some(VersionMismatch::Allowed);
     ClientConfig::new(host)
         .versions(VersionSet::accepted(offer.as_deref(), EmptyAcceptVersion::Means1_0))
@@ -55,26 +55,29 @@ pub(crate) fn config_of(recording: &Recording) -> ClientConfig {
 
 /// Replays what the recorded broker sent.
 ///
-/// The application subscribes, acknowledges and leaves through the API; what it cannot say there in
-/// the recorded words, transactions and receipts above all, it sends as frames of its own.
+/// The application subscribes, acknowledges and disconnects through the typed API. It uses `send_frame`
+/// where the recorded ids must be kept, mainly for transactions and receipts.
 pub(crate) fn replay(recording: &Recording) -> Outcome {
     replay_with(recording, config_of(recording), usize::MAX)
 }
 
-/// The same to a client that is set up like that, in reads of so many bytes at the most.
-pub(crate) fn replay_with(recording: &Recording, config: ClientConfig, most: usize) -> Outcome {
+/// Like [`replay`], with this configuration and in reads of at most `max_read_len` bytes.
+pub(crate) fn replay_with(
+    recording: &Recording,
+    config: ClientConfig,
+    max_read_len: usize,
+) -> Outcome {
     let client = Client::new(config, Duration::ZERO).expect("a client");
     let mut user = User::default();
-    let record = drive(recording, Role::Server, most, client, &mut user);
+    let record = drive(recording, Role::Server, max_read_len, client, &mut user);
     Outcome { record, frames: user.app.frames, closed: user.app.closed, ..user.outcome }
 }
 
 #[derive(Default)]
 struct User {
     app: ClientApp,
-    /// What the recorded client sent before it saw CONNECTED. This one has to wait for it.
+    /// Frames that the recorded client sent before CONNECTED. Our client must wait for it.
     waiting: Vec<Frame>,
-    /// In the order in which they came.
     subscriptions: Vec<Subscription>,
     outcome: Outcome,
 }
@@ -96,23 +99,22 @@ impl Application<Session> for User {
         line
     }
 
-    /// Asks for what the recorded client asked for.
     fn act(&mut self, client: &mut Session, frames: &[Frame], now: Duration) {
-        // Of CONNECT the session takes care.
+        // The session writes CONNECT itself.
         let opens = |frame: &&Frame| matches!(frame.command(), Command::Connect | Command::Stomp);
         let frames = frames.iter().filter(|frame| !opens(frame));
         if client.version().is_none() {
             return self.waiting.extend(frames.cloned());
         }
         for frame in frames {
-            let asked = match frame.command() {
+            let result = match frame.command() {
                 Command::Subscribe => self.subscribe(client, frame),
                 Command::Unsubscribe => self.unsubscribe(client, frame),
                 Command::Ack | Command::Nack => self.acknowledge(client, frame),
                 Command::Disconnect => client.disconnect(now),
-                _ => client.send_frame(&renamed(frame)),
+                _ => client.send_frame(&without_numeric_transaction(frame)),
             };
-            if let Err(error) = asked {
+            if let Err(error) = result {
                 self.outcome.refused.push((frame.command(), error));
             }
         }
@@ -121,18 +123,18 @@ impl Application<Session> for User {
 
 impl User {
     fn subscription_of(&self, message: &Message) -> Option<&Subscription> {
-        self.subscriptions.iter().find(|it| Some(it.handle) == message.subscription())
+        self.subscriptions.iter().find(|known| Some(known.handle) == message.subscription())
     }
 
     /// The subscription of a message, whether the client acknowledges it, and its body.
     fn name(&self, message: &Message) -> String {
-        let of = match self.subscription_of(message) {
+        let subscription = match self.subscription_of(message) {
             Some(Subscription { id: Some(id), .. }) => id,
             Some(_) => "without-id",
             None => "of-none",
         };
-        let by_client = if message.token().is_some() { " to-acknowledge" } else { "" };
-        format!("{of}{by_client} {}", describe::body(message.body()))
+        let ack_note = if message.token().is_some() { " to-acknowledge" } else { "" };
+        format!("{subscription}{ack_note} {}", describe::body(message.body()))
     }
 
     fn subscribe(&mut self, client: &mut Session, frame: &Frame) -> Result<(), RequestError> {
@@ -142,9 +144,9 @@ impl User {
             None => Some(AckMode::Auto),
             Some(mode) => AckMode::parse(&mode),
         };
-        // A mode that there is not, no request can ask for.
+        // The typed API cannot express an invalid mode.
         let Some(mode) = mode else { return client.send_frame(frame) };
-        let headers = headers_but(frame, &[name::ID, name::DESTINATION, name::ACK]);
+        let headers = extra_headers(frame, &[name::ID, name::DESTINATION, name::ACK]);
         let request = SubscribeRequest::new(&destination).ack_mode(mode);
         let mut request = request.with(id.as_deref(), SubscribeRequest::id);
         for (name, value) in &headers {
@@ -159,9 +161,9 @@ impl User {
     fn unsubscribe(&self, client: &mut Session, frame: &Frame) -> Result<(), RequestError> {
         let (id, destination) = (header(frame, name::ID), header(frame, name::DESTINATION));
         let mut subscriptions = self.subscriptions.iter().rev();
-        let subscription = subscriptions.find(|it| match &id {
-            Some(_) => it.id == id,
-            None => Some(&it.destination) == destination.as_ref(),
+        let subscription = subscriptions.find(|known| match &id {
+            Some(_) => known.id == id,
+            None => Some(&known.destination) == destination.as_ref(),
         });
         match subscription {
             Some(subscription) => client.unsubscribe(subscription.handle),
@@ -172,7 +174,7 @@ impl User {
     fn acknowledge(&self, client: &mut Session, frame: &Frame) -> Result<(), RequestError> {
         let token = client.version().and_then(|version| self.token(version, frame));
         let Some(token) = token else { return client.send_frame(frame) };
-        let headers = headers_but(frame, &[name::ID, name::SUBSCRIPTION, name::MESSAGE_ID]);
+        let headers = extra_headers(frame, &[name::ID, name::SUBSCRIPTION, name::MESSAGE_ID]);
         let mut request = AckRequest::new(&token);
         for (name, value) in &headers {
             request = request.header(name, value);
@@ -185,32 +187,34 @@ impl User {
 
     /// The token of the message that a recorded ACK or NACK is about.
     fn token(&self, version: Version, frame: &Frame) -> Option<AckToken> {
-        let (ours, theirs) = match version {
+        let (ack_header, message_header) = match version {
             Version::V1_0 | Version::V1_1 => (name::MESSAGE_ID, name::MESSAGE_ID),
             Version::V1_2 => (name::ID, name::ACK),
         };
-        let id = frame.header(ours)?;
+        let id = frame.header(ack_header)?;
         let mut messages = self.outcome.received.iter().map(|received| &received.message);
-        messages.find(|message| message.headers().get(theirs).as_ref() == Some(&id))?.token()
+        messages
+            .find(|message| message.headers().get(message_header).as_ref() == Some(&id))?
+            .token()
     }
 }
 
-/// A recorded frame with another name for a transaction that the client has numbered: numbers are the
-/// session's own.
-fn renamed(frame: &Frame) -> Frame {
+/// Prefixes a numeric transaction id, because numbers are reserved for the session.
+fn without_numeric_transaction(frame: &Frame) -> Frame {
     let headers = frame.headers().iter().map(|header| (header.name(), header.value()));
     let builder = headers.fold(Frame::builder(frame.command()), |builder, (name, value)| {
-        let is_number = name == name::TRANSACTION && value.bytes().all(|it| it.is_ascii_digit());
+        let is_number =
+            name == name::TRANSACTION && value.bytes().all(|byte| byte.is_ascii_digit());
         let value = if is_number { format!("number-{value}").into() } else { value };
         builder.header(&name, &value)
     });
     builder.body(frame.body().clone()).build()
 }
 
-/// The headers of a recorded frame that its client added to those that a request has anyway.
-fn headers_but(frame: &Frame, own: &[&str]) -> Vec<(String, String)> {
-    // A receipt is the session's to name, and Ruby's client counts the bytes of no body.
-    let never = [name::RECEIPT, name::CONTENT_LENGTH];
+/// The frame's headers, except those in `own` and those that the session sets.
+fn extra_headers(frame: &Frame, own: &[&str]) -> Vec<(String, String)> {
+    // The session chooses receipt ids. Ruby's client also sends `content-length` on frames without a body.
+    let reserved = [name::RECEIPT, name::CONTENT_LENGTH];
     let headers = describe::headers(frame.headers()).into_iter();
-    headers.filter(|(name, _)| !own.contains(&&**name) && !never.contains(&&**name)).collect()
+    headers.filter(|(name, _)| !own.contains(&&**name) && !reserved.contains(&&**name)).collect()
 }

@@ -1,4 +1,4 @@
-//! The client of the tests, in the words of a transcript.
+//! Translates between a transcript's JSON and the client's calls and events.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -13,19 +13,21 @@ use stomp_test::With;
 use stomp_test::client_app::ClientApp;
 
 use super::player::Translator;
-use super::transcript::{because, headers, heart_beat, need, text, versions, with_frame};
+use super::transcript::{
+    headers, heart_beat, reason_name, required_text, text, versions, with_frame,
+};
 
 type Client = stomp_proto::Client<Duration>;
 
 #[derive(Default)]
-pub(crate) struct OfClient {
+pub(crate) struct ClientTranslator {
     app: ClientApp,
     /// The ids of `app.subscriptions`.
     ids: Vec<Value>,
     transactions: BTreeMap<String, Transaction>,
 }
 
-pub(crate) fn start(end: &Value, subprotocol: Option<Version>) -> (Client, OfClient) {
+pub(crate) fn start(end: &Value, subprotocol: Option<Version>) -> (Client, ClientTranslator) {
     let config = text(end, "host")
         .map_or_else(ClientConfig::without_host, ClientConfig::new)
         .with(versions(end), ClientConfig::versions)
@@ -33,26 +35,28 @@ pub(crate) fn start(end: &Value, subprotocol: Option<Version>) -> (Client, OfCli
         .with(text(end, "passcode"), ClientConfig::passcode)
         .with(heart_beat(end), ClientConfig::heart_beat)
         .subprotocol(subprotocol);
-    (Client::new(config, Duration::ZERO).expect("a client"), OfClient::default())
+    (Client::new(config, Duration::ZERO).expect("a client"), ClientTranslator::default())
 }
 
-impl Translator<Client> for OfClient {
-    fn tell(&mut self, _: &mut Client, event: Event) -> Value {
+impl Translator<Client> for ClientTranslator {
+    fn translate_event(&mut self, _: &mut Client, event: Event) -> Value {
         let app = &mut self.app;
         app.process(event);
         let Some(frame) = app.frames.pop() else {
-            return json!({ "closed": app.closed.as_ref().map(because) });
+            return json!({ "closed": app.closed.as_ref().map(reason_name) });
         };
         if let Some(CloseReason::Error { receipt, .. }) = app.closed {
-            let receipt = receipt.map(|it| it.to_string());
+            let receipt = receipt.map(|receipt| receipt.to_string());
             let fields = json!({ "message": frame.header("message"), "receipt": receipt });
             json!({ "error": with_frame(fields, &frame) })
-        } else if let Some(it) = app.connected.take() {
-            json!({ "connected": { "version": it.version().as_str(), "session": it.session() } })
-        } else if let (Command::Message, Some(it)) = (frame.command(), app.messages.last()) {
-            let index = app.subscriptions.iter().position(|own| Some(*own) == it.subscription());
-            let (of, id, to) = (index.map(|it| &self.ids[it]), it.message_id(), it.destination());
-            let fields = json!({ "subscription": of, "message-id": id, "destination": to });
+        } else if let Some(connected) = app.connected.take() {
+            json!({ "connected": { "version": connected.version().as_str(), "session": connected.session() } })
+        } else if let (Command::Message, Some(message)) = (frame.command(), app.messages.last()) {
+            let index =
+                app.subscriptions.iter().position(|own| Some(*own) == message.subscription());
+            let (subscription, id, destination) =
+                (index.map(|index| &self.ids[index]), message.message_id(), message.destination());
+            let fields = json!({ "subscription": subscription, "message-id": id, "destination": destination });
             json!({ "message": with_frame(fields, &frame) })
         } else {
             let name = if app.receipts.pop().is_some() { "receipt" } else { "unknown-receipt" };
@@ -60,25 +64,27 @@ impl Translator<Client> for OfClient {
         }
     }
 
-    fn act(&mut self, client: &mut Client, what: &str, argument: &Value, now: Duration) -> bool {
+    fn act(&mut self, client: &mut Client, action: &str, argument: &Value, now: Duration) -> bool {
         let Self { app, ids, transactions } = self;
         // The session chooses the receipt of DISCONNECT.
-        let named = text(argument, "receipt").filter(|_| what != "disconnect");
+        let named = text(argument, "receipt").filter(|_| action != "disconnect");
         let receipt = named.map(|_| client.next_receipt());
-        assert_eq!(receipt.map(|it| it.to_string()).as_deref(), named);
+        assert_eq!(receipt.map(|receipt| receipt.to_string()).as_deref(), named);
         let name = text(argument, "transaction").unwrap_or_default();
-        match what {
+        match action {
             "send" => {
-                let request = SendRequest::new(need(argument, "destination"))
+                let request = SendRequest::new(required_text(argument, "destination"))
                     .with(text(argument, "body").map(String::from), SendRequest::body)
                     .with(transactions.get(name), SendRequest::transaction)
                     .with(receipt, SendRequest::receipt);
-                client.send(&headers(argument).fold(request, |it, (k, v)| it.header(k, v))).is_ok()
+                client
+                    .send(&headers(argument).fold(request, |request, (k, v)| request.header(k, v)))
+                    .is_ok()
             }
             "subscribe" => {
-                let request = SubscribeRequest::new(need(argument, "destination"))
-                    .id(need(argument, "id"))
-                    .ack_mode(AckMode::parse(need(argument, "ack")).expect("a mode"));
+                let request = SubscribeRequest::new(required_text(argument, "destination"))
+                    .id(required_text(argument, "id"))
+                    .ack_mode(AckMode::parse(required_text(argument, "ack")).expect("a mode"));
                 app.subscribe(client, &request).map(|_| ids.push(argument["id"].clone())).is_ok()
             }
             "unsubscribe" => {
@@ -87,21 +93,32 @@ impl Translator<Client> for OfClient {
                 client.unsubscribe(request.with(receipt, UnsubscribeRequest::receipt)).is_ok()
             }
             "ack" | "nack" => {
-                let id = need(argument, "message-id");
-                let message = app.messages.iter().rfind(|it| it.message_id() == id).expect(id);
+                let id = required_text(argument, "message-id");
+                let message =
+                    app.messages.iter().rfind(|message| message.message_id() == id).expect(id);
                 let token = message.token().expect("a token");
-                let it =
+                let request =
                     AckRequest::new(&token).with(transactions.get(name), AckRequest::transaction);
-                if what == "ack" { client.ack(it).is_ok() } else { client.nack(it).is_ok() }
+                if action == "ack" {
+                    client.ack(request).is_ok()
+                } else {
+                    client.nack(request).is_ok()
+                }
             }
-            "begin" => client.begin().map(|it| transactions.insert(name.to_owned(), it)).is_ok(),
+            "begin" => {
+                client.begin().map(|begun| transactions.insert(name.to_owned(), begun)).is_ok()
+            }
             "commit" | "abort" => {
-                let it = EndTransaction::new(transactions.remove(name).expect("begun"));
-                let it = it.with(receipt, EndTransaction::receipt);
-                if what == "commit" { client.commit(it).is_ok() } else { client.abort(it).is_ok() }
+                let request = EndTransaction::new(transactions.remove(name).expect("begun"));
+                let request = request.with(receipt, EndTransaction::receipt);
+                if action == "commit" {
+                    client.commit(request).is_ok()
+                } else {
+                    client.abort(request).is_ok()
+                }
             }
             "disconnect" => client.disconnect(now).is_ok(),
-            what => panic!("unknown action {what}"),
+            action => panic!("unknown action {action}"),
         }
     }
 }

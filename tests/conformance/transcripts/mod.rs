@@ -13,7 +13,7 @@ fn sessions_match_every_transcript() {
     Transcript::all().iter().for_each(player::play);
 }
 
-/// The player notices a change of any expectation.
+/// Shows that the player can fail: it must notice a change to any expectation.
 #[test]
 fn a_changed_transcript_fails() {
     let changes: Vec<_> = Transcript::all().iter().flat_map(Transcript::changes).collect();

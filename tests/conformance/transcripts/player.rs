@@ -1,4 +1,4 @@
-//! Plays a transcript: what an end does, writes and is told has to be what the transcript says.
+//! Plays a transcript, and asserts that each end's output and events match it.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -10,82 +10,86 @@ use stomp_test::driver::Driver;
 use stomp_test::ms;
 use stomp_test::rng::Rng;
 
-use super::transcript::{Step, Transcript, contains, need, text, versions};
+use super::transcript::{Step, Transcript, contains, required_text, text, versions};
 use super::{client, server};
 
 /// Translates between JSON and the application of the tests.
 pub(crate) trait Translator<S: Session> {
-    /// Hands an event to the application; the event as the transcript has it.
-    fn tell(&mut self, session: &mut S, event: S::Event) -> Value;
+    /// Passes an event to the application, and returns it in the transcript's JSON form.
+    fn translate_event(&mut self, session: &mut S, event: S::Event) -> Value;
 
-    /// Does what a step says. `false`: it was refused.
+    /// Performs a step's action. Returns `false` if the session refused it.
     fn act(&mut self, session: &mut S, what: &str, argument: &Value, now: Duration) -> bool;
 }
 
-/// Plays each end alone and both, as far as the transcript has them.
+/// Plays the client alone, the server alone, and both together, where the transcript has them.
 pub(crate) fn play(transcript: &Transcript) {
     let [client, server, websocket] =
-        ["client", "server", "websocket"].map(|it| transcript.0.get(it));
-    let subprotocol = websocket.map(|it| negotiate(it, &transcript.0["server"]));
+        ["client", "server", "websocket"].map(|key| transcript.0.get(key));
+    let subprotocol = websocket.map(|websocket| negotiate(websocket, &transcript.0["server"]));
     for longest_read in [u64::MAX, 1, 7, 20] {
         for (client, server) in [(client, None), (None, server), (client, server)] {
             let ends = (client.is_some(), server.is_some());
-            // A test that fails shows what it has printed.
+            // The test runner prints this if the test fails.
             println!("{}, ends {ends:?}, reads of up to {longest_read}", transcript.0["id"]);
             let reads = websocket.is_none().then_some(longest_read);
-            let mut client = client.map(|it| Played::new(client::start(it, subprotocol), reads));
-            let mut server = server.map(|it| Played::new(server::start(it, subprotocol), reads));
+            let mut client =
+                client.map(|settings| Endpoint::new(client::start(settings, subprotocol), reads));
+            let mut server =
+                server.map(|settings| Endpoint::new(server::start(settings, subprotocol), reads));
             for step in transcript.steps() {
                 println!("{}", step.whole);
                 if step.who == "client" {
-                    let bytes = client.as_mut().and_then(|it| it.own(&step));
-                    if let Some(it) = &mut server {
-                        it.of_others(&step, bytes.as_deref());
+                    let bytes = client.as_mut().and_then(|end| end.own_step(&step));
+                    if let Some(end) = &mut server {
+                        end.other_step(&step, bytes.as_deref());
                     }
                 } else {
-                    let bytes = server.as_mut().and_then(|it| it.own(&step));
-                    if let Some(it) = &mut client {
-                        it.of_others(&step, bytes.as_deref());
+                    let bytes = server.as_mut().and_then(|end| end.own_step(&step));
+                    if let Some(end) = &mut client {
+                        end.other_step(&step, bytes.as_deref());
                     }
                 }
             }
-            client.into_iter().for_each(Played::finish);
-            server.into_iter().for_each(Played::finish);
+            client.into_iter().for_each(Endpoint::finish);
+            server.into_iter().for_each(Endpoint::finish);
         }
     }
 }
 
-struct Played<S, T> {
+struct Endpoint<S, T> {
     session: S,
     translator: T,
     driver: Driver,
     now: Duration,
-    /// The events that no step has compared.
+    /// Events that no step has checked yet.
     events: VecDeque<Value>,
-    /// `None`: it reads and writes WebSocket messages.
+    /// `None` means whole WebSocket messages.
     longest_read: Option<u64>,
     /// Whether some of its output is written later.
     writes_later: bool,
 }
 
-impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
+impl<S: Session<Instant = Duration>, T: Translator<S>> Endpoint<S, T> {
     fn new((session, translator): (S, T), longest_read: Option<u64>) -> Self {
         let (driver, events) = (Driver::NEW, VecDeque::new());
         Self { session, translator, driver, now: ms(0), events, longest_read, writes_later: false }
     }
 
-    /// A step of this end, of the clock or of the network; the bytes that it writes.
-    fn own(&mut self, step: &Step<'_>) -> Option<String> {
+    /// Plays a step of this end, the clock or the network. Returns the bytes that it writes.
+    fn own_step(&mut self, step: &Step<'_>) -> Option<String> {
         let Step { who, what, argument, whole } = *step;
         self.poll();
-        assert!(what == "event" || self.events.is_empty(), "before it: {:?}", self.events);
+        assert!(what == "event" || self.events.is_empty(), "unchecked events: {:?}", self.events);
         match (who, what) {
-            ("time" | "connection", _) => self.of_others(step, None),
+            ("time" | "connection", _) => self.other_step(step, None),
             (_, "acts") => {
                 self.assert_written();
                 self.writes_later = whole.get("more").is_some();
-                let (what, argument) =
-                    argument.as_object().and_then(|it| it.iter().next()).expect("an action");
+                let (what, argument) = argument
+                    .as_object()
+                    .and_then(|action| action.iter().next())
+                    .expect("an action");
                 let is_done = self.translator.act(&mut self.session, what, argument, self.now);
                 assert_eq!(is_done, whole.get("refused").is_none());
                 self.poll();
@@ -105,9 +109,14 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
         None
     }
 
-    /// Any other step. `written` is what the peer wrote, if it is played.
-    fn of_others(&mut self, step: &Step<'_>, written: Option<&str>) {
-        assert!(step.what == "event" || self.events.is_empty(), "before it: {:?}", self.events);
+    /// Plays a step of the peer, the clock or the network. `written` is the peer's real output, if it is
+    /// played too.
+    fn other_step(&mut self, step: &Step<'_>, written: Option<&str>) {
+        assert!(
+            step.what == "event" || self.events.is_empty(),
+            "unchecked events: {:?}",
+            self.events
+        );
         // Only a server may have output that is written after the bytes that it reads.
         if matches!((step.who, step.what), ("time", _) | ("server", "writes")) {
             self.assert_written();
@@ -126,20 +135,20 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
     fn poll(&mut self) {
         for _ in 0..2 {
             while let Some(event) = self.session.poll_event(self.now) {
-                self.events.push_back(self.translator.tell(&mut self.session, event));
+                self.events.push_back(self.translator.translate_event(&mut self.session, event));
             }
             let _ = self.driver.io(&mut self.session, self.now);
         }
     }
 
     fn assert_written(&mut self) {
-        assert!(self.writes_later || self.session.outbox().is_empty(), "there is output before it");
+        assert!(self.writes_later || self.session.outbox().is_empty(), "unchecked output");
     }
 
     fn read(&mut self, mut bytes: &[u8]) {
         let mut rng = Rng::new(bytes.len() as u64);
         while !bytes.is_empty() {
-            let len = self.longest_read.and_then(|most| usize::try_from(1 + rng.below(most)).ok());
+            let len = self.longest_read.and_then(|max| usize::try_from(1 + rng.below(max)).ok());
             let (read, rest) = bytes.split_at(len.unwrap_or(usize::MAX).min(bytes.len()));
             self.session.receive(read);
             self.poll();
@@ -151,7 +160,7 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
         let outbox = self.session.outbox();
         let bytes = match expected.as_str() {
             Some(text) if self.longest_read.is_some() => outbox.copy_to_bytes(text.len()),
-            _ => outbox.next_frame().filter(|it| it.is_text).expect("a frame of text").bytes,
+            _ => outbox.next_frame().filter(|frame| frame.is_text).expect("a frame of text").bytes,
         };
         let written = String::from_utf8(bytes.to_vec()).expect("text");
         if expected.is_string() {
@@ -160,7 +169,10 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
             // It may have more headers than the example, and a body where that has none.
             let example = example(expected);
             let (head, body) = example.split_once("\n\n").expect("a frame");
-            assert!(head.lines().all(|line| written.lines().any(|it| it == line)), "{written:?}");
+            assert!(
+                head.lines().all(|line| written.lines().any(|actual| actual == line)),
+                "{written:?}"
+            );
             assert!(body == "\0" || written.ends_with(&format!("\n\n{body}")), "{written:?}");
         }
         self.poll();
@@ -173,24 +185,29 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Played<S, T> {
     }
 }
 
-/// Bytes that match what a step says.
+/// Returns bytes that match a `writes` step.
 fn example(expected: &Value) -> String {
     if let Some(bytes) = expected.as_str() {
         return bytes.to_owned();
     }
     let names = expected["headers"].as_object().expect("headers").keys();
-    let lines: String =
-        names.flat_map(|it| [it, ":", need(&expected["headers"], it), "\n"]).collect();
-    let [command, message] = ["command", "suggested-message"].map(|name| need(expected, name));
+    let lines: String = names
+        .flat_map(|name| [name, ":", required_text(&expected["headers"], name), "\n"])
+        .collect();
+    let [command, message] =
+        ["command", "suggested-message"].map(|name| required_text(expected, name));
     let body = text(expected, "suggested-body").unwrap_or_default();
     format!("{command}\n{lines}message:{message}\n\n{body}\0")
 }
 
-/// The version that the WebSocket handshake settles.
+/// Checks the WebSocket handshake, and returns the negotiated version.
 fn negotiate(expected: &Value, server: &Value) -> Version {
     let offer = websocket::offer(VersionSet::ALL);
     let answer = websocket::select([&*offer], versions(server).expect("versions")).expect("one");
-    assert_eq!([&*offer, answer.subprotocol()], ["offer", "answer"].map(|it| need(expected, it)));
+    assert_eq!(
+        [&*offer, answer.subprotocol()],
+        ["offer", "answer"].map(|key| required_text(expected, key))
+    );
     let verified = websocket::verify(VersionSet::ALL, Some(answer.subprotocol()));
     assert_eq!(verified, websocket::Answer::Negotiated(answer));
     answer

@@ -22,9 +22,10 @@ impl Transcript {
     pub(crate) fn all() -> Vec<Self> {
         let files = fs::read_dir(DIRECTORY).expect("the transcripts").map(|entry| {
             let path = entry.expect("a file").path();
-            let it: Value = serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
-            assert!(path.ends_with(need(&it, "id").to_lowercase() + ".json"));
-            Self(it)
+            let transcript: Value =
+                serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
+            assert!(path.ends_with(required_text(&transcript, "id").to_lowercase() + ".json"));
+            Self(transcript)
         });
         files.collect()
     }
@@ -32,17 +33,17 @@ impl Transcript {
     pub(crate) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
         self.0["steps"].as_array().expect("steps").iter().map(|whole| {
             let mut keys = whole.as_object().expect("a step").keys();
-            let keyword = keys.find(|it| *it != "refused" && *it != "more").expect("a keyword");
+            let keyword = keys.find(|key| *key != "refused" && *key != "more").expect("a keyword");
             let (who, what) = keyword.split_once('-').unwrap_or((keyword, "acts"));
             Step { who, what, argument: &whole[keyword], whole }
         })
     }
 
-    /// This transcript with each expectation changed, and each event and each write left out.
+    /// Returns variants of this transcript, each with one expectation changed, or one event or write removed.
     pub(crate) fn changes(&self) -> Vec<(String, Self)> {
         let mut all = Vec::new();
-        // What an end writes that is not played is input, and some input changes nothing.
-        let steps = self.steps().enumerate().filter(|(_, it)| self.0.get(it.who).is_some());
+        // Skip an end that is not played: its output is only input here, and may have no effect.
+        let steps = self.steps().enumerate().filter(|(_, step)| self.0.get(step.who).is_some());
         for (number, Step { who, what, whole, .. }) in steps {
             let [mut without, mut changed] = [self.0.clone(), self.0.clone()];
             if matches!(what, "event" | "writes") {
@@ -58,11 +59,11 @@ impl Transcript {
     }
 }
 
-/// Changes the first value. `false`: there is none.
+/// Changes the first scalar in `value`. Returns `false` if there is none.
 fn change(value: &mut Value) -> bool {
     match value {
         Value::Null | Value::Bool(_) => *value = Value::from("changed"),
-        Value::Number(number) => *value = Value::from(number.as_u64().map(|it| it + 1)),
+        Value::Number(number) => *value = Value::from(number.as_u64().map(|number| number + 1)),
         Value::String(text) => *text = text.replacen(['1', '2', 'a', '\n'], "changed", 1) + "x",
         Value::Array(values) => match values.first_mut() {
             Some(first) => return change(first),
@@ -73,7 +74,7 @@ fn change(value: &mut Value) -> bool {
     true
 }
 
-/// A text of an object.
+/// The string field `name`, if there is one.
 pub(crate) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     object.get(name).and_then(Value::as_str)
 }
@@ -84,13 +85,12 @@ pub(crate) fn headers(object: &Value) -> impl Iterator<Item = (&str, &str)> {
     pairs.map(|pair| (pair[0].as_str().expect("a name"), pair[1].as_str().expect("a value")))
 }
 
-/// A text that an object must have.
-pub(crate) fn need<'a>(object: &'a Value, name: &str) -> &'a str {
+pub(crate) fn required_text<'a>(object: &'a Value, name: &str) -> &'a str {
     text(object, name).expect(name)
 }
 
 pub(crate) fn versions(end: &Value) -> Option<VersionSet> {
-    end["versions"].as_array()?.iter().map(|it| Version::parse(it.as_str()?)).collect()
+    end["versions"].as_array()?.iter().map(|version| Version::parse(version.as_str()?)).collect()
 }
 
 pub(crate) fn heart_beat(end: &Value) -> Option<HeartBeat> {
@@ -109,9 +109,11 @@ pub(crate) fn with_frame(mut fields: Value, frame: &Frame) -> Value {
 /// Whether `actual` has everything that `expected` has. It may have more.
 pub(crate) fn contains(actual: &Value, expected: &Value) -> bool {
     match (actual, expected) {
-        (Value::Object(actual), Value::Object(expected)) => expected
-            .iter()
-            .all(|(name, expected)| actual.get(name).is_some_and(|it| contains(it, expected))),
+        (Value::Object(actual), Value::Object(expected)) => {
+            expected.iter().all(|(name, expected)| {
+                actual.get(name).is_some_and(|value| contains(value, expected))
+            })
+        }
         (Value::Array(actual), Value::Array(expected)) => {
             actual.len() == expected.len()
                 && actual.iter().zip(expected).all(|(actual, expected)| contains(actual, expected))
@@ -120,8 +122,8 @@ pub(crate) fn contains(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-/// How a session ended, in words that are no crate's own.
-pub(crate) fn because(reason: &CloseReason) -> &'static str {
+/// The implementation-neutral name that transcripts use for a close reason.
+pub(crate) fn reason_name(reason: &CloseReason) -> &'static str {
     match reason {
         CloseReason::Disconnected => "disconnect",
         CloseReason::Eof => "end of stream",

@@ -1,4 +1,4 @@
-//! Anything at any time, to small buffers and on a bad network: what must hold whatever happens.
+//! Arbitrary calls and network faults with small buffers. There is no model here, only invariants.
 
 use stomp_proto::client::{SendRequest, SubscribeRequest};
 use stomp_proto::server::{Delivery, ErrorResponse, Responder};
@@ -18,11 +18,11 @@ pub(crate) const STEPS: &[(usize, &[&str])] = &[
     (1, &["answer later", "answer with ERROR", "fail", "silence", "lose", "write fails"]),
 ];
 
-/// The number of a step is below 3000. A request that is refused is not made again.
+/// Applies one step, whose number is below 3000. A refused request is not retried.
 fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
     let Pair { client, server, app, broker, up, down, .. } = pair;
     let (is_even, time) = (number % 2 == 0, ms(number as u64));
-    let wire = if is_even { &mut *up } else { &mut *down };
+    let pipe = if is_even { &mut *up } else { &mut *down };
     match step {
         "subscribe" => {
             let request = SubscribeRequest::new("/q").ack_mode(MODES[number % 3]);
@@ -39,10 +39,11 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "settle" if is_even => client.ack(&app.messages.pop()?.token()?).ok()?,
         "settle" => client.nack(&app.messages.pop()?.token()?).ok()?,
         "transaction" => {
-            let it = client.begin().ok()?;
-            _ = client.send(&SendRequest::new("/sent").transaction(&it));
-            let ended = if is_even { client.commit(it) } else { client.abort(it) };
-            assert!(ended.is_ok(), "it is never refused for lack of room");
+            let transaction = client.begin().ok()?;
+            _ = client.send(&SendRequest::new("/sent").transaction(&transaction));
+            let ended =
+                if is_even { client.commit(transaction) } else { client.abort(transaction) };
+            assert!(ended.is_ok(), "COMMIT and ABORT ignore the outbox limit");
         }
         "disconnect" => client.disconnect(pair.now).ok()?,
         "publish" => broker.publish("/q", Delivery::builder("/q").body(vec![b'x'; number]).build()),
@@ -58,8 +59,8 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
         "turn" => _ = pair.turn(),
         "run" => pair.run_for(time),
         "stall" => pair.now += time * 4,
-        "silence" => wire.discard_silently(),
-        "cut" => wire.cut = Some(wire.record().len() + number / 2),
+        "silence" => pipe.discard_silently(),
+        "cut" => pipe.cut = Some(pipe.record().len() + number / 2),
         "partial input" if is_even => client.handle_partial_input(),
         "partial input" => server.handle_partial_input(),
         "write fails" if is_even => client.handle_write_failed(),
@@ -76,28 +77,31 @@ fn apply(pair: &mut Pair, (step, number): Step) -> Option<()> {
     Some(())
 }
 
-/// Ends the session at once, if it has not ended. Neither end may have broken the protocol.
+/// Drops the connection, and asserts that neither end reported a protocol violation.
 fn end(pair: &mut Pair) {
-    (pair.app.events_per_turn, pair.broker.is_paused) = (None, false);
+    pair.app.events_per_turn = None;
+    pair.broker.is_paused = false;
     pair.lose_connection();
     pair.turn();
     assert!(pair.is_finished());
     for closed in [&pair.app.closed, &pair.broker.closed] {
         let reason = format!("{:?}", closed.as_ref().expect("the last event"));
-        // A stream may be cut off, by the network or by an end that has waited long enough.
+        // Truncation is allowed: the network or a timeout can cut a frame.
         assert!(!reason.starts_with("Protocol") || reason.contains("Truncated"), "{reason}");
     }
 }
 
-/// The two applications check that nothing follows the last event, and that each delivery comes
-/// back once.
+/// Runs the steps. Both applications assert that `Closed` comes last, and the broker that each delivery
+/// is returned once.
 pub(crate) fn run(setup: Setup, steps: &[Step]) {
     let mut pair = setup.start();
     for step in steps {
         apply(&mut pair, *step);
     }
-    (pair.app.events_per_turn, pair.broker.is_paused) = (None, false);
-    (pair.up.capacity, pair.down.capacity) = (10_000, 10_000);
+    pair.app.events_per_turn = None;
+    pair.broker.is_paused = false;
+    pair.up.capacity = 10_000;
+    pair.down.capacity = 10_000;
     _ = pair.client.disconnect(pair.now);
     pair.run_for(ms(60_000));
     assert!(pair.app.closed.is_none() || pair.client_driver.is_finished());

@@ -1,9 +1,9 @@
 //! Plays operations on both ends, and compares them with a model. The fuzzer builds this folder too.
 
-mod answering;
-mod asking;
+mod broker_calls;
 pub(crate) mod chaos;
-pub(crate) mod endings;
+mod client_calls;
+pub(crate) mod closing;
 pub(crate) mod operations;
 pub(crate) mod player;
 
@@ -12,7 +12,7 @@ use player::Player;
 use stomp_test::broker_app::Answers;
 use stomp_test::pair::Setup;
 
-/// A pair, and what happens to it.
+/// A configuration and the operations to play on it.
 pub(crate) type Case = ((Setup, Answers), Vec<Operation>);
 
 /// Compares both ends with the model.

@@ -1,21 +1,21 @@
-//! What may happen to a pair, in any order.
+//! The operations that a generated test applies to a pair.
 
 use stomp_proto::client::AckMode;
 
-/// Places are taken modulo the number of places that there are. An operation that is not `unchecked` is
-/// left out if the rules forbid it, because one that breaks them ends the session. `Renew` ends a
-/// subscription and makes another of the same name.
+/// An index is taken modulo the number of candidates. An operation that would break a rule is skipped
+/// unless it is `unchecked`, because it ends the session. `Resubscribe` replaces a subscription with one
+/// that has the same id.
 #[derive(Clone, Debug)]
 pub(crate) enum Operation {
     // The client.
     Subscribe { name: Option<usize>, mode: usize, receipt: bool, unchecked: bool },
-    Unsubscribe { place: usize, receipt: bool },
-    Renew(usize),
+    Unsubscribe { index: usize, receipt: bool },
+    Resubscribe(usize),
     Send { transaction: Option<usize>, receipt: bool },
     SendUntracked { transaction: Option<usize> },
     Settle { nack: bool, token: usize, transaction: Option<usize>, receipt: bool, unchecked: bool },
     Begin,
-    End { commit: bool, place: usize, receipt: bool },
+    End { commit: bool, index: usize, receipt: bool },
     Disconnect,
     // The broker.
     Deliver { to: usize, message_id: Option<usize>, ack_id: Option<usize>, unchecked: bool },
@@ -38,7 +38,7 @@ pub(crate) const MODES: [AckMode; 3] = [AckMode::Client, AckMode::ClientIndividu
 pub(super) const MESSAGE_IDS: [&str; 2] = ["m:1\\", ""];
 pub(super) const ACK_IDS: [&str; 2] = ["t:1\\", "m:1\\"];
 
-/// Two subscriptions that messages can be delivered to.
+/// Operations that create and confirm two subscriptions.
 pub(crate) fn prologue() -> [Operation; 6] {
     let subscribe = |name, mode| {
         let (name, receipt, unchecked) = (Some(name), false, false);

@@ -11,103 +11,102 @@ use stomp_test::model::{Ids, Model, Outcome, Request};
 use stomp_test::pair::{Pair, Setup};
 use stomp_test::{V1_0, ms};
 
-use super::endings::Asked;
+use super::closing::Queued;
 use super::operations::{NAMES, Operation};
 
-/// An event that the client has to get.
+/// An event that the client must receive.
 #[derive(Clone, Debug)]
 pub(super) enum Expected {
-    Words(String),
-    /// A message of the subscription at that place.
+    Event(String),
+    /// A message for the subscription with this index.
     Message {
         number: u64,
-        of: usize,
+        subscription: usize,
     },
 }
 
-/// A subscription, as the client has it.
+/// The client's view of a subscription.
 #[derive(Clone, Debug)]
-pub(super) struct Subscribed {
+pub(super) struct ClientSubscription {
     pub(super) id: SubscriptionHandle,
     pub(super) name: String,
     pub(super) mode: AckMode,
     pub(super) is_live: bool,
 }
 
-/// What acknowledges a message, and whether it has.
+/// A received message's acknowledgement token, and whether it was used.
 #[derive(Clone, Debug)]
 pub(super) struct Token {
-    pub(super) of_client: AckToken,
+    pub(super) handle: AckToken,
     pub(super) ids: Ids,
     pub(super) number: u64,
-    /// The place of the subscription.
-    pub(super) of: usize,
+    /// The index of the subscription.
+    pub(super) subscription: usize,
     pub(super) usage: Usage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
-    None,
-    /// In a transaction that is open.
-    In(u64),
-    Full,
+    Unused,
+    InTransaction(u64),
+    Settled,
 }
 
-/// What confirming a request does, beside its receipt.
+/// What confirming a request does, apart from sending its receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Nothing,
-    Live(usize),
+    Activate(usize),
     End,
 }
 
-/// How far the server has come.
+/// The server's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Connected,
-    /// The application has been told of DISCONNECT.
+    /// The application has received the `Disconnect` event.
     Closing,
     Closed,
 }
 
 pub(crate) struct Player {
     pub(crate) pair: Pair,
-    pub(super) reference: Model,
-    /// How many of `asked` the server has read.
+    pub(super) model: Model,
+    /// How many of `requests` the server has read.
     arrived: usize,
     /// Requests that the application has not answered, with the client's event for their receipt.
     pub(super) pending: VecDeque<(Option<String>, Effect)>,
-    /// The events that the application behind the server has to get.
+    /// The events that the server's application must receive.
     pub(super) expected_events: Vec<String>,
-    /// Under way to the client.
+    /// The events that are in flight to the client.
     pub(super) expected: VecDeque<Expected>,
-    pub(super) subscriptions: Vec<Subscribed>,
+    pub(super) subscriptions: Vec<ClientSubscription>,
     pub(super) transactions: Vec<(u64, Transaction)>,
     pub(super) begun: u64,
     pub(super) tokens: Vec<Token>,
-    /// How many messages of the client's application were compared.
+    /// How many of the client's messages have been checked.
     pub(super) seen: usize,
     pub(super) disconnected: Option<Duration>,
     pub(crate) server: Stage,
     pub(crate) has_client_closed: bool,
     /// Whether the server has read the end of the stream and waits for late answers.
     is_awaiting: bool,
-    /// All that the client has asked for.
-    pub(crate) asked: Vec<Asked>,
-    /// The bytes that go out before the next request.
+    /// Every request that the client has queued.
+    pub(crate) requests: Vec<Queued>,
+    /// The offset of the next request in the client's output.
     pub(super) start: usize,
-    /// The events of the client that a frame made, CONNECTED first.
+    /// How many frames the client has turned into events, including CONNECTED.
     pub(super) received: usize,
 }
 
 impl Player {
     pub(crate) fn new((setup, answers): (Setup, Answers)) -> Self {
-        let reference = Model::new(setup.version, setup.dialect);
+        let model = Model::new(setup.version, setup.dialect);
         let mut pair = setup.connected();
         pair.broker.answers = answers;
         Self {
             pair,
-            reference,
+            model,
             arrived: 0,
             pending: VecDeque::new(),
             expected_events: Vec::new(),
@@ -121,7 +120,7 @@ impl Player {
             server: Stage::Connected,
             has_client_closed: false,
             is_awaiting: false,
-            asked: Vec::new(),
+            requests: Vec::new(),
             start: 0,
             received: 1,
         }
@@ -132,21 +131,21 @@ impl Player {
             Operation::Subscribe { name, mode, receipt, unchecked } => {
                 self.subscribe(name, mode, receipt, unchecked);
             }
-            Operation::Unsubscribe { place, receipt } => self.unsubscribe(place, receipt),
-            Operation::Renew(name) => self.renew(name % NAMES.len()),
+            Operation::Unsubscribe { index, receipt } => self.unsubscribe(index, receipt),
+            Operation::Resubscribe(name) => self.resubscribe(name % NAMES.len()),
             Operation::Send { transaction, receipt } => self.send(transaction, receipt),
             Operation::SendUntracked { transaction } => self.send_untracked(transaction),
             Operation::Settle { nack, token, transaction, receipt, unchecked } => {
                 self.settle(nack, token, transaction, receipt, unchecked);
             }
             Operation::Begin => self.begin(),
-            Operation::End { commit, place, receipt } => self.end(commit, place, receipt),
+            Operation::End { commit, index, receipt } => self.end(commit, index, receipt),
             Operation::Disconnect => self.disconnect(),
             Operation::Deliver { to, message_id, ack_id, unchecked } => {
                 self.deliver(to, message_id, ack_id, unchecked);
             }
-            Operation::Confirm(place) => self.confirm(place),
-            Operation::Release(of) => self.release(of),
+            Operation::Confirm(index) => self.confirm(index),
+            Operation::Release(subscription) => self.release(subscription),
             Operation::Fail => self.fail(),
             Operation::Turn => {
                 self.pair.turn();
@@ -164,18 +163,18 @@ impl Player {
         self.observe();
         let is_cut = self.pair.down.is_cut();
         if matches!(operation, Operation::Drive) && !self.has_client_closed && !is_cut {
-            assert!(self.expected.is_empty(), "never told: {:?}", self.expected);
+            assert!(self.expected.is_empty(), "missing events: {:?}", self.expected);
         }
     }
 
-    /// Ends the session if it has not ended; then every event has come.
+    /// Ends the session if necessary, and asserts that both ends finish.
     pub(super) fn finish(&mut self) {
         self.play(&Operation::Drive);
         self.disconnect();
         self.play(&Operation::Drive);
-        // What a transaction held is open again, so that it can be taken back.
-        for of in (0..self.reference.subscriptions.len()).step_by(2) {
-            self.release(of);
+        // DISCONNECT has aborted all transactions, so their deliveries can be released.
+        for subscription in (0..self.model.subscriptions.len()).step_by(2) {
+            self.release(subscription);
         }
         while !self.pending.is_empty() && self.server != Stage::Closed {
             self.play(&Operation::Confirm(0));
@@ -192,13 +191,16 @@ impl Player {
     /// Compares both ends with the model, as far as the bytes have arrived.
     pub(super) fn observe(&mut self) {
         while self.server != Stage::Closed {
-            let next = self.asked.get(self.arrived).filter(|it| it.end <= self.pair.up.read_len());
+            let next = self
+                .requests
+                .get(self.arrived)
+                .filter(|request| request.end <= self.pair.up.read_len());
             let Some(request) = next.cloned() else { break };
             self.arrived += 1;
             self.process(&request);
         }
-        let told = self.pair.broker.events();
-        if let Some(reason) = self.end_of_server(&told) {
+        let events = self.pair.broker.events();
+        if let Some(reason) = self.server_close_reason(&events) {
             if reason.starts_with("Protocol") {
                 self.expect("CLOSED by ERROR: malformed frame");
             }
@@ -208,16 +210,16 @@ impl Player {
             self.close_server(&reason);
         }
         self.is_awaiting = self.server != Stage::Closed && self.pair.up.has_ended();
-        assert_eq!(told, core::mem::take(&mut self.expected_events));
-        for told in self.pair.app.events() {
-            self.receive(&told);
+        assert_eq!(events, core::mem::take(&mut self.expected_events));
+        for event in self.pair.app.events() {
+            self.receive(&event);
         }
         self.check_unconfirmed();
     }
 
-    fn process(&mut self, request: &Asked) {
-        let place = self.reference.subscriptions.len();
-        match self.reference.process(&request.what) {
+    fn process(&mut self, request: &Queued) {
+        let index = self.model.subscriptions.len();
+        match self.model.process(&request.kind) {
             Outcome::NoEvent => self.apply(request.confirmation(), Effect::Nothing),
             Outcome::Aborted(events) => {
                 self.expected_events.extend(events);
@@ -230,10 +232,10 @@ impl Player {
                 self.expect(format!("CLOSED by ERROR{about}: {message}"));
                 self.close_server(&format!("Protocol({reason})"));
             }
-            Outcome::Event(words) => {
-                self.expected_events.push(words);
-                let effect = match request.what {
-                    Request::Subscribe { .. } => Effect::Live(place),
+            Outcome::Event(expected) => {
+                self.expected_events.push(expected);
+                let effect = match request.kind {
+                    Request::Subscribe { .. } => Effect::Activate(index),
                     Request::Disconnect => Effect::End,
                     _ => Effect::Nothing,
                 };
@@ -248,14 +250,14 @@ impl Player {
         }
     }
 
-    /// A request was confirmed.
+    /// Records the effects of confirming a request.
     pub(super) fn apply(&mut self, confirmation: Option<String>, effect: Effect) {
         if let Some(confirmation) = confirmation {
             self.expect(confirmation);
         }
         match effect {
             Effect::Nothing => {}
-            Effect::Live(place) => self.reference.subscriptions[place].is_confirmed = true,
+            Effect::Activate(index) => self.model.subscriptions[index].is_confirmed = true,
             Effect::End => {
                 self.expect("CLOSED Disconnected");
                 self.close_server("Disconnected");
@@ -264,7 +266,7 @@ impl Player {
     }
 
     pub(super) fn expect(&mut self, event: impl Into<String>) {
-        self.expected.push_back(Expected::Words(event.into()));
+        self.expected.push_back(Expected::Event(event.into()));
     }
 
     pub(super) fn close_server(&mut self, reason: &str) {
@@ -274,50 +276,55 @@ impl Player {
             _ => reason,
         };
         self.server = Stage::Closed;
-        self.expected_events.push(format!("CLOSED {reason} {:?}", self.reference.close()));
+        self.expected_events.push(format!("CLOSED {reason} {:?}", self.model.close()));
     }
 
-    fn receive(&mut self, told: &str) {
+    fn receive(&mut self, event: &str) {
         let is_next = match self.expected.front() {
-            Some(Expected::Words(words)) => words == told,
+            Some(Expected::Event(expected)) => expected == event,
             _ => false,
         };
-        match told.strip_prefix("CLOSED ").filter(|_| !is_next) {
-            Some(reason) => self.receive_end(reason),
+        match event.strip_prefix("CLOSED ").filter(|_| !is_next) {
+            Some(reason) => self.check_client_close(reason),
             None => match self.expected.pop_front() {
-                Some(Expected::Message { number, of }) => self.receive_message(told, number, of),
-                Some(Expected::Words(words)) => assert_eq!(told, words),
-                None => panic!("unexpected {told:?}"),
+                Some(Expected::Message { number, subscription }) => {
+                    self.receive_message(event, number, subscription);
+                }
+                Some(Expected::Event(expected)) => assert_eq!(event, expected),
+                None => panic!("unexpected {event:?}"),
             },
         }
-        self.received += usize::from(is_next || !told.starts_with("CLOSED"));
-        self.note_confirmation(told);
-        if told.starts_with("CLOSED") {
+        self.received += usize::from(is_next || !event.starts_with("CLOSED"));
+        self.note_confirmation(event);
+        if event.starts_with("CLOSED") {
             self.has_client_closed = true;
             self.expected.clear();
         }
     }
 
-    fn receive_message(&mut self, told: &str, number: u64, of: usize) {
-        let Subscribed { name, mode, .. } = &self.subscriptions[of];
-        let is_nameless = self.is_nameless();
-        let mut live = (0..).zip(&self.subscriptions).filter(|(_, it)| it.is_live);
-        let whose = live.find(|(at, it)| if is_nameless { *at == of } else { it.name == *name });
-        let whose = whose.map_or("of no subscription".to_owned(), |(at, _)| format!("#{at}"));
-        assert_eq!(told, format!("MESSAGE {whose} \"{number}\""));
+    fn receive_message(&mut self, event: &str, number: u64, subscription: usize) {
+        let ClientSubscription { name, mode, .. } = &self.subscriptions[subscription];
+        let matches_by_destination = self.matches_by_destination();
+        let mut live = (0..).zip(&self.subscriptions).filter(|(_, known)| known.is_live);
+        let owner = live.find(|(at, known)| {
+            if matches_by_destination { *at == subscription } else { known.name == *name }
+        });
+        let owner = owner.map_or("of no subscription".to_owned(), |(at, _)| format!("#{at}"));
+        assert_eq!(event, format!("MESSAGE {owner} \"{number}\""));
         let message = &self.pair.app.messages[self.seen];
         self.seen += 1;
         let ids = ids(message);
         let token = message.token();
         assert_eq!(token.is_some(), *mode != AckMode::Auto, "{message:?}");
-        self.reference.learn(number, &ids);
-        let usage = Usage::None;
-        self.tokens.extend(token.map(|of_client| Token { of_client, ids, number, of, usage }));
+        self.model.learn(number, &ids);
+        let usage = Usage::Unused;
+        self.tokens.extend(token.map(|handle| Token { handle, ids, number, subscription, usage }));
     }
 
-    /// Whether nothing but the destination tells whose a message is.
-    pub(super) fn is_nameless(&self) -> bool {
-        self.reference.version == V1_0 && self.reference.dialect == Dialect::KUBEMQ
+    /// Whether a MESSAGE has no `subscription` header, so that only its destination identifies the
+    /// subscription.
+    pub(super) fn matches_by_destination(&self) -> bool {
+        self.model.version == V1_0 && self.model.dialect == Dialect::KUBEMQ
     }
 }
 

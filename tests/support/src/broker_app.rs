@@ -267,7 +267,7 @@ impl BrokerApp {
         match self.pending.pop_front() {
             Some(Pending::Connect(responder)) => server.fail(responder, error),
             Some(Pending::Subscribe(responder, _) | Pending::Other(responder)) => {
-                server.fail(responder, error)
+                server.fail(responder, error);
             }
             None => server.fail(None::<Responder>, error),
         }

@@ -62,7 +62,8 @@ fn position(frame: &[u8], at: usize) -> Position {
         if number > 0 && matches!(line, b"\n" | b"\r\n") {
             return Position::Body { byte: at - end + 1 };
         }
-        (start, number) = (end, number + 1);
+        start = end;
+        number += 1;
     }
     position_in_line(frame.get(start..at).unwrap_or_default(), number)
 }

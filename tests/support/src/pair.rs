@@ -122,7 +122,7 @@ impl Setup {
 fn cut_with(one: &Pipe, other: &mut Pipe, then: OtherDirection) {
     match (one.end(), then) {
         (Some(end), OtherDirection::Cut(cut, later)) if one.is_cut() && !other.is_cut() => {
-            other.cut_at(end + later, cut)
+            other.cut_at(end + later, cut);
         }
         _ => {}
     }

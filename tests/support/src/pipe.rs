@@ -24,7 +24,6 @@ pub enum Chunking {
 
 pub const CHUNKINGS: [Chunking; 3] = [Chunking::Whole, Chunking::Bytes, Chunking::Random(7)];
 
-/// The result of a read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Read {
     Bytes(Bytes),
@@ -43,8 +42,8 @@ pub enum Cut {
     End,
     /// A broken socket.
     Reset,
-    /// Nothing.
-    Silence,
+    /// No more input, and no error.
+Silence,
 }
 
 /// What happens to bytes that are written.
@@ -218,8 +217,8 @@ impl Pipe {
             Chunking::Whole | Chunking::Writes => bytes.len(),
             Chunking::Bytes => 1,
             Chunking::Random(_) => {
-                let most = usize::try_from(self.rng.below(100)).expect("small");
-                bytes.len().min(1 + most)
+                let extra = usize::try_from(self.rng.below(100)).expect("small");
+                bytes.len().min(1 + extra)
             }
         };
         let mut chunk = bytes.split_to(count);
@@ -326,7 +325,6 @@ impl Pipe {
         &self.record()[..self.read]
     }
 
-    /// How many bytes were read.
     pub fn read_len(&self) -> usize {
         self.read
     }
@@ -346,7 +344,6 @@ impl Pipe {
         self.write_outcome == WriteOutcome::Refused
     }
 
-    /// Whether the stream was cut.
     pub fn is_cut(&self) -> bool {
         self.cut.is_some_and(|cut| cut <= self.written)
     }

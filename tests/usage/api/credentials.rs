@@ -1,5 +1,4 @@
-//! What is for debugging shows no credential, whatever holds one, nor does an ERROR that a server writes by
-//! itself.
+//! No `Debug` output may show a credential, and neither may an ERROR that the server generates.
 
 use core::fmt::Debug;
 use core::time::Duration;
@@ -25,10 +24,10 @@ const HEADERS: [(&str, &str); 6] = [
 ];
 
 #[track_caller]
-fn check(what: impl Debug) {
-    for shown in [format!("{what:?}"), format!("{what:#?}")] {
+fn assert_hidden(value: impl Debug) {
+    for shown in [format!("{value:?}"), format!("{value:#?}")] {
         assert!(!shown.contains("hush"), "{shown}");
-        // As a list of numbers.
+        // The bytes of "hush", as `Debug` prints a slice.
         assert!(!shown.replace(char::is_whitespace, "").contains("104,117,115,104"), "{shown}");
     }
 }
@@ -47,12 +46,14 @@ fn bytes(command: Command) -> Vec<u8> {
 fn frames_and_headers_hide_credentials() {
     for command in [Command::Connect, Command::Stomp, Command::Send, Command::Message] {
         let frame = frame(command);
-        check(&frame);
-        check(frame.headers());
-        frame.headers().iter().for_each(|header| check(header));
+        assert_hidden(&frame);
+        assert_hidden(frame.headers());
+        frame.headers().iter().for_each(|header| assert_hidden(header));
         let start = Frame::builder(command);
-        check(HEADERS.iter().fold(start, |it, (name, value)| it.header(name, value)));
-        check(CloseReason::Error { frame: Box::new(frame), receipt: None });
+        assert_hidden(
+            HEADERS.iter().fold(start, |builder, (name, value)| builder.header(name, value)),
+        );
+        assert_hidden(CloseReason::Error { frame: Box::new(frame), receipt: None });
     }
 }
 
@@ -62,14 +63,14 @@ fn decoders_hide_credentials() {
     for end in 0..=bytes.len() {
         let mut decoder = Decoder::new(DecoderConfig::default());
         decoder.push(&bytes[..end]);
-        check(&decoder);
-        check(decoder.next_item());
-        check(&decoder);
+        assert_hidden(&decoder);
+        assert_hidden(decoder.next_item());
+        assert_hidden(&decoder);
         let mut scanner = Scanner::new(DecoderConfig::default());
         if let Ok(Step::Frame { frame, .. }) = scanner.advance(&bytes[..end]) {
-            check(frame);
+            assert_hidden(frame);
         }
-        check(scanner.advance(&bytes[..end]));
+        assert_hidden(scanner.advance(&bytes[..end]));
     }
 }
 
@@ -81,18 +82,19 @@ fn malformed_lines_hide_credentials() {
     decoder.push(b"CONNECTED\npasscode hush-passcode\n:hush-passcode\nlogin:hush-login\xff\n\n\0");
     let item = decoder.next_item().unwrap();
     assert!(item.is_some());
-    check(item);
+    assert_hidden(item);
 }
 
 #[test]
 fn requests_and_configurations_hide_credentials() {
     let config = ClientConfig::new("h").login(LOGIN).passcode(PASSCODE);
-    let config = HEADERS[2..].iter().fold(config, |it, (name, value)| it.header(*name, *value));
-    check(&config);
+    let config =
+        HEADERS[2..].iter().fold(config, |config, (name, value)| config.header(*name, *value));
+    assert_hidden(&config);
     let mut client = Client::new(config, Duration::ZERO).unwrap();
-    check(&client);
-    check(client.outbox());
-    check(client.outbox().next_frame());
+    assert_hidden(&client);
+    assert_hidden(client.outbox());
+    assert_hidden(client.outbox().next_frame());
     let mut send = SendRequest::new("/topic/a");
     let mut subscribe =
         SubscribeRequest::new("/topic/a").ack_mode(stomp_proto::client::AckMode::Client);
@@ -100,21 +102,25 @@ fn requests_and_configurations_hide_credentials() {
         send = send.header(name, value);
         subscribe = subscribe.header(name, value);
     }
-    check(send);
-    check(&subscribe);
+    assert_hidden(send);
+    assert_hidden(&subscribe);
     client.receive(b"CONNECTED\nversion:1.2\n\n\0");
-    check(client.poll_event(Duration::ZERO));
+    assert_hidden(client.poll_event(Duration::ZERO));
     client.subscribe(&subscribe).unwrap();
     let message = bytes(Command::Message);
     let message = String::from_utf8(message).unwrap();
     let ours = "MESSAGE\nsubscription:1\nmessage-id:1\nack:1\n";
     client.receive(message.replace("MESSAGE\n", ours).as_bytes());
     let event = client.poll_event(Duration::ZERO);
-    check(&event);
+    assert_hidden(&event);
     let Some(stomp_proto::client::Event::Message(message)) = event else { panic!("no message") };
-    check(message.headers());
+    assert_hidden(message.headers());
     let token = message.token().unwrap();
-    check(HEADERS.iter().fold(AckRequest::new(&token), |it, (name, value)| it.header(name, value)));
+    assert_hidden(
+        HEADERS
+            .iter()
+            .fold(AckRequest::new(&token), |request, (name, value)| request.header(name, value)),
+    );
 }
 
 #[test]
@@ -122,45 +128,45 @@ fn server_types_hide_credentials() {
     let mut server = Server::<_, ()>::new(ServerConfig::default(), Duration::ZERO);
     server.receive(&bytes(Command::Connect));
     let event = server.poll_event(Duration::ZERO);
-    check(&event);
+    assert_hidden(&event);
     assert!(format!("{event:?}").contains(r#""passcode": "…""#));
     let Some(Event::Connect { responder, .. }) = event else { panic!("no CONNECT") };
     let accept = HEADERS
         .iter()
-        .fold(ConnectResponse::new("s"), |it, (name, value)| it.header(*name, *value));
-    check(&accept);
+        .fold(ConnectResponse::new("s"), |response, (name, value)| response.header(*name, *value));
+    assert_hidden(&accept);
     server.accept(responder, &ConnectResponse::new("s")).unwrap();
     server.receive(&bytes(Command::Send));
     let event = server.poll_event(Duration::ZERO);
-    check(&event);
+    assert_hidden(&event);
     let Some(Event::Send { frame, responder }) = event else { panic!("no SEND") };
     server.confirm(responder);
-    check(Delivery::relay(&frame));
-    check(Delivery::relay(&frame).build());
+    assert_hidden(Delivery::relay(&frame));
+    assert_hidden(Delivery::relay(&frame).build());
     let mut planner = Planner::new(PlannerConfig::default());
-    check(planner.send(frame.headers(), |_| String::new()));
-    check(planner);
-    check(server.outbox());
-    check(server);
+    assert_hidden(planner.send(frame.headers(), |_| String::new()));
+    assert_hidden(planner);
+    assert_hidden(server.outbox());
+    assert_hidden(server);
 }
 
-fn check_refusal(mut broker: ServerEnd, wrong: &[u8]) {
-    broker.feed(wrong);
-    check(&broker.server);
-    check((broker.events(), &broker.server));
-    check((broker.receive_eof(), &broker.error_text));
+fn assert_error_hides_credentials(mut broker: ServerEnd, invalid: &[u8]) {
+    broker.feed(invalid);
+    assert_hidden(&broker.server);
+    assert_hidden((broker.events(), &broker.server));
+    assert_hidden((broker.receive_eof(), &broker.error_text));
     let error = broker.written().concat();
     assert!(error.starts_with("ERROR\n") && error.contains("\nmessage:"), "{error}");
-    check(error);
+    assert_hidden(error);
 }
 
-/// The case: ERROR without message header, or with secrets
+/// Other servers have sent an ERROR without a `message` header, or with credentials in it.
 ///
 /// requirement C-009
 #[test]
 fn errors_hide_credentials() {
     let credentials = bytes(Command::Connect);
-    for wrong in [
+    for invalid in [
         &credentials[..credentials.len() - 3],
         b"hush-passcode\npasscode:hush-passcode\n\n\0",
         b"CONNECT hush-login\n\n\0",
@@ -170,16 +176,16 @@ fn errors_hide_credentials() {
         b"SEND\npasscode:hush\n\nhush\0",
         b"CONNECT\naccept-version:hush-login\n\n\0",
         b"CONNECT\nheart-beat:hush-login\naccept-version:1.2\n\n\0",
-        // A passcode with a line end: what follows looks like a header line.
+        // If a passcode contains a line ending, its remainder looks like a header line.
         b"CONNECT\npasscode:a\nhush-passcode\n\n\0",
         b"CONNECT\npasscode:a\nhush-passcode:\xff\n\n\0",
         b"CONNECT\npasscode:a\nhush-passcode:\0\n\n\0",
         b"CONNECT\npasscode:hush-passcode\xff\n\n\0",
         b"CONNECT\ncontent-length:hush-passcode\n\n\0",
     ] {
-        check_refusal(ServerEnd::default(), wrong);
+        assert_error_hides_credentials(ServerEnd::default(), invalid);
     }
-    for wrong in [
+    for invalid in [
         &credentials[..],
         b"hush-passcode\n\n\0",
         b"SEND\npasscode:hush-passcode\n\n\0",
@@ -191,7 +197,7 @@ fn errors_hide_credentials() {
         b"ACK\nid:hush-passcode\n\n\0",
         b"BEGIN\ntransaction:a\n\nhush-passcode\0",
     ] {
-        check_refusal(ServerEnd::connected(stomp_test::V1_2), wrong);
+        assert_error_hides_credentials(ServerEnd::connected(stomp_test::V1_2), invalid);
     }
 }
 
@@ -203,16 +209,16 @@ fn handshake_frames_hide_the_values_of_custom_headers() {
             let mut broker = ServerEnd::default();
             broker.feed(format!("{command}{eol}{rest}"));
             let event = broker.event();
-            check(&event);
+            assert_hidden(&event);
             assert!(format!("{event:?}").contains(r#""host": "h", "token": "…""#), "{event:?}");
             let Some(Event::Connect { frame, .. }) = event else { panic!("no CONNECT") };
-            check((frame.headers(), frame.as_frame().to_compact()));
+            assert_hidden((frame.headers(), frame.as_frame().to_compact()));
         }
         let mut client = Client::new(ClientConfig::new("h"), Duration::ZERO).unwrap();
         client.receive(format!("CONNECTED{eol}{rest}").as_bytes());
-        check(client.poll_event(Duration::ZERO).unwrap());
+        assert_hidden(client.poll_event(Duration::ZERO).unwrap());
     }
-    check(Frame::builder(Command::Connect).header("token", "hush"));
+    assert_hidden(Frame::builder(Command::Connect).header("token", "hush"));
     let send = Frame::builder(Command::Send).header("token", "shown").build();
     assert!(format!("{send:?}").contains("shown"));
 }

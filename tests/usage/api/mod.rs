@@ -1,8 +1,7 @@
-//! What a caller can rely on for every public type: it can be sent to and shared with other threads, moved,
-//! and shown with `Debug`.
+//! Checks the traits and attributes of every public type. Each must be `Send`, `Sync`, `Unpin` and `Debug`.
 
 mod credentials;
-mod words;
+mod error_texts;
 
 use core::fmt::Debug;
 use core::time::Duration;
@@ -151,7 +150,7 @@ public_types! {
 }
 
 /// These need `std`. A driver belongs to one thread at a time, so it is not `Sync`.
-const OF_DRIVERS: [&str; 9] =
+const DRIVER_TYPES: [&str; 9] =
     ["Driver", "Socket", "Waker", "Activity", "Driver", "Link", "Next", "Received", "Step"];
 #[cfg(feature = "std")]
 const _: () = {
@@ -169,8 +168,9 @@ const _: () = {
 fn the_list_names_every_public_type() {
     let mut listed: Vec<_> = PUBLIC_TYPES.iter().filter_map(|path| name_of(path)).collect();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut defined: Vec<_> = attributes_of_types(&source).into_iter().map(|it| it.0).collect();
-    listed.extend(OF_DRIVERS);
+    let mut defined: Vec<_> =
+        attributes_of_types(&source).into_iter().map(|entry| entry.0).collect();
+    listed.extend(DRIVER_TYPES);
     listed.sort_unstable();
     defined.sort_unstable();
     assert_eq!(listed, defined);
@@ -188,7 +188,7 @@ const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, Driver, EndT
     Event, FrameWriter, Link, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \
     Socket, Step, Transaction, TransactionOperation";
 
-/// Whether a type with these attributes is in a list.
+/// Decides from a type's attributes whether it belongs in a list.
 type Rule = fn(&[String]) -> bool;
 
 /// Changing one of these attributes can break callers. `CONTRIBUTING.md` has the rules.
@@ -197,9 +197,11 @@ fn public_types_keep_their_attributes() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let types = attributes_of_types(&root.join("src"));
     let lists: [(&str, Rule); 3] = [
-        (NON_EXHAUSTIVE, |all| all.iter().any(|it| it == "#[non_exhaustive]")),
-        (MUST_USE, |all| all.iter().any(|it| it.starts_with("#[must_use"))),
-        (NOT_CLONE, |all| !all.iter().any(|it| it.starts_with("#[derive") && it.contains("Clone"))),
+        (NON_EXHAUSTIVE, |all| all.iter().any(|line| line == "#[non_exhaustive]")),
+        (MUST_USE, |all| all.iter().any(|line| line.starts_with("#[must_use"))),
+        (NOT_CLONE, |all| {
+            !all.iter().any(|line| line.starts_with("#[derive") && line.contains("Clone"))
+        }),
     ];
     for (listed, is_listed) in lists {
         let found = types.iter().filter(|(_, attributes)| is_listed(attributes));
@@ -212,7 +214,7 @@ fn public_types_keep_their_attributes() {
 /// Every public type with the attributes in front of its definition.
 fn attributes_of_types(source: &Path) -> Vec<(String, Vec<String>)> {
     let mut types = Vec::new();
-    for code in source_files(source).iter().map(|it| fs::read_to_string(it).unwrap()) {
+    for code in source_files(source).iter().map(|path| fs::read_to_string(path).unwrap()) {
         let mut attributes = Vec::new();
         for line in code.lines() {
             if line.starts_with("#[") {

@@ -3,7 +3,7 @@
 #[expect(
     clippy::std_instead_of_alloc,
     clippy::match_same_arms,
-    reason = "the guide is a program on `std`, in the order in which it explains"
+    reason = "the guide's program uses `std`, and is ordered for explanation"
 )]
 mod queues;
 mod sensor;

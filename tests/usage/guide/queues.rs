@@ -1,4 +1,4 @@
-//! The broker with its queues: what it keeps of its clients, however they leave.
+//! The guide's broker loses no message and keeps no subscriber, however a client's connection ends.
 
 include!("../../../examples/programs/src/guide/queues.rs");
 
@@ -7,8 +7,8 @@ const SEND: &str = "SEND\ndestination:/queue/a\n\nhi\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:d\n\n\0";
 
-/// What the client has sent before it leaves, and how many messages wait when it is gone.
-const SAID: [(&[&str], usize); 8] = [
+/// What the client sends before its connection ends, and how many messages must be queued afterwards.
+const CASES: [(&[&str], usize); 8] = [
     (&[], 0),
     (&["CONNECT\nacc"], 0),
     (&["CONNECT\naccept-version:1.2\nhost:h\npasscode:?\n\n\0"], 0),
@@ -21,48 +21,48 @@ const SAID: [(&[&str], usize); 8] = [
 
 #[test]
 fn queues_lose_nothing_when_a_client_ends_its_stream() {
-    for (said, waiting) in SAID {
-        let mut broker = after(said);
+    for (sent, waiting) in CASES {
+        let mut broker = after_receiving(sent);
         broker.sessions[0].handle_eof();
-        assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
-        assert_waiting(&broker, waiting, said);
+        assert_eq!(finish(&mut broker), Duration::ZERO, "{sent:?}");
+        assert_waiting(&broker, waiting, sent);
     }
 }
 
 #[test]
 fn queues_lose_nothing_when_a_connection_is_lost() {
-    for (said, waiting) in SAID {
-        let mut broker = after(said);
+    for (sent, waiting) in CASES {
+        let mut broker = after_receiving(sent);
         broker.sessions[0].handle_lost();
-        assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
-        assert_waiting(&broker, waiting, said);
+        assert_eq!(finish(&mut broker), Duration::ZERO, "{sent:?}");
+        assert_waiting(&broker, waiting, sent);
     }
 }
 
 #[test]
-fn queues_lose_nothing_when_the_end_comes_with_the_last_frame() {
-    for (said, waiting) in SAID {
-        let Some((last, before)) = said.split_last() else { continue };
+fn queues_lose_nothing_when_eof_arrives_with_the_last_frame() {
+    for (sent, waiting) in CASES {
+        let Some((last, before)) = sent.split_last() else { continue };
         for lose in [Server::handle_eof, Server::handle_lost] {
-            let mut broker = after(before);
+            let mut broker = after_receiving(before);
             broker.sessions[0].receive(last.as_bytes());
             lose(&mut broker.sessions[0]);
-            assert_eq!(finish(&mut broker), Duration::ZERO, "{said:?}");
-            assert_waiting(&broker, waiting, said);
+            assert_eq!(finish(&mut broker), Duration::ZERO, "{sent:?}");
+            assert_waiting(&broker, waiting, sent);
         }
     }
 }
 
-/// A session that has ended by itself does not wait for ever for its client.
+/// A closed session must not wait forever for its client.
 #[test]
-fn session_ends_when_its_client_never_reads_nor_leaves() {
+fn session_finishes_when_its_client_neither_reads_nor_closes() {
     let malformed = "BOGUS\n\n\0";
-    for said in
-        [&[][..], SAID[2].0, SAID[7].0, &[malformed], &[CONNECT, SEND, SUBSCRIBE, malformed]]
+    for sent in
+        [&[][..], CASES[2].0, CASES[7].0, &[malformed], &[CONNECT, SEND, SUBSCRIBE, malformed]]
     {
         for reads in [true, false] {
             let mut broker = new();
-            for bytes in said {
+            for bytes in sent {
                 broker.sessions[0].receive(bytes.as_bytes());
                 act(&mut broker, Duration::ZERO, reads);
             }
@@ -78,8 +78,8 @@ fn session_ends_when_its_client_never_reads_nor_leaves() {
                     Io::Finished => true,
                 }
             });
-            assert!(is_over, "{said:?}");
-            assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{said:?}");
+            assert!(is_over, "{sent:?}");
+            assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{sent:?}");
         }
     }
 }
@@ -106,14 +106,15 @@ fn messages_wait_when_their_consumer_never_reads() {
     assert_eq!(finish(&mut broker), now);
     assert_waiting(&broker, COUNT, &[]);
     let written = broker.turn(1, now, SUBSCRIBE);
-    let bodies: Vec<_> = written.split_terminator('\0').map(|it| it.rsplit('\n').next()).collect();
+    let bodies: Vec<_> =
+        written.split_terminator('\0').map(|frame| frame.rsplit('\n').next()).collect();
     let numbers: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
-    assert_eq!(bodies, numbers.iter().map(|it| Some(&**it)).collect::<Vec<_>>());
+    assert_eq!(bodies, numbers.iter().map(|number| Some(&**number)).collect::<Vec<_>>());
 }
 
-fn after(said: &[&str]) -> Broker {
+fn after_receiving(sent: &[&str]) -> Broker {
     let mut broker = new();
-    for bytes in said {
+    for bytes in sent {
         broker.turn(0, Duration::ZERO, bytes);
     }
     broker
@@ -125,7 +126,7 @@ fn new() -> Broker {
     broker
 }
 
-/// Acts on the events of the first session.
+/// Handles the first session's events. Its output is drained only if the client `reads`.
 fn act(broker: &mut Broker, now: Duration, reads: bool) {
     if reads {
         broker.turn(0, now, "");
@@ -154,8 +155,8 @@ fn finish(broker: &mut Broker) -> Duration {
 }
 
 /// Asserts that no subscriber remains, and how many messages are queued.
-fn assert_waiting(broker: &Broker, waiting: usize, said: &[&str]) {
-    assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{said:?}");
+fn assert_waiting(broker: &Broker, waiting: usize, sent: &[&str]) {
+    assert!(broker.queues.values().all(|queue| queue.consumers.is_empty()), "{sent:?}");
     let found: usize = broker.queues.values().map(|queue| queue.waiting.len()).sum();
-    assert_eq!(found, waiting, "{said:?}");
+    assert_eq!(found, waiting, "{sent:?}");
 }

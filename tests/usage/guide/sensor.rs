@@ -9,7 +9,7 @@ include!("../../../examples/programs/src/guide/sensor.rs");
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:30000,30000\n\n\0";
 
-/// What the broker has sent before it leaves.
+/// What the broker sends before the connection ends.
 const SENT: [&[&str]; 5] = [
     &[],
     &["CONNECTED\nver"],
@@ -59,7 +59,7 @@ impl Wire for Network {
 #[test]
 fn sensor_ends_when_the_broker_ends_its_stream() {
     for sent in SENT {
-        let (mut sensor, mut network) = after(sent, Reads::All);
+        let (mut sensor, mut network) = after_receiving(sent, Reads::All);
         network.has_ended = true;
         assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{sent:?}");
         assert_eof(sensor.end, sent);
@@ -68,9 +68,9 @@ fn sensor_ends_when_the_broker_ends_its_stream() {
 }
 
 #[test]
-fn sensor_ends_when_the_end_comes_with_the_last_frame() {
+fn sensor_ends_when_eof_arrives_with_the_last_frame() {
     for sent in SENT {
-        let (mut sensor, mut network) = after(&[], Reads::All);
+        let (mut sensor, mut network) = after_receiving(&[], Reads::All);
         network.incoming.extend(sent.concat().bytes());
         network.has_ended = true;
         assert_eq!(finish(&mut sensor, &mut network), Millis(0), "{sent:?}");
@@ -82,7 +82,7 @@ fn sensor_ends_when_the_end_comes_with_the_last_frame() {
 fn sensor_ends_when_the_broker_never_answers_nor_reads() {
     for sent in SENT {
         for reads in [Reads::All, Reads::Nothing] {
-            let (mut sensor, mut network) = after(sent, reads);
+            let (mut sensor, mut network) = after_receiving(sent, reads);
             finish(&mut sensor, &mut network);
             let end = if sent.concat().starts_with(CONNECTED) {
                 CloseReason::PeerSilent
@@ -99,7 +99,7 @@ fn sensor_ends_when_the_broker_never_answers_nor_reads() {
 #[test]
 fn sensor_ends_when_a_half_closed_broker_never_reads() {
     for sent in SENT {
-        let (mut sensor, mut network) = after(sent, Reads::Nothing);
+        let (mut sensor, mut network) = after_receiving(sent, Reads::Nothing);
         network.has_ended = true;
         finish(&mut sensor, &mut network);
         assert_eof(sensor.end, sent);
@@ -108,12 +108,12 @@ fn sensor_ends_when_a_half_closed_broker_never_reads() {
 
 #[test]
 fn sensor_continues_when_the_broker_declines_heart_beats() {
-    let (mut sensor, mut network) = after(&["CONNECTED\nversion:1.2\n\n\0"], Reads::All);
+    let (mut sensor, mut network) = after_receiving(&["CONNECTED\nversion:1.2\n\n\0"], Reads::All);
     assert!(sensor.turn(Millis(100_000), &mut network).is_some());
 }
 
 /// A sensor with a value to send, whose broker has sent this.
-fn after(sent: &[&str], reads: Reads) -> (Sensor, Network) {
+fn after_receiving(sent: &[&str], reads: Reads) -> (Sensor, Network) {
     let mut sensor = Sensor::new(Millis(0)).unwrap();
     let mut network =
         Network { incoming: VecDeque::new(), has_ended: false, reads, closed_write: 0 };
@@ -127,7 +127,7 @@ fn after(sent: &[&str], reads: Reads) -> (Sensor, Network) {
     (sensor, network)
 }
 
-/// The end of a stream is an error in the middle of a frame, and nowhere else.
+/// Asserts the close reason for an EOF, which is an error only inside a frame.
 fn assert_eof(end: Option<CloseReason>, sent: &[&str]) {
     let is_cut_off = sent.last().is_some_and(|last| !last.ends_with('\0'));
     match end {

@@ -1,4 +1,4 @@
-//! The worker of the guide, a client: it ends, whatever its broker does.
+//! The guide's worker finishes, whatever its broker does.
 
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 use stomp_proto::{HeartBeat, ProtocolError};
@@ -23,7 +23,7 @@ const SENT: [&[&str]; 6] = [
 #[test]
 fn worker_ends_when_the_broker_ends_its_stream() {
     for sent in SENT {
-        let (mut client, mut worker) = after(sent);
+        let (mut client, mut worker) = after_receiving(sent);
         client.handle_eof();
         assert_eq!(finish(&mut client, &mut worker, Duration::ZERO), Duration::ZERO, "{sent:?}");
         assert_eof(worker.end, sent);
@@ -33,7 +33,7 @@ fn worker_ends_when_the_broker_ends_its_stream() {
 #[test]
 fn worker_ends_when_the_connection_is_lost() {
     for sent in SENT {
-        let (mut client, mut worker) = after(sent);
+        let (mut client, mut worker) = after_receiving(sent);
         client.handle_lost();
         assert_eq!(finish(&mut client, &mut worker, Duration::ZERO), Duration::ZERO, "{sent:?}");
         assert_eq!(worker.end, Some(CloseReason::Lost), "{sent:?}");
@@ -42,11 +42,11 @@ fn worker_ends_when_the_connection_is_lost() {
 
 /// The last frame and the end of the stream can come in one read.
 #[test]
-fn worker_ends_when_the_end_comes_with_the_last_frame() {
+fn worker_ends_when_eof_arrives_with_the_last_frame() {
     for sent in SENT {
         let Some((last, before)) = sent.split_last() else { continue };
         for lose in [Client::handle_eof, Client::handle_lost] {
-            let (mut client, mut worker) = after(before);
+            let (mut client, mut worker) = after_receiving(before);
             client.receive(last.as_bytes());
             lose(&mut client);
             finish(&mut client, &mut worker, Duration::ZERO);
@@ -61,7 +61,7 @@ fn worker_ends_when_the_end_comes_with_the_last_frame() {
 #[test]
 fn worker_ends_when_the_broker_never_answers() {
     for sent in SENT {
-        let (mut client, mut worker) = after(sent);
+        let (mut client, mut worker) = after_receiving(sent);
         finish(&mut client, &mut worker, Duration::ZERO);
         let end = if sent.concat().starts_with(CONNECTED) {
             CloseReason::PeerSilent
@@ -100,7 +100,7 @@ fn worker_ends_when_the_broker_never_reads() {
 }
 
 /// A worker whose broker has sent this.
-fn after(sent: &[&str]) -> (Client<Duration>, Worker) {
+fn after_receiving(sent: &[&str]) -> (Client<Duration>, Worker) {
     let (mut client, mut worker) = new();
     for bytes in sent {
         assert!(turn(&mut client, &mut worker, Duration::ZERO, bytes).is_ok(), "{sent:?}");
@@ -134,7 +134,7 @@ fn assert_eof(end: Option<CloseReason>, sent: &[&str]) {
     }
 }
 
-/// Goes on until the session is finished, and returns the time then.
+/// Drives the session until it is finished, and returns the time.
 fn finish(client: &mut Client<Duration>, worker: &mut Worker, mut now: Duration) -> Duration {
     for _ in 0..1000 {
         assert!(turn(client, worker, now, "").is_ok());

@@ -1,4 +1,4 @@
-//! What errors and ends of sessions are called, and which error lies behind which.
+//! The texts of errors and close reasons, and their `source` chains.
 
 use core::error::Error;
 
@@ -14,7 +14,7 @@ fn protocol_errors_have_messages_and_sources() {
     use ProtocolError::{Foreign, NoCommonVersion, SubprotocolMismatch, UnexpectedFrame};
     let (offered, available) = (VersionSet::EMPTY, VersionSet::ALL);
     // The suites of client and server have the texts of the other errors.
-    for (error, words) in [
+    for (error, text) in [
         (Foreign(Http), "peer speaks HTTP, not STOMP"),
         (Foreign(Kafka), "peer speaks Kafka, not STOMP"),
         (Foreign(RabbitMqStream), "peer speaks the stream protocol of RabbitMQ, not STOMP"),
@@ -31,11 +31,11 @@ fn protocol_errors_have_messages_and_sources() {
             "broker chose 1.1, but the WebSocket subprotocol is 1.2",
         ),
     ] {
-        assert_eq!(error.to_string(), words);
+        assert_eq!(error.to_string(), text);
         assert!(error.source().is_none());
         let closed = CloseReason::Protocol(error.clone());
-        assert_eq!(closed.to_string(), format!("protocol error: {words}"));
-        assert_eq!(closed.source().map(ToString::to_string).as_deref(), Some(words));
+        assert_eq!(closed.to_string(), format!("protocol error: {text}"));
+        assert_eq!(closed.source().map(ToString::to_string).as_deref(), Some(text));
     }
     assert!(CloseReason::Eof.source().is_none());
     let decode = DecodeError {
@@ -49,7 +49,7 @@ fn protocol_errors_have_messages_and_sources() {
 
 #[test]
 fn usage_errors_have_messages_and_sources() {
-    for (error, words) in [
+    for (error, text) in [
         (
             UsageError::OwnedHeader("id".into()),
             "header \"id\" is reserved for the session in every STOMP version; to set it, use \
@@ -84,14 +84,14 @@ fn usage_errors_have_messages_and_sources() {
         ),
         (UsageError::WrongCommand(Command::Message), "MESSAGE cannot be sent with send_frame"),
     ] {
-        assert_eq!(error.to_string(), words);
+        assert_eq!(error.to_string(), text);
         assert!(error.source().is_none());
         let request = RequestError::from(error.clone());
-        assert_eq!(request.to_string(), words);
-        assert_eq!(request.source().map(ToString::to_string).as_deref(), Some(words));
+        assert_eq!(request.to_string(), text);
+        assert_eq!(request.source().map(ToString::to_string).as_deref(), Some(text));
         let refused = Refused { error: error.clone(), value: 7 };
-        assert_eq!(refused.to_string(), words);
-        assert_eq!(refused.source().map(ToString::to_string).as_deref(), Some(words));
+        assert_eq!(refused.to_string(), text);
+        assert_eq!(refused.source().map(ToString::to_string).as_deref(), Some(text));
     }
 }
 
@@ -103,7 +103,7 @@ fn request_errors_name_the_state() {
 
 #[test]
 fn limit_errors_name_the_value_and_the_setting() {
-    for (what, words) in [
+    for (kind, text) in [
         (
             LimitKind::Subscriptions,
             "limit exceeded: more than 9 subscriptions (Limits::max_subscriptions)",
@@ -133,10 +133,10 @@ fn limit_errors_name_the_value_and_the_setting() {
             "outbox is full: more than 9 unwritten bytes (Limits::max_outbox_len)",
         ),
     ] {
-        let limit = LimitExceeded { kind: what, max: 9 };
-        assert_eq!(limit.to_string(), words);
-        assert_eq!(RequestError::Full(limit).to_string(), words);
-        assert_eq!(ProtocolError::LimitExceeded(limit).to_string(), words);
+        let limit = LimitExceeded { kind, max: 9 };
+        assert_eq!(limit.to_string(), text);
+        assert_eq!(RequestError::Full(limit).to_string(), text);
+        assert_eq!(ProtocolError::LimitExceeded(limit).to_string(), text);
     }
 }
 

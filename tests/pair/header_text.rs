@@ -1,16 +1,16 @@
-//! Any text in any header: what an end takes, the other end reads as it was meant.
+//! Arbitrary text in any header: whatever one end accepts, the other end reads unchanged.
 
 use proptest::prelude::*;
 
 use crate::prelude::*;
 use crate::properties::cases;
 
-/// Text with all that some version or other cannot carry.
+/// Includes every character that some version cannot carry.
 const TEXT: &str = "[a :\\\\\n\r\t\0é€]{0,6}";
 
-/// Whether a session has written a header of that name: no [`TEXT`] has these letters.
-fn is_owned(name: &str) -> bool {
-    name.contains(|it| matches!(it, 'b'..='z'))
+/// Whether the session itself added this header. Generated names have no letters other than `a`.
+fn is_session_header(name: &str) -> bool {
+    name.contains(|letter| matches!(letter, 'b'..='z'))
 }
 
 fn chunkings() -> impl Strategy<Value = Chunking> {
@@ -45,7 +45,7 @@ proptest! {
         let mut pair = Setup::new(version, chunking).connected();
         pair.subscribe("/q", AckMode::Auto);
         let body = Bytes::from(body);
-        // Those that are refused are left out: the others are taken.
+        // Keep only the headers that a trial client accepts.
         let mut request = SendRequest::new("/q").body(body.clone());
         let mut sent = Headers::new();
         for (name, value) in &headers {
@@ -61,7 +61,7 @@ proptest! {
         let message = pair.app.messages.first().expect("delivered");
         prop_assert_eq!(message.body(), &body);
         let mut received = describe::headers(message.headers());
-        received.retain(|(name, _)| !is_owned(name));
+        received.retain(|(name, _)| !is_session_header(name));
         prop_assert_eq!(received, sent);
         prop_assert_eq!(pair.broker.log.dropped_headers, 0);
     }
@@ -90,11 +90,11 @@ proptest! {
         prop_assert_eq!(message.destination(), destination);
         prop_assert_eq!(message.message_id(), &*id);
         let mut received = describe::headers(message.headers());
-        received.retain(|(name, _)| !is_owned(name));
+        received.retain(|(name, _)| !is_session_header(name));
         prop_assert_eq!(received.len() + pair.broker.log.dropped_headers, headers.len());
         let mut left = headers.iter();
-        prop_assert!(received.iter().all(|it| left.any(|given| given == it)), "in their order");
-        // And its ids, whatever they are, come back.
+        prop_assert!(received.iter().all(|header| left.any(|given| given == header)), "order");
+        // The ACK must identify the delivery, whatever its ids are.
         let token = message.token().expect("to be acknowledged");
         pair.client.ack(&token).unwrap();
         pair.drive();
@@ -112,7 +112,7 @@ proptest! {
     ) {
         let mut setup = Setup::new(version, chunking);
         if is_early {
-            // It cannot tell yet which escapes hold.
+            // Before CONNECTED, the client does not know which version's escapes apply.
             setup.client = ClientConfig::new("h");
             setup.server = setup.server.versions(version);
         }
@@ -122,8 +122,8 @@ proptest! {
         let frame = Frame::builder(Command::Send).header("destination", "/q");
         if pair.client.send_frame(&frame.header("receipt", &receipt).build()).is_ok() {
             pair.drive();
-            let told = pair.app.events().pop().unwrap();
-            prop_assert_eq!(told, format!("RECEIPT {receipt}, unknown"));
+            let event = pair.app.events().pop().unwrap();
+            prop_assert_eq!(event, format!("RECEIPT {receipt}, unknown"));
         }
         let failure = ErrorResponse::new(&message).explanation(&explanation);
         pair.server.fail(None::<Responder>, &failure);
@@ -132,8 +132,8 @@ proptest! {
             return Err(TestCaseError::fail(format!("{:?}", pair.app.closed)));
         };
         prop_assert_eq!(frame.body(), explanation.as_bytes());
-        let is_odd = |it: char| it.is_control() || (is_early && matches!(it, ':' | '\\'));
-        let line = message.replace(is_odd, " ");
+        let is_replaced = |c: char| c.is_control() || (is_early && matches!(c, ':' | '\\'));
+        let line = message.replace(is_replaced, " ");
         prop_assert_eq!(frame.header("message").unwrap(), line.trim_start_matches(' '));
     }
 
@@ -148,8 +148,8 @@ proptest! {
         extra in (TEXT, TEXT),
     ) {
         let common = |version: &Version| {
-            let offers = |(set, settled): (VersionSet, Option<Version>)| {
-                set.contains(*version) && settled.is_none_or(|settled| settled == *version)
+            let offers = |(set, subprotocol): (VersionSet, Option<Version>)| {
+                set.contains(*version) && subprotocol.is_none_or(|subprotocol| subprotocol == *version)
             };
             offers(ours) && offers(theirs)
         };
@@ -176,8 +176,8 @@ proptest! {
         prop_assert_eq!(pair.broker.events(), [format!("{command} {version}")]);
         let client = pair.broker.client.take().unwrap();
         let is_1_0 = version == V1_0;
-        let padded = login.trim_start_matches([' ', '\t']);
-        prop_assert_eq!(client.login().unwrap(), if is_1_0 { padded } else { &login });
+        let trimmed = login.trim_start_matches([' ', '\t']);
+        prop_assert_eq!(client.login().unwrap(), if is_1_0 { trimmed } else { &login });
         if pair.broker.try_confirm(&mut pair.server, 0) {
             pair.drive();
             prop_assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
