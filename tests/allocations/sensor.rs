@@ -1,5 +1,7 @@
 //! The guide's sensor stays within its memory budget, whatever the broker sends.
 
+use stomp_test::quick_or_full;
+
 use super::counting::{peak, retained};
 
 include!("../../examples/programs/src/guide/sensor.rs");
@@ -65,7 +67,7 @@ fn sensor_memory_is_bounded_for_any_broker_input() {
         for max_read in [0, 7, usize::MAX] {
             let peak = peak(|| {
                 let mut sensor = connected();
-                for turn in 0..2000_u32 {
+                for turn in 0..quick_or_full(200, 2000_u32) {
                     sensor.measure(turn);
                     let to_send = 3 * bytes.len();
                     let mut wire = Broker { bytes: bytes.iter().cycle(), to_send, max_read };

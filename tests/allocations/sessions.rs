@@ -148,7 +148,9 @@ fn heart_beats_cost_no_allocation_in_either_direction() {
         now += Duration::from_secs(30);
         client.receive(b"\n");
         assert_eq!(client.poll_event(now), None);
-        let Io::Wait { write: true, .. } = client.poll_io(now) else { panic!("no heart-beat is due") };
+        let Io::Wait { write: true, .. } = client.poll_io(now) else {
+            panic!("no heart-beat is due")
+        };
         let beats = client.outbox().remaining();
         client.outbox().advance(beats);
         beats

@@ -77,19 +77,21 @@ fn large_messages_cross_in_both_directions_through_small_sockets() {
 
 #[test]
 fn full_outboxes_at_both_ends_do_not_deadlock() {
+    // Each body is larger than a socket and an inbox together.
+    let len = quick_or_full(15_000, 50_000);
     for setup in Setup::all() {
         let mut pair = subscribed(with_outboxes(setup, 1000));
         for number in 1..=3 {
-            let delivery = Delivery::builder("/down").body(noise(50_000, number));
+            let delivery = Delivery::builder("/down").body(noise(len, number));
             pair.broker.publish("/down", delivery.build());
         }
-        let request = SendRequest::new("/up").body(noise(50_000, 0));
+        let request = SendRequest::new("/up").body(noise(len, 0));
         for _ in 0..3 {
             pair.client.send(&request).unwrap();
             pair.drive();
         }
-        assert_eq!(pair.broker.events(), ["SEND /up 50000 bytes"; 3]);
-        assert_eq!(pair.app.events(), ["MESSAGE #0 50000 bytes"; 3]);
+        assert_eq!(pair.broker.events(), [&*format!("SEND /up {len} bytes"); 3]);
+        assert_eq!(pair.app.events(), [&*format!("MESSAGE #0 {len} bytes"); 3]);
     }
 }
 
@@ -98,7 +100,8 @@ fn slow_consumer_gets_all_messages_in_order_with_bounded_memory() {
     for setup in Setup::all() {
         let mut pair = subscribed(with_outboxes(setup, 10_000));
         pair.app.events_per_turn = Some(1);
-        let bodies: Vec<_> = (0..300).map(|number| noise(1000, number)).collect();
+        let bodies: Vec<_> =
+            (0..quick_or_full(60, 300)).map(|number| noise(1000, number)).collect();
         for body in &bodies {
             let delivery = Delivery::builder("/down").body(body.clone());
             pair.broker.publish("/down", delivery.build());

@@ -306,7 +306,7 @@ fn both_directions_end_at_random_bytes_with_random_read_sizes() {
     for version in Version::ALL {
         let setup = setup(version, Chunking::Random(7));
         let [connected, whole] = lengths(&setup, Answers::AtOnce);
-        for _ in 0..60 {
+        for _ in 0..quick_or_full(6, 60) {
             let cuts = [0, 1].map(|at| {
                 let range = (whole[at] - connected[at] - 1) as u64;
                 Some(connected[at] + 1 + usize::try_from(rng.below(range + 1)).unwrap())

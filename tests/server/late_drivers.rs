@@ -7,7 +7,6 @@ use crate::prelude::*;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const LONGEST_SLEEP: Duration = Duration::from_secs(15);
-const SEEDS: u64 = 100;
 
 /// What a driver does when several things are ready.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +51,10 @@ fn drivers() -> impl Iterator<Item = Driver> {
     let selects = [Select::ReadsFirst, Select::WritesFirst, Select::Unbiased];
     let sleeps = [Sleeps::Never, Sleeps::InHandlers, Sleeps::BeforePollIo];
     let kinds = selects.into_iter().flat_map(move |select| sleeps.map(|sleeps| (select, sleeps)));
-    kinds.flat_map(|(select, sleeps)| (0..SEEDS).map(move |seed| Driver { select, sleeps, seed }))
+    let seeds = quick_or_full(10, 100);
+    kinds.flat_map(move |(select, sleeps)| {
+        (0..seeds).map(move |seed| Driver { select, sleeps, seed })
+    })
 }
 
 impl Driver {

@@ -19,6 +19,7 @@ use stomp_proto::frame::Header;
 use stomp_proto::server::Delivery;
 use stomp_test::broker_app::BrokerApp;
 use stomp_test::peer::{self, CloseKind, Failing, SessionStage};
+use stomp_test::quick_or_full;
 use stomp_test::server_end::plain;
 
 use crate::broker::{self, FORBIDDEN, PASSCODE};
@@ -319,7 +320,11 @@ fn client_exits_whenever_the_broker_closes() {
     thread::scope(|scope| {
         for stage in peer::SESSION_STAGES {
             for how in peer::CLOSE_KINDS {
-                scope.spawn(move || check_broker_closing(stage, how));
+                // Silence before CONNECTED lasts for the example's connect timeout of 10 s.
+                let is_slow = how == CloseKind::Silence && stage < SessionStage::Connected;
+                if quick_or_full(!is_slow, true) {
+                    scope.spawn(move || check_broker_closing(stage, how));
+                }
             }
         }
     });

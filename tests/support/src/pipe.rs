@@ -43,7 +43,7 @@ pub enum Cut {
     /// A broken socket.
     Reset,
     /// No more input, and no error.
-Silence,
+    Silence,
 }
 
 /// What happens to bytes that are written.
