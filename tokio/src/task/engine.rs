@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, error::TryRecvError};
 use tokio::time::Instant;
 
 use super::call::Instruction;
+use super::message_queue::ReadyReader;
 use super::state::ClientState;
 
 /// How many instructions are taken before a write. The limit keeps busy senders from starving the
@@ -111,8 +112,9 @@ impl Engine {
         Self { state, instructions, has_handles: true, burst }
     }
 
-    /// Takes the instructions that have arrived, and does everything that needs no I/O.
-    pub(super) fn turn(&mut self, now: Instant) {
+    /// Takes the instructions that have arrived, and does everything that needs no I/O. The
+    /// caller has to wake `readers` after it has released the lock.
+    pub(super) fn turn(&mut self, now: Instant, readers: &mut Vec<ReadyReader>) {
         self.burst.unwritten = 0;
         for _ in 0..INSTRUCTIONS_PER_TURN {
             match self.instructions.try_recv() {
@@ -122,6 +124,7 @@ impl Engine {
             }
         }
         self.state.advance(now);
+        self.state.take_ready_readers(readers);
     }
 
     /// Waits for an instruction and takes it.

@@ -94,6 +94,12 @@ struct QueueState {
     has_warned: bool,
 }
 
+/// A waiting reader whose queue has received a message. It is woken when this is dropped.
+///
+/// The connection task keeps it until the end of its turn. A reader on another thread would
+/// otherwise take the first message of a read, and go to sleep again before the second one.
+pub(crate) struct ReadyReader(Waker);
+
 /// The result of [`MessageQueue::put`].
 pub(crate) enum Put {
     WithinCapacity,
@@ -111,6 +117,12 @@ pub(crate) enum Put {
 pub(crate) enum Reading {
     On,
     Paused { until: Option<Instant> },
+}
+
+impl Drop for ReadyReader {
+    fn drop(&mut self) {
+        self.0.wake_by_ref();
+    }
 }
 
 impl Default for Bounds {
@@ -160,8 +172,14 @@ impl MessageQueue {
         Self { unacked, acks_on_take, bounds, capacity, state }
     }
 
-    /// Stores a message. `is_idle` means that no call is waiting for the broker.
-    pub(crate) fn put(&self, mut delivery: ReceivedMessage, is_idle: bool) -> Put {
+    /// Stores a message, and adds the reader to `ready` if it is waiting. `is_idle` means that no
+    /// call is waiting for the broker.
+    pub(crate) fn put(
+        &self,
+        mut delivery: ReceivedMessage,
+        is_idle: bool,
+        ready: &mut Vec<ReadyReader>,
+    ) -> Put {
         let mut state = self.lock();
         if state.has_ended() {
             return Put::Refused(delivery);
@@ -187,7 +205,10 @@ impl MessageQueue {
             }
         }
         let has_capacity = state.deliveries.len() < self.capacity;
-        self.wake_reader(state);
+        if let Some(reader) = self.replace_reader(&mut state, None) {
+            ready.push(ReadyReader(reader));
+        }
+        drop(state);
         if warns {
             warn!(
                 destination = self.unacked.destination,
@@ -271,8 +292,13 @@ impl MessageQueue {
         if !state.has_ended() {
             state.status = status;
         }
-        if state.has_ended() {
-            self.wake_reader(state);
+        if !state.has_ended() {
+            return;
+        }
+        let reader = self.replace_reader(&mut state, None);
+        drop(state);
+        if let Some(reader) = reader {
+            reader.wake();
         }
     }
 
@@ -406,14 +432,6 @@ impl MessageQueue {
             self.unacked.signals.count_reader(reader.is_some());
         }
         core::mem::replace(&mut state.reader, reader)
-    }
-
-    fn wake_reader(&self, mut state: MutexGuard<'_, QueueState>) {
-        let reader = self.replace_reader(&mut state, None);
-        drop(state);
-        if let Some(reader) = reader {
-            reader.wake();
-        }
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {

@@ -15,12 +15,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::connect::Connection;
 use super::engine::{Engine, Guard, lock};
 use super::frames::queued_len;
-use super::message_queue::Reading;
+use super::message_queue::{Reading, ReadyReader};
 use super::signals::Signals;
 use super::state::{ClientState, TransportState};
 
 /// After this many turns other tasks run, even if the transport is always ready.
 const TURNS_PER_YIELD: u32 = 32;
+/// The list of readers to wake keeps capacity for this many.
+const KEPT_READERS: usize = 64;
 
 pub(super) struct Pump {
     engine: Arc<Mutex<Engine>>,
@@ -28,6 +30,8 @@ pub(super) struct Pump {
     timer: Pin<Box<Sleep>>,
     /// How many turns the connection task has taken since it last waited.
     turns: u32,
+    /// The readers that have received a message in this turn. It is empty at every `await`.
+    readers: Vec<ReadyReader>,
 }
 
 /// A connection while it is in use.
@@ -46,7 +50,8 @@ enum AfterTurn {
 
 impl Pump {
     pub(super) fn new(engine: Arc<Mutex<Engine>>, signals: Arc<Signals>) -> Self {
-        Self { engine, signals, timer: Box::pin(sleep_until(Instant::now())), turns: 0 }
+        let timer = Box::pin(sleep_until(Instant::now()));
+        Self { engine, signals, timer, turns: 0, readers: Vec::new() }
     }
 
     pub(super) fn lock(&self) -> Guard<'_> {
@@ -62,7 +67,8 @@ impl Pump {
     pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
         loop {
-            self.lock().turn(Instant::now());
+            lock(&self.engine).turn(Instant::now(), &mut self.readers);
+            self.wake_readers();
             self.answer_calls();
             if self.is_leaving() {
                 return None;
@@ -83,7 +89,9 @@ impl Pump {
         let mut wire = Wire { engine: Arc::clone(&self.engine), link: Link::new(connection) };
         let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         loop {
-            match poll_fn(|context| Poll::Ready(wire.turn(context))).await {
+            let next = poll_fn(|context| Poll::Ready(wire.turn(context, &mut self.readers))).await;
+            self.wake_readers();
+            match next {
                 AfterTurn::Close(reason) => return (reason, wire.link.take_error()),
                 AfterTurn::Yield => yield_now().await,
                 AfterTurn::Continue => self.answer_calls(),
@@ -104,6 +112,12 @@ impl Pump {
 
     fn open_batch(&self) -> u32 {
         self.lock().open_batch()
+    }
+
+    /// Wakes the readers after the lock is released, because their ACKs may need it.
+    fn wake_readers(&mut self) {
+        self.readers.clear();
+        self.readers.shrink_to(KEPT_READERS);
     }
 
     /// Wakes the callers after the lock is released, because their next call may need it.
@@ -161,12 +175,12 @@ impl Drop for Pump {
 
 impl Wire<'_> {
     /// Takes instructions and events, then reads and writes.
-    fn turn(&mut self, context: &mut Context<'_>) -> AfterTurn {
+    fn turn(&mut self, context: &mut Context<'_>, readers: &mut Vec<ReadyReader>) -> AfterTurn {
         let is_disconnecting =
             |state: &ClientState| state.live.as_ref().is_some_and(|it| it.is_disconnect_queued);
         let (mut engine, now) = (lock(&self.engine), Instant::now());
         let was_disconnecting = is_disconnecting(&engine.state);
-        engine.turn(now);
+        engine.turn(now, readers);
         let state = &mut engine.state;
         // After its last event a client has nothing to write, and need not wait for the broker to close.
         if let Some(reason) = &state.close_reason {

@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::call::{Key, SubscribeOptions};
 use super::frames::ProtoClient;
-use super::message_queue::{MessageQueue, Put, Reading, ReceivedMessage};
+use super::message_queue::{MessageQueue, Put, Reading, ReadyReader, ReceivedMessage};
 use super::unacked::{Phase, Scope, Ticket};
 use super::unsubscribes::{Unsubscribe, Unsubscribes, Untaken};
 use crate::error::{CallError, EndReason};
@@ -30,6 +30,8 @@ pub(super) struct Subscriptions {
     maybe_full: BTreeSet<Key>,
     maybe_near_limit: BTreeSet<Key>,
     pub(super) unsubscribes: Unsubscribes,
+    /// The readers to wake after the connection task's turn.
+    pub(super) ready_readers: Vec<ReadyReader>,
     early_replies: VecDeque<ReceivedMessage>,
     early_len: usize,
     last_id: u64,
@@ -289,7 +291,7 @@ impl Subscriptions {
     /// Stores a message. `is_idle` means that no call is waiting for the broker.
     pub(super) fn deliver(&mut self, key: Key, delivery: ReceivedMessage, is_idle: bool) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
-        match entry.messages.put(delivery, is_idle) {
+        match entry.messages.put(delivery, is_idle, &mut self.ready_readers) {
             Put::WithinCapacity => {}
             Put::AtCapacity => {
                 self.maybe_full.insert(key);

@@ -22,4 +22,5 @@ mod subscriptions;
 mod transactions;
 mod transports;
 mod undeliverable;
+mod waking;
 mod websocket;

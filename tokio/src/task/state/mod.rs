@@ -29,7 +29,7 @@ use crate::error::{CallError, Error};
 use crate::profile::{ErrorClass, Peer, SLOW_RECEIPT_HINT};
 use crate::status::SubscriptionStatus;
 use crate::task::call::{Call, Operation};
-use crate::task::message_queue::Reading;
+use crate::task::message_queue::{Reading, ReadyReader};
 use crate::task::signals::Signals;
 
 /// A warning is logged if the client's first receipt takes longer than this.
@@ -176,6 +176,13 @@ impl ClientState {
 
     pub(super) fn is_leaving(&self) -> bool {
         self.leaving.is_some()
+    }
+
+    /// Moves the readers that have received a message to `readers`, which must be empty.
+    pub(super) fn take_ready_readers(&mut self, readers: &mut Vec<ReadyReader>) {
+        debug_assert!(readers.is_empty(), "the readers of the previous turn were not woken");
+        // Swapping lets both vectors keep their capacity.
+        core::mem::swap(readers, &mut self.subscriptions.ready_readers);
     }
 
     /// Records the result of a write. Returns whether the state of the transport has changed.
