@@ -404,10 +404,11 @@ impl Buf for Outbox {
             return self.advance_within(count);
         }
         self.written = self.written.wrapping_add(self.len as u64);
+        self.len = 0;
+        self.is_within_frame = false;
         if self.has_grown {
-            return self.discard();
+            return self.shrink();
         }
-        (self.len, self.is_within_frame) = (0, false);
         self.frames.clear();
         // The buffer is used again from its start.
         self.tail.clear();

@@ -161,6 +161,26 @@ pub(crate) fn eof_and_errors_end_the_session_at_any_point<K: Kind>() {
     }
 }
 
+/// The outbox frees its buffers after 128 KiB or 1,024 frames, which must not count as a loss.
+pub(crate) fn flush_succeeds_after_a_burst<K: Kind>() {
+    for (count, header_len) in [(100, 1000), (200, 1000), (1000, 1), (1100, 1)] {
+        let padding = "x".repeat(header_len);
+        run_with::<K, _>(
+            [(Fault::None, Limits { max_outbox_len: 1 << 20, ..LIMITS }), (Fault::None, LIMITS)],
+            |driver| {
+                assert!(matches!(driver.event(), Some(Event::Connected(_))));
+                let request = SendRequest::new("/q").header("padding", &padding).body("hello");
+                for _ in 0..count {
+                    driver.session().send(&request).unwrap();
+                }
+                driver.flush().unwrap();
+                assert_eq!(disconnect::<K>(driver), CloseReason::Disconnected);
+            },
+            |driver| assert_eq!(serve::<K>(driver), (CloseReason::Disconnected, None)),
+        );
+    }
+}
+
 pub(crate) fn error_frame_is_read_after_a_failed_write<K: Kind>() {
     let has_failed = Barrier::new(2);
     run_with::<K, _>(

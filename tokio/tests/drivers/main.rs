@@ -17,6 +17,7 @@ macro_rules! test_drivers {
             test_drivers!(@cases $kind:
                 awkward_streams_carry_a_session,
                 both_ends_flood,
+                flush_succeeds_after_a_burst,
                 slow_handler_does_not_delay_output,
                 backlog_does_not_starve_work,
                 paused_events_survive_the_end_of_the_connection,
