@@ -29,7 +29,7 @@ use crate::task::{Claim, Shared};
 #[must_use = "a request is sent when it is awaited"]
 pub struct Request<'a> {
     shared: &'a Arc<Shared>,
-    message: Box<OutgoingMessage>,
+    message: OutgoingMessage,
     timeout: Duration,
 }
 
@@ -77,7 +77,7 @@ impl<'a> Request<'a> {
         let Self { shared, message, timeout } = self;
         let claim = Claim::new(shared);
         let expires = Instant::now().checked_add(timeout);
-        let operation = Operation::Send { message, expires, queued: None };
+        let operation = Operation::send(message, expires);
         // If sending fails, that error comes in place of the reply.
         let (call, _) = shared.prepare(claim.key, operation);
         let (reply, replied) = oneshot::channel();

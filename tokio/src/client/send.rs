@@ -35,7 +35,7 @@ pub struct Send<'a> {
     /// Tracks the lost frames that `flush` must report. `None` for a reply to a message, because
     /// subscribing has already enabled that tracking.
     losses: Option<&'a LossCursor>,
-    message: Box<OutgoingMessage>,
+    message: OutgoingMessage,
     lifetime: Option<Duration>,
     /// The reason the message must not be sent, if that is known already.
     refusal: Option<EncodeError>,
@@ -157,7 +157,7 @@ impl<'a> Send<'a> {
             losses.arm(&self.shared.signals);
         }
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
-        Operation::Send { message: self.message, expires, queued: None }
+        Operation::send(self.message, expires)
     }
 }
 

@@ -176,7 +176,7 @@ impl fmt::Debug for Transaction {
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
-    message: Box<OutgoingMessage>,
+    message: OutgoingMessage,
 }
 
 impl TransactionSend<'_> {

@@ -49,10 +49,8 @@ pub(crate) struct Call {
 
 pub(crate) enum Operation {
     Send {
-        message: Box<OutgoingMessage>,
-        expires: Option<Instant>,
-        /// A channel that closes when the message is queued or has failed.
-        queued: Option<oneshot::Sender<()>>,
+        message: OutgoingMessage,
+        extras: Option<Box<SendExtras>>,
     },
     Subscribe(Arc<SubscribeOptions>),
     Unsubscribe {
@@ -64,7 +62,7 @@ pub(crate) enum Operation {
         transaction: Key,
     },
     SendInTransaction {
-        message: Box<OutgoingMessage>,
+        message: OutgoingMessage,
         transaction: Key,
     },
     SettleInTransaction {
@@ -107,6 +105,15 @@ pub(crate) struct OutgoingMessage {
     pub(crate) has_receipt: bool,
 }
 
+/// What only some sends have. It is boxed, because a send sets the size of every instruction, and
+/// an idle client keeps memory for over a hundred of those.
+#[derive(Default)]
+pub(crate) struct SendExtras {
+    pub(crate) expires: Option<Instant>,
+    /// A channel that closes when the message is queued or has failed.
+    pub(crate) queued: Option<oneshot::Sender<()>>,
+}
+
 /// What each SUBSCRIBE of a subscription is built from.
 #[derive(Default)]
 pub(crate) struct SubscribeOptions {
@@ -138,11 +145,19 @@ impl Call {
     }
 
     pub(crate) fn expires(&self) -> Option<Instant> {
-        if let Operation::Send { expires, .. } = self.operation { expires } else { None }
+        match &self.operation {
+            Operation::Send { extras: Some(extras), .. } => extras.expires,
+            _ => None,
+        }
     }
 }
 
 impl Operation {
+    pub(crate) fn send(message: OutgoingMessage, expires: Option<Instant>) -> Self {
+        let extras = expires.is_some().then(|| Box::new(SendExtras { expires, queued: None }));
+        Self::Send { message, extras }
+    }
+
     /// Returns whether the operation is valid only in the current session.
     pub(crate) fn ends_with_session(&self) -> bool {
         match self {
@@ -176,17 +191,14 @@ impl Operation {
 }
 
 impl OutgoingMessage {
-    /// The message is boxed, because its call is moved many times and sets the size of an
-    /// instruction.
-    #[expect(clippy::unnecessary_box_returns, reason = "every caller stores the box")]
-    pub(crate) fn new(destination: String, has_receipt: bool) -> Box<Self> {
-        Box::new(Self {
+    pub(crate) fn new(destination: String, has_receipt: bool) -> Self {
+        Self {
             destination,
             headers: Vec::new(),
             body: Bytes::new(),
             content_length: ContentLength::Automatic,
             has_receipt,
-        })
+        }
     }
 }
 

@@ -1,11 +1,14 @@
 //! Building blocks for the requests of the sans-IO client.
 
-use bytes::Buf;
+use bytes::{Buf, Bytes, BytesMut};
 use stomp_proto::client::{ReceiptId, SendRequest};
 use tokio::time::Instant;
 
 use super::call::{OutgoingMessage, OwnedHeaders};
 use crate::profile::Peer;
+
+/// A body of up to this many bytes is cheaper to copy than to share.
+const MAX_COPIED_LEN: usize = 512;
 
 /// The sans-IO client.
 pub(super) type ProtoClient = stomp_proto::Client<Instant>;
@@ -19,6 +22,23 @@ pub(super) enum Queued {
     Pending(ReceiptId),
 }
 
+/// Provides the body of a request, while the message keeps its own for a later attempt.
+///
+/// The first clone of a `Bytes` that was made from a `Vec` or a `String` allocates a reference
+/// count. So a small body is copied to this buffer instead, which the next request reuses.
+#[derive(Default)]
+pub(super) struct BodyBuffer(BytesMut);
+
+impl BodyBuffer {
+    fn duplicate(&mut self, body: &Bytes) -> Bytes {
+        if body.len() > MAX_COPIED_LEN || !body.is_unique() {
+            return body.clone();
+        }
+        self.0.extend_from_slice(body);
+        self.0.split().freeze()
+    }
+}
+
 impl From<Option<ReceiptId>> for Queued {
     fn from(receipt: Option<ReceiptId>) -> Self {
         receipt.map_or(Self::Frame, Self::Pending)
@@ -30,8 +50,12 @@ pub(super) fn queued_len(protocol: &mut ProtoClient) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().remaining() as u64
 }
 
-pub(super) fn send_request<'a>(message: &'a OutgoingMessage, peer: &Peer) -> SendRequest<'a> {
-    let mut request = SendRequest::new(&message.destination).body(message.body.clone());
+pub(super) fn send_request<'a>(
+    message: &'a OutgoingMessage,
+    peer: &Peer,
+    buffer: &mut BodyBuffer,
+) -> SendRequest<'a> {
+    let mut request = SendRequest::new(&message.destination).body(buffer.duplicate(&message.body));
     let added_type = peer.content_type(&message.destination, &message.headers, &message.body);
     if let Some(content_type) = added_type {
         request = request.header("content-type", content_type);

@@ -5,7 +5,7 @@ use stomp_proto::{AckMode, Command, Frame};
 use tracing::warn;
 
 use super::call::{Call, Key, Operation, OwnedHeaders, SubscribeOptions};
-use super::frames::{ProtoClient, Queued, send_request, with_headers};
+use super::frames::{BodyBuffer, ProtoClient, Queued, send_request, with_headers};
 use super::subscriptions::{Route, Subscriptions, TEMP_QUEUE};
 use super::transactions::Transactions;
 use super::unacked::Scope;
@@ -19,6 +19,7 @@ pub(super) struct Requests<'a> {
     pub(super) subscriptions: &'a mut Subscriptions,
     pub(super) transactions: &'a mut Transactions,
     pub(super) prefetch: &'a mut InheritedPrefetch,
+    pub(super) body_buffer: &'a mut BodyBuffer,
     pub(super) has_warned_of_kept_messages: &'a mut bool,
     pub(super) peer: &'a Peer,
     pub(super) uses_receipts: bool,
@@ -44,11 +45,12 @@ impl Requests<'_> {
         match &call.operation {
             Operation::Send { message, .. } if message.has_receipt => {
                 let receipt = protocol.next_receipt();
-                protocol.send(&send_request(message, self.peer).receipt(receipt))?;
+                protocol
+                    .send(&send_request(message, self.peer, self.body_buffer).receipt(receipt))?;
                 Ok(Queued::Pending(receipt))
             }
             Operation::Send { message, .. } => {
-                protocol.send(&send_request(message, self.peer))?;
+                protocol.send(&send_request(message, self.peer, self.body_buffer))?;
                 Ok(Queued::Frame)
             }
             Operation::Subscribe(options) => self.subscribe(call.key, options),
@@ -69,7 +71,7 @@ impl Requests<'_> {
                 transactions.begin(protocol, *transaction)
             }
             Operation::SendInTransaction { message, transaction } => {
-                transactions.send(protocol, *transaction, message, self.peer)
+                transactions.send(protocol, *transaction, message, self.peer, self.body_buffer)
             }
             Operation::SettleInTransaction { settlement, transaction, is_held } => {
                 let is_kept = self.peer.broker().keeps_transacted_messages

@@ -78,8 +78,8 @@ impl Shared {
         });
         let Some(mut call) = waiting else { return answer };
         let (sender, is_queued) = oneshot::channel();
-        if let Operation::Send { queued, .. } = &mut call.operation {
-            *queued = Some(sender);
+        if let Operation::Send { extras, .. } = &mut call.operation {
+            extras.get_or_insert_default().queued = Some(sender);
         }
         let guard = self.submit(call);
         let _: Result<(), _> = is_queued.await;

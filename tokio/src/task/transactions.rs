@@ -15,7 +15,7 @@ use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId}
 use stomp_proto::{Refused, RequestError};
 
 use super::call::{Key, OutgoingMessage, Settlement};
-use super::frames::{ProtoClient, Queued, send_request, with_headers};
+use super::frames::{BodyBuffer, ProtoClient, Queued, send_request, with_headers};
 use super::unacked::{Ticket, TicketStatus, Verdict};
 use super::unsubscribes::{OpenGuard, OpenTransactions};
 use crate::error::CallError;
@@ -72,12 +72,13 @@ impl Transactions {
         key: Key,
         message: &OutgoingMessage,
         peer: &Peer,
+        buffer: &mut BodyBuffer,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         if transaction.is_aborted {
             return Ok(Queued::Nothing);
         }
-        let request = send_request(message, peer).transaction(transaction.handle()?);
+        let request = send_request(message, peer, buffer).transaction(transaction.handle()?);
         if !message.has_receipt {
             protocol.send(&request)?;
             return Ok(Queued::Frame);

@@ -7,6 +7,7 @@ use std::net::TcpListener;
 
 use allocation_counter::measure;
 use futures_util::future::try_join_all;
+use futures_util::{StreamExt, stream};
 use stomp_tokio::{AckMode, Client, Config};
 use tokio::runtime::{Builder, Runtime};
 
@@ -71,6 +72,34 @@ fn a_single_confirmed_send_takes_few_allocations() {
     send_many();
     let allocations = measure(send_many).count_total / 100;
     assert!(allocations <= 11, "{allocations}");
+}
+
+/// Returns the allocations for each message of a long burst, rounded down. One of them is the body.
+fn allocations_in_a_burst(has_receipt: bool, body_len: usize) -> u64 {
+    const COUNT: u64 = 5000;
+    let (runtime, config) = start();
+    let client = runtime.block_on(config.connect()).unwrap();
+    let send = async |_| {
+        client.send("/queue/a").body(vec![b'x'; body_len]).receipt(has_receipt).await.unwrap();
+    };
+    let burst = async {
+        if has_receipt {
+            // This allocates once for each future.
+            stream::iter(0..COUNT).for_each_concurrent(usize::from(BURST), send).await;
+        } else {
+            stream::iter(0..COUNT).for_each(send).await;
+        }
+    };
+    measure(|| runtime.block_on(burst)).count_total / COUNT
+}
+
+#[test]
+fn a_send_in_a_burst_takes_few_allocations() {
+    // A body of more than 512 bytes needs a reference count.
+    for (body_len, confirmed, without_receipt) in [(1, 5, 3), (512, 5, 3), (513, 6, 4)] {
+        assert_eq!(allocations_in_a_burst(true, body_len), confirmed, "{body_len} bytes");
+        assert_eq!(allocations_in_a_burst(false, body_len), without_receipt, "{body_len} bytes");
+    }
 }
 
 #[test]

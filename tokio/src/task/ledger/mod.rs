@@ -199,6 +199,15 @@ impl Ledger {
         self.marks.flushed = end;
     }
 
+    /// Frees the buffers if no call is unfinished.
+    pub(super) fn shrink(&mut self) {
+        if self.entries.len() == 0 {
+            self.entries = SortedQueue::default();
+            self.pending = SortedQueue::default();
+            self.deadlines = SortedQueue::default();
+        }
+    }
+
     /// Removes the pending call that a receipt confirms, unless `is_complete` reports that it needs
     /// further receipts.
     pub(super) fn confirm(
@@ -347,8 +356,8 @@ impl Entry {
 
     fn set_pending(&mut self, frame: PendingFrame) {
         self.frame = Some(frame);
-        if let Operation::Send { queued, .. } = &mut self.call.operation {
-            *queued = None;
+        if let Operation::Send { extras: Some(extras), .. } = &mut self.call.operation {
+            extras.queued = None;
         }
     }
 

@@ -194,6 +194,7 @@ impl ClientState {
             subscriptions: &mut self.subscriptions,
             transactions: &mut live.transactions,
             prefetch: &mut live.prefetch,
+            body_buffer: &mut self.body_buffer,
             has_warned_of_kept_messages: &mut self.has_warned_of_kept_messages,
             peer: &self.peer,
             uses_receipts: self.uses_receipts,
@@ -286,8 +287,8 @@ impl ClientState {
         let Call { key, operation, reply, .. } = call;
         let mut started = None;
         match operation {
-            Operation::Send { queued, .. } => {
-                started = queued;
+            Operation::Send { extras, .. } => {
+                started = extras.and_then(|extras| extras.queued);
                 if let Err(error) = &result {
                     self.replies.answer(key, Err(error.clone().into()));
                 }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use self::calls::CallAnswer;
-use super::frames::ProtoClient;
+use super::frames::{BodyBuffer, ProtoClient};
 use super::ledger::Ledger;
 use super::replies::{REPLY_QUEUE, Replies};
 use super::reporter::Reporter;
@@ -57,6 +57,7 @@ pub(super) struct ClientState {
     subscriptions: Subscriptions,
     replies: Replies,
     resubscribes: Resubscribes,
+    body_buffer: BodyBuffer,
     /// The subscriptions of the last session. The sans-IO client would resubscribe them with their
     /// old headers.
     old_handles: Vec<SubscriptionHandle>,
@@ -144,6 +145,7 @@ impl ClientState {
             subscriptions: Subscriptions::default(),
             replies: Replies::new(config.reply_queue.clone()),
             resubscribes: Resubscribes::new(config.backoff.clone(), config.resubscribe_timeout),
+            body_buffer: BodyBuffer::default(),
             old_handles: Vec::new(),
             uses_receipts: config.uses_receipts(),
             first_receipt: FirstReceipt::NotRequested,
@@ -211,6 +213,7 @@ impl ClientState {
         if self.shrink_at.take_if(|time| *time <= now).is_some() {
             // The sans-IO client frees its own buffers when it is polled and finds nothing new.
             self.subscriptions.shrink();
+            self.ledger.shrink();
         }
         // Queue frames first: an ACK that fits into the outbox does not wait for the broker, so it
         // must not prevent reading from pausing.
