@@ -16,6 +16,7 @@ mod relay;
 mod requests;
 mod resending;
 mod resubscribing;
+mod scheduling;
 mod sending;
 mod splitting;
 mod subscriptions;

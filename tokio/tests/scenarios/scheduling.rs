@@ -1,0 +1,94 @@
+//! The connection task and the application do not starve or block each other.
+
+use core::future::{IntoFuture, ready};
+use core::pin::Pin;
+use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use core::task::{Context, Poll};
+use std::io;
+use std::sync::{Arc, mpsc};
+
+use futures_util::FutureExt;
+use stomp_tokio::testing::Broker;
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::runtime::Builder;
+
+use crate::peer::{config, secs, settle};
+
+/// Returns CONNECTED, and then heart-beats for [`Flood::READS`] reads. Unlike tokio's own streams,
+/// it never makes a task yield.
+struct Flood(Arc<AtomicUsize>);
+
+impl Flood {
+    const READS: usize = 500;
+}
+
+impl AsyncRead for Flood {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.0.fetch_add(1, Relaxed) {
+            0 => buffer.put_slice(b"CONNECTED\nversion:1.2\n\n\0"),
+            1..Self::READS => buffer.put_slice(&[b'\n'; 4096]),
+            _ => return Poll::Pending,
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn task_yields_although_its_transport_is_always_ready() {
+    let reads = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&reads);
+    let open = move |_| ready(Ok(tokio::io::join(Flood(Arc::clone(&counter)), tokio::io::sink())));
+    let _client = config().connect_with(open).await.unwrap();
+    let mut previous = 0;
+    while previous < Flood::READS {
+        let current = reads.load(Relaxed);
+        assert!(current - previous < 100, "no yield between reads {previous} and {current}");
+        previous = current;
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_with_a_backlog_lets_other_tasks_run() {
+    let broker = Broker::strict();
+    for _ in 0..1000 {
+        broker.put("/queue/jobs", "job");
+    }
+    let client = broker.config().connect().await.unwrap();
+    let mut jobs = client.subscribe("/queue/jobs").capacity(2000).await.unwrap();
+    settle().await;
+    for _ in 0..5 {
+        let other_task = tokio::spawn(async {});
+        for _ in 0..200 {
+            jobs.next().await.unwrap();
+        }
+        assert!(other_task.is_finished());
+    }
+}
+
+#[test]
+fn callback_on_the_connection_task_can_call_the_client() {
+    let scenario = async {
+        let broker = Broker::strict();
+        let client = broker.config().connect().await.unwrap();
+        let sender = client.clone();
+        let request = client.subscribe("/queue/jobs").headers_from(move || {
+            sender.send("/queue/log").no_receipt().into_future().now_or_never();
+            Vec::new()
+        });
+        let _jobs = request.await.unwrap();
+        settle().await;
+        broker.waiting("/queue/log")
+    };
+    // A deadlock blocks the runtime's thread, so the timeout needs another one.
+    let (done, result) = mpsc::channel();
+    std::thread::spawn(move || {
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        done.send(runtime.unwrap().block_on(scenario))
+    });
+    assert_eq!(result.recv_timeout(secs(20)), Ok(1));
+}
