@@ -10,6 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 
 pub(crate) const BODY: [u8; 100] = [b'x'; 100];
 pub(crate) const QUEUE: &str = "/queue/a";
+/// The login and the passcode.
+pub(crate) const LOGIN: &str = "guest";
 /// The maximum number of unconfirmed or unacknowledged messages.
 pub(crate) const WINDOW: usize = 1000;
 
@@ -38,11 +40,11 @@ pub(crate) enum Style {
     Unbatched,
     /// async-stomp runs in a task of its own, which gives each caller a result.
     Results,
-    /// stomp-tokio runs async-stomp's usual loop, on a `Driver`.
-    Driver,
 }
 
-pub(crate) const JOBS: [(&str, Loop, Style); 10] = [
+pub(crate) type Job = (&'static str, Loop, Style);
+
+pub(crate) const JOBS: [Job; 9] = [
     ("next", Loop::Next, Style::Usual),
     ("ack", Loop::Ack, Style::Usual),
     ("ack-unbatched", Loop::Ack, Style::Unbatched),
@@ -50,13 +52,16 @@ pub(crate) const JOBS: [(&str, Loop, Style); 10] = [
     ("no-receipt-unbatched", Loop::NoReceipt, Style::Unbatched),
     ("confirmed", Loop::Confirmed, Style::Usual),
     ("confirmed-results", Loop::Confirmed, Style::Results),
-    ("confirmed-driver", Loop::Confirmed, Style::Driver),
     ("start", Loop::Start, Style::Usual),
     ("one-by-one", Loop::OneByOne, Style::Usual),
 ];
 
+/// On a real broker, the first job fills the queue that the second one empties.
+pub(crate) const BROKER_JOBS: [Job; 2] =
+    [("confirmed", Loop::Confirmed, Style::Usual), ("next", Loop::Next, Style::Usual)];
+
 impl Loop {
-    fn window(self) -> usize {
+    pub(crate) fn window(self) -> usize {
         if self == Self::OneByOne { 1 } else { WINDOW }
     }
 }
@@ -64,19 +69,31 @@ impl Loop {
 #[derive(Clone, Copy)]
 pub(crate) enum Client {
     Ours,
+    OurDriver,
     AsyncStomp,
     Iridium,
 }
 
 /// Keeps a connection open until the broker has received what the client queued.
-type Connection = Box<dyn Any>;
+pub(crate) type Connection = Box<dyn Any>;
 
 impl Client {
-    pub(crate) const ALL: [(&str, Self); 3] = [
-        ("stomp-tokio", Self::Ours),
+    pub(crate) const ALL: [(&str, Self); 4] = [
+        ("stomp-tokio-driver", Self::OurDriver),
         ("async-stomp", Self::AsyncStomp),
+        ("stomp-tokio-client", Self::Ours),
         ("iridium-stomp", Self::Iridium),
     ];
+
+    /// Returns whether this client takes part in a job. The variants of a loop exist only to
+    /// compare stomp-tokio's `Client` with async-stomp.
+    pub(crate) fn runs(self, kind: Loop, style: Style) -> bool {
+        match self {
+            Self::Ours | Self::AsyncStomp => true,
+            Self::OurDriver => style == Style::Usual && kind != Loop::Start,
+            Self::Iridium => style == Style::Usual,
+        }
+    }
 
     pub(crate) async fn run(
         self,
@@ -86,7 +103,7 @@ impl Client {
         count: usize,
     ) -> Connection {
         match (self, style) {
-            (Self::Ours, Style::Driver) => our_driver(address, count).await,
+            (Self::OurDriver, _) => crate::driver::run(address, kind, count).await,
             (Self::Ours, _) => ours(address, kind, count).await,
             (Self::AsyncStomp, Style::Results) => async_stomp_with_results(address, count).await,
             (Self::AsyncStomp, _) => async_stomp(address, kind, style, count).await,
@@ -96,7 +113,8 @@ impl Client {
 }
 
 async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
-    let client = stomp_tokio::Client::connect(&format!("stomp://{address}")).await.unwrap();
+    let url = format!("stomp://{LOGIN}:{LOGIN}@{address}/%2F");
+    let client = stomp_tokio::Client::connect(&url).await.unwrap();
     let send = || client.send(QUEUE).body(BODY.to_vec());
     match kind {
         Loop::Next | Loop::Ack => {
@@ -140,33 +158,11 @@ async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
     Box::new(client)
 }
 
-async fn our_driver(address: &str, count: usize) -> Connection {
-    use stomp_tokio::proto::client::{Client, ClientConfig, Event, SendRequest};
-
-    let socket = tokio::net::TcpStream::connect(address).await.unwrap();
-    let client = Client::new(ClientConfig::new("/"), tokio::time::Instant::now()).unwrap();
-    let mut driver = stomp_tokio::Driver::tcp(client, socket).unwrap();
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
-    let (mut sent, mut confirmed) = (0, 0);
-    while confirmed < count {
-        while sent < count.min(confirmed + WINDOW) {
-            let client = driver.session();
-            let receipt = client.next_receipt();
-            client.send(&SendRequest::new(QUEUE).body(BODY.to_vec()).receipt(receipt)).unwrap();
-            sent += 1;
-        }
-        assert!(matches!(driver.next_event().await, Some(Event::Receipt(_))));
-        confirmed += 1;
-    }
-    Box::new(driver)
-}
-
 async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     use iridium_stomp::{AckMode, Frame};
     const TIMEOUT: Duration = Duration::from_secs(60);
 
-    let client =
-        iridium_stomp::Connection::connect(address, "guest", "guest", "0,0").await.unwrap();
+    let client = iridium_stomp::Connection::connect(address, LOGIN, LOGIN, "0,0").await.unwrap();
     let frame = || Frame::new("SEND").header("destination", QUEUE).set_body(BODY);
     match kind {
         Loop::Next | Loop::Ack => {
@@ -225,11 +221,12 @@ async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> C
                     }
                 };
                 let message = next.unwrap().unwrap().content;
-                let FromServer::Message { ack: Some(id), body: Some(body), .. } = message else {
+                let FromServer::Message { ack: id, body: Some(body), .. } = message else {
                     panic!("expected a MESSAGE");
                 };
                 assert_eq!(body.len(), BODY.len());
                 if kind == Loop::Ack {
+                    let id = id.unwrap();
                     client.feed(ToServer::Ack { id, transaction: None }.into()).await.unwrap();
                 }
                 if style == Style::Unbatched {
@@ -309,7 +306,7 @@ async fn async_stomp_with_results(address: &str, count: usize) -> Connection {
 
 async fn connect_async_stomp(address: &str) -> async_stomp::client::ClientTransport {
     let connector = async_stomp::client::Connector::builder().server(address).virtualhost("/");
-    connector.connect().await.unwrap()
+    connector.login(LOGIN.to_owned()).passcode(LOGIN.to_owned()).connect().await.unwrap()
 }
 
 fn send_frame(receipt: Option<usize>) -> Message<ToServer> {

@@ -1,20 +1,24 @@
 //! Measures the everyday loops of three async clients against a minimal broker on loopback.
 
 mod broker;
+mod driver;
 mod loops;
 
 use std::time::{Duration, Instant};
 
 use cpu_time::ProcessTime;
 use lexopt::prelude::*;
-use loops::{Client, JOBS, Loop, Style};
+use loops::{BROKER_JOBS, Client, JOBS, Job, Loop, Style};
 use tokio::runtime::{Builder, Runtime};
 
 const USAGE: &str = "\
 Usage: stomp-tokio-peers [--cpu] [--rounds N] [--count N] [FILTER...]
+       stomp-tokio-peers --broker HOST:PORT [--cpu] [--rounds N] [--count N] [FILTER...]
 
 Prints messages per second as a Markdown table: the median of the rounds.
 
+  --broker    fill a real broker's /queue/a with the confirmed loop, and empty it with the
+              next loop; the login is guest, and the queue must be empty and unused
   --cpu       divide by the client's CPU time instead of the elapsed time
   --rounds N  rounds per job (default: 5)
   --count N   messages per round (default: 100000, or 10000 for one-by-one)
@@ -23,13 +27,16 @@ Prints messages per second as a Markdown table: the median of the rounds.
 A job is named RUNTIME/LOOP/CLIENT:
   RUNTIME     current-thread, multi-thread
   LOOP        next, ack, ack-unbatched, no-receipt, no-receipt-unbatched, confirmed,
-              confirmed-results, confirmed-driver, start, one-by-one
-  CLIENT      stomp-tokio, async-stomp, iridium-stomp";
+              confirmed-results, start, one-by-one
+  CLIENT      stomp-tokio-driver, async-stomp, stomp-tokio-client, iridium-stomp";
 
 /// A round that takes longer has stalled or lost messages.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// Lets a real broker notice that the previous subscriber has left, which would lose messages.
+const BROKER_PAUSE: Duration = Duration::from_millis(200);
 
 struct Options {
+    broker: Option<String>,
     cpu: bool,
     rounds: usize,
     count: Option<usize>,
@@ -37,11 +44,13 @@ struct Options {
 }
 
 fn options() -> Result<Options, lexopt::Error> {
-    let mut options = Options { cpu: false, rounds: 5, count: None, filters: Vec::new() };
+    let mut options =
+        Options { broker: None, cpu: false, rounds: 5, count: None, filters: Vec::new() };
     let mut parser = lexopt::Parser::from_env();
     let positive = |text: &str| text.parse().map(std::num::NonZeroUsize::get);
     while let Some(argument) = parser.next()? {
         match argument {
+            Long("broker") => options.broker = Some(parser.value()?.string()?),
             Long("cpu") => options.cpu = true,
             Long("rounds") => options.rounds = parser.value()?.parse_with(positive)?,
             Long("count") => options.count = Some(parser.value()?.parse_with(positive)?),
@@ -56,36 +65,69 @@ fn options() -> Result<Options, lexopt::Error> {
     Ok(options)
 }
 
+impl Options {
+    fn selects(&self, job: &str) -> bool {
+        self.filters.is_empty() || self.filters.iter().any(|filter| job.contains(filter))
+    }
+}
+
+/// The rate of each round, for each of [`Client::ALL`].
+type Rates = [Vec<f64>; 4];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let options = options()?;
-    println!("| runtime | loop | stomp-tokio | async-stomp | iridium-stomp | ours ÷ async-stomp |");
-    println!("|---|---|--:|--:|--:|--:|");
+    println!(
+        "| runtime | loop | `Driver` | async-stomp | `Client` | iridium-stomp \
+         | `Driver` ÷ async-stomp | `Client` ÷ iridium-stomp | `Client` ÷ async-stomp |"
+    );
+    println!("|---|---|--:|--:|--:|--:|--:|--:|--:|");
+    // The jobs of a group run one after the other in each round.
+    let groups = match options.broker {
+        Some(_) => vec![BROKER_JOBS.to_vec()],
+        None => JOBS.map(|job| vec![job]).to_vec(),
+    };
     let mut rows = 0;
     for (runtime, mut builder) in [
         ("current-thread", Builder::new_current_thread()),
         ("multi-thread", Builder::new_multi_thread()),
     ] {
-        for (name, kind, style) in JOBS {
-            let mut rates = Client::ALL.map(|_| Vec::new());
-            // The clients take turns, so that a slow phase of the machine affects all of them.
-            for _ in 0..options.rounds {
-                for ((client_name, client), rates) in Client::ALL.into_iter().zip(&mut rates) {
-                    let job = format!("{runtime}/{name}/{client_name}");
-                    let filters = &options.filters;
-                    if filters.is_empty() || filters.iter().any(|filter| job.contains(filter)) {
-                        let runtime = builder.enable_all().build()?;
-                        let rate = measure(runtime, client, kind, style, &options);
-                        rates.push(rate.ok_or(format!("{job} did not finish"))?);
-                    }
+        for jobs in &groups {
+            let rates = run_group(runtime, builder.enable_all(), jobs, &options)?;
+            for ((name, ..), rates) in jobs.iter().zip(rates) {
+                if rates.iter().any(|rates| !rates.is_empty()) {
+                    print_row(runtime, name, rates.map(median));
+                    rows += 1;
                 }
-            }
-            if rates.iter().any(|rates| !rates.is_empty()) {
-                print_row(runtime, name, rates.map(median));
-                rows += 1;
             }
         }
     }
     if rows == 0 { Err("no job matches the filters; see --help".into()) } else { Ok(()) }
+}
+
+/// Returns the rates of each job. A filter that selects one of them selects all.
+fn run_group(
+    runtime: &str,
+    builder: &mut Builder,
+    jobs: &[Job],
+    options: &Options,
+) -> Result<Vec<Rates>, Box<dyn std::error::Error>> {
+    let mut rates = vec![Rates::default(); jobs.len()];
+    // The clients take turns, so that a slow phase of the machine affects all of them.
+    for _ in 0..options.rounds {
+        for (column, (client_name, client)) in Client::ALL.into_iter().enumerate() {
+            let full_name = |name| format!("{runtime}/{name}/{client_name}");
+            if !jobs.iter().any(|&(name, ..)| options.selects(&full_name(name))) {
+                continue;
+            }
+            for (&(name, kind, style), rates) in jobs.iter().zip(&mut rates) {
+                if client.runs(kind, style) {
+                    let rate = measure(builder.build()?, client, kind, style, options);
+                    rates[column].push(rate.ok_or(format!("{} did not finish", full_name(name)))?);
+                }
+            }
+        }
+    }
+    Ok(rates)
 }
 
 /// Runs one round on a new connection, and returns messages per second.
@@ -99,11 +141,23 @@ fn measure(
     options: &Options,
 ) -> Option<f64> {
     let count = options.count.unwrap_or(if kind == Loop::OneByOne { 10_000 } else { 100_000 });
-    let (address, broker_done) = broker::start(kind, count);
+    let (address, broker_done) = match &options.broker {
+        Some(address) => {
+            std::thread::sleep(BROKER_PAUSE);
+            (address.clone(), None)
+        }
+        None => {
+            let (address, done) = broker::start(kind, count);
+            (address, Some(done))
+        }
+    };
     let round = async {
         let (start, cpu_start) = (Instant::now(), ProcessTime::now());
         let _connection = client.run(&address, kind, style, count).await;
-        let broker_cpu = broker_done.await.ok()?;
+        let broker_cpu = match broker_done {
+            Some(done) => done.await.ok()?,
+            None => Duration::ZERO,
+        };
         let time = if options.cpu { cpu_start.elapsed() - broker_cpu } else { start.elapsed() };
         Some(count as f64 / time.as_secs_f64())
     };
@@ -116,11 +170,11 @@ fn median(mut rates: Vec<f64>) -> Option<f64> {
     rates.get(rates.len() / 2).copied()
 }
 
-fn print_row(runtime: &str, name: &str, rates: [Option<f64>; 3]) {
+fn print_row(runtime: &str, name: &str, rates: [Option<f64>; 4]) {
     let cells = rates.map(|rate| rate.map_or("—".into(), |rate| format!("{:.0} k", rate / 1e3)));
-    let ratio = match rates {
-        [Some(ours), Some(async_stomp), _] => format!("{:.2}", ours / async_stomp),
-        _ => "—".into(),
-    };
-    println!("| {runtime} | `{name}` | {} | {ratio} |", cells.join(" | "));
+    let [driver, async_stomp, client, iridium] = rates;
+    let pairs = [driver.zip(async_stomp), client.zip(iridium), client.zip(async_stomp)];
+    let ratios =
+        pairs.map(|pair| pair.map_or("—".into(), |(ours, other)| format!("{:.2}", ours / other)));
+    println!("| {runtime} | `{name}` | {} | {} |", cells.join(" | "), ratios.join(" | "));
 }

@@ -1,0 +1,65 @@
+//! The measured loops on `stomp_tokio::Driver`.
+
+use std::future::ready;
+
+use stomp_tokio::proto::client::{Client, ClientConfig, Event, SendRequest, SubscribeRequest};
+use stomp_tokio::proto::driver::Next;
+use stomp_tokio::transport::ByteStream;
+use stomp_tokio::{AckMode, Driver};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+use crate::loops::{BODY, Connection, LOGIN, Loop, QUEUE};
+
+type TcpDriver = Driver<Client<Instant>, ByteStream<TcpStream>>;
+
+pub(crate) async fn run(address: &str, kind: Loop, count: usize) -> Connection {
+    let socket = TcpStream::connect(address).await.unwrap();
+    let config = ClientConfig::new("/").login(LOGIN).passcode(LOGIN);
+    let mut driver = Driver::tcp(Client::new(config, Instant::now()).unwrap(), socket).unwrap();
+    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    match kind {
+        Loop::Next => receive(&mut driver, AckMode::Auto, count).await,
+        Loop::Ack => receive(&mut driver, AckMode::ClientIndividual, count).await,
+        Loop::NoReceipt => send(&mut driver, count).await,
+        Loop::Confirmed | Loop::Start | Loop::OneByOne => {
+            send_confirmed(&mut driver, kind.window(), count).await;
+        }
+    }
+    driver.flush().await.unwrap();
+    Box::new(driver)
+}
+
+async fn receive(driver: &mut TcpDriver, mode: AckMode, count: usize) {
+    driver.session().subscribe(&SubscribeRequest::new(QUEUE).ack_mode(mode)).unwrap();
+    for _ in 0..count {
+        let Some(Event::Message(message)) = driver.next_event().await else {
+            panic!("expected a MESSAGE");
+        };
+        assert_eq!(message.body().len(), BODY.len());
+        if mode != AckMode::Auto {
+            driver.session().ack(&message.token().unwrap()).unwrap();
+        }
+    }
+}
+
+async fn send(driver: &mut TcpDriver, count: usize) {
+    for _ in 0..count {
+        // Like async-stomp's `feed`, this waits while too much output is unwritten.
+        assert!(matches!(driver.next_event_or(ready(())).await, Some(Next::Work(()))));
+        driver.session().send(&SendRequest::new(QUEUE).body(BODY.to_vec())).unwrap();
+    }
+}
+
+async fn send_confirmed(driver: &mut TcpDriver, window: usize, count: usize) {
+    let mut sent = 0;
+    for confirmed in 0..count {
+        while sent < count.min(confirmed + window) {
+            let client = driver.session();
+            let receipt = client.next_receipt();
+            client.send(&SendRequest::new(QUEUE).body(BODY.to_vec()).receipt(receipt)).unwrap();
+            sent += 1;
+        }
+        assert!(matches!(driver.next_event().await, Some(Event::Receipt(_))));
+    }
+}
