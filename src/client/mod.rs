@@ -4,6 +4,59 @@
 //! [`Event`]s. It does no I/O: a driver moves the bytes with the methods of
 //! [`Session`](crate::Session).
 //!
+//! # States
+//!
+//! A name in brackets is the [`CloseReason`](crate::CloseReason) of [`Event::Closed`].
+//!
+//! ```text
+//!        │ new(), or reconnect() in any state: queues CONNECT
+//!        ▼
+//! ┌───────────────┐
+//! │  Connecting   ├── connect_timeout [TimedOut] ─────────────────┐
+//! └──────┬────────┘                                               │
+//!        │ CONNECTED arrives: Event::Connected                    │
+//!        ▼                                                        │
+//! ┌───────────────┐                                               │
+//! │   Connected   ├── heart-beat timeout [PeerSilent] ────────────┤
+//! └──────┬────────┘                                               │
+//!        │ disconnect(): queues DISCONNECT                        │
+//!        ▼                                                        │
+//! ┌───────────────┐                                               │
+//! │ Disconnecting ├── heart-beat timeout [PeerSilent] ────────────┤
+//! │               ├── either disconnect timeout [TimedOut] ───────┤
+//! └──────┬────────┘                                               │
+//!        │ its RECEIPT, or EOF after it is written [Disconnected] │
+//!        ▼                                                        │
+//! ┌───────────────┐                                               │
+//! │    Closed     │◀──────────────────────────────────────────────┤
+//! └───────────────┘                                               │
+//!                     from any other state:                       │
+//!                     ERROR arrives [Error] ──────────────────────┤
+//!                     invalid or unexpected input [Protocol] ─────┤
+//!                     any other EOF [Eof] ────────────────────────┤
+//!                     the transport fails [Lost] ─────────────────┘
+//! ```
+//!
+//! | state | calls that it accepts | timers that run |
+//! |---|---|---|
+//! | Connecting | `reconnect`, `unsubscribe`¹ | `connect_timeout` |
+//! | Connected | `send`, `subscribe`, `unsubscribe`, `ack`, `nack`, `begin`, `begin_with`, `commit`, `abort`, `send_frame`, `send_heart_beat`, `disconnect`, `reconnect` | outgoing heart-beat, heart-beat timeout, `receipt_timeout` |
+//! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
+//! | Closed | `reconnect` | `close_timeout` |
+//!
+//! ¹ Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
+//!
+//! In other states these calls fail with [`NotConnected`](crate::RequestError::NotConnected), or
+//! with [`Ended`](crate::RequestError::Ended) once closed. Messages and receipts arrive while
+//! connected or disconnecting.
+//!
+//! The timeouts are in [`Limits`](crate::Limits). Heart-beats and
+//! [`receipt_timeout`](ClientConfig::receipt_timeout) are off by default, and the latter does not
+//! end the session. `close_timeout` also starts in any state when one direction of the transport
+//! ends.
+//!
+//! # Example
+//!
 //! ```
 //! use core::time::Duration;
 //! use stomp_proto::client::{AckMode, Event, SendRequest, SubscribeRequest};

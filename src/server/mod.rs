@@ -9,6 +9,63 @@
 //!
 //! Generated message ids repeat in every session unless you set
 //! [`ServerConfig::message_id_prefix`].
+//!
+//! # States
+//!
+//! A name in brackets is the [`CloseReason`](crate::CloseReason) of [`Event::Closed`].
+//!
+//! ```text
+//!         │ new()
+//!         ▼
+//! ┌────────────────┐
+//! │   Connecting   ├── connect_timeout [TimedOut] ──────────────────┐
+//! │                ├── invalid input, no common version [Protocol] ─┤
+//! └───────┬────────┘                                                │
+//!         │ CONNECT or STOMP arrives: Event::Connect                │
+//!         ▼                                                         │
+//! ┌────────────────┐                                                │
+//! │ Authenticating │   reading is paused                            │
+//! └───────┬────────┘                                                │
+//!         │ accept(): queues CONNECTED                              │
+//!         ▼                                                         │
+//! ┌────────────────┐                                                │
+//! │   Connected    ├── invalid or unexpected input [Protocol] ──────┤
+//! │                ├── heart-beat timeout [PeerSilent] ─────────────┤
+//! │                ├── write_timeout [TimedOut] ────────────────────┤
+//! └───────┬────────┘                                                │
+//!         │ DISCONNECT arrives: Event::Disconnect                   │
+//!         ▼                                                         │
+//! ┌────────────────┐                                                │
+//! │ Disconnecting  ├── write_timeout [TimedOut] ────────────────────┤
+//! └───────┬────────┘                                                │
+//!         │ confirm() of DISCONNECT, or EOF [Disconnected]          │
+//!         ▼                                                         │
+//! ┌────────────────┐                                                │
+//! │     Closed     │◀───────────────────────────────────────────────┤
+//! └────────────────┘                                                │
+//!                      from any other state:                        │
+//!                      fail() [Failed] ─────────────────────────────┤
+//!                      any other EOF [Eof] ─────────────────────────┤
+//!                      the transport fails [Lost] ──────────────────┘
+//! ```
+//!
+//! | state | calls that it accepts | timers that run |
+//! |---|---|---|
+//! | Connecting | `fail` | `connect_timeout` |
+//! | Authenticating | `accept`, `fail` | none |
+//! | Connected | `confirm`, `confirm_with`, `fail`, `deliver`, `open_subscription`, `release` | outgoing heart-beat, heart-beat timeout, `write_timeout` |
+//! | Disconnecting | `confirm`, `confirm_with`, `fail`, `release` | outgoing heart-beat, `write_timeout` |
+//! | Closed | none | `close_timeout`, `write_timeout` |
+//!
+//! In other states `deliver` and `open_subscription` fail with
+//! [`NotConnected`](crate::RequestError::NotConnected) or [`Ended`](crate::RequestError::Ended),
+//! and the other calls do nothing.
+//!
+//! The timeouts are in [`Limits`](crate::Limits), except for
+//! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.
+//! Heart-beats run if both ends agreed to them. `close_timeout` also starts in any state when one
+//! direction of the transport ends: after EOF, you have that long to answer CONNECT and the requests
+//! that asked for a receipt.
 
 mod config;
 mod deliveries;

@@ -4,6 +4,7 @@
 
 mod clauses;
 mod paths;
+mod states;
 
 use core::fmt::Debug;
 use std::fs;
