@@ -53,7 +53,8 @@
 //! ```
 //!
 //! The **[guide]** continues with [TLS, tokio and other runtimes](guide::loops),
-//! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker).
+//! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker). To put the
+//! crate behind an API of your own, read [Inside your own library](guide::library).
 //!
 //! # Overview
 //!

@@ -65,6 +65,12 @@ use crate::session::Session;
 ///
 /// The driver only works while you poll it. A handler that takes longer than the heart-beat
 /// interval should run in another task.
+///
+/// # One waker
+///
+/// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If two
+/// tasks share a driver, as the halves of a split `Stream` and `Sink` do, one flush leaves the reader
+/// asleep for ever. Poll with [a waker that wakes both](crate::guide::library#one-waker).
 pub struct Driver<S: Session, T> {
     session: S,
     link: Link<T>,

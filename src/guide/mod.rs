@@ -6,6 +6,7 @@
 //! | a WebSocket server on axum, and a WebSocket client | [`websocket`] |
 //! | sending from other threads or tasks | [`threads`] |
 //! | a client that sends, subscribes, acknowledges and reconnects | [`client`] |
+//! | a library of your own, with a `Stream`, a `Sink` and its callers' ids | [`library`] |
 //! | a broker | [`broker`] |
 //! | a gateway between clients and a broker | [`gateway`] |
 //! | small devices without `std` | [`embedded`] |
@@ -47,6 +48,10 @@ pub mod gateway {}
 #[cfg(not(doctest))]
 #[doc = include_str!("embassy.md")]
 pub mod embassy {}
+
+#[cfg(not(doctest))]
+#[doc = include_str!("library.md")]
+pub mod library {}
 
 #[doc = include_str!("errors.md")]
 pub mod errors {}

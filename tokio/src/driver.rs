@@ -33,6 +33,13 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// A gateway pauses one connection's events while the other has no capacity, with
 /// [`next_activity`](Self::next_activity). See the rules for [back-pressure](driver#back-pressure).
 ///
+/// # One waker
+///
+/// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If two
+/// tasks share a driver, as the halves of a split `Stream` and `Sink` do, one flush leaves the reader
+/// asleep for ever. Poll with a waker that wakes both, as in stomp-proto's guide
+/// [Inside your own library](https://docs.rs/stomp-proto/latest/stomp_proto/guide/library/#one-waker).
+///
 /// # Examples
 ///
 /// ```

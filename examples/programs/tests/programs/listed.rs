@@ -5,13 +5,14 @@ use std::fs;
 use std::path::Path;
 
 /// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 6] = [
+const PAGES: [(&str, &[&str]); 7] = [
     ("README.md", &["hello"]),
     ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"]),
     ("src/guide/websocket.md", &["chat", "websocket"]),
     ("src/guide/threads.md", &["threads", "tasks"]),
     ("src/guide/gateway.md", &["gateway"]),
     ("src/guide/embassy.md", &["embassy"]),
+    ("src/guide/library.md", &["library"]),
 ];
 
 /// The pages whose first block is a program of `src/guide`, followed by the `main` of a doc test.
@@ -24,24 +25,51 @@ const DOC_TESTS: [(&str, &str); 3] = [
 /// The tests that run the programs of `src/guide` through every way that a connection ends.
 const GUIDE_TESTS: &str = "tests/usage/guide";
 
+/// A block that starts with this comment is an excerpt, and the rest of the line names its file.
+const EXCERPT: &str = "// examples/programs/";
+
 #[test]
 fn printed_programs_are_the_binaries() {
     let mut names = BTreeSet::new();
     for (page, programs) in PAGES {
-        let printed: Vec<_> = rust_blocks(&read(page)).collect();
+        let printed: Vec<_> =
+            rust_blocks(&read(page)).filter(|block| !block.starts_with(EXCERPT)).collect();
         assert_eq!(printed.len(), programs.len(), "{page}");
         for (name, printed) in programs.iter().zip(printed) {
             let file = read(&format!("examples/programs/src/bin/{name}.rs"));
             let (title, program) = file.split_once("\n\n").unwrap();
             assert!(title.starts_with("//! "), "{name}");
             assert!(program == printed, "{name} differs from what {page} prints");
-            let suite = if ["smol", "by_hand", "embassy"].contains(name) { "client" } else { name };
+            let suite = match *name {
+                "smol" | "by_hand" | "embassy" => "client",
+                "library" => "library/program",
+                name => name,
+            };
             let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
             assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "nothing runs {name}");
             names.insert(format!("{name}.rs"));
         }
     }
     assert_eq!(names, files_in("src/bin"));
+}
+
+#[test]
+fn excerpts_match_their_source() {
+    let mut count = 0;
+    for (page, _) in PAGES {
+        for block in rust_blocks(&read(page)) {
+            let Some(block) = block.strip_prefix(EXCERPT) else { continue };
+            let (path, excerpt) = block.split_once('\n').unwrap();
+            let source = read(&format!("examples/programs/{path}"));
+            // An excerpt from inside a block is printed with less indentation.
+            let [source, lines] =
+                [&source, excerpt].map(|text| text.lines().map(str::trim).collect::<Vec<_>>());
+            let is_found = source.windows(lines.len()).any(|window| window == lines);
+            assert!(is_found, "{page} differs from {path}:\n{excerpt}");
+            count += 1;
+        }
+    }
+    assert!(count > 0, "found no excerpt");
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod codec;
 mod gateway;
 mod gateway_limits;
 mod hello;
+mod library;
 mod listed;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
