@@ -1,5 +1,5 @@
-//! What a client can rely on when its RabbitMQ has a full queue, an alarm, a delivery limit or a consumer
-//! timeout.
+//! Tests of the broker's guarantees when RabbitMQ has a full or slow queue, an alarm, a delivery
+//! limit, a consumer timeout or a standby consumer.
 
 use core::time::Duration;
 
@@ -21,11 +21,11 @@ use crate::support::{
 };
 
 #[cfg(unix)]
-async fn start_with(set: impl FnOnce(Amqp) -> Amqp) -> TestBroker {
+async fn start_with(configure: impl FnOnce(Amqp) -> Amqp) -> TestBroker {
     delete_queues(&uri()).await;
     start_with_backend(
         Config::default(),
-        set(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)),
+        configure(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)),
     )
     .await
 }
@@ -34,7 +34,7 @@ async fn connected(broker: &TestBroker) -> Wire {
     broker.wire().await.connected(Version::V1_2).await
 }
 
-/// Declares the queue `a` behind the back of the broker.
+/// Declares the queue `a` over AMQP, so that the broker does not learn its type.
 async fn declare(arguments: &[(&str, AMQPValue)]) {
     let mut table = FieldTable::default();
     for (name, value) in arguments {
@@ -52,7 +52,7 @@ fn text(text: &str) -> AMQPValue {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
+async fn commit_to_a_full_queue_reports_which_sends_were_published() {
     let broker = start().await;
     declare(&[("x-max-length", AMQPValue::LongInt(2)), ("x-overflow", text("reject-publish"))])
         .await;
@@ -66,8 +66,9 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
     }
     wire.send("COMMIT\ntransaction:t\nreceipt:c\n\n\0").await;
     let error = wire.receive().await;
-    let told = ["message", "receipt-id", "published", "refused"].map(|name| header(&error, name));
-    assert_eq!(told, ["commit is incomplete", "c", "1-2,4", "3"].map(Some), "{error}");
+    let headers =
+        ["message", "receipt-id", "published", "refused"].map(|name| header(&error, name));
+    assert_eq!(headers, ["commit is incomplete", "c", "1-2,4", "3"].map(Some), "{error}");
 
     let mut peer = broker.client().await;
     peer.session().send(&SendRequest::new("/amq/queue/a")).unwrap();
@@ -86,23 +87,23 @@ async fn a_commit_that_meets_a_full_queue_names_what_was_published() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn alarm_delays_sends_without_reporting_them_as_failed() {
-    let patient = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
+    let unlimited = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
     // The timeout also applies to the login, which can take seconds on a busy machine.
-    let hasty = start_with(|amqp| amqp.request_timeout(Duration::from_secs(8))).await;
-    let (mut waits, mut gives_up) = (connected(&patient).await, connected(&hasty).await);
+    let limited = start_with(|amqp| amqp.request_timeout(Duration::from_secs(8))).await;
+    let (mut waiting, mut timing_out) = (connected(&unlimited).await, connected(&limited).await);
     rabbitmqctl("set_vm_memory_high_watermark 0").await;
-    waits.send("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;
-    gives_up.send("SEND\ndestination:/topic/b\nreceipt:r\n\nperhaps\0").await;
-    let error = gives_up.receive().await;
-    let early = timeout(QUIET, waits.receive()).await;
+    waiting.send("SEND\ndestination:/queue/a\nreceipt:r\n\nonce\0").await;
+    timing_out.send("SEND\ndestination:/topic/b\nreceipt:r\n\nperhaps\0").await;
+    let error = timing_out.receive().await;
+    let early = timeout(QUIET, waiting.receive()).await;
     rabbitmqctl("set_vm_memory_high_watermark 0.6").await;
 
-    let told = ["message", "outcome", "receipt-id"].map(|name| header(&error, name));
-    assert_eq!(told, [Some("broker is blocked"), Some("unknown"), None], "{error}");
+    let headers = ["message", "outcome", "receipt-id"].map(|name| header(&error, name));
+    assert_eq!(headers, [Some("broker is blocked"), Some("unknown"), None], "{error}");
     assert!(error.contains("RabbitMQ blocks senders: low on memory"), "{error}");
     assert!(early.is_err(), "{early:?}");
-    assert!(waits.receive().await.starts_with("RECEIPT\nreceipt-id:r\n"));
-    let mut peer = patient.client().await;
+    assert!(waiting.receive().await.starts_with("RECEIPT\nreceipt-id:r\n"));
+    let mut peer = unlimited.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(peer.bodies(1).await, ["once"]);
     peer.expect_silence().await;
@@ -114,7 +115,7 @@ async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
     for queue in ["/queue/a", "/amq/queue/a"] {
         let broker = start().await;
         if queue == "/amq/queue/a" {
-            // So the broker has only the deliveries to tell the type by.
+            // The broker can then infer the queue's type only from its deliveries.
             declare(&[
                 ("x-queue-type", text("quorum")),
                 ("x-delivery-limit", AMQPValue::LongInt(20)),
@@ -148,7 +149,7 @@ async fn sessions_that_take_one_job_each_get_all_jobs_of_a_quorum_queue() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn paused_auto_subscriber_survives_the_consumer_timeout() {
-    let set = async |timeout: u32, tick: u32| {
+    let set_timeout = async |timeout: u32, tick: u32| {
         rabbitmqctl(&format!(
             "eval 'application:set_env([{{rabbit, [{{consumer_timeout, {timeout}}}, {{channel_tick_interval, {tick}}}]}}]).'"
         ))
@@ -156,17 +157,17 @@ async fn paused_auto_subscriber_survives_the_consumer_timeout() {
     };
     let broker = start_with(|amqp| amqp.consumer_timeout(Duration::from_secs(1))).await;
     let mut sender = broker.client().await;
-    // More than the sockets hold.
+    // These exceed the socket buffers, so some must wait in the broker.
     let bodies: Vec<_> = (0..240).map(|number| format!("{number:60000}")).collect();
     for body in &bodies {
         sender.send("/queue/a", body).await;
     }
-    // A channel reads the timeout when it opens, and the interval at each tick.
-    set(4000, 200).await;
+    // RabbitMQ reads the timeout when a channel opens, and the interval at each tick.
+    set_timeout(4000, 200).await;
     let mut paused = broker.client().await;
     paused.subscribe(SubscribeRequest::new("/queue/a")).await;
     sleep(Duration::from_secs(5)).await;
-    set(1_800_000, 60_000).await;
+    set_timeout(1_800_000, 60_000).await;
     for expected in &bodies {
         let message = paused.message().await;
         assert_eq!((body(&message).trim(), is_redelivered(&message)), (expected.trim(), false));
@@ -212,11 +213,12 @@ async fn negative_confirm_for_a_topic_or_reply_ends_only_a_sender_that_asked_for
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
+async fn quorum_queue_keeps_its_order_however_a_session_ends() {
     const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\n\n\0";
     const DISCONNECT: &str = "DISCONNECT\n\n\0";
     const QUEUE: &str = "destination:/queue/a\nx-queue-type:quorum\nreceipt:r";
-    for farewell in [&[UNSUBSCRIBE, DISCONNECT].concat(), UNSUBSCRIBE, DISCONNECT, "", "WRONG\n"] {
+    for last_frames in [&[UNSUBSCRIBE, DISCONNECT].concat(), UNSUBSCRIBE, DISCONNECT, "", "WRONG\n"]
+    {
         let broker = start().await;
         let mut sender = connected(&broker).await;
         for job in 0..12 {
@@ -226,9 +228,9 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
             let mut worker = connected(&broker).await;
             worker.request(&format!("SUBSCRIBE\nid:0\nack:client-individual\n{QUEUE}\n\n\0")).await;
             let [first, _second] = [worker.receive().await, worker.receive().await];
-            assert_eq!(header(&first, "n"), Some(&*job.to_string()), "{farewell:?}");
+            assert_eq!(header(&first, "n"), Some(&*job.to_string()), "{last_frames:?}");
             let id = header(&first, "ack").unwrap();
-            worker.send(&format!("ACK\nid:{id}\n\n\0{farewell}")).await;
+            worker.send(&format!("ACK\nid:{id}\n\n\0{last_frames}")).await;
             drop(worker);
             within(async {
                 while connections(&broker).await.len() > 1 {
@@ -242,15 +244,15 @@ async fn every_way_of_leaving_returns_the_jobs_of_a_quorum_queue_in_order() {
 
 /// Sends `frames` and DISCONNECT while quorum queues can commit nothing, as on a slow disk.
 #[cfg(unix)]
-async fn leave_during_a_stall(mut worker: Wire, frames: &str) {
+async fn disconnect_during_stall(mut worker: Wire, frames: &str) {
     rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
     worker.send(&format!("{frames}DISCONNECT\nreceipt:r\n\n\0")).await;
     rabbitmqctl("eval 'timer:sleep(500), sys:resume(ra_log_wal).'").await;
     worker.request("").await;
 }
 
-/// Sends numbered jobs to the quorum queue `a`, and returns a worker with an ACK for each job that
-/// it has prefetched.
+/// Sends numbered jobs to the quorum queue `a`, and subscribes. Returns the connection, and an
+/// ACK frame for each prefetched job.
 #[cfg(unix)]
 async fn quorum_worker(broker: &TestBroker, jobs: usize, prefetch: usize) -> (Wire, Vec<String>) {
     let mut worker = connected(broker).await;
@@ -267,7 +269,7 @@ async fn quorum_worker(broker: &TestBroker, jobs: usize, prefetch: usize) -> (Wi
 
 /// Makes the broker recognise `a` as a quorum queue.
 #[cfg(unix)]
-async fn declare_through(broker: &TestBroker) {
+async fn declare_through_broker(broker: &TestBroker) {
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a").header("x-queue-type", "quorum")).await;
     peer.disconnect().await;
@@ -292,9 +294,9 @@ async fn next_jobs(broker: &TestBroker, count: usize) -> Vec<usize> {
 async fn unsubscribe_keeps_the_order_of_a_slow_quorum_queue() {
     for jobs in [2, 3, 6] {
         let broker = start().await;
-        declare_through(&broker).await;
+        declare_through_broker(&broker).await;
         let (worker, acks) = quorum_worker(&broker, jobs, 2).await;
-        leave_during_a_stall(worker, &format!("{}UNSUBSCRIBE\nid:0\n\n\0", acks[0])).await;
+        disconnect_during_stall(worker, &format!("{}UNSUBSCRIBE\nid:0\n\n\0", acks[0])).await;
         assert_eq!(next_jobs(&broker, jobs - 1).await, (1..jobs).collect::<Vec<_>>());
     }
 }
@@ -306,12 +308,12 @@ async fn burst_of_acks_before_disconnect_reaches_a_slow_quorum_queue() {
     for (is_recognised, jobs) in [(false, 100), (true, 100), (true, 200)] {
         let broker = start().await;
         if is_recognised {
-            declare_through(&broker).await;
+            declare_through_broker(&broker).await;
         } else {
             declare(&[("x-queue-type", text("quorum"))]).await;
         }
         let (worker, acks) = quorum_worker(&broker, jobs, 100).await;
-        leave_during_a_stall(worker, &acks[..90].concat()).await;
+        disconnect_during_stall(worker, &acks[..90].concat()).await;
         let mut remaining = next_jobs(&broker, jobs - 90).await;
         remaining.sort_unstable();
         assert_eq!(remaining, (90..jobs).collect::<Vec<_>>());
@@ -336,4 +338,112 @@ async fn prefetched_quorum_job_returns_when_the_older_one_is_acknowledged_after_
     worker.ack(&second);
     worker.subscribe(request()).await;
     assert_eq!(worker.bodies(1).await, ["3"]);
+}
+
+/// Sends `count` jobs to a queue, with the numbers from 0 in the header `n`.
+async fn send_jobs(broker: &TestBroker, queue: &str, count: usize) {
+    let send = |job| format!("SEND\ndestination:{queue}\nn:{job}\n\n\0");
+    let sends: Vec<_> = (0..count).map(send).collect();
+    connected(broker)
+        .await
+        .request(&format!("{}DISCONNECT\nreceipt:r\n\n\0", sends.concat()))
+        .await;
+}
+
+/// Returns a SUBSCRIBE with `ack:client-individual`.
+fn subscribe_frame(id: usize, queue: &str, prefetch: Option<usize>) -> String {
+    let prefetch = prefetch.map(|count| format!("prefetch-count:{count}\n")).unwrap_or_default();
+    format!("SUBSCRIBE\nid:{id}\ndestination:{queue}\nack:client-individual\n{prefetch}\n\0")
+}
+
+/// Receives `count` messages, and returns an ACK frame for each.
+async fn receive_acks(worker: &mut Wire, count: usize) -> Vec<String> {
+    let mut acks = Vec::new();
+    for _ in 0..count {
+        acks.push(format!("ACK\nid:{}\n\n\0", header(&worker.receive().await, "ack").unwrap()));
+    }
+    acks
+}
+
+/// RabbitMQ holds ACKs back from the 34th on, counting all of a channel's consumers of the queue.
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn stalled_quorum_queue_gets_every_ack_whatever_the_prefetch_and_the_number_of_consumers() {
+    // Each case has the prefetch counts of the consumers, and whether the first one unsubscribes
+    // before the ACKs.
+    let cases: [(&[Option<usize>], bool); 7] = [
+        (&[Some(1)], false),
+        (&[Some(32)], false),
+        (&[Some(34)], false),
+        (&[Some(200)], false),
+        (&[None], false),
+        (&[Some(20), Some(20), Some(20)], false),
+        (&[Some(20), Some(20)], true),
+    ];
+    for (prefetches, unsubscribes) in cases {
+        let broker = start().await;
+        declare(&[("x-queue-type", text("quorum"))]).await;
+        let counts = prefetches.iter().map(|prefetch| prefetch.unwrap_or(100));
+        send_jobs(&broker, "/amq/queue/a", counts.clone().sum()).await;
+        let mut worker = connected(&broker).await;
+        let mut acks = Vec::new();
+        for (id, (prefetch, count)) in prefetches.iter().zip(counts).enumerate() {
+            worker.send(&subscribe_frame(id, "/amq/queue/a", *prefetch)).await;
+            acks.extend(receive_acks(&mut worker, count).await);
+        }
+        if unsubscribes {
+            worker.request("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await;
+        }
+        disconnect_during_stall(worker, &acks.concat()).await;
+        // A job whose ACK was dropped would come before this one.
+        connected(&broker)
+            .await
+            .request("SEND\ndestination:/amq/queue/a\nn:999\nreceipt:r\n\n\0")
+            .await;
+        assert_eq!(next_jobs(&broker, 1).await, [999], "{prefetches:?}");
+    }
+}
+
+/// The active consumer acknowledges more jobs than RabbitMQ takes without holding ACKs back, and
+/// then its connection closes with a full prefetch window.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn standby_of_a_single_active_consumer_queue_continues_in_order() {
+    const DONE: usize = 40;
+    let cases =
+        [(Some(1), false), (Some(32), false), (Some(200), false), (None, false), (Some(1), true)];
+    for kind in ["classic", "quorum"] {
+        for (prefetch, has_busy_neighbour) in cases {
+            let broker = start().await;
+            let single = ("x-single-active-consumer", AMQPValue::Boolean(true));
+            declare(&[("x-queue-type", text(kind)), single]).await;
+            let window = prefetch.unwrap_or(1000);
+            let jobs = DONE + window + 10;
+            send_jobs(&broker, "/amq/queue/a", jobs).await;
+
+            let mut active = connected(&broker).await;
+            active.send(&subscribe_frame(0, "/amq/queue/a", prefetch)).await;
+            for _ in 0..DONE {
+                let ack = receive_acks(&mut active, 1).await.concat();
+                active.send(&ack).await;
+            }
+            receive_acks(&mut active, window).await;
+            if has_busy_neighbour {
+                // The broker must cancel the consumer of this queue, but not the other one.
+                active.send(&subscribe_frame(1, "/queue/b", Some(100))).await;
+                send_jobs(&broker, "/queue/b", DONE).await;
+                let acks = receive_acks(&mut active, DONE).await.concat();
+                active.send(&acks).await;
+            }
+            let mut standby = connected(&broker).await;
+            standby.request("SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
+            drop(active);
+            for job in DONE..jobs {
+                let message = standby.receive().await;
+                assert_eq!(header(&message, "n"), Some(&*job.to_string()), "{kind} {prefetch:?}");
+            }
+            standby.request("DISCONNECT\nreceipt:r\n\n\0").await;
+        }
+    }
 }

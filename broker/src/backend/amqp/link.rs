@@ -1,6 +1,8 @@
 //! Executes a session's steps as methods on its AMQP channel.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
 
 use futures_util::{FutureExt, StreamExt};
@@ -15,6 +17,7 @@ use stomp_proto::destination::ConsumerTag;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
+use super::backlog::Backlogs;
 use super::consumers::Started;
 use super::failure::AmqpFailure;
 use super::login::AmqpConnection;
@@ -25,10 +28,6 @@ use crate::backend::interface::Outcome;
 
 /// How long to wait for the deliveries of a quorum queue that may be in flight, before asking the queue.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
-
-/// RabbitMQ's default `quorum_commands_soft_limit`. While a quorum queue has this many settlements
-/// to commit, the channel holds further ones back. `basic.cancel` sends them, but closing drops them.
-const QUORUM_SOFT_LIMIT: usize = 32;
 
 pub(super) struct AmqpLink<'a> {
     connected: &'a AmqpConnection,
@@ -44,8 +43,7 @@ pub(super) struct AmqpLink<'a> {
     /// The unsettled deliveries of ended subscriptions to quorum queues. Their unsent messages are
     /// requeued only when the older, unacknowledged ones are settled. See [`AmqpLink::leave`].
     unsubscribed: Vec<Leftovers>,
-    /// The number of deliveries that the session has settled.
-    settled: usize,
+    backlogs: Backlogs,
     /// The exclusive auto-delete queues: those of topic subscriptions and replies.
     own_queues: BTreeSet<ShortString>,
     /// Maps the planner's names of reply queues to the names that RabbitMQ assigned.
@@ -56,6 +54,8 @@ struct AmqpConsumer {
     number: ConsumerNumber,
     queue: QueueName,
     prefetch_count: u16,
+    /// The number of deliveries that have been taken from `consumer` or its clone in the session.
+    received: Arc<AtomicUsize>,
     consumer: Consumer,
 }
 
@@ -116,7 +116,7 @@ impl<'a> AmqpLink<'a> {
             prefetch_count: None,
             consumers: BTreeMap::new(),
             unsubscribed: Vec::new(),
-            settled: 0,
+            backlogs: Backlogs::default(),
             own_queues: BTreeSet::new(),
             reply_queues: BTreeMap::new(),
         })
@@ -214,11 +214,13 @@ impl<'a> AmqpLink<'a> {
                 performed.confirms.push(self.publish(&self.channel, it).await?);
             }
             AmqpStep::Cancel { tag, mut leftovers } => {
-                let is_quorum = self
-                    .consumers
-                    .get(&tag)
-                    .is_some_and(|it| self.quorum_queues.contains(&it.queue));
+                let queue = self.consumers.get(&tag).map(|subscription| subscription.queue.clone());
+                let is_quorum =
+                    queue.as_ref().is_some_and(|queue| self.quorum_queues.contains(queue));
                 self.cancel(&tag, &mut leftovers).await?;
+                if let Some(queue) = &queue {
+                    self.backlogs.note_leftovers(queue, &leftovers);
+                }
                 if is_quorum && !leftovers.unacked.is_empty() {
                     self.unsubscribed.push(leftovers);
                 } else {
@@ -259,15 +261,19 @@ impl<'a> AmqpLink<'a> {
         self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
         let (id, options) = (number.to_string().into(), BasicConsumeOptions::default());
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
+        self.backlogs.note_consume(&name);
+        let received = Arc::new(AtomicUsize::new(0));
         let subscription = AmqpConsumer {
             number,
             queue: name.clone(),
             prefetch_count,
+            received: received.clone(),
             consumer: consumer.clone(),
         };
         self.consumers.insert(tag.clone(), subscription);
         let known = self.quorum_queues.clone();
         Ok(Started::new(number, tag, consumer, move |delivery| {
+            received.fetch_add(1, Ordering::Relaxed);
             known.note_delivery(&name, delivery);
         }))
     }
@@ -283,15 +289,19 @@ impl<'a> AmqpLink<'a> {
         // rejects every message routed to it. `queue.delete` works in the right order.
         let is_last = self.consumers.values().all(|other| other.queue != queue);
         if is_last && self.own_queues.remove(&queue.1) {
-            self.channel.queue_delete(queue.1, QueueDeleteOptions::default()).await?;
+            self.channel.queue_delete(queue.1.clone(), QueueDeleteOptions::default()).await?;
         }
         self.channel
             .basic_cancel(subscription.consumer.tag(), BasicCancelOptions::default())
             .await?;
-        subscription.collect_arrived(leftovers)
+        subscription.collect_arrived(leftovers)?;
+        if is_last {
+            self.backlogs.note_last_cancel(&queue);
+        }
+        Ok(())
     }
 
-    /// Cancels the consumers, requeues their messages in order, and closes the channel.
+    /// Cancels the consumers that need it, requeues their messages in order, and closes the channel.
     ///
     /// Since RabbitMQ 4.3, `basic.nack` does not count towards the delivery limit of a quorum
     /// queue, while `basic.reject` and closing the channel do. So messages that the client never
@@ -301,8 +311,6 @@ impl<'a> AmqpLink<'a> {
     /// reaches the limit. So the older, unacknowledged messages go first. If there are no others,
     /// closing the channel requeues them, which avoids waiting for deliveries in flight.
     pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
-        // Any queue may be a quorum queue that has not been recognised yet.
-        let may_hold_back = self.settled >= QUORUM_SOFT_LIMIT;
         let mut has_quorum = !self.unsubscribed.is_empty();
         leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|it| it.unsent));
         for subscription in self.consumers.values_mut() {
@@ -311,16 +319,19 @@ impl<'a> AmqpLink<'a> {
                 subscription.collect_arrived(&mut leftovers)?;
             }
         }
-        let requeues = has_quorum
-            && (may_hold_back || leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
-        let ending = self
-            .consumers
-            .iter()
-            .filter(|(_, it)| requeues || may_hold_back || self.own_queues.contains(&it.queue.1));
+        let cancels_all =
+            has_quorum && (leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
+        let at_risk = self.queues_at_risk(&mut leftovers)?;
+        let ending = self.consumers.iter().filter(|(_, AmqpConsumer { queue, .. })| {
+            cancels_all || at_risk.contains(queue) || self.own_queues.contains(&queue.1)
+        });
         for tag in ending.map(|(tag, _)| tag.clone()).collect::<Vec<_>>() {
             self.cancel(&tag, &mut leftovers).await?;
         }
-        if requeues {
+        if cancels_all || at_risk.iter().any(|queue| self.quorum_queues.contains(queue)) {
+            // An active consumer would get its messages again, so closing requeues those.
+            let active: BTreeSet<_> = self.consumers.values().map(|active| active.number).collect();
+            leftovers.retain(|consumer| !active.contains(&consumer));
             for tag in leftovers.unacked.keys() {
                 self.channel.basic_reject(*tag, BasicRejectOptions { requeue: true }).await?;
             }
@@ -331,12 +342,24 @@ impl<'a> AmqpLink<'a> {
         self.channel.close(200, "session is over".into()).await
     }
 
+    /// Returns the queues that could lose settlements if the channel closed now. Adds the messages
+    /// that have arrived to `leftovers`.
+    fn queues_at_risk(&mut self, leftovers: &mut Leftovers) -> Result<BTreeSet<QueueName>, Error> {
+        for subscription in self.consumers.values_mut() {
+            subscription.collect_arrived(leftovers)?;
+        }
+        let held = leftovers.counts();
+        Ok(self.backlogs.at_risk(self.consumers.values().map(|subscription| {
+            let held = held.get(&subscription.number).copied().unwrap_or(0);
+            (&subscription.queue, subscription.max_uncommitted(held))
+        })))
+    }
+
     pub(super) async fn settle(
         &mut self,
         outcome: Outcome,
         deliveries: Vec<Token>,
     ) -> Result<(), Error> {
-        self.settled = self.settled.saturating_add(deliveries.len());
         let mut released = Vec::new();
         self.unsubscribed.retain_mut(|leftovers| {
             for tag in deliveries.iter().filter_map(|token| token.0) {
@@ -351,9 +374,14 @@ impl<'a> AmqpLink<'a> {
         self.send_outcome(Outcome::Unsent, released).await
     }
 
-    async fn send_outcome(&self, outcome: Outcome, deliveries: Vec<Token>) -> Result<(), Error> {
+    async fn send_outcome(
+        &mut self,
+        outcome: Outcome,
+        deliveries: Vec<Token>,
+    ) -> Result<(), Error> {
         for Token(tag) in deliveries {
             let Some(tag) = tag else { continue };
+            self.backlogs.note_settlement(tag);
             let requeue = match outcome {
                 Outcome::Consumed => {
                     self.channel.basic_ack(tag, BasicAckOptions::default()).await?;
@@ -370,10 +398,17 @@ impl<'a> AmqpLink<'a> {
 }
 
 impl AmqpConsumer {
+    /// Returns the most settlements that the queue can have left to commit while the session holds
+    /// `held` deliveries. Each of them still occupies a place in the prefetch window.
+    fn max_uncommitted(&self, held: usize) -> usize {
+        self.received.load(Ordering::Relaxed).min(self.prefetch_count.into()).saturating_sub(held)
+    }
+
     /// Takes the buffered messages. It does not wait for the end of the stream, which lapin reports to
     /// only one reader.
     fn collect_arrived(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {
         while let Some(Some(delivery)) = self.consumer.next().now_or_never() {
+            self.received.fetch_add(1, Ordering::Relaxed);
             leftovers.unsent.insert(delivery?.delivery_tag, self.number);
         }
         Ok(())

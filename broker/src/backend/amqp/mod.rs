@@ -8,6 +8,7 @@
 //!                   └─────────── messages ─────────────────┘
 //! ```
 
+mod backlog;
 mod config;
 mod consumers;
 mod failure;

@@ -71,6 +71,21 @@ impl Leftovers {
         self.unacked.values().chain(self.unsent.values()).filter(|it| **it == consumer).count()
     }
 
+    /// Returns the number of deliveries of each consumer.
+    pub(super) fn counts(&self) -> BTreeMap<ConsumerNumber, usize> {
+        let mut counts = BTreeMap::new();
+        for consumer in self.unacked.values().chain(self.unsent.values()) {
+            *counts.entry(*consumer).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Keeps the deliveries of the consumers for which `keep` returns `true`.
+    pub(super) fn retain(&mut self, keep: impl Fn(ConsumerNumber) -> bool) {
+        self.unacked.retain(|_, consumer| keep(*consumer));
+        self.unsent.retain(|_, consumer| keep(*consumer));
+    }
+
     pub(super) fn take_unsent(&mut self) -> Vec<Token> {
         core::mem::take(&mut self.unsent).into_keys().map(|tag| Token(Some(tag))).collect()
     }
