@@ -113,3 +113,16 @@ async fn ignored_host_is_the_virtual_host_of_the_uri() {
     other.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(other.bodies(1).await, ["y"]);
 }
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn startup_check_explains_a_uri_that_ends_in_a_slash() {
+    let check = async |virtual_host| Amqp::new(&uri_of(virtual_host)).unwrap().check().await;
+    for empty in ["", "?heartbeat=10"] {
+        let error = check(empty).await.unwrap_err().to_string();
+        assert!(error.contains("write /%2f"), "{error}");
+    }
+    let error = check("missing").await.unwrap_err().to_string();
+    assert!(error.contains("missing") && !error.contains("%2f"), "{error}");
+    check("%2f").await.unwrap();
+}

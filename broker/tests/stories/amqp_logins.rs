@@ -102,3 +102,26 @@ async fn reply_queues_need_the_same_permissions_as_with_the_stomp_plugin() {
         assert!(asker.receive().await.ends_with("\n\n42"));
     }
 }
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn auth_mechanism_of_the_uri_never_skips_the_check_of_a_login() {
+    let logs_in = async |mechanism: &str, login: Option<(&str, &str)>| {
+        let amqp = Amqp::new(&format!("{}?auth_mechanism={mechanism}", uri())).unwrap();
+        let mut channel = amqp.open().await.unwrap();
+        let login =
+            login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
+        channel.log_in(None, Vec::from_iter(login));
+        let notice = within(channel.next_notice(Wanted::All)).await;
+        channel.close(Vec::new()).await;
+        matches!(notice, Notice::Done)
+    };
+    for mechanism in ["plain", "amqplain", "anonymous", "external", "rabbit-cr-demo"] {
+        assert!(logs_in(mechanism, Some(("guest", "guest"))).await, "{mechanism}");
+        assert!(!logs_in(mechanism, Some(("guest", "wrong"))).await, "{mechanism}");
+        assert!(!logs_in(mechanism, Some(("nobody", "wrong"))).await, "{mechanism}");
+    }
+    // The user of the URI keeps its mechanism. By default RabbitMQ does not offer EXTERNAL.
+    assert!(logs_in("amqplain", None).await);
+    assert!(!logs_in("external", None).await);
+}

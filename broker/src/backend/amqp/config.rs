@@ -86,6 +86,9 @@ impl Amqp {
     /// with [`Amqp::root_certificates`]. Clients without a login act as the user of the URI; see
     /// [`Amqp::allow_anonymous`].
     ///
+    /// The parameter `auth_mechanism` applies to the user of the URI. A client's own login is checked
+    /// with PLAIN, or with AMQPLAIN if the parameter is `amqplain`.
+    ///
     /// # Errors
     ///
     /// Fails if the URI is invalid, names a virtual host longer than 255 bytes, or evidently has an
@@ -186,9 +189,10 @@ impl Amqp {
         let connected = self.endpoint.connect(&self.endpoint.uri.vhost, None).await;
         let connected = connected.map_err(|error| {
             let is_amqp = matches!(error.kind(), ErrorKind::ProtocolError(_));
-            if is_amqp && self.endpoint.is_ambiguous {
-                // RabbitMQ's own text quotes the virtual host.
-                return self.unavailable(self.endpoint.denial(&error, &self.endpoint.uri.vhost));
+            let denial = self.endpoint.denial(&error, &self.endpoint.uri.vhost);
+            // RabbitMQ's own text quotes the virtual host, which may be secret or empty.
+            if (is_amqp && self.endpoint.is_ambiguous) || matches!(denial, Denial::EmptyHostInUri) {
+                return self.unavailable(denial);
             }
             let is_closed = matches!(error.kind(), ErrorKind::IOError(cause) if cause.kind() == io::ErrorKind::ConnectionRefused);
             if is_amqp || is_closed || self.endpoint.tls.is_some() {

@@ -123,6 +123,8 @@ pub(super) enum Denial {
     Credentials,
     LongHost,
     MissingHost(String),
+    /// The missing virtual host is that of a URI that ends in `/`.
+    EmptyHostInUri,
     ClosedHost(String),
     StoppedHost(String),
     ConnectionLimit,
@@ -167,6 +169,7 @@ impl Denial {
                      the header 'host' names a virtual host, not a machine; '/' is the default one\n"
                 ))
             }
+            Self::EmptyHostInUri => Self::MissingHost(String::new()).response(),
             Self::ClosedHost(host) => bad.explanation(format!("Virtual host '{host}' access denied\n")),
             Self::ConnectionLimit => bad.explanation("connection limit of RabbitMQ is reached\n"),
             Self::StoppedHost(_) | Self::Interrupted(_) => {
@@ -187,6 +190,10 @@ impl fmt::Display for Denial {
             Self::MissingHost(host) => {
                 write!(f, "virtual host '{host}' does not exist; see --ignore-host")
             }
+            Self::EmptyHostInUri => f.write_str(
+                "the path of the URI is only '/', which names the empty virtual host; \
+                 write /%2f for the virtual host '/'",
+            ),
             Self::ClosedHost(host) => write!(f, "the user has no access to virtual host '{host}'"),
             Self::StoppedHost(host) => write!(f, "virtual host '{host}' is down in RabbitMQ"),
             Self::Interrupted(code) => {

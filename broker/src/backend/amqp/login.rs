@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use lapin::runtime::default_runtime;
 use lapin::tcp::{AMQPUriTcpExt, AsyncTcpStream};
-use lapin::uri::{AMQPScheme, AMQPUri};
+use lapin::uri::{AMQPScheme, AMQPUri, SASLMechanism};
 use lapin::{Connection, ConnectionProperties, Error};
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
@@ -59,7 +59,12 @@ impl Endpoint {
     /// Explains why connecting to a virtual host has failed.
     pub(super) fn denial(&self, error: &Error, virtual_host: &str) -> Denial {
         let is_hidden = self.is_ambiguous && virtual_host == self.uri.vhost;
-        Denial::of(error, if is_hidden { HIDDEN } else { virtual_host })
+        match Denial::of(error, if is_hidden { HIDDEN } else { virtual_host }) {
+            Denial::MissingHost(host) if host.is_empty() && self.uri.vhost.is_empty() => {
+                Denial::EmptyHostInUri
+            }
+            denial => denial,
+        }
     }
 
     /// Connects to a virtual host with `login`, or else as the user of the URI.
@@ -79,6 +84,10 @@ impl Endpoint {
         if let Some(Login { name, passcode }) = login {
             uri.authority.userinfo.username = name;
             uri.authority.userinfo.password = passcode;
+            // ANONYMOUS and EXTERNAL ignore these credentials, so RabbitMQ would accept any.
+            if uri.query.auth_mechanism != Some(SASLMechanism::AMQPlain) {
+                uri.query.auth_mechanism = Some(SASLMechanism::Plain);
+            }
         }
         // Without `frame_max`, lapin allocates two buffers of 32 frames of whatever size the server
         // proposes.
