@@ -19,6 +19,7 @@ pub(super) enum Cause {
     EncryptedKey,
     SeveralKeys,
     UnsupportedKey,
+    MissingPublicKey,
     KeyMismatch,
     InvalidCertificate(rustls::Error),
     #[cfg(feature = "amqp")]
@@ -94,6 +95,10 @@ impl fmt::Display for TlsError {
             Cause::UnsupportedKey => f.write_str(
                 "the private key is damaged or of an unsupported type; \
                  use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519",
+            ),
+            Cause::MissingPublicKey => f.write_str(
+                "the EC private key lacks its public key, as those from Java's keytool do; \
+                 add it with `openssl ec -in FILE -out NEW_FILE`",
             ),
             Cause::KeyMismatch => f.write_str("the private key does not match the certificate"),
             Cause::InvalidCertificate(error) => {

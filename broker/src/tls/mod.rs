@@ -31,13 +31,14 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// Fails if either part is missing or malformed, if the key is encrypted or of another type, or
-    /// if it matches none of the certificates.
+    /// Fails if either part is missing or malformed, if the key is encrypted or of another type, if an
+    /// ECDSA key lacks its public key, or if the key matches none of the certificates.
     pub fn from_pem(certificates: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let mut chain = pem::certificates(certificates)?;
         let provider = provider();
-        let key = provider.key_provider.load_private_key(pem::private_key(key)?);
-        let key = key.map_err(|_| Cause::UnsupportedKey)?;
+        let key = pem::private_key(key)?;
+        let cause = pem::cause_of_refusal(&key);
+        let key = provider.key_provider.load_private_key(key).map_err(|_| cause)?;
 
         let mut cause = Cause::KeyMismatch;
         let own = chain.iter().position(|certificate| {

@@ -8,6 +8,12 @@ use super::error::{Cause, Found, Part};
 /// The hyphens on both sides of a BEGIN or END label.
 const DASHES: &str = "-----";
 
+/// The DER identifiers of P-256 and P-384, each with the length of its secret in bytes.
+const CURVES: [(&[u8], u8); 2] = [
+    (&[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07], 32),
+    (&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22], 48),
+];
+
 pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, Cause> {
     sections(file, Part::Certificate)
 }
@@ -23,6 +29,27 @@ pub(super) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, Cause> 
         Ok([key]) => Ok(key),
         Err(_) => Err(Cause::SeveralKeys),
     }
+}
+
+/// Returns the cause to report if rustls refuses `key`.
+pub(super) fn cause_of_refusal(key: &PrivateKeyDer<'_>) -> Cause {
+    let der = key.secret_der();
+    for (curve, secret_len) in CURVES {
+        // An `ECPrivateKey` of RFC 5915 has the version 1, the secret, optionally the curve in a
+        // field with a two-byte prefix, and optionally the public key.
+        let prefix = [0x02, 0x01, 0x01, 0x04, secret_len];
+        let Some(start) = der.windows(prefix.len()).position(|bytes| bytes == prefix) else {
+            continue;
+        };
+        let Some(rest) = der.get(start + prefix.len() + usize::from(secret_len)..) else {
+            continue;
+        };
+        let has_curve = der.windows(curve.len()).any(|bytes| bytes == curve);
+        if has_curve && (rest.is_empty() || rest.get(2..) == Some(curve)) {
+            return Cause::MissingPublicKey;
+        }
+    }
+    Cause::UnsupportedKey
 }
 
 /// Returns the sections of one kind. There is at least one.

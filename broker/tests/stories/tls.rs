@@ -362,3 +362,52 @@ fn unusable_files_name_their_cause() {
         assert!(!ended.is_success() && ended.stderr.contains(expected), "{}", ended.stderr);
     }
 }
+
+/// The keys come from `keytool -genkeypair -keyalg EC` and `openssl pkcs12 -nodes`.
+#[test]
+fn ec_key_without_its_public_key_names_the_repair() {
+    let chain = Identity::new().chain();
+    for (label, base64, expected) in [
+        // P-256.
+        (
+            "PRIVATE KEY",
+            "MEECAQAwEwYHKoZIzj0CAQYIKoZIzj0DAQcEJzAlAgEBBCDF47zulWAM2fPAZca5\
+             wYGIN4zUWO7sNXe3uno7ShDBIA==",
+            "openssl ec",
+        ),
+        // P-384.
+        (
+            "PRIVATE KEY",
+            "ME4CAQAwEAYHKoZIzj0CAQYFK4EEACIENzA1AgEBBDBY5eb2zR8XQNDoviWo8IYI\
+             7VFH6OcphzH60OdGjwgK5Sih7sXyGd5912QTVz4+/dU=",
+            "openssl ec",
+        ),
+        // P-256 after `openssl pkey -traditional`.
+        (
+            "EC PRIVATE KEY",
+            "MDECAQEEIMXjvO6VYAzZ88BlxrnBgYg3jNRY7uw1d7e6ejtKEMEgoAoGCCqGSM49\
+             AwEH",
+            "openssl ec",
+        ),
+        // P-521, which adding the public key would not help.
+        (
+            "PRIVATE KEY",
+            "MGACAQAwEAYHKoZIzj0CAQYFK4EEACMESTBHAgEBBEIAaW48yWr1YjMgObe56Dcm\
+             rezirX8pxkO2TvVf8utlcQF8rx2SsBDbcXjOTZGw+s1/1xORc731fBe06eMw3EzJ\
+             SiM=",
+            "unsupported type",
+        ),
+        // P-256 after `openssl ec`. The key is usable, but belongs to another certificate.
+        (
+            "EC PRIVATE KEY",
+            "MHcCAQEEIMXjvO6VYAzZ88BlxrnBgYg3jNRY7uw1d7e6ejtKEMEgoAoGCCqGSM49\
+             AwEHoUQDQgAEHbZ7YZ/oSmUzf1SqH3zMQrDXEFaJEik6k5P8B46z6u1xxUR2kDY9\
+             omx5tro2HMWuM0cDA2KRwZ3Xnt32IV8ymA==",
+            "does not match",
+        ),
+    ] {
+        let key = format!("-----BEGIN {label}-----\n{base64}\n-----END {label}-----\n");
+        let error = Tls::from_pem(chain.as_bytes(), key.as_bytes()).unwrap_err().to_string();
+        assert!(error.contains(expected), "{base64}: {error}");
+    }
+}
