@@ -291,3 +291,22 @@ fn generated_message_ids_start_with_the_configured_prefix() {
         }
     }
 }
+
+#[test]
+fn with_destination_changes_only_the_destination_of_a_built_message() {
+    for (len, destination) in [(0, "/r"), (4, "/longer:\\name"), (2000, "r")] {
+        let body = "x".repeat(len);
+        let build = |destination| {
+            let builder = Delivery::builder_with_body(destination, body.as_bytes());
+            builder.header("k", "a:b").message_id("m").ack_id("a").build()
+        };
+        let changed = build("/q").with_destination(destination);
+        let expected = build(destination);
+        for version in Version::ALL {
+            let written = |delivery| {
+                ServerEnd::with_unacknowledged(version, "client", 0).0.send(0, delivery, 1).0
+            };
+            assert_eq!(written(&changed), written(&expected));
+        }
+    }
+}

@@ -1,8 +1,8 @@
-//! Gives a MESSAGE the `destination` exactly as its SEND spelled it.
+//! Chooses how a MESSAGE spells its `destination`: as the SEND did, or as the SUBSCRIBE did.
 
 use alloc::borrow::Cow;
 
-use stomp_proto::destination::{Destination, message_destination};
+use stomp_proto::destination::{ConsumerTag, Destination, message_destination};
 use stomp_proto::frame::Headers;
 use stomp_proto::frame::name::DESTINATION;
 
@@ -27,6 +27,22 @@ pub(super) fn of_send<'a>(sent: Headers<'a>, exchange: &str, key: &str) -> Cow<'
     }
 }
 
+/// Returns the destination of a subscription without an id, if it is a spelling of the given route.
+///
+/// STOMP 1.0 allows such a subscription, and its client can match a MESSAGE only by `destination`.
+pub(super) fn of_subscription<'a>(
+    consumer: &'a ConsumerTag,
+    exchange: &str,
+    key: &str,
+) -> Option<&'a str> {
+    if consumer.subscription_id().is_some() {
+        return None;
+    }
+    let prefix = ConsumerTag::of_destination("");
+    let subscribed = consumer.as_str().strip_prefix(prefix.as_str())?;
+    (is_representable(subscribed) && leads_to(subscribed, exchange, key)).then_some(subscribed)
+}
+
 /// Whether every STOMP version can represent `spelling` as a header value.
 fn is_representable(spelling: &str) -> bool {
     !spelling.contains(['\r', '\n', '\0']) && !spelling.starts_with([' ', '\t'])
@@ -34,12 +50,8 @@ fn is_representable(spelling: &str) -> bool {
 
 /// Whether `spelling` resolves to the given route in either scheme.
 ///
-/// The header cannot be trusted otherwise: any AMQP client can set it, and a dead-lettered message
-/// keeps it on its new route.
-#[cfg_attr(
-    not(any(test, feature = "amqp")),
-    expect(dead_code, reason = "only AMQP has the header")
-)]
+/// [`X_STOMP_DESTINATION`] cannot be trusted otherwise: any AMQP client can set it, and a
+/// dead-lettered message keeps it on its new route.
 pub(super) fn leads_to(spelling: &str, exchange: &str, key: &str) -> bool {
     let Ok(destination) = Destination::parse(spelling) else { return false };
     match &destination {

@@ -137,3 +137,37 @@ async fn tcp_frames_are_followed_by_a_line_ending() {
     assert!(answers.starts_with("CONNECTED\n"), "{answers}");
     assert!(answers.ends_with("\n\n\0\nRECEIPT\nreceipt-id:bye\n\n\0\n"), "{answers}");
 }
+
+#[tokio::test]
+async fn message_names_the_subscribed_destination_only_if_the_subscription_has_no_id() {
+    // Each case has the destinations of SUBSCRIBE and SEND, and whether they name the same route.
+    for (subscribed, sent, is_same_route) in [
+        ("/queue/a", "/reply-queue/a", true),
+        ("/queue/a", "/amq/queue/a", true),
+        ("/queue/a", "a", true),
+        ("a", "/queue/a", true),
+        ("/topic/a", "/exchange/amq.topic/a", true),
+        ("/exchange/amq.topic/a", "/topic/a", true),
+        ("/topic/*", "/exchange/amq.topic/a", false),
+        ("/exchange/amq.fanout", "/exchange/amq.fanout/key", false),
+    ] {
+        for id in ["", "id:0\n"] {
+            let broker = start().await;
+            let mut wire = broker.wire().await.connected(Version::V1_0).await;
+            let subscribe = format!("SUBSCRIBE\n{id}destination:{subscribed}\nack:client\n");
+            wire.request(&format!("{subscribe}receipt:r\n\n\0")).await;
+            wire.send(&format!("SEND\ndestination:{sent}\nk:v\n\nbody\0")).await;
+            let expected = if is_same_route && id.is_empty() { subscribed } else { sent };
+            for redelivered in ["false", "true"] {
+                let message = wire.receive().await;
+                let get = |name| header(&message, name).unwrap();
+                let headers = [get("destination"), get("redelivered"), get("k")];
+                assert_eq!(headers, [expected, redelivered, "v"], "{subscribe}");
+                assert!(message.ends_with("\n\nbody"), "{message}");
+                let command = if redelivered == "true" { "ACK" } else { "NACK" };
+                wire.send(&format!("{command}\nmessage-id:{}\n\n\0", get("message-id"))).await;
+            }
+            wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
+        }
+    }
+}

@@ -166,6 +166,19 @@ impl Delivery {
     /// can represent are dropped.
     #[must_use]
     pub fn with_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+        self.rebuild(|builder| builder.set_header(name, value))
+    }
+
+    /// Returns the message with a different destination, for example as a subscriber spelled it.
+    ///
+    /// The body stays shared. Headers that no version can represent are dropped, and a message
+    /// whose current destination no version can represent stays unchanged.
+    #[must_use]
+    pub fn with_destination(self, destination: impl AsRef<str>) -> Self {
+        self.rebuild(|builder| builder.destination(destination))
+    }
+
+    fn rebuild(self, edit: impl FnOnce(DeliveryBuilder) -> DeliveryBuilder) -> Self {
         // Even 1.2 may be unable to represent the destination. Such a message can never be
         // delivered, so it stays unchanged.
         let Ok(tail) = self.tail(Version::V1_2) else { return self };
@@ -181,7 +194,7 @@ impl Delivery {
         (builder.message_id, builder.ack_id) = (self.message_id, self.ack_id);
         let body =
             if self.copied_len > 0 { self.buffer.slice(..self.copied_len) } else { self.body };
-        builder.body(body).set_header(name, value).build()
+        edit(builder.body(body)).build()
     }
 
     pub(super) fn tail(&self, version: Version) -> Result<&Tail, EncodeError> {

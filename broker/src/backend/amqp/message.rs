@@ -17,7 +17,7 @@ use stomp_proto::frame::name::CONTENT_TYPE;
 use stomp_proto::server::{Delivery, DeliveryBuilder, ErrorResponse};
 
 use crate::backend::interface::Notice;
-use crate::backend::spelling::{X_STOMP_DESTINATION, is_reserved, leads_to};
+use crate::backend::spelling::{X_STOMP_DESTINATION, is_reserved, leads_to, of_subscription};
 
 /// The AMQP property `delivery-mode` of a message that is kept on disk.
 const PERSISTENT_MODE: u8 = 2;
@@ -84,7 +84,10 @@ pub(super) fn properties(
 pub(super) fn notice(consumer: ConsumerTag, delivered: Delivered, token: Token) -> Notice<Token> {
     let Delivered { exchange, routing_key, redelivered, properties, data, .. } = delivered;
     let (exchange, key) = (exchange.as_str(), routing_key.as_str());
-    let spelling = spelling(&properties).filter(|spelling| leads_to(spelling, exchange, key));
+    let spelling = match of_subscription(&consumer, exchange, key) {
+        Some(subscribed) => Some(subscribed.into()),
+        None => spelling(&properties).filter(|spelling| leads_to(spelling, exchange, key)),
+    };
     let destination = spelling.unwrap_or_else(|| message_destination(exchange, key).into());
     let start = Delivery::builder(destination).header(REDELIVERED, redelivered.to_string());
     let delivery = headers(start, &properties).body(data).build();

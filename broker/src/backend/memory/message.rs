@@ -4,8 +4,9 @@ use alloc::borrow::Cow;
 use core::cell::LazyCell;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
+use stomp_proto::SharedStr;
 use stomp_proto::destination::name::{PERSISTENT, REDELIVERED, REPLY_TO};
-use stomp_proto::destination::{DeliveryMode, Properties, message_reply_to};
+use stomp_proto::destination::{ConsumerTag, DeliveryMode, Properties, message_reply_to};
 use stomp_proto::frame::name::{CONTENT_LENGTH, DESTINATION};
 use stomp_proto::server::Delivery;
 
@@ -21,6 +22,8 @@ pub(super) const ENTRY_LEN: usize = 128;
 #[derive(Debug)]
 pub(super) struct StoredMessage {
     first: Delivery,
+    exchange: SharedStr,
+    key: SharedStr,
     bytes: usize,
     /// The number of queues that hold the message.
     queues: AtomicUsize,
@@ -59,11 +62,11 @@ impl StoredMessage {
     /// Builds the stored form of a SEND that is published to `exchange` with routing key `key`.
     pub(super) fn new(
         sent: Outgoing<'_>,
-        exchange: &str,
-        key: &str,
+        exchange: SharedStr,
+        key: SharedStr,
         properties: &Properties<'_>,
     ) -> Self {
-        let destination = spelling::of_send(sent.headers, exchange, key);
+        let destination = spelling::of_send(sent.headers, &exchange, &key);
         let mut header_bytes = DESTINATION.len() + destination.len() + 2;
         // Copy the body, so that a queued message does not keep the whole read buffer alive.
         let mut builder =
@@ -89,7 +92,12 @@ impl StoredMessage {
         }
         // Headers count twice because they are stored with spare capacity, or once per version.
         let bytes = sent.body.len() + 2 * header_bytes + OVERHEAD;
-        Self { first: builder.build(), bytes, queues: AtomicUsize::new(0) }
+        Self { first: builder.build(), exchange, key, bytes, queues: AtomicUsize::new(0) }
+    }
+
+    /// Returns the exchange and the routing key.
+    pub(super) fn route(&self) -> (&str, &str) {
+        (&self.exchange, &self.key)
     }
 
     /// Returns the size that counts against a queue's limit.
@@ -98,10 +106,14 @@ impl StoredMessage {
     }
 
     /// Returns the MESSAGE to send to a subscriber.
-    pub(super) fn delivery(&self, attempt: Attempt) -> Delivery {
-        match attempt {
+    pub(super) fn delivery(&self, consumer: &ConsumerTag, attempt: Attempt) -> Delivery {
+        let delivery = match attempt {
             Attempt::First => self.first.clone(),
             Attempt::Redelivery => self.first.clone().with_header(REDELIVERED, "true"),
+        };
+        match spelling::of_subscription(consumer, &self.exchange, &self.key) {
+            Some(subscribed) => delivery.with_destination(subscribed),
+            None => delivery,
         }
     }
 }

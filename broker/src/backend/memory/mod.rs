@@ -32,7 +32,7 @@ use crate::backend::interface::{
     Backend, Channel, Departure, Job, Notice, Outcome, Queues, Submitted, Totals, Wanted,
 };
 use crate::users::{Login, Users};
-use queue::{SessionId, Token};
+use queue::{Assignment, SessionId, Token};
 use step::steps;
 
 pub use limits::MemoryLimits;
@@ -249,9 +249,9 @@ impl Channel for MemoryChannel {
                 }
             }
             match self.fetched.pop_front() {
-                Some(Mail::Message(it)) => {
-                    let delivery = it.message.delivery(it.attempt);
-                    return Notice::Message { consumer: it.tag, delivery, token: it.token };
+                Some(Mail::Message(Assignment { tag, token, message, attempt })) => {
+                    let delivery = message.delivery(&tag, attempt);
+                    return Notice::Message { consumer: tag, delivery, token };
                 }
                 Some(Mail::Cancelled(tag)) => return Notice::Cancelled(tag),
                 None => {}

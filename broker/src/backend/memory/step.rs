@@ -16,7 +16,7 @@ pub(super) enum MemoryStep {
     Bind { queue: SharedStr, exchange: SharedStr, key: SharedStr },
     Qos { prefetch_count: u16 },
     Consume { queue: SharedStr, tag: ConsumerTag, mode: AckMode },
-    Publish { exchange: SharedStr, key: SharedStr, message: Arc<StoredMessage> },
+    Publish { message: Arc<StoredMessage> },
     Cancel { tag: ConsumerTag },
     Delete { queue: SharedStr },
     Settle { outcome: Outcome, deliveries: Vec<Token> },
@@ -34,7 +34,10 @@ impl MemoryStep {
             Self::Declare { queue, .. } | Self::Delete { queue } => [queue, "", ""],
             Self::Bind { queue, exchange, key } => [queue, exchange, key],
             Self::Consume { queue, tag, .. } => [queue, tag.as_str(), ""],
-            Self::Publish { exchange, key, .. } => [exchange, key, ""],
+            Self::Publish { message } => {
+                let (exchange, key) = message.route();
+                [exchange, key, ""]
+            }
             Self::Cancel { tag } => [tag.as_str(), "", ""],
             Self::Qos { .. } | Self::Settle { .. } => ["", "", ""],
         };
@@ -66,8 +69,8 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
                             Some(MemoryStep::Consume { queue, tag, mode })
                         }
                         Action::Publish { exchange, key, properties } => message.map(|sent| {
-                            let message = StoredMessage::new(sent, &exchange, &key, &properties);
-                            MemoryStep::Publish { exchange, key, message: Arc::new(message) }
+                            let message = StoredMessage::new(sent, exchange, key, &properties);
+                            MemoryStep::Publish { message: Arc::new(message) }
                         }),
                         Action::Cancel { tag } => Some(MemoryStep::Cancel { tag }),
                         Action::Delete { queue } => Some(MemoryStep::Delete { queue }),

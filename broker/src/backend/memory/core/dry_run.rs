@@ -104,9 +104,7 @@ impl<'a> DryRun<'a> {
             MemoryStep::Declare { queue, flags } => self.declare(queue, *flags),
             MemoryStep::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
             MemoryStep::Consume { queue, .. } => self.find(queue),
-            MemoryStep::Publish { exchange, key, message } => {
-                self.publish((exchange, key), message)
-            }
+            MemoryStep::Publish { message } => self.publish(message.route(), message),
             // These steps succeed even if their target no longer exists.
             MemoryStep::Qos { .. }
             | MemoryStep::Cancel { .. }

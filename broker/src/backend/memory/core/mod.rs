@@ -222,8 +222,9 @@ impl Core {
                 }
             }
             MemoryStep::Consume { queue, tag, mode } => self.consume(session, &queue, tag, mode),
-            MemoryStep::Publish { exchange, key, message } => {
-                self.publish(session, &self.route(&exchange, &key), &message, trims);
+            MemoryStep::Publish { message } => {
+                let (exchange, key) = message.route();
+                self.publish(session, &self.route(exchange, key), &message, trims);
             }
             MemoryStep::Cancel { tag } => self.cancel(session, &tag),
             MemoryStep::Delete { queue } => self.delete_as(session, &queue),

@@ -92,8 +92,8 @@ impl Core {
     ) -> Option<Performed> {
         loop {
             let routed = match steps.as_slice() {
-                [MemoryStep::Publish { exchange, key, message }] => {
-                    self.check_publish(&sender, (exchange, key), message)
+                [MemoryStep::Publish { message }] => {
+                    self.check_publish(&sender, message.route(), message)
                 }
                 _ => None,
             };
@@ -115,8 +115,7 @@ impl Core {
                     return Some(Err(failure));
                 }
             };
-            if let (Some(route), [MemoryStep::Publish { message, .. }]) = (route, steps.as_slice())
-            {
+            if let (Some(route), [MemoryStep::Publish { message }]) = (route, steps.as_slice()) {
                 self.publish(sender.session, &route, message, &trims);
             } else {
                 for step in steps {
