@@ -1,8 +1,9 @@
-//! One client never costs another its messages or its session.
+//! Tests that no client can make another lose messages, starve or be disconnected.
 //!
-//! The broker and its clients share one thread, so a loaded machine makes no reader slow.
+//! The broker and its clients share one thread. A busy machine therefore slows them all alike, and
+//! the broker does not mistake a subscriber for a slow one.
 
-use core::cell::RefCell;
+use core::cell::{Cell, RefCell};
 use core::fmt::Write;
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use crate::admin::get;
 use crate::support::{TestBroker, Wire, header, start, start_in_memory, within};
 
 const SENDERS: usize = 3;
-/// Each sender publishes this many bursts, and a request after each.
+/// The number of bursts per sender. A request with `reply-to` follows each burst.
 const BURSTS: usize = 20;
 
 /// The topic and body length of each message of each burst.
@@ -78,14 +79,14 @@ async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_
                 .as_array()
                 .unwrap()
                 .iter()
-                .filter(|it| it["dropped"].as_u64() > Some(0));
+                .filter(|queue| queue["dropped"].as_u64() > Some(0));
             assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
         }
         broker.shut_down();
     }
 }
 
-/// Fills half of 16 MiB, but for a few kB, with messages that nobody consumes.
+/// Fills almost half of the 16 MiB limit with messages that nobody consumes.
 async fn fill_memory(broker: &TestBroker) {
     let mut filler = connect(broker).await;
     let len = (1 << 20) - 1000;
@@ -110,8 +111,8 @@ async fn run_traffic(broker: &TestBroker, seed: u64) {
     }
     let senders = scripts.iter().enumerate().map(|(id, script)| send(broker, id, script, seed));
     select! {
-    _ = async { join!(join_all(senders), join_all(subscribers)) } => {}
-    _ = async { join!(join_all(workers), come_and_go(broker, rng)) } => {}
+        _ = async { join!(join_all(senders), join_all(subscribers)) } => {}
+        _ = async { join!(join_all(workers), connect_and_drop(broker, rng)) } => {}
     }
 }
 
@@ -149,6 +150,7 @@ async fn read_topic(mut wire: Wire, topic: &str, scripts: &[Script], seed: u64) 
     }
 }
 
+/// Answers every request at its `reply-to` destination.
 async fn reply(mut worker: Wire) {
     loop {
         let request = receive(&mut worker).await;
@@ -157,8 +159,8 @@ async fn reply(mut worker: Wire) {
     }
 }
 
-/// Subscribes or sends a request, and then closes the connection without DISCONNECT.
-async fn come_and_go(broker: &TestBroker, mut rng: Rng) {
+/// Repeatedly connects, subscribes or sends a request, and closes without DISCONNECT.
+async fn connect_and_drop(broker: &TestBroker, mut rng: Rng) {
     loop {
         let request = rng.choice([
             "SUBSCRIBE\nid:0\ndestination:/topic/*",
@@ -174,13 +176,13 @@ const STAGES: [&str; 3] = ["/queue/a", "/queue/b", "/queue/c"];
 /// The number of jobs that each producer sends to each of its queues.
 const JOBS: usize = 60;
 
-/// Producers keep the queues full, so every request of the others has to wait or to exceed a limit.
+/// Producers keep the queues full, so each request of a worker must wait or exceed a limit.
 #[tokio::test]
 async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscribers() {
     let seeds = if env::var_os("STOMP_TEST_FULL").is_some() { 24 } else { 4 };
     for seed in 0..seeds {
         let mut rng = Rng::with_seed(seed);
-        // The queues reach their own limit first, or else the memory is short.
+        // Even seeds reach the limit of a queue first, and odd seeds the memory limit.
         let max_queue_len = if seed % 2 == 0 { 40_000 } else { 1 << 20 };
         let max_wait = Duration::from_secs(15);
         let limits =
@@ -195,7 +197,7 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
         let workers: Vec<_> = workers.collect();
         let start_workers = async {
             if !stalled.is_empty() {
-                // Without workers, only the stalled subscribers can give the producers memory.
+                // Until the workers start, only dropping the stalled backlogs can free memory.
                 within(async { while get(&broker, "/health").await["dropped"] == 0 {} }).await;
             }
             within(async { while get(&broker, "/health").await["waiting_senders"] != 4 {} }).await;
@@ -216,8 +218,8 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
     }
 }
 
-/// Returns subscribers whose backlogs fill nearly half of 512 KiB. Each is too small to be cut by
-/// its own topic.
+/// Returns subscribers whose backlogs fill nearly half of 512 KiB. Each backlog is too small for a
+/// SEND to its own topic to trim it.
 async fn stall_near_the_limit(broker: &TestBroker) -> Vec<Wire> {
     let (mut sender, mut stalled) = (connect(broker).await, Vec::new());
     for topic in (0..16).map(|number| format!("/topic/{number}")) {
@@ -274,7 +276,119 @@ async fn work(broker: &TestBroker, queue: &str, done: &RefCell<BTreeSet<String>>
     }
 }
 
-/// The sender has to wait for the fan-out many times, also after it has closed its socket.
+/// Returns limits under which `/queue/a` is full at about 100 messages from [`job`]. Even seeds
+/// reach the limit of the queue, and odd seeds the memory limit.
+fn limits_for_100_jobs(seed: u64) -> MemoryLimits {
+    let limits = MemoryLimits { max_wait: Duration::from_secs(15), ..MemoryLimits::default() };
+    if seed % 2 == 0 {
+        MemoryLimits { max_queue_len: 160_000, ..limits }
+    } else {
+        MemoryLimits { max_len: 320_000, ..limits }
+    }
+}
+
+/// Returns a SEND to `/queue/a` with one further header.
+fn job(header: &str) -> String {
+    format!("SEND\ndestination:/queue/a\n{header}\n\n{:1000}\0", "")
+}
+
+async fn subscribe_to_jobs(broker: &TestBroker, prefetch: usize) -> Wire {
+    let mut wire = connect(broker).await;
+    let mode = format!("ack:client-individual\nprefetch-count:{prefetch}");
+    wire.send(&format!("SUBSCRIBE\nid:0\ndestination:/queue/a\n{mode}\n\n\0")).await;
+    wire
+}
+
+/// For each job, sends the frames that `handle` returns and then the ACK.
+async fn handle_jobs(mut wire: Wire, mut handle: impl FnMut(&str) -> String) {
+    loop {
+        let message = wire.receive().await;
+        assert!(message.starts_with("MESSAGE\n"), "{message}");
+        let id = header(&message, "ack").unwrap();
+        wire.send(&format!("{}ACK\nid:{id}\n\n\0", handle(&message))).await;
+    }
+}
+
+/// A service replaces every job that it or a second consumer finishes, which keeps the queue above
+/// its limit unless the service has to wait.
+#[tokio::test]
+async fn sender_that_also_consumes_a_full_queue_does_not_starve_other_senders() {
+    let seeds = if env::var_os("STOMP_TEST_FULL").is_some() { 24 } else { 4 };
+    for seed in 0..seeds {
+        let mut rng = Rng::with_seed(seed);
+        let broker = start_in_memory(Config::default(), limits_for_100_jobs(seed)).await;
+        let mut sender = connect(&broker).await;
+        for _ in 0..90 {
+            sender.request(&job("receipt:r")).await;
+        }
+        let missing = Cell::new(28);
+        let service = handle_jobs(subscribe_to_jobs(&broker, rng.usize(5..9)).await, |_| {
+            let count = (missing.get() + 1).min(4);
+            missing.set(missing.get() + 1 - count);
+            job("from:service").repeat(count)
+        });
+        let consumer = handle_jobs(subscribe_to_jobs(&broker, rng.usize(1..4)).await, |_| {
+            missing.set(missing.get() + 1);
+            String::new()
+        });
+        let send = async {
+            let used = async || get(&broker, "/health").await["memory_bytes"].as_u64().unwrap();
+            for _ in 0..5 {
+                within(async { while used().await < 180_000 {} }).await;
+                sender.request(&job("receipt:r")).await;
+            }
+        };
+        select! {
+            _ = async { join!(service, consumer) } => {}
+            () = send => {}
+        }
+    }
+}
+
+/// Nothing but the workers' own ACKs shortens the queue, and those come after their SENDs.
+#[tokio::test]
+async fn workers_that_send_several_follow_ups_finish_beside_a_waiting_producer() {
+    let seeds = if env::var_os("STOMP_TEST_FULL").is_some() { 24 } else { 6 };
+    for seed in 0..seeds {
+        let mut rng = Rng::with_seed(seed);
+        let broker = start_in_memory(Config::default(), limits_for_100_jobs(seed)).await;
+        // Follow-ups come in runs, during which the queue grows by more than a worker holds.
+        let follow_ups: Vec<_> =
+            (0..300).map(|n| if n % 10 < 4 { rng.usize(2..=3) } else { 0 }).collect();
+        let unfinished = Cell::new(follow_ups.len() + follow_ups.iter().sum::<usize>());
+        let handle = |message: &str| {
+            unfinished.set(unfinished.get() - 1);
+            job("follow-ups:0").repeat(number(message, "follow-ups"))
+        };
+        let work = async {
+            within(async { while get(&broker, "/health").await["waiting_senders"] != 1 {} }).await;
+            let mut workers = Vec::new();
+            for _ in 0..if seed % 3 == 2 { 2 } else { 1 } {
+                let wire = subscribe_to_jobs(&broker, rng.usize(3..6)).await;
+                workers.push(handle_jobs(wire, handle));
+            }
+            join_all(workers).await;
+        };
+        let produce = async {
+            let mut producer = connect(&broker).await;
+            for count in &follow_ups {
+                producer.request(&job(&format!("follow-ups:{count}\nreceipt:r"))).await;
+            }
+            within(async {
+                while unfinished.get() > 0 {
+                    get(&broker, "/health").await;
+                }
+            })
+            .await;
+        };
+        select! {
+            () = work => {}
+            () = produce => {}
+        }
+    }
+}
+
+/// The sender must wait for the subscribers many times, even after it has closed its socket.
 #[tokio::test]
 async fn burst_larger_than_the_memory_reaches_every_subscriber() {
     const COUNT: usize = 1000;
@@ -325,9 +439,9 @@ async fn message_ids_are_unique_across_sessions_and_brokers() {
     }
 }
 
-/// Its unacknowledged messages fill its queue long before they exhaust its prefetch count.
+/// The slow subscriber's unacknowledged messages fill its queue long before its prefetch window.
 #[tokio::test]
-async fn slowly_acknowledging_subscriber_does_not_set_the_pace_of_its_topic() {
+async fn subscriber_that_acknowledges_slowly_does_not_slow_down_its_topic() {
     let limits = MemoryLimits { max_queue_len: 20_000, ..MemoryLimits::default() };
     let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = subscribe(&broker, "/topic/a", "client-individual").await;
@@ -346,7 +460,7 @@ async fn slowly_acknowledging_subscriber_does_not_set_the_pace_of_its_topic() {
         }
     };
     select! {
-    () = acknowledge_slowly => panic!("each SEND waited for an ACK"),
-    () = publish => {}
+        () = acknowledge_slowly => panic!("each SEND waited for an ACK"),
+        () = publish => {}
     }
 }

@@ -13,10 +13,51 @@ use super::queue::{QueueId, SessionId};
 pub(super) struct Holdings(BTreeMap<(SessionId, QueueId), Holding>);
 
 #[derive(Debug, Default)]
-struct Holding {
+pub(super) struct Holding {
     bytes: usize,
     /// The bytes that the session has added beyond a limit since it last settled a message.
     excess: usize,
+    /// The bytes that the session has added beyond a limit, less those that it has settled since.
+    surplus: usize,
+    /// While the session yields, the result of [`Self::taken`] at its last message beyond a limit.
+    yielding_at: Option<usize>,
+}
+
+/// In these methods, `overshoot` is the number of bytes by which the limit is exceeded.
+impl Holding {
+    /// Records a message beyond a limit. The caller decides again whether the session yields.
+    pub(super) fn note_excess(&mut self, bytes: usize, overshoot: usize) {
+        self.excess = self.excess.saturating_add(bytes);
+        // The cap lets a worker that stops overdrawing get its allowance back soon.
+        self.surplus = (self.surplus + bytes).min(overshoot + 2 * self.bytes);
+        self.yielding_at = None;
+    }
+
+    /// Returns the bytes that other sessions have freed and this one has filled again.
+    fn taken(&self, overshoot: usize) -> usize {
+        self.surplus.saturating_sub(overshoot)
+    }
+
+    /// Whether the session has taken more of the capacity that others freed than it holds.
+    pub(super) fn has_overdrawn(&self, overshoot: usize) -> bool {
+        self.taken(overshoot) > self.bytes
+    }
+
+    pub(super) fn start_yielding(&mut self, overshoot: usize) {
+        self.yielding_at = Some(self.taken(overshoot));
+    }
+
+    /// Restores the allowance. If the others have freed nothing in the meantime, the session keeps
+    /// it until they do.
+    pub(super) fn stop_yielding(&mut self, overshoot: usize) {
+        if self.yielding_at.take().is_some_and(|before| self.taken(overshoot) <= before) {
+            self.surplus = self.surplus.min(overshoot + self.bytes);
+        }
+    }
+
+    fn may_exceed(&self) -> bool {
+        if self.yielding_at.is_some() { self.excess == 0 } else { self.excess < self.bytes }
+    }
 }
 
 impl Holdings {
@@ -29,6 +70,7 @@ impl Holdings {
         let holding = entry.get_mut();
         holding.bytes -= bytes;
         holding.excess = 0;
+        holding.surplus = holding.surplus.saturating_sub(bytes);
         if holding.bytes == 0 {
             entry.remove();
         }
@@ -39,13 +81,15 @@ impl Holdings {
     /// This ignores how far others have exceeded the limit, and the size of the request. Otherwise
     /// one large message, or a retry that adds a header, would stop every worker.
     pub(super) fn may_exceed(&self, session: SessionId, queue: QueueId) -> bool {
-        self.0.get(&(session, queue)).is_some_and(|holding| holding.excess < holding.bytes)
+        self.0.get(&(session, queue)).is_some_and(Holding::may_exceed)
     }
 
-    pub(super) fn note_excess(&mut self, session: SessionId, queue: QueueId, bytes: usize) {
-        if let Some(holding) = self.0.get_mut(&(session, queue)) {
-            holding.excess = holding.excess.saturating_add(bytes);
-        }
+    pub(super) fn is_yielding(&self, session: SessionId, queue: QueueId) -> bool {
+        self.0.get(&(session, queue)).is_some_and(|holding| holding.yielding_at.is_some())
+    }
+
+    pub(super) fn get_mut(&mut self, session: SessionId, queue: QueueId) -> Option<&mut Holding> {
+        self.0.get_mut(&(session, queue))
     }
 
     /// Returns the queues from which a session holds messages.

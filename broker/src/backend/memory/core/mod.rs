@@ -8,6 +8,7 @@ mod stalls;
 #[cfg(test)]
 mod tests;
 mod waiting;
+mod workers;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -245,15 +246,15 @@ impl Core {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             let was_full = queue.bytes() >= self.limits.max_queue_len;
             queue.push(message.clone(), &mut self.usage);
-            if was_full || self.usage.bytes() > self.limits.pool() {
-                self.holdings.note_excess(sender, *id, message.bytes());
-            }
             if let (Some(owner), false) = (queue.owner, queue.is_in_backlogs) {
                 queue.is_in_backlogs = true;
                 self.backlogs.insert((owner, *id));
             }
             if queue.is_stalled() {
                 self.reclaimable.insert(*id);
+            }
+            if was_full || self.usage.bytes() > self.limits.pool() {
+                self.note_excess(sender, *id, message.bytes());
             }
             if let Some(bytes) = trims.get(id) {
                 self.trim(*id, *bytes);

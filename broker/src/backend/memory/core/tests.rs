@@ -1,6 +1,7 @@
 //! Tests of limits, lag and slow subscribers, with the helpers for all tests of the core.
 
 mod waiting;
+mod workers;
 
 use bytes::Bytes;
 use stomp_proto::destination::{Planner, PlannerConfig};

@@ -42,7 +42,8 @@ impl Core {
         self.sessions.get_mut(&id)?.result.take()
     }
 
-    /// Looks for stalled subscribers on behalf of a waiting request, and stops pacing it.
+    /// Looks for stalled subscribers on behalf of a waiting request, and ends its wait for lagging
+    /// deliveries or for other senders' turns.
     pub(in crate::backend::memory) fn check_wait(&mut self, id: SessionId, now: Instant) {
         let Some(Waiter { shortage, .. }) = self.lines.get(id) else { return };
         let may_wait_for_subscriber = match shortage.cause {
@@ -57,6 +58,7 @@ impl Core {
             // Older requests come first.
             self.serve_waiting();
         }
+        self.stop_yielding(id);
         self.retry(id, |sender| sender.pacing = Pacing::Off);
         self.serve_waiting();
     }
