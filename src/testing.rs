@@ -70,7 +70,8 @@ impl<I: Instant, T> Pair<I, T> {
     ///
     /// Fails if [`Client::new`] rejects the configuration.
     pub fn new(client: ClientConfig, server: ServerConfig, now: I) -> Result<Self, UsageError> {
-        let (client, server) = (Client::new(client, now)?, Server::new(server, now));
+        let client = Client::new(client, now)?;
+        let server = Server::new(server, now);
         Ok(Self { client, server, now, is_stalled: false })
     }
 
@@ -86,9 +87,11 @@ impl<I: Instant, T> Pair<I, T> {
             if let Some(event) = self.server.poll_event(self.now) {
                 return Some(PairEvent::Server(event));
             }
-            let (client, server) = (self.client.poll_io(self.now), self.server.poll_io(self.now));
+            let client = self.client.poll_io(self.now);
+            let server = self.server.poll_io(self.now);
             if !self.is_stalled {
-                let (near, far) = (&mut self.client.connection, &mut self.server.connection);
+                let near = &mut self.client.connection;
+                let far = &mut self.server.connection;
                 let up = carry(near, client, far, server);
                 let down = carry(far, server, near, client);
                 if up || down {

@@ -43,7 +43,7 @@ impl Failure {
                 let body: String = body.trim().chars().take(BODY_SHOWN).collect();
                 // `reason` would show only the first line of the body.
                 let message =
-                    frame.header("message").map_or("an error".into(), |it| format!("{it:?}"));
+                    frame.header("message").map_or("an error".into(), |text| format!("{text:?}"));
                 Self::session(format_args!("broker reported {message}: {body}"))
             }
             (CloseReason::Lost, Some(error)) => Self::session(format_args!("{reason}: {error}")),

@@ -30,7 +30,8 @@ use options::{Action, Options};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let (args, passcode) = (env::args_os().skip(1), env::var_os("STOMP_PASSCODE"));
+    let args = env::args_os().skip(1);
+    let passcode = env::var_os("STOMP_PASSCODE");
     match run(args, passcode, &mut io::stdin().lock(), &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

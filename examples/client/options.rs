@@ -151,7 +151,8 @@ impl Given {
         let is_bare = self.ack.is_none() && self.count.is_none() && !self.json;
         let mut values = self.values.into_iter();
         let mut value = |name: &str| values.next().ok_or(format!("no {name} given, see --help"));
-        let (address, action) = (value("ADDR")?, value("send or subscribe")?);
+        let address = value("ADDR")?;
+        let action = value("send or subscribe")?;
         let destination = value("DESTINATION")?;
         if destination.is_empty() {
             return Err("DESTINATION is empty".into());
@@ -177,7 +178,7 @@ fn host_of(address: &str) -> Option<&str> {
     let _: u16 = port.parse().ok()?;
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let host = bare.unwrap_or(host);
-    let is_ipv6 = host.split('%').next().is_some_and(|it| it.parse::<Ipv6Addr>().is_ok());
+    let is_ipv6 = host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
     let is_valid =
         !host.is_empty() && !host.contains(['@', '/']) && (is_ipv6 || !host.contains(':'));
     is_valid.then_some(host)
@@ -185,7 +186,7 @@ fn host_of(address: &str) -> Option<&str> {
 
 /// Returns whether an argument could be a URL or `user:password`, and so must not be printed.
 fn may_have_password(argument: &str) -> bool {
-    let is_port = |text: &str| text.len() <= 5 && text.bytes().all(|it| it.is_ascii_digit());
+    let is_port = |text: &str| text.len() <= 5 && text.bytes().all(|byte| byte.is_ascii_digit());
     argument.contains(['@', '='])
         || argument.split_once(':').is_some_and(|(_, rest)| !is_port(rest))
 }
@@ -197,7 +198,8 @@ fn redact(argument: &str) -> &str {
 /// Parses `NAME:VALUE`. The error omits the argument, which may be a token.
 fn header(argument: &OsStr) -> Result<(String, String), &'static str> {
     let parts = argument.to_str().ok_or("--header is not UTF-8")?.split_once(':');
-    let (name, value) = parts.filter(|it| !it.0.is_empty()).ok_or("--header needs NAME:VALUE")?;
+    let (name, value) =
+        parts.filter(|(name, _)| !name.is_empty()).ok_or("--header needs NAME:VALUE")?;
     Ok((name.into(), value.trim_start_matches(' ').into()))
 }
 

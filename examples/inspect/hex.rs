@@ -101,12 +101,14 @@ impl<R: BufRead> Reader<R> {
                 Err("bytes are lost in this form; use follow,tcp,raw".into())
             };
         }
-        if text.is_empty() || [RULE, b"Filter:", b"Node "].iter().any(|it| text.starts_with(it)) {
+        if text.is_empty()
+            || [RULE, b"Filter:", b"Node "].iter().any(|prefix| text.starts_with(prefix))
+        {
             return Ok(());
         }
         self.last.is_indented = line.starts_with(b"\t");
         let (offset, rest) =
-            text.split_at(text.iter().take_while(|it| it.is_ascii_hexdigit()).count());
+            text.split_at(text.iter().take_while(|byte| byte.is_ascii_hexdigit()).count());
         let is_offset =
             rest.starts_with(b": ") || (offset.starts_with(b"000") && rest.starts_with(b" "));
         if !*self.has_offsets.get_or_insert(is_offset) {
@@ -118,7 +120,8 @@ impl<R: BufRead> Reader<R> {
         }
         let digits = match rest {
             [b':', b' ', rest @ ..] => {
-                rest.split_at(rest.windows(2).position(|it| it == b"  ").unwrap_or(rest.len())).0
+                rest.split_at(rest.windows(2).position(|pair| pair == b"  ").unwrap_or(rest.len()))
+                    .0
             }
             [] | [b' ', b' ', ..] if offset.len() >= 8 => rest.get(..DIGITS_WIDTH).unwrap_or(rest),
             // `od` and `hexdump` without `-C` swap bytes, and `tshark -x` prints whole packets.

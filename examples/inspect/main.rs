@@ -287,7 +287,8 @@ fn inspect_stream(
     mut stream: Stream,
     output: &mut Output<'_>,
 ) -> Result<(), Failure> {
-    let (mut runs, mut chunk) = (Runs::default(), vec![0; READ_LEN]);
+    let mut runs = Runs::default();
+    let mut chunk = vec![0; READ_LEN];
     while !stream.has_failed() {
         let count = match input.read(&mut chunk) {
             Ok(0) => break,

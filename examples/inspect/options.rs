@@ -67,7 +67,10 @@ pub(crate) struct Options {
 /// Parses the arguments after the program name.
 pub(crate) fn parse(args: impl IntoIterator<Item: Into<OsString>>) -> Result<Request, Error> {
     let mut parser = Parser::from_args(args);
-    let (mut json, mut version, mut from, mut file) = (false, None, None, None);
+    let mut json = false;
+    let mut version = None;
+    let mut from = None;
+    let mut file = None;
     while let Some(arg) = parser.next()? {
         match arg {
             Arg::Short('h') | Arg::Long("help") => return Ok(Request::Help),

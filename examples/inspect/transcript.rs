@@ -1,6 +1,5 @@
 //! Reads transcripts: lossless text recordings of both directions of a connection.
 
-use core::mem;
 use std::io::{self, BufRead, Read as _};
 
 use stomp_proto::frame::Role;
@@ -110,19 +109,19 @@ impl<R: BufRead> Reader<R> {
     fn parse(&mut self) -> Result<Line, Failure> {
         if let Some(title) = self.line.strip_prefix(b"connection ") {
             self.padding = title.get(title.trim_ascii_end().len()..).unwrap_or_default().to_vec();
-            let title = parse_title(title).filter(|_| self.is_whole);
+            let title = if self.is_whole { parse_title(title) } else { None };
             let title = title.ok_or(Failure::Malformed(self.number, NO_TITLE))?;
             self.has_title = true;
             return Ok(Line::Connection(title));
         }
         self.remove_padding();
         let why = if self.has_title { NO_READ } else { NO_TITLE };
-        let head = parse_head(&self.line).filter(|_| self.has_title);
+        let head = if self.has_title { parse_head(&self.line) } else { None };
         let (at_ms, from, bytes) = head.ok_or(Failure::Malformed(self.number, why))?;
         let used = self.line.len() - bytes.len();
         self.line.drain(..used);
         let bytes = self.bytes()?;
-        self.going_on = Some((at_ms, from)).filter(|_| !self.is_whole);
+        self.going_on = if self.is_whole { None } else { Some((at_ms, from)) };
         Ok(Line::Read(Read { at_ms, from, bytes, line: self.number }))
     }
 
@@ -180,7 +179,7 @@ impl<R: BufRead> Reader<R> {
 
     /// Drops what is left of a line.
     fn skip_line(&mut self) -> Result<(), Failure> {
-        while !mem::replace(&mut self.is_whole, true) {
+        while !self.is_whole {
             self.line.clear();
             self.fill()?;
         }

@@ -33,7 +33,8 @@ pub(crate) struct Summary {
 impl<'a> Journal<'a> {
     pub(crate) fn new(version: Version, out: &'a mut dyn Write) -> io::Result<Self> {
         heading(&format!("STOMP {version}"), out)?;
-        let (ack, note) = (String::new(), String::new());
+        let ack = String::new();
+        let note = String::new();
         let summary = Summary { version, ack, note, heart_beats: 0 };
         Ok(Self { out, latest: Duration::ZERO, summary })
     }

@@ -77,7 +77,8 @@ struct Next {
 impl<'a> Connection<'a> {
     /// The client offers versions up to `version`. The server supports all.
     fn open(version: Version, out: &'a mut dyn Write) -> Result<Self, Box<dyn Error>> {
-        let versions: VersionSet = Version::ALL.into_iter().filter(|it| *it <= version).collect();
+        let versions: VersionSet =
+            Version::ALL.into_iter().filter(|offered| *offered <= version).collect();
         let client = ClientConfig::new("cafe").versions(versions).heart_beat(HEART_BEAT);
         let mut server = ServerConfig::default();
         // The strict dialect makes the differences between versions visible.
@@ -115,7 +116,8 @@ impl<'a> Connection<'a> {
         while let Some(event) = self.client.poll_event(self.now) {
             self.waiter.handle(event, &mut self.client, self.now, &mut self.journal)?;
         }
-        let (from, to) = (&mut self.client, &mut self.server);
+        let from = &mut self.client;
+        let to = &mut self.server;
         let next = carry(Role::Client, from, to, self.now, &mut self.journal)?;
         if next.has_carried {
             self.now += LATENCY;
@@ -127,7 +129,8 @@ impl<'a> Connection<'a> {
         while let Some(event) = self.server.poll_event(self.now) {
             self.broker.handle(event, &mut self.server, self.now, &mut self.journal)?;
         }
-        let (from, to) = (&mut self.server, &mut self.client);
+        let from = &mut self.server;
+        let to = &mut self.client;
         let next = carry(Role::Server, from, to, self.now, &mut self.journal)?;
         if next.has_carried {
             self.now += LATENCY;

@@ -134,7 +134,9 @@ impl Socket {
         let mut output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
         while !output.unsent.is_empty() {
             match (&*self.tcp).write(output.unsent.as_slices().0) {
-                Ok(len @ 1..) => drop(output.unsent.drain(..len)),
+                Ok(len @ 1..) => {
+                    output.unsent.drain(..len);
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 result => {
@@ -151,7 +153,7 @@ impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // Write before reading, because in a TLS handshake the peer answers only after it has all
         // of our bytes.
-        drop(self.send_buffered());
+        let _ = self.send_buffered();
         (&*self.tcp).read(buffer)
     }
 }
@@ -166,7 +168,7 @@ impl Write for Socket {
         let bytes = bytes.get(..capacity).unwrap_or(bytes);
         output.unsent.extend(bytes);
         drop(output);
-        drop(self.send_buffered());
+        let _ = self.send_buffered();
         Ok(bytes.len())
     }
 

@@ -70,7 +70,7 @@ impl Waiter {
     ) -> io::Result<()> {
         let mut timeout =
             deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
-        let watcher = self.watcher.as_ref().filter(|_| read);
+        let watcher = if read { self.watcher.as_ref() } else { None };
         if write || (read && watcher.is_none()) {
             timeout = timeout.min(self.pause);
             self.pause = (self.pause * 2).min(MAX_PAUSE);
@@ -133,7 +133,8 @@ impl Wake for Signal {
 }
 
 fn spawn_watcher(socket: &Arc<TcpStream>, signal: &Arc<Signal>) -> io::Result<SyncSender<()>> {
-    let (socket, signal) = (Arc::clone(socket), Arc::clone(signal));
+    let socket = Arc::clone(socket);
+    let signal = Arc::clone(signal);
     let (sender, requests) = sync_channel(1);
     thread::Builder::new().name("stomp-reader".into()).spawn(move || {
         for () in requests {

@@ -130,7 +130,9 @@ impl<I: Instant> Client<I> {
         LimitExceeded::check(LimitKind::Subscriptions, self.subscriptions.len(), max)?;
         let (connection, offer) = Self::open(&config, now)?;
         let unconfirmed = self.unconfirmed().collect();
-        (self.connection, self.offer, self.tolerances) = (connection, offer, config.tolerances);
+        self.connection = connection;
+        self.offer = offer;
+        self.tolerances = config.tolerances;
         self.state = SessionState::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
@@ -228,7 +230,7 @@ impl<I: Instant> Client<I> {
     /// it is also reported when the broker closes the connection instead of replying.
     #[must_use]
     pub fn is_disconnect_confirmed(&self) -> bool {
-        self.state.disconnect().is_some_and(|it| it.reply == Some(Reply::Receipt))
+        self.state.disconnect().is_some_and(|disconnect| disconnect.reply == Some(Reply::Receipt))
     }
 
     /// Returns the negotiated STOMP version, or `None` before CONNECTED.

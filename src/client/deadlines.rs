@@ -80,7 +80,10 @@ impl<I: Instant> ReceiptDeadlines<I> {
             }
         }
         self.update(connection);
-        for (_, offset) in self.overdue.values_mut().rev().take_while(|it| it.1.is_none()) {
+        for (_, offset) in self.overdue.values_mut().rev() {
+            if offset.is_some() {
+                break;
+            }
             *offset = Some(received);
         }
         let offset = self.overdue.values().next()?.1?;
@@ -104,14 +107,18 @@ impl<I: Instant> ReceiptDeadlines<I> {
     /// Frees the nodes that empty maps retain.
     pub(super) fn shrink(&mut self) {
         if self.waiting.is_empty() && self.overdue.is_empty() {
-            (self.waiting, self.overdue) = Default::default();
+            self.waiting = BTreeMap::new();
+            self.overdue = BTreeMap::new();
         }
     }
 
     /// Gives new requests their deadline, and sets the receipt timer to the oldest one.
     fn update(&mut self, connection: &mut Connection<I>) {
         let timers = &mut connection.timers;
-        for (_, due) in self.waiting.values_mut().rev().take_while(|it| it.1.is_none()) {
+        for (_, due) in self.waiting.values_mut().rev() {
+            if due.is_some() {
+                break;
+            }
             *due = timers.after(self.timeout);
         }
         let Some(&(_, Some(due))) = self.waiting.values().next() else {
@@ -119,16 +126,18 @@ impl<I: Instant> ReceiptDeadlines<I> {
             return timers.stop(Timer::Receipt);
         };
         timers.postpone(Timer::Receipt, due);
-        self.expiry.take_if(|it| it.seen_at < due);
+        self.expiry.take_if(|expiry| expiry.seen_at < due);
         if self.expiry.is_none() && timers.has_passed(due) {
             self.expiry = Expiry::now(timers, connection.inbox.decoder.received());
         }
     }
 
     fn expire(&mut self, has_passed: impl Fn(I) -> bool) {
-        while let Some(oldest) =
-            self.waiting.first_entry().filter(|it| it.get().1.is_some_and(&has_passed))
-        {
+        while let Some(oldest) = self.waiting.first_entry() {
+            let (_, due) = oldest.get();
+            if !due.is_some_and(&has_passed) {
+                break;
+            }
             let (request, (receipt, _)) = oldest.remove_entry();
             self.overdue.insert(request, (receipt, None));
         }
@@ -138,7 +147,8 @@ impl<I: Instant> ReceiptDeadlines<I> {
 impl<I: Instant> Expiry<I> {
     /// Returns `None` if the clock would overflow.
     fn now(timers: &Timers<I>, bytes_received: u64) -> Option<Self> {
-        let (seen_at, grace_ends) = (timers.after(Duration::ZERO)?, timers.after(GRACE_PERIOD)?);
+        let seen_at = timers.after(Duration::ZERO)?;
+        let grace_ends = timers.after(GRACE_PERIOD)?;
         Some(Self { seen_at, grace_ends, bytes_received })
     }
 }

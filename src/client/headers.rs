@@ -49,7 +49,7 @@ impl<'a> ExtraHeaders<'a> {
     }
 
     pub(super) fn replace(&mut self, name: &'a str, value: Option<&'a str>) {
-        let at = self.replaced_names().filter(|it| *it != name).count();
+        let at = self.replaced_names().filter(|replaced| *replaced != name).count();
         self.all.retain(|entry| entry.name() != Some(name));
         let entry = match value {
             Some(value) => Entry::Header(name, value),

@@ -151,7 +151,8 @@ impl<I: Instant> Client<I> {
 
     fn handle_receipt(&mut self, frame: &Frame) -> Result<Option<Event>, CloseReason> {
         let Some(receipt_id) = frame.headers().find(name::RECEIPT_ID) else {
-            let (command, name) = (Command::Receipt, name::RECEIPT_ID);
+            let command = Command::Receipt;
+            let name = name::RECEIPT_ID;
             return Err(CloseReason::Protocol(ProtocolError::MissingHeader { command, name }));
         };
         let id = receipt_id.value_bytes();
@@ -223,7 +224,7 @@ impl<I: Instant> Client<I> {
             // STOMP 1.2, "Connection Lingering": the broker may close so fast that its last RECEIPT
             // is lost.
             (CloseReason::Eof, None)
-                if self.state.disconnect().is_some_and(|it| it.reply == Some(Reply::Eof)) =>
+                if self.state.disconnect().is_some_and(|sent| sent.reply == Some(Reply::Eof)) =>
             {
                 CloseReason::Disconnected
             }

@@ -52,7 +52,8 @@ impl<I: Instant> Client<I> {
         check_headers(Command::Send, request.headers.names())?;
         self.check_transaction(request.transaction)?;
         self.connection.check_capacity()?;
-        let (receipt, body) = (request.receipt.tracked(), &request.body);
+        let receipt = request.receipt.tracked();
+        let body = &request.body;
         self.queue(version, Command::Send, receipt, &[body], |head| request.write(head))
     }
 
@@ -388,7 +389,7 @@ impl<I: Instant> Client<I> {
     ///
     /// Repeated headers are all checked, because brokers differ in which one they read.
     fn check_numbers(&self, frame: &Frame) -> Result<(), UsageError> {
-        let all = |name| frame.headers().iter().filter(move |it| it.name() == name);
+        let all = |name| frame.headers().iter().filter(move |header| header.name() == name);
         for receipt in all(name::RECEIPT) {
             let bytes = receipt.value_bytes();
             if parse_generated_id(&bytes).is_some() && self.receipts.issued(&bytes).is_none() {

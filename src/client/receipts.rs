@@ -197,16 +197,17 @@ mod tests {
         let receipt = receipts.issue();
         receipts.add_pending(receipt, Command::Send, FRAME);
         for wrong in ["", "01", "+1", "1 ", "2", "x", "18446744073709551617"] {
-            assert_eq!(receipts.confirm(wrong.as_bytes(), 10).map(|it| it.0), None, "{wrong}");
+            assert_eq!(receipts.confirm(wrong.as_bytes(), 10).map(|(id, _)| id), None, "{wrong}");
         }
-        assert_eq!(receipts.confirm(b"1", 10).map(|it| it.0), Some(receipt));
-        assert_eq!(receipts.confirm(b"1", 10).map(|it| it.0), None);
+        assert_eq!(receipts.confirm(b"1", 10).map(|(id, _)| id), Some(receipt));
+        assert_eq!(receipts.confirm(b"1", 10).map(|(id, _)| id), None);
     }
 
     #[test]
     fn a_second_request_or_one_above_the_limit_is_refused() {
         let mut receipts = receipts();
-        let (first, second) = (receipts.issue(), receipts.issue());
+        let first = receipts.issue();
+        let second = receipts.issue();
         assert_eq!(receipts.check(first, 1), Ok(()));
         receipts.add_pending(first, Command::Send, FRAME);
         assert_eq!(receipts.check(first, 2), Err(UsageError::DuplicateReceipt.into()));
@@ -214,9 +215,12 @@ mod tests {
         assert_eq!(receipts.check(second, 1), Err(limit.into()));
         receipts.confirm(b"1", 10);
         assert_eq!(receipts.check(first, 1), Ok(()), "free again");
-        let (here, there) = (Identity::new(), Identity::new());
-        let [mut ours, mut theirs] = [&here, &there].map(|it| Receipts::new(it.owner()));
-        let (ours_first, _) = (ours.issue(), theirs.issue());
+        let here = Identity::new();
+        let there = Identity::new();
+        let [mut ours, mut theirs] =
+            [&here, &there].map(|identity| Receipts::new(identity.owner()));
+        let ours_first = ours.issue();
+        theirs.issue();
         assert_eq!(
             theirs.check(ours_first, 1),
             Err(UsageError::Stale.into()),
@@ -238,9 +242,9 @@ mod tests {
         let receipt = receipts.issue();
         receipts.add_pending(receipt, Command::Send, OutboxRange { start: 10, end: 20 });
         for written in [0, 10, 11, 19] {
-            assert_eq!(receipts.confirm(b"1", written).map(|it| it.0), None, "{written}");
+            assert_eq!(receipts.confirm(b"1", written).map(|(id, _)| id), None, "{written}");
         }
-        assert_eq!(receipts.confirm(b"1", 20).map(|it| it.0), Some(receipt));
+        assert_eq!(receipts.confirm(b"1", 20).map(|(id, _)| id), Some(receipt));
     }
 
     #[test]
@@ -252,7 +256,7 @@ mod tests {
             receipts.add_pending(receipt, Command::Send, OutboxRange { start, end: start + 10 });
         }
         let sent = |receipts: &Receipts, written| {
-            receipts.unconfirmed(written).map(|it| it.sent).collect::<Vec<_>>()
+            receipts.unconfirmed(written).map(|request| request.sent).collect::<Vec<_>>()
         };
         assert_eq!(sent(&receipts, 0), [NotWritten; 3]);
         assert_eq!(sent(&receipts, 1), [Written, NotWritten, NotWritten]);

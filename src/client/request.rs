@@ -222,7 +222,7 @@ impl<'a> SendRequest<'a> {
             None => self
                 .relayed
                 .and_then(|frame| frame.headers().find(name::DESTINATION))
-                .is_some_and(|it| !it.raw_value().is_empty()),
+                .is_some_and(|header| !header.raw_value().is_empty()),
         }
     }
 

@@ -102,7 +102,8 @@ impl Resubscriptions {
 
     #[inline]
     pub(super) fn message_received(&mut self, handle: Option<SubscriptionHandle>) {
-        if let Some(resubscription) = handle.and_then(|it| self.pending.get_mut(&it.number.get())) {
+        let Some(handle) = handle else { return };
+        if let Some(resubscription) = self.pending.get_mut(&handle.number.get()) {
             resubscription.has_message = true;
         }
     }
@@ -110,7 +111,7 @@ impl Resubscriptions {
     /// Guesses which resubscription caused an ERROR without `receipt-id`. `received` counts the
     /// `written` bytes that are known to have reached the broker.
     pub(super) fn guess_refused(&self, received: u64, written: u64) -> Option<SubscriptionHandle> {
-        let first = self.pending.values().find(|it| !it.has_message)?;
+        let first = self.pending.values().find(|resubscription| !resubscription.has_message)?;
         let is_next = received < first.frame.end && first.frame.end <= written;
         (self.confirms_subscribe && is_next).then_some(first.handle)
     }
@@ -128,7 +129,7 @@ impl Resubscriptions {
         receipt: Option<ReceiptId>,
         max: usize,
     ) {
-        self.unsubscribing.retain(|(_, it)| it.handle != subscription.handle);
+        self.unsubscribing.retain(|(_, earlier)| earlier.handle != subscription.handle);
         if receipt.is_some() {
             self.unsubscribing.push((receipt, subscription.clone()));
         }
@@ -149,6 +150,7 @@ impl Resubscriptions {
     ) -> Option<&ActiveSubscription> {
         self.unsubscribing
             .iter()
-            .find_map(|(asked, it)| (asked.is_none() && it.handle == handle).then_some(it))
+            .find(|(receipt, subscription)| receipt.is_none() && subscription.handle == handle)
+            .map(|(_, subscription)| subscription)
     }
 }

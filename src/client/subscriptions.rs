@@ -200,7 +200,7 @@ impl Subscriptions {
         if handle.owner != self.owner {
             return Err(UsageError::Stale);
         }
-        let at = self.active.binary_search_by_key(&handle, |it| it.handle).ok();
+        let at = self.active.binary_search_by_key(&handle, |active| active.handle).ok();
         at.and_then(|at| self.active.get(at)).ok_or(UsageError::UnknownSubscription)
     }
 
@@ -217,7 +217,9 @@ impl Subscriptions {
     /// Removes a subscription without recording it as ended. The subscription of a repeated
     /// UNSUBSCRIBE is not active, so nothing is removed then.
     pub(super) fn remove(&mut self, handle: SubscriptionHandle) {
-        let Ok(at) = self.active.binary_search_by_key(&handle, |it| it.handle) else { return };
+        let Ok(at) = self.active.binary_search_by_key(&handle, |active| active.handle) else {
+            return;
+        };
         let route = self.by_id.remove(self.active.remove(at).id.as_bytes());
         debug_assert_eq!(route.and_then(|route| route.subscription), Some(handle));
         if self.active.len() <= self.active.capacity() / 4 {
@@ -237,7 +239,8 @@ impl Subscriptions {
             is_browser,
         });
         if self.ended.len() > max {
-            self.has_forgotten_auto |= self.ended.pop_front().is_some_and(|it| !it.expects_ack);
+            self.has_forgotten_auto |=
+                self.ended.pop_front().is_some_and(|ended| !ended.expects_ack);
         }
     }
 
@@ -248,20 +251,20 @@ impl Subscriptions {
     /// Finds the active or ended subscription for a message's `subscription` header.
     #[inline]
     pub(super) fn by_id(&self, id: &[u8]) -> Option<Route> {
-        self.by_id.get(id).copied().or_else(|| self.last_ended(|it| it.id.as_bytes() == id))
+        self.by_id.get(id).copied().or_else(|| self.last_ended(|ended| ended.id.as_bytes() == id))
     }
 
     /// Finds the subscription for a message without a `subscription` header, by testing
     /// destinations with `fit`.
     #[cold]
     pub(super) fn by_destination(&self, fit: impl Fn(&str) -> bool) -> Option<Route> {
-        let mut active = self.active.iter().filter(|it| fit(&it.destination)).peekable();
+        let mut active = self.active.iter().filter(|active| fit(&active.destination)).peekable();
         let Some(first) = active.next() else {
-            return self.last_ended(|it| fit(&it.destination));
+            return self.last_ended(|ended| fit(&ended.destination));
         };
         let subscription = active.peek().is_none().then_some(first.handle);
         // An ACK is safe only if every candidate expects one.
-        let expects_ack = active.chain([first]).all(|it| it.ack_mode.expects_ack());
+        let expects_ack = active.chain([first]).all(|active| active.ack_mode.expects_ack());
         Some(Route {
             subscription,
             expects_ack,
@@ -317,7 +320,7 @@ mod tests {
     }
 
     fn ids(subscriptions: &Subscriptions) -> Vec<&str> {
-        subscriptions.active().map(|it| &*it.id).collect()
+        subscriptions.active().map(|active| &*active.id).collect()
     }
 
     #[test]
@@ -343,7 +346,7 @@ mod tests {
         assert_eq!(ids(&subscriptions), ["1", "3", "4", "5"]);
         for (handle, id) in handles.iter().zip(["1", "2", "3", "4", "5"]) {
             let active = Some(*handle).filter(|handle| *handle != handles[1]);
-            assert_eq!(subscriptions.get(*handle).map(|it| it.handle).ok(), active);
+            assert_eq!(subscriptions.get(*handle).map(|active| active.handle).ok(), active);
             let route = subscriptions.by_id(id.as_bytes()).unwrap_or_default();
             assert_eq!((route.subscription, route.expects_ack), (active, true));
         }
@@ -372,7 +375,9 @@ mod tests {
         let by_client = SubscribeRequest::new("/q").ack_mode(AckMode::Client);
         let first = add(&mut subscriptions, &by_client);
         let found = |subscriptions: &Subscriptions, destination: &str| {
-            let route = subscriptions.by_destination(|it| it == destination).unwrap_or_default();
+            let route = subscriptions
+                .by_destination(|subscribed| subscribed == destination)
+                .unwrap_or_default();
             (route.subscription, route.expects_ack)
         };
         assert_eq!(found(&subscriptions, "/q"), (Some(first), true));

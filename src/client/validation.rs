@@ -51,9 +51,10 @@ impl MessageMeta {
         let route = if let Some(id) = bytes(positions.subscription) {
             subscriptions.by_id(&id)
         } else if let Some(destination) = bytes(positions.destination) {
-            match subscriptions.by_destination(|it| *it.as_bytes() == *destination) {
+            match subscriptions.by_destination(|subscribed| *subscribed.as_bytes() == *destination)
+            {
                 None if first_missing.is_none() => {
-                    subscriptions.by_destination(|it| may_match(it, &destination))
+                    subscriptions.by_destination(|subscribed| may_match(subscribed, &destination))
                 }
                 route => route,
             }
@@ -204,7 +205,7 @@ mod tests {
             AckHeaders::V1_1 { subscription: "a".into(), message_id: "7".into() },
             AckHeaders::V1_2 { ack: "t".into() },
         ];
-        Some(forms.into_iter().find(|it| token == token_of(it.clone())).unwrap())
+        Some(forms.into_iter().find(|form| token == token_of(form.clone())).unwrap())
     }
 
     /// Tests requirements in `tests/data/clauses.tsv`.
@@ -236,7 +237,8 @@ mod tests {
         let all = [("destination", "/q"), ("message-id", "7"), ("subscription", "a"), ("ack", "t")];
         for version in Version::ALL {
             for (index, (name, _)) in all.iter().enumerate() {
-                let others: Vec<_> = all.iter().copied().filter(|it| it.0 != *name).collect();
+                let others: Vec<_> =
+                    all.iter().copied().filter(|(other, _)| other != name).collect();
                 let subscriptions = subscriptions(AckMode::Client);
                 let error =
                     MessageMeta::of(frame(&others).headers(), version, &subscriptions, STRICT)

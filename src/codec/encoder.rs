@@ -155,7 +155,8 @@ impl<'a, B: Buffer> FrameWriter<'a, B> {
     /// either drop the writer or continue without it.
     #[inline]
     pub fn header(&mut self, name: &str, value: &str) -> Result<(), EncodeError> {
-        let (name, value) = (name.as_bytes(), value.as_bytes());
+        let name = name.as_bytes();
+        let value = value.as_bytes();
         let head_len = self.head_len_with((name.len() + value.len()).saturating_add(2))?;
         if name == CONTENT_LENGTH {
             self.check_content_length(value)?;
@@ -235,9 +236,11 @@ impl<'a, B: Buffer> FrameWriter<'a, B> {
     /// Keeps the finished frame in the buffer, or fails if it does not fit.
     #[inline]
     fn commit(self) -> Result<(), EncodeError> {
-        let (end, max_len) = (self.head.out.position(), self.head.out.max_len());
+        let end = self.head.out.position();
+        let max_len = self.head.out.max_len();
         if end > max_len {
-            let [needed, available] = [end, max_len].map(|it| it.saturating_sub(self.start));
+            let [needed, available] =
+                [end, max_len].map(|position| position.saturating_sub(self.start));
             return Err(EncodeError::BufferTooSmall { needed, available });
         }
         // The writer owns no memory; `drop` would only remove the frame.

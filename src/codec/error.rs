@@ -322,7 +322,8 @@ impl Position {
     #[cold]
     #[inline(never)]
     pub(super) fn locate(buffer: &[u8], at: usize) -> Self {
-        let (mut line, mut start) = (0, 0);
+        let mut line = 0;
+        let mut start = 0;
         let before = buffer.get(..at).unwrap_or(buffer);
         for line_feed in memchr::memchr_iter(b'\n', before) {
             let ended = buffer.get(start..line_feed).unwrap_or_default();

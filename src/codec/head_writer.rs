@@ -212,7 +212,8 @@ impl<'a, B: Buffer> HeadWriter<'a, B> {
     #[cold]
     fn unrepresentable(&self, name: &[u8]) -> EncodeError {
         let name = SharedStr::new(core::str::from_utf8(name).unwrap_or_default());
-        let (command, version) = (self.command, self.version);
+        let command = self.command;
+        let version = self.version;
         EncodeError::Unrepresentable { name, command, version }
     }
 }

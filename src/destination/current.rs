@@ -20,7 +20,8 @@ pub(super) fn subscribe(
     headers: Headers<'_>,
     name: impl FnOnce(Unnamed<'_>) -> String,
 ) -> Result<Vec<Action<'static>>, PlanError> {
-    let (id, is_durable) = (headers.get(ID), is_durable(headers));
+    let id = headers.get(ID);
+    let is_durable = is_durable(headers);
     if is_durable && id.is_none() {
         return Err(PlanError::MissingId);
     }
@@ -53,9 +54,11 @@ pub(super) fn subscribe(
     let tag = planner.free_tag(given_id, headers, &text)?;
     let arguments = consumer_arguments(headers)?;
     let lifetime = declaration.as_ref().map(Declaration::lifetime);
-    let named = lifetime.filter(|_| kind == Kind::Queue);
-    let is_known =
-        named.map(|asked| planner.has_to_declare(key, asked)).transpose()? == Some(false);
+    let named = if kind == Kind::Queue { lifetime } else { None };
+    let must_declare = match named {
+        Some(lifetime) => planner.has_to_declare(key, lifetime)?,
+        None => true,
+    };
 
     // All checks have passed, so the planner's state may change now.
     let is_bound = matches!(kind, Kind::Exchange | Kind::Topic);
@@ -72,21 +75,24 @@ pub(super) fn subscribe(
     } else {
         SharedStr::new(key)
     };
-    let (exchange, key) = (SharedStr::new(exchange), SharedStr::new(key));
+    let exchange = SharedStr::new(exchange);
+    let key = SharedStr::new(key);
     let mut plan = Vec::new();
     if kind == Kind::Topic {
         plan.push(Action::CheckTopicRead { exchange: exchange.clone(), key: key.clone() });
     }
-    if let Some(declaration) = declaration.filter(|_| !is_known) {
-        plan.push(declaration.declare(queue.clone()));
+    if must_declare {
+        if let Some(declaration) = declaration {
+            plan.push(declaration.declare(queue.clone()));
+        }
+        if let Some(lifetime) = named {
+            planner.declared.insert(queue.clone(), lifetime);
+        }
     }
     plan.extend(prefetch_count.map(|prefetch_count| Action::Qos { prefetch_count }));
     plan.push(Action::Consume { queue: queue.clone(), tag: tag.clone(), mode, arguments });
     if is_bound {
         plan.push(Action::Bind { queue: queue.clone(), exchange, key });
-    }
-    if let Some(lifetime) = named.filter(|_| !is_known) {
-        planner.declared.insert(queue.clone(), lifetime);
     }
     let destination = SharedStr::new(&text);
     planner.subscriptions.insert(tag, Subscription { destination, kind, mode, queue });
@@ -122,7 +128,8 @@ pub(super) fn send<'a>(
     let mut properties = Properties::current(headers)?;
 
     // All checks have passed, so the planner's state may change now.
-    let (exchange, key) = (SharedStr::new(exchange), SharedStr::new(key));
+    let exchange = SharedStr::new(exchange);
+    let key = SharedStr::new(key);
     let mut plan = Vec::new();
     if let Some(declaration) = declaration {
         planner.declared.insert(key.clone(), declaration.lifetime());

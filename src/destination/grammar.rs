@@ -384,7 +384,8 @@ mod tests {
     #[test]
     fn a_percent_sign_in_a_message_needs_two_digits() {
         for wrong in ["%", "%2", "%2G", "%+1", "a%", "%ff", "%C3", "%C3%", "%25%"] {
-            let (text, rest) = (format!("/queue/{wrong}"), format!("/{wrong}"));
+            let text = format!("/queue/{wrong}");
+            let rest = format!("/{wrong}");
             let error = DestinationError::Invalid { kind: Kind::Queue, rest: (*rest).into() };
             assert_eq!(Destination::from_message(&text), Err(error));
             assert!(Destination::parse(&text).is_ok(), "SEND has the sign as it is");

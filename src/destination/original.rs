@@ -58,7 +58,8 @@ pub(super) fn send(headers: Headers<'_>) -> Result<Vec<Action<'_>>, PlanError> {
         plan.push(declare(queue.clone(), NAMED));
         plan.push(bind(queue, exchange, key));
     }
-    let (exchange, key) = (SharedStr::new(exchange), SharedStr::new(key));
+    let exchange = SharedStr::new(exchange);
+    let key = SharedStr::new(key);
     plan.push(Action::Publish { exchange, key, properties: Properties::original(headers) });
     Ok(plan)
 }

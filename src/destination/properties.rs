@@ -70,7 +70,7 @@ impl<'a> Properties<'a> {
             headers,
             names: &PROPERTIES,
             delivery_mode,
-            priority: number::<i64>(headers, PRIORITY)?.map(|it| it.to_le_bytes()[0]),
+            priority: number::<i64>(headers, PRIORITY)?.map(|number| number.to_le_bytes()[0]),
             timestamp: number(headers, TIMESTAMP)?,
             reply_to: headers.get(REPLY_TO),
         })
@@ -172,7 +172,7 @@ impl<'a> Properties<'a> {
         let names = self.names;
         self.headers.iter().filter(move |header| {
             let name = header.name();
-            !names.iter().chain(&[DESTINATION, CONTENT_LENGTH]).any(|it| **it == *name)
+            !names.iter().chain(&[DESTINATION, CONTENT_LENGTH]).any(|known| **known == *name)
         })
     }
 

@@ -168,7 +168,7 @@ fn queue_type(arguments: &Arguments) -> Option<QueueType> {
 /// the queue if that value is not a boolean.
 fn durable(headers: Headers<'_>) -> Result<Option<bool>, PlanError> {
     let place = |name: &'static str| {
-        Some((headers.iter().position(|it| it.raw_name() == name.as_bytes())?, name))
+        Some((headers.iter().position(|header| header.raw_name() == name.as_bytes())?, name))
     };
     let Some((_, name)) = place(DURABLE).max(place(PERSISTENT)) else { return Ok(None) };
     boolean(headers, name).map(Some).ok_or(PlanError::InvalidValue { name })

@@ -131,7 +131,9 @@ impl<T> Link<T> {
         self.is_ending = hooks.is_ending();
         // A peer may close right after DISCONNECT. A write error is then harmless and is not
         // reported.
-        self.error.take_if(|_| hooks.has_ended_cleanly());
+        if hooks.has_ended_cleanly() {
+            self.error = None;
+        }
     }
 
     pub(crate) fn keep_error(&mut self, error: io::Error) {

@@ -187,7 +187,9 @@ impl<I: Instant> Schedule<I> {
     }
 
     fn note_step(&mut self, now: I, deadline: Option<I>) {
-        (self.last_step, self.calls_since_step, self.deadline) = (Some(now), 0, deadline);
+        self.last_step = Some(now);
+        self.calls_since_step = 0;
+        self.deadline = deadline;
     }
 
     fn is_io_due<S: Session>(&self, session: &mut S, now: I, is_paused: bool) -> bool {

@@ -135,7 +135,8 @@ impl<'a> Headers<'a> {
     /// escaped or padded, a line is malformed or has no name, or there are no headers.
     #[inline]
     pub(crate) fn literal_lines(self) -> Option<(&'a [u8], usize)> {
-        let (first, last) = (self.spans.first()?, self.spans.last()?);
+        let first = self.spans.first()?;
+        let last = self.spans.last()?;
         if self.encoding != HeaderEncoding::Literal
             || self.spans.iter().any(|span| span.is_malformed() || span.colon == span.start)
         {

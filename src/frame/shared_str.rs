@@ -182,12 +182,14 @@ mod tests {
     #[test]
     fn a_string_equals_and_hashes_like_its_str() {
         for (one, other) in [("a", "b"), ("a", ""), ("a", &*"a".repeat(40))] {
-            let (text, str) = (SharedStr::new(one), SharedStr::new(other));
+            let text = SharedStr::new(one);
+            let str = SharedStr::new(other);
             assert_ne!(text, str);
             assert_ne!(text, *other);
             assert_ne!(text, other);
             assert_eq!((text.as_ref(), str.as_ref()), (one, other));
-            let (mut hash_of_text, mut hash_of_str) = (Hashed::default(), Hashed::default());
+            let mut hash_of_text = Hashed::default();
+            let mut hash_of_str = Hashed::default();
             str.hash(&mut hash_of_text);
             other.hash(&mut hash_of_str);
             assert_eq!(hash_of_text.0, hash_of_str.0);

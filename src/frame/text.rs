@@ -98,7 +98,8 @@ impl EscapeRules {
 
     fn unescape_to_vec(self, text: &[u8]) -> Vec<u8> {
         let mut plain = text.to_vec();
-        let (mut input, mut output) = (text, plain.as_mut_slice());
+        let mut input = text;
+        let mut output = plain.as_mut_slice();
         loop {
             // The runs between escapes are too short for `memchr` and `memcpy` to pay off. Copy a
             // whole word, and keep the part before its first backslash.
@@ -109,10 +110,12 @@ impl EscapeRules {
                 output = output.get_mut(run..).unwrap_or_default();
             }
             let ([byte, after @ ..], [target, ..]) = (input, &mut *output) else { break };
-            (*target, input) = (*byte, after);
+            *target = *byte;
+            input = after;
             if let (b'\\', [code, after @ ..]) = (byte, input) {
                 if let Some(decoded) = self.decode(*code) {
-                    (*target, input) = (decoded, after);
+                    *target = decoded;
+                    input = after;
                 }
             }
             output = output.get_mut(1..).unwrap_or_default();
@@ -177,14 +180,16 @@ pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
         25262728293031323334353637383940414243444546474849\
         50515253545556575859606162636465666768697071727374\
         75767778798081828384858687888990919293949596979899";
-    let (mut rest, mut unused) = (number, out);
+    let mut rest = number;
+    let mut unused = out;
     while let Some((before, digits)) = unused.split_last_chunk_mut::<2>() {
         let at = 2 * (rest % 100) as usize;
         digits.copy_from_slice(PAIRS.get(at..at + 2).unwrap_or(b"00"));
         if rest < 100 {
             return before.len() + usize::from(rest < 10);
         }
-        (rest, unused) = (rest / 100, before);
+        rest = rest / 100;
+        unused = before;
     }
     0
 }
@@ -226,7 +231,8 @@ mod tests {
     /// Tests requirements H-001 to H-012 in `tests/data/clauses.tsv`.
     #[test]
     fn escapes_are_undone_in_one_pass() {
-        let (v11, v12) = (EscapeRules::V1_1, EscapeRules::V1_2);
+        let v11 = EscapeRules::V1_1;
+        let v12 = EscapeRules::V1_2;
         for (escapes, text, plain) in [
             (v12, r"a\nb", "a\nb"),
             (v12, r"a\cb", "a:b"),
@@ -265,7 +271,8 @@ mod tests {
 
     #[test]
     fn undefined_escapes_are_found_and_stay_literal() {
-        let (v11, v12) = (EscapeRules::V1_1, EscapeRules::V1_2);
+        let v11 = EscapeRules::V1_1;
+        let v12 = EscapeRules::V1_2;
         for (escapes, text, at) in [
             (v12, r"a\tb", 1),
             (v12, r"ab\", 2),

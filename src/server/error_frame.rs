@@ -94,14 +94,16 @@ impl ErrorFrame {
 
     /// The client sent nothing for `after`, although a heart-beat in each `interval` was agreed.
     pub(super) fn silence(after: Duration, interval: Duration) -> Self {
-        let (after, interval) = (after.as_millis(), interval.as_millis());
+        let after = after.as_millis();
+        let interval = interval.as_millis();
         let explanation =
             format!("nothing received for {after} ms; a heart-beat every {interval} ms was agreed");
         Self::new("heart-beat timeout", explanation)
     }
 
     fn new(message: &str, explanation: impl Into<String>) -> Self {
-        let (message, explanation) = (message.into(), explanation.into());
+        let message = message.into();
+        let explanation = explanation.into();
         Self { message, explanation, ..Self::default() }
     }
 
@@ -180,7 +182,10 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
     let is_line = matches!(version, Some(Version::V1_0 | Version::V1_1)) || !value.contains(&b'\r');
     let has_valid_escapes =
         EscapeRules::of(version, Command::Send).first_undefined(value).is_none();
-    core::str::from_utf8(value).ok().filter(|_| is_line && has_valid_escapes).map(SharedStr::new)
+    if !is_line || !has_valid_escapes {
+        return None;
+    }
+    core::str::from_utf8(value).ok().map(SharedStr::new)
 }
 
 #[cfg(test)]

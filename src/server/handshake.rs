@@ -51,7 +51,8 @@ impl<I: Instant, T> Server<I, T> {
                 return Err(ProtocolError::UnexpectedBody(frame.command()));
             }
             _ if frame.header(name::HOST).is_none() && !dialect.missing_host.accepts() => {
-                let (command, name) = (frame.command(), name::HOST);
+                let command = frame.command();
+                let name = name::HOST;
                 return Err(ProtocolError::MissingHeader { command, name });
             }
             _ => {}

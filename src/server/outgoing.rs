@@ -220,7 +220,8 @@ impl<I: Instant, T> Server<I, T> {
     ) -> Result<Queued<'a>, RequestError> {
         let version = self.deliverable()?;
         self.connection.check_capacity()?;
-        let Some(to) = self.subscriptions.get(subscription).filter(|it| it.stage == Stage::Active)
+        let Some(to) =
+            self.subscriptions.get(subscription).filter(|record| record.stage == Stage::Active)
         else {
             return Err(self.subscriptions.refusal(subscription).into());
         };
@@ -241,7 +242,7 @@ impl<I: Instant, T> Server<I, T> {
         let has_subscription = version != Version::V1_0
             || self.dialect.subscription_on_1_0 == SubscriptionOn1_0::IfNamed;
         let message_id = delivery.message_id.as_ref();
-        let ack_id = delivery.ack_id.as_ref().filter(|_| has_ack);
+        let ack_id = if has_ack { delivery.ack_id.as_ref() } else { None };
 
         if let Some(receiver) = receiver {
             let max = self.connection.limits().max_unacknowledged;
@@ -263,8 +264,10 @@ impl<I: Instant, T> Server<I, T> {
         let generated = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Message, version);
-            if let Some(id) = to.name.id().filter(|_| has_subscription) {
-                head.raw_header(name::SUBSCRIPTION, id.raw.as_bytes());
+            if has_subscription {
+                if let Some(id) = to.name.id() {
+                    head.raw_header(name::SUBSCRIPTION, id.raw.as_bytes());
+                }
             }
             match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,

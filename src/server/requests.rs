@@ -86,8 +86,10 @@ impl<I: Instant, T> Server<I, T> {
                 Err(ProtocolError::UnexpectedFrame(frame.command()))
             }
         };
-        let receipt =
-            frame.headers().find(name::RECEIPT).map(|it| SharedStr::from_checked(it.raw_value()));
+        let receipt = frame
+            .headers()
+            .find(name::RECEIPT)
+            .map(|header| SharedStr::from_checked(header.raw_value()));
         self.pending_receipts = self.pending_receipts.saturating_add(receipt.is_some().into());
         let responder =
             Responder { receipt, on_confirm: OnConfirm::Nothing, owner: self.identity.owner() };
@@ -170,7 +172,8 @@ impl<I: Instant, T> Server<I, T> {
         };
         let needs_1_1 = ack_mode == AckMode::ClientIndividual && version == Version::V1_0;
         if needs_1_1 && !dialect.client_individual_on_1_0.accepts() {
-            let (what, since) = ("ack mode client-individual", Version::V1_1);
+            let what = "ack mode client-individual";
+            let since = Version::V1_1;
             return Err(ProtocolError::NotInVersion { what, since, version });
         }
         self.check_subscriptions().map_err(ProtocolError::LimitExceeded)?;
@@ -218,7 +221,8 @@ impl<I: Instant, T> Server<I, T> {
         let command = frame.command();
         let needs_1_1 = command == Command::Nack && version == Version::V1_0;
         if needs_1_1 && !self.dialect.nack_on_1_0.accepts() {
-            let (what, since) = (command.as_str(), Version::V1_1);
+            let what = command.as_str();
+            let since = Version::V1_1;
             return Err(ProtocolError::NotInVersion { what, since, version });
         }
         let transaction = header(frame, name::TRANSACTION);

@@ -168,7 +168,8 @@ impl Subscriptions {
             let position = self.position(&destination, handle.number);
             self.by_destination.insert(position, index);
         }
-        let (stage, fingerprint) = (Stage::Requested, Fingerprint::of(&name.text()));
+        let stage = Stage::Requested;
+        let fingerprint = Fingerprint::of(&name.text());
         self.slots.insert(SubscriptionRecord {
             handle,
             name,
@@ -182,11 +183,11 @@ impl Subscriptions {
 
     #[inline]
     pub(super) fn get(&self, handle: SubscriptionId) -> Option<&SubscriptionRecord> {
-        self.slots.get(handle.index).filter(|it| it.handle == handle)
+        self.slots.get(handle.index).filter(|record| record.handle == handle)
     }
 
     fn get_mut(&mut self, handle: SubscriptionId) -> Option<&mut SubscriptionRecord> {
-        self.slots.get_mut(handle.index).filter(|it| it.handle == handle)
+        self.slots.get_mut(handle.index).filter(|record| record.handle == handle)
     }
 
     /// Returns the error for delivering to a handle that is not active.
@@ -222,7 +223,9 @@ impl Subscriptions {
     fn position(&self, destination: &str, number: u64) -> usize {
         self.by_destination.partition_point(|index| {
             let of = self.indexed(*index);
-            of.is_some_and(|it| (&*it.destination, it.handle.number) < (destination, number))
+            of.is_some_and(|record| {
+                (&*record.destination, record.handle.number) < (destination, number)
+            })
         })
     }
 
@@ -257,18 +260,21 @@ impl Subscriptions {
 
     /// Records a call of `Server::release`. It has a lasting effect only after UNSUBSCRIBE.
     pub(super) fn mark_released(&mut self, handle: SubscriptionId) {
-        if let Some(ended) = self.get_mut(handle).filter(|it| it.stage == Stage::Ended) {
+        if let Some(ended) = self.get_mut(handle).filter(|record| record.stage == Stage::Ended) {
             ended.stage = Stage::Released;
         }
     }
 
     pub(super) fn is_released(&self, handle: SubscriptionId) -> bool {
-        self.get(handle).is_some_and(|it| it.stage == Stage::Released)
+        self.get(handle).is_some_and(|record| record.stage == Stage::Released)
     }
 
     /// Drops a subscription that has ended and whose deliveries are settled.
     pub(super) fn forget_ended(&mut self, handle: SubscriptionId) {
-        if self.get(handle).is_some_and(|it| matches!(it.stage, Stage::Ended | Stage::Released)) {
+        if self
+            .get(handle)
+            .is_some_and(|record| matches!(record.stage, Stage::Ended | Stage::Released))
+        {
             self.slots.remove(handle.index);
             self.slots.compact();
         }
@@ -308,7 +314,7 @@ impl Subscriptions {
     /// Returns whether the subscription at `index`, active or ended, has this client id.
     pub(super) fn has_id(&self, index: Index, id: &str) -> bool {
         debug_assert!(self.slots.get(index).is_some(), "a subscription outlives its deliveries");
-        let given = self.slots.get(index).and_then(|it| it.name.id());
+        let given = self.slots.get(index).and_then(|record| record.name.id());
         given.is_some_and(|given| given.text == *id)
     }
 
@@ -349,7 +355,8 @@ mod tests {
     }
 
     fn subscribe(to: &mut Subscriptions, id: Option<&str>, destination: &str) -> SubscriptionId {
-        let (destination, ack_mode) = (destination.into(), AckMode::Client);
+        let destination = destination.into();
+        let ack_mode = AckMode::Client;
         match id {
             Some(id) => to.insert(wire(id), destination, ack_mode, Version::V1_0).unwrap(),
             None => to.insert_without_id(destination, ack_mode, MissingIdOn1_0::Unnamed),

@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn indexes_stay_stable_when_the_slab_shrinks() {
-        let (mut slots, mut model) = (Slots::new(), BTreeMap::new());
+        let mut slots = Slots::new();
+        let mut model = BTreeMap::new();
         for (round, burst) in [1000, 300, 2000, 70, 1000].into_iter().enumerate() {
             for number in 0..burst {
                 assert_eq!(model.insert(slots.next_index(), (round, number)), None);

@@ -111,7 +111,10 @@ impl Transactions {
     /// Ends all transactions and returns their frames.
     pub(super) fn end_all(&mut self) -> Vec<HeldFrame> {
         self.bytes = 0;
-        core::mem::take(&mut self.open).into_values().flat_map(|it| it.frames).collect()
+        core::mem::take(&mut self.open)
+            .into_values()
+            .flat_map(|transaction| transaction.frames)
+            .collect()
     }
 }
 
@@ -139,7 +142,8 @@ mod tests {
 
     #[test]
     fn open_transactions_have_unique_names() {
-        let (mut all, limits) = (Transactions::new(), limits());
+        let mut all = Transactions::new();
+        let limits = limits();
         assert_eq!(all.begin("t".into(), &limits), Ok(()));
         assert_eq!(all.begin("t".into(), &limits), Err(ProtocolError::DuplicateTransaction));
         assert_eq!((all.number("t"), all.number("u")), (Some(1), None));
@@ -152,7 +156,8 @@ mod tests {
 
     #[test]
     fn frame_limit_is_per_transaction_and_byte_limit_per_session() {
-        let (mut all, limits) = (Transactions::new(), limits());
+        let mut all = Transactions::new();
+        let limits = limits();
         let check = |all: &Transactions, name, bytes| all.check_capacity(name, bytes, &limits);
         assert_eq!(check(&all, "t", 0), Err(ProtocolError::UnknownTransaction));
         all.begin("t".into(), &limits).unwrap();

@@ -403,7 +403,8 @@ impl<I: Instant> Connection<I> {
     #[inline]
     pub(crate) fn begin_poll(&mut self, now: I) {
         self.advance(now);
-        (self.must_poll, self.has_taken_frame) = (false, false);
+        self.must_poll = false;
+        self.has_taken_frame = false;
     }
 
     /// Makes the next `poll_io` report that an event is ready.
@@ -450,9 +451,11 @@ impl<I: Instant> Connection<I> {
     pub(crate) fn next_io(&mut self) -> Io<I> {
         self.check_deadlines();
         self.queue_due_beat();
-        let (read, write, can_write) =
-            (self.wants_read(), !self.outbox.is_empty(), self.can_write());
-        if let Some(end) = self.end.as_mut().filter(|_| !write) {
+        let read = self.wants_read();
+        let write = !self.outbox.is_empty();
+        let can_write = self.can_write();
+        // The connection closes only after the last output has been written.
+        if let (Some(end), false) = (&mut self.end, write) {
             if can_write && end.half_close == HalfClose::NotRequested {
                 end.half_close = HalfClose::Done;
                 return Io::CloseWrite;

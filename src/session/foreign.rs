@@ -263,10 +263,10 @@ impl Match {
 
 /// Identifies the protocol of `start`, which follows `offset` bytes of skipped line endings.
 pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
-    let prefixes = PREFIXES.iter().filter(|prefix| prefix.sender.is_none_or(|it| it == sender));
+    let prefixes = PREFIXES.iter().filter(|prefix| prefix.sender.is_none_or(|role| role == sender));
     let prefixes = prefixes.map(|prefix| (text(start, prefix.bytes), prefix.foreign.clone()));
     let layouts = layouts(start, offset).into_iter();
-    let layouts = layouts.filter(|(of, ..)| of.is_none_or(|it| it == sender));
+    let layouts = layouts.filter(|(of, ..)| of.is_none_or(|role| role == sender));
     let mut all = prefixes.chain(layouts.map(|(_, fit, foreign)| (fit, foreign)));
     match all.find(|(fit, _)| *fit != Match::No) {
         Some((fit, foreign)) => Recognised {
@@ -282,7 +282,8 @@ pub(super) fn recognise(start: &[u8], offset: u64, sender: Role) -> Recognised {
 fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol); 16] {
     use ForeignProtocol as P;
 
-    let (client, server) = (Some(Role::Client), Some(Role::Server));
+    let client = Some(Role::Client);
+    let server = Some(Role::Server);
     let text_at = |at: usize, expected| text(start.get(at..).unwrap_or_default(), expected);
     let byte = |at: usize, fits: fn(u8) -> bool| match start.get(at) {
         None => Match::Partial,
@@ -290,7 +291,7 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol)
         Some(_) => Match::No,
     };
     let at_least = |len| if start.len() < len { Match::Unknown } else { Match::Yes };
-    let letter = |at| byte(at, |it| it.is_ascii_uppercase());
+    let letter = |at| byte(at, |value| value.is_ascii_uppercase());
 
     let line = start.get(..LINE_LEN).unwrap_or(start);
     let line = line.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
@@ -309,11 +310,13 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol)
     // Several binary protocols start with a length of four bytes (three in HTTP/2), whose high
     // bytes are zero.
     let length = text(start, b"\0\0");
-    let settings = byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |it| it < 2));
+    let settings =
+        byte(2, |len| len % 6 == 0).and(text_at(3, b"\x04")).and(byte(4, |flags| flags < 2));
     // Kafka clients start with ApiVersions or Metadata.
     let kafka = text_at(4, b"\0\x12").or(text_at(4, b"\0\x03"));
     // A UTF-16 byte order mark. FF FE is also Telnet's IAC DONT, if an option code follows.
-    let mark = text(start, b"\xff\xfe").and(byte(2, |it| it > 0x3f)).or(text(start, b"\xfe\xff"));
+    let mark =
+        text(start, b"\xff\xfe").and(byte(2, |next| next > 0x3f)).or(text(start, b"\xfe\xff"));
     // MQTT 3.1.1, 2.2.3: a length of up to four bytes, all but the last with the high bit set.
     let len = start.iter().skip(1).take(4).take_while(|byte| **byte >= 0x80).count();
     let name = text_at(len + 2, b"\0\x04MQTT").or(text_at(len + 2, b"\0\x06MQIsdp"));
@@ -321,7 +324,7 @@ fn layouts(start: &[u8], offset: u64) -> [(Option<Role>, Match, ForeignProtocol)
     let connack = text(start, b"\x20").and(byte(1, |len| matches!(len, 2..32)));
     // The first byte of a WebSocket frame: final text or binary, close, ping or pong. Frames from
     // clients are masked.
-    let web_socket = byte(0, |it| matches!(it, 0x81 | 0x82 | 0x88..=0x8a));
+    let web_socket = byte(0, |opcode| matches!(opcode, 0x81 | 0x82 | 0x88..=0x8a));
     [
         (server, response, P::HttpResponse { status_line }),
         (None, proxy, P::ProxyProtocol),

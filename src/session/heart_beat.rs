@@ -284,7 +284,8 @@ mod tests {
     #[test]
     fn each_direction_takes_the_larger_number_or_none() {
         let agree = |ours: &str, theirs: &str| {
-            let (ours, theirs) = (HeartBeat::parse(ours), HeartBeat::parse(theirs));
+            let ours = HeartBeat::parse(ours);
+            let theirs = HeartBeat::parse(theirs);
             let agreement = ours.unwrap().agree(theirs.unwrap());
             (agreement.outgoing, agreement.incoming)
         };

@@ -48,7 +48,8 @@ impl Inbox {
     #[inline]
     pub(super) fn take_new_len(&mut self) -> usize {
         let received = self.decoder.received();
-        let new = received.saturating_sub(core::mem::replace(&mut self.known, received));
+        let new = received.saturating_sub(self.known);
+        self.known = received;
         let new = usize::try_from(new).unwrap_or(usize::MAX);
         if new > 0 {
             let buffer = self.decoder.buffer();
@@ -96,7 +97,8 @@ impl Inbox {
     /// Takes the frame that was found.
     #[inline]
     pub(super) fn take_frame(&mut self, layout: Layout) -> Frame {
-        let (buffer, len) = (self.decoder.buffer(), layout.consumed());
+        let buffer = self.decoder.buffer();
+        let len = layout.consumed();
         let bytes = if self.is_sparse && is_small_part(len, buffer) {
             self.copies.extend_from_slice(buffer.get(..len).unwrap_or_default());
             buffer.advance(len);
@@ -111,7 +113,8 @@ impl Inbox {
     pub(super) fn shrink(&mut self) {
         if self.decoder.buffered() == 0 {
             self.decoder.shrink();
-            (self.copies, self.has_grown) = (BytesMut::new(), false);
+            self.copies = BytesMut::new();
+            self.has_grown = false;
         }
     }
 

@@ -132,7 +132,7 @@ impl Outbox {
     pub fn next_frame(&mut self) -> Option<OutgoingFrame> {
         let Queued { len, is_text } = *self.frames.front()?;
         // The remainder of a frame can begin in the middle of a character.
-        let is_text = is_text.filter(|_| !self.is_within_frame);
+        let is_text = if self.is_within_frame { None } else { is_text };
         let bytes = self.copy_to_bytes(len);
         let is_text = is_text.unwrap_or_else(|| core::str::from_utf8(&bytes).is_ok());
         Some(OutgoingFrame { bytes, is_text })
@@ -163,7 +163,8 @@ impl Outbox {
     /// ```
     pub fn next_piece(&mut self) -> Option<FramePiece> {
         let frame = self.frames.front_mut()?;
-        let (len, is_first) = (frame.len, !self.is_within_frame);
+        let len = frame.len;
+        let is_first = !self.is_within_frame;
         let is_text = *frame.is_text.get_or_insert_with(|| {
             // Chunks end with a line or with a body, so no character spans two.
             let chunks = self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.tail[..]]);
@@ -290,7 +291,7 @@ impl Outbox {
     /// Whether a heart-beat is queued last.
     pub(crate) fn ends_with_beat(&self) -> bool {
         // A single LF is either a heart-beat or the end of a frame, which serves as one.
-        self.frames.back().is_some_and(|it| it.len == 1) && self.tail.last() == Some(&b'\n')
+        self.frames.back().is_some_and(|frame| frame.len == 1) && self.tail.last() == Some(&b'\n')
     }
 
     /// Drops all output and frees the buffers.
@@ -300,7 +301,9 @@ impl Outbox {
         self.chunks = VecDeque::new();
         self.tail = BytesMut::new();
         self.frames = VecDeque::new();
-        (self.len, self.is_within_frame, self.has_grown) = (0, false, false);
+        self.len = 0;
+        self.is_within_frame = false;
+        self.has_grown = false;
     }
 
     /// Drops the frames of which no byte was taken.

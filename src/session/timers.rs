@@ -69,7 +69,8 @@ fn time_until<I: Instant>(now: I, due: I, max: Duration) -> Duration {
         return Duration::ZERO;
     }
     // An `Instant` cannot be subtracted, so this is a binary search.
-    let (mut too_short, mut enough) = (Duration::ZERO, max);
+    let mut too_short = Duration::ZERO;
+    let mut enough = max;
     loop {
         let middle = too_short.saturating_add(enough) / 2;
         if middle == too_short {
@@ -185,7 +186,8 @@ impl<I: Instant> Timers<I> {
         else {
             return;
         };
-        let is_starting = !core::mem::replace(has_started, true);
+        let is_starting = !*has_started;
+        *has_started = true;
         if is_starting {
             *next = beat_after.and_then(|after| later(now, after));
         } else if has_written && *policy == HeartBeatPolicy::WhenIdle {
@@ -193,8 +195,10 @@ impl<I: Instant> Timers<I> {
             // rather than from now ensures that the next heart-beat is never late.
             *next = beat_after.and_then(|after| later(before, after));
         }
-        if let Some(limit) = silent_after.filter(|_| has_read || is_starting) {
-            self.set(Timer::Silence, self.after(limit));
+        if has_read || is_starting {
+            if let Some(limit) = *silent_after {
+                self.set(Timer::Silence, self.after(limit));
+            }
         }
     }
 
@@ -271,7 +275,7 @@ impl<I: Instant> Timers<I> {
             return false;
         }
         let is_overdue = self.has_waited(due) || extensions == MAX_EXTENSIONS;
-        let extended = self.after(GRACE).filter(|_| !is_overdue);
+        let extended = if is_overdue { None } else { self.after(GRACE) };
         self.put(
             timer,
             extended.map_or(TimerState::Overdue, |due| TimerState::Running {
@@ -309,10 +313,11 @@ impl<I: Instant> Timers<I> {
             TimerState::Running { due, .. } => Some(*due),
             TimerState::Stopped | TimerState::Overdue => None,
         });
-        (self.awaited, self.was_reading) = (deadlines.min(), read);
+        self.awaited = deadlines.min();
+        self.was_reading = read;
         match self.beats {
             Beats::Agreed { next: Some(beat), .. } => {
-                Some(self.awaited.map_or(beat, |it| it.min(beat)))
+                Some(self.awaited.map_or(beat, |deadline| deadline.min(beat)))
             }
             Beats::Agreed { next: None, .. } | Beats::Offered(_) => self.awaited,
         }
@@ -358,7 +363,8 @@ impl<I: Instant> Timers<I> {
 
     pub(super) fn stop_heart_beats(&mut self) {
         if let Beats::Agreed { beat_after, next, .. } = &mut self.beats {
-            (*beat_after, *next) = (None, None);
+            *beat_after = None;
+            *next = None;
         }
     }
 

@@ -43,7 +43,8 @@ impl Scanner {
     ) -> Result<ScanResult, FrameError> {
         // Ignore `content-length` on a command without a body: some clients copy the headers of a
         // MESSAGE into their ACK.
-        let Some(length) = self.head.content_length.filter(|_| command.may_have_body()) else {
+        let length = if command.may_have_body() { self.head.content_length } else { None };
+        let Some(length) = length else {
             return self.find_nul(buffer, command, head_len, head_len);
         };
         let limit = self.rules.max_body_len(command);

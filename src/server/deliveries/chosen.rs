@@ -149,7 +149,8 @@ impl ChosenIdIndex {
 
     pub(super) fn note_held_below(&mut self, id: &str, tag: u64) {
         if let Some(message) = self.messages.get_mut(id) {
-            (message.held_below, message.aborts) = (tag, self.aborts);
+            message.held_below = tag;
+            message.aborts = self.aborts;
         }
     }
 
@@ -181,6 +182,9 @@ impl ChosenIdIndex {
     pub(super) fn shrink(&mut self) {
         debug_assert!(self.by_ack_id.is_empty() && self.messages.is_empty());
         debug_assert!(self.by_age.is_empty() && self.by_subscription.is_empty());
-        (self.by_ack_id, self.messages, self.by_age, self.by_subscription) = Default::default();
+        self.by_ack_id = BTreeMap::new();
+        self.messages = BTreeMap::new();
+        self.by_age = BTreeMap::new();
+        self.by_subscription = BTreeMap::new();
     }
 }

@@ -81,7 +81,8 @@ pub(super) fn parse(id: &[u8]) -> Option<(u64, Index)> {
 #[inline]
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     let [first @ b'0'..=b'9', rest @ ..] = text else { return None };
-    let (mut number, mut rest) = (u64::from(first - b'0'), rest);
+    let mut number = u64::from(first - b'0');
+    let mut rest = rest;
     if number == 0 {
         return Some((0, rest));
     }

@@ -48,15 +48,15 @@ impl<T> Search<'_, T> {
             return self.state(index);
         }
         let id = core::str::from_utf8(id).unwrap_or_default();
-        if self.remembers(|it| it.consumed.contains(Fingerprint::of(id))) {
+        if self.remembers(|chosen| chosen.consumed.contains(Fingerprint::of(id))) {
             return Lookup::Consumed;
         }
-        if self.remembers(|it| it.ack_ids.contains(Fingerprint::of(id))) {
+        if self.remembers(|chosen| chosen.ack_ids.contains(Fingerprint::of(id))) {
             return Lookup::Settled;
         }
         let tolerance = self.dialect.ack_by_message_id;
         let consumed =
-            parse_consumed(id).filter(|_| self.dialect.ack_in_auto == AckInAuto::Written);
+            if self.dialect.ack_in_auto == AckInAuto::Written { parse_consumed(id) } else { None };
         match self.by_message_id_alone(id, tolerance) {
             Some(lookup) => lookup,
             None if parse_ack(id.as_bytes()).is_some_and(|id| self.is_gone(id)) => Lookup::Settled,
@@ -74,8 +74,9 @@ impl<T> Search<'_, T> {
         subscriptions: &Subscriptions,
     ) -> Lookup {
         let Deliveries { entries, chosen, .. } = self.deliveries;
-        let chosen =
-            chosen.iter().flat_map(|it| it.in_subscriptions(message_id, Fingerprint::of(id)));
+        let chosen = chosen
+            .iter()
+            .flat_map(|chosen| chosen.in_subscriptions(message_id, Fingerprint::of(id)));
         let named =
             chosen.chain(self.deliveries.with_generated_message_id(message_id)).filter(|index| {
                 entries.get(*index).is_some_and(|entry| subscriptions.has_id(entry.list, id))
@@ -87,13 +88,12 @@ impl<T> Search<'_, T> {
         // `message-id`. Ignoring the ACK risks a redelivery, whereas settling another copy could
         // lose it.
         let may_be_repeated = self.deliveries.remembered.pairs
-            && self
-                .deliveries
-                .parse_message_id(message_id)
-                .is_some_and(|it| it.0 <= self.deliveries.last_generated && self.is_gone(it))
+            && self.deliveries.parse_message_id(message_id).is_some_and(|(tag, index)| {
+                tag <= self.deliveries.last_generated && self.is_gone((tag, index))
+            })
             && (subscriptions.by_id(id).is_some() || subscriptions.remembers_id(id));
         if may_be_repeated
-            || self.remembers(|it| it.pairs.contains(Fingerprint::of(id).and(message_id)))
+            || self.remembers(|chosen| chosen.pairs.contains(Fingerprint::of(id).and(message_id)))
         {
             return Lookup::Settled;
         }
@@ -155,7 +155,8 @@ impl<T> Search<'_, T> {
 
     /// Finds the earlier frame of the same transaction that holds this delivery.
     fn own_hold(&self, index: Index) -> Option<Hold> {
-        let (transaction, entry) = (self.transaction?, self.deliveries.entries.get(index)?);
+        let transaction = self.transaction?;
+        let entry = self.deliveries.entries.get(index)?;
         let held = &self.deliveries.transacted(entry.list)?.held;
         // The ACK or NACK that holds a delivery names that delivery or a newer one.
         let first = Hold { transaction, tag: entry.tag, list: entry.list };
@@ -167,7 +168,8 @@ impl<T> Search<'_, T> {
     fn past_message(&self, message_id: &str) -> Lookup {
         let is_settled =
             self.deliveries.parse_message_id(message_id).is_some_and(|id| self.is_gone(id))
-                || self.remembers(|it| it.message_ids.contains(Fingerprint::of(message_id)));
+                || self
+                    .remembers(|chosen| chosen.message_ids.contains(Fingerprint::of(message_id)));
         if is_settled { Lookup::Settled } else { Lookup::Unknown }
     }
 
@@ -177,7 +179,8 @@ impl<T> Search<'_, T> {
 
     /// Returns whether the tag was issued but does not occupy the slot now.
     fn is_gone(&self, (tag, index): (u64, Index)) -> bool {
-        self.was_delivered(tag) && self.deliveries.entries.get(index).is_none_or(|it| it.tag != tag)
+        self.was_delivered(tag)
+            && self.deliveries.entries.get(index).is_none_or(|entry| entry.tag != tag)
     }
 
     fn was_delivered(&self, tag: u64) -> bool {
@@ -189,7 +192,7 @@ impl<T> Deliveries<T> {
     /// Finds the unacknowledged delivery with this `ack` id.
     #[inline]
     pub(in crate::server) fn with_ack_id(&self, id: &[u8]) -> Option<Index> {
-        if let Some(index) = self.chosen.as_ref().and_then(|it| it.with_ack_id(id)) {
+        if let Some(index) = self.chosen.as_ref().and_then(|chosen| chosen.with_ack_id(id)) {
             return Some(index);
         }
         let (tag, index) = parse_ack(id)?;
@@ -202,19 +205,19 @@ impl<T> Deliveries<T> {
         let generated =
             self.with_generated_message_id(id).and_then(|index| self.entries.get(index));
         generated.is_some_and(|entry| entry.list == receiver.subscription.index)
-            || self.chosen.as_ref().is_some_and(|it| it.has_message_id(receiver, id))
+            || self.chosen.as_ref().is_some_and(|chosen| chosen.has_message_id(receiver, id))
     }
 
     /// Returns the unacknowledged deliveries with this `message-id`, oldest first. One with a
     /// generated id is the oldest, because ids in use are never generated.
     fn with_message_id(&self, id: &str) -> impl Iterator<Item = Index> {
-        let chosen = self.chosen.iter().flat_map(move |it| it.with_message_id(id));
+        let chosen = self.chosen.iter().flat_map(move |chosen| chosen.with_message_id(id));
         self.with_generated_message_id(id).into_iter().chain(chosen)
     }
 
     /// Returns the unacknowledged deliveries with this `message-id` that no transaction holds.
     fn available_with_message_id(&self, id: &str) -> impl Iterator<Item = Available> {
-        let chosen = self.chosen.iter().flat_map(move |it| it.maybe_available(id));
+        let chosen = self.chosen.iter().flat_map(move |chosen| chosen.maybe_available(id));
         self.with_generated_message_id(id)
             .into_iter()
             .chain(chosen)

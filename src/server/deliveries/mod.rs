@@ -127,7 +127,8 @@ type TagAndSlot = (u64, Index);
 
 impl Held {
     fn contains(&self, tag: u64) -> bool {
-        self.again.contains(tag) || self.first_time.binary_search_by_key(&tag, |it| it.0).is_ok()
+        self.again.contains(tag)
+            || self.first_time.binary_search_by_key(&tag, |(tag, _)| *tag).is_ok()
     }
 
     fn into_vec(mut self) -> Vec<TagAndSlot> {
@@ -210,7 +211,8 @@ impl<T> Deliveries<T> {
 
     /// Appends a delivery to its subscription's list.
     pub(super) fn insert(&mut self, receiver: Receiver, ids: ChosenIds, value: T) -> DeliveryTag {
-        let (tag, index) = (self.next_tag, self.entries.next_index());
+        let tag = self.next_tag;
+        let index = self.entries.next_index();
         self.next_tag += 1;
         if ids.message_id.is_none() {
             self.last_generated = tag;
@@ -254,8 +256,8 @@ impl<T> Deliveries<T> {
     pub(super) fn hold(&mut self, named: Available, transaction: u64) -> Option<(Receiver, Hold)> {
         debug_assert!(self.lists.contains_key(&named.list), "an available delivery has a list");
         let list = self.lists.get_mut(&named.list)?;
-        let (again, mut chain) =
-            (list.take_reopened(named).unwrap_or_default(), list.chain_through(named));
+        let again = list.take_reopened(named).unwrap_or_default();
+        let mut chain = list.chain_through(named);
         let first_time =
             iter::from_fn(|| list.unlink_next(&mut chain, &mut self.entries)).collect();
         let hold = Hold { transaction, tag: named.tag, list: named.list };
@@ -270,7 +272,8 @@ impl<T> Deliveries<T> {
     pub(super) fn settle_held(&mut self, hold: Hold) -> Vec<UnackedDelivery<T>> {
         debug_assert!(self.has_hold(hold), "a hold ends only once");
         let settled = self.remove(hold.list, |list| {
-            let taken = list.transacted.as_mut().and_then(|it| it.held.remove(&hold));
+            let taken =
+                list.transacted.as_mut().and_then(|transacted| transacted.held.remove(&hold));
             let unlinked = taken.unwrap_or_default().into_vec();
             Covered { unlinked, chain: Chain { next: None, last_tag: 0 } }
         });
@@ -285,7 +288,7 @@ impl<T> Deliveries<T> {
         }
         let list = self.lists.get_mut(&hold.list);
         if let Some(Transacted { held, reopened }) =
-            list.and_then(|it| it.transacted.as_deref_mut())
+            list.and_then(|list| list.transacted.as_deref_mut())
         {
             let Held { again, first_time } = held.remove(&hold).unwrap_or_default();
             reopened.join(again);
@@ -298,7 +301,8 @@ impl<T> Deliveries<T> {
     /// Removes and returns a subscription's available deliveries, oldest first.
     pub(super) fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
         let released = self.remove(subscription.index, |list| {
-            let reopened = list.transacted.as_mut().map(|it| mem::take(&mut it.reopened));
+            let reopened =
+                list.transacted.as_mut().map(|transacted| mem::take(&mut transacted.reopened));
             let unlinked = reopened.unwrap_or_default().into_vec();
             Covered { unlinked, chain: Chain { next: list.first, last_tag: u64::MAX } }
         });
@@ -326,7 +330,8 @@ impl<T> Deliveries<T> {
     pub(super) fn shrink(&mut self) {
         debug_assert_eq!(self.lists.is_empty(), self.entries.len() == 0);
         if self.lists.is_empty() {
-            (self.entries, self.lists) = (Slots::new(), BTreeMap::new());
+            self.entries = Slots::new();
+            self.lists = BTreeMap::new();
             if let Some(chosen) = &mut self.chosen {
                 chosen.shrink();
             }
@@ -346,8 +351,8 @@ impl<T> Deliveries<T> {
     ) -> Option<(Receiver, Vec<UnackedDelivery<T>>)> {
         let list = self.lists.get_mut(&key)?;
         let Covered { unlinked, mut chain } = choose(list);
-        let (mut unlinked, mut removed) =
-            (unlinked.iter().copied(), Vec::with_capacity(unlinked.len() + 1));
+        let mut removed = Vec::with_capacity(unlinked.len() + 1);
+        let mut unlinked = unlinked.iter().copied();
         let subscription = list.receiver.subscription;
         while let Some((listed_tag, index)) =
             unlinked.next().or_else(|| list.unlink_next(&mut chain, &mut self.entries))
@@ -430,7 +435,8 @@ impl List {
     ) -> Option<TagAndSlot> {
         let index = chain.next?;
         let entry = entries.get_mut(index).filter(|entry| entry.tag <= chain.last_tag)?;
-        let (tag, Links { previous, next }) = (entry.tag, entry.links.take()?);
+        let tag = entry.tag;
+        let Links { previous, next } = entry.links.take()?;
         match links_mut(entries, previous) {
             Some(links) => links.next = next,
             None => self.first = next,
@@ -439,7 +445,7 @@ impl List {
             Some(links) => links.previous = previous,
             None => self.last = previous,
         }
-        chain.next = next.filter(|_| tag < chain.last_tag);
+        chain.next = if tag < chain.last_tag { next } else { None };
         Some((tag, index))
     }
 }

@@ -140,12 +140,14 @@ mod tests {
             for (from, to, last) in moves {
                 let taken = sets[from].split_through(last);
                 sets[to].join(taken);
-                tags.range_mut(..=last).filter(|it| *it.1 == from).for_each(|it| *it.1 = to);
+                for (_, set) in tags.range_mut(..=last).filter(|(_, set)| **set == from) {
+                    *set = to;
+                }
             }
             for (number, set) in sets.into_iter().enumerate() {
                 prop_assert!(tags.iter().all(|(tag, of)| set.contains(*tag) == (*of == number)));
-                let found: Vec<_> = set.into_vec().into_iter().map(|it| it.1).collect();
-                let expected = tags.values().zip(0..).filter(|it| *it.0 == number).map(|it| it.1);
+                let found: Vec<_> = set.into_vec().into_iter().map(|(_, index)| index).collect();
+                let expected = tags.values().zip(0..).filter(|(of, _)| **of == number).map(|(_, index)| index);
                 prop_assert_eq!(found, expected.collect::<Vec<Index>>());
             }
         }

@@ -18,7 +18,8 @@ fn search(deliveries: &Deliveries<()>, transaction: Option<u64>) -> Search<'_, (
 
 #[test]
 fn generated_id_is_available_settled_or_unknown() {
-    let (mut deliveries, to) = (Deliveries::new("".into()), receiver(0, AckScope::Individual));
+    let mut deliveries = Deliveries::new("".into());
+    let to = receiver(0, AckScope::Individual);
     let open = |tag, index| Available { tag, index, list: 0 };
     deliveries.insert(to, ChosenIds::default(), ());
     deliveries.insert(to, ChosenIds::default(), ());
@@ -43,15 +44,16 @@ fn chosen_id_replaces_the_generated_one() {
     let mut deliveries = Deliveries::new("".into());
     let ids = ChosenIds { message_id: Some("9-9".into()), ack_id: Some("a9-9".into()) };
     deliveries.insert(receiver(0, AckScope::Individual), ids, ());
-    let (search, open) =
-        (search(&deliveries, None), Lookup::Available(Available { tag: 1, index: 0, list: 0 }));
+    let search = search(&deliveries, None);
+    let open = Lookup::Available(Available { tag: 1, index: 0, list: 0 });
     assert_eq!([search.by_message_id("1-0"), search.by_ack_id(b"a1-0")], [Lookup::Unknown; 2]);
     assert_eq!([search.by_message_id("9-9"), search.by_ack_id(b"a9-9")], [open; 2]);
 }
 
 #[test]
 fn transacted_copies_are_skipped_until_abort() {
-    let (mut all, mut holds) = (Deliveries::new("".into()), Vec::new());
+    let mut all = Deliveries::new("".into());
+    let mut holds = Vec::new();
     let copy = |list| Available { tag: u64::from(list) + 1, index: list, list };
     for list in 0..5 {
         all.insert(
@@ -80,7 +82,8 @@ fn assert_settled(
     rows: &mut Vec<Row>,
     meant: impl Fn(&Row) -> bool,
 ) {
-    let settled: Vec<_> = settled.iter().map(|it| (it.tag.0, it.subscription.index)).collect();
+    let settled: Vec<_> =
+        settled.iter().map(|delivery| (delivery.tag.0, delivery.subscription.index)).collect();
     let expected = rows.iter().filter(|row| meant(row)).map(|row| (row.0.tag, row.0.list));
     assert_eq!(settled, expected.collect::<Vec<_>>());
     rows.retain(|row| !meant(row));
@@ -92,13 +95,15 @@ proptest! {
     fn in_any_order_each_delivery_is_settled_once_and_oldest_first(
         operations in prop::collection::vec((0..16u8, 0..3u32, 0..3u64, 0..4usize), 0..80),
     ) {
-        let (mut all, mut rows, mut holds) = (Deliveries::new("".into()), Vec::<Row>::new(), Vec::<Hold>::new());
+        let mut all = Deliveries::new("".into());
+        let mut rows = Vec::<Row>::new();
+        let mut holds = Vec::<Hold>::new();
         for (operation, list, transaction, position) in operations {
             let to = receiver(list, if list == 0 { AckScope::Individual } else { AckScope::Cumulative });
             let is_available = |row: &Row| row.0.list == list && row.1.is_none();
             let named = rows.iter().filter(|row| is_available(row)).take(position + 1).last().map(|row| row.0);
             let is_covered = |row: &Row| {
-                is_available(row) && named.is_some_and(|it| it == row.0 || (list > 0 && row.0.tag < it.tag))
+                is_available(row) && named.is_some_and(|named| named == row.0 || (list > 0 && row.0.tag < named.tag))
             };
             match (operation, named) {
                 (0..=2, _) => for _ in 0..=position {
@@ -112,7 +117,7 @@ proptest! {
                     holds.push(hold);
                 }
                 (9..=11, _) => {
-                    for &hold in holds.iter().filter(|it| it.transaction == transaction) {
+                    for &hold in holds.iter().filter(|hold| hold.transaction == transaction) {
                         if operation == 9 {
                             assert_settled(&all.settle_held(hold), &mut rows, |row| row.1 == Some(hold));
                         } else {
@@ -120,7 +125,7 @@ proptest! {
                             rows.iter_mut().filter(|row| row.1 == Some(hold)).for_each(|row| row.1 = None);
                         }
                     }
-                    holds.retain(|it| it.transaction != transaction);
+                    holds.retain(|hold| hold.transaction != transaction);
                 }
                 (12..=14, Some(named)) => assert_settled(&all.settle(named).unwrap().1, &mut rows, is_covered),
                 (15, _) => assert_settled(&all.release(to.subscription), &mut rows, is_available),

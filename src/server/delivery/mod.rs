@@ -136,7 +136,8 @@ impl Delivery {
     /// The frame's `message-id` and `ack` are not kept. If it has no `destination`, the message's
     /// is empty.
     pub fn relay_frame(frame: &Frame) -> DeliveryBuilder {
-        let (headers, body) = (frame.headers(), frame.body());
+        let headers = frame.headers();
+        let body = frame.body();
         let mut builder = if body.len() <= MAX_COPIED_BODY_LEN {
             DeliveryBuilder::new(body, headers.bytes())
         } else {
@@ -191,7 +192,8 @@ impl Delivery {
                 builder.push(&name, &value);
             }
         }
-        (builder.message_id, builder.ack_id) = (self.message_id, self.ack_id);
+        builder.message_id = self.message_id;
+        builder.ack_id = self.ack_id;
         let body =
             if self.copied_len > 0 { self.buffer.slice(..self.copied_len) } else { self.body };
         edit(builder.body(body)).build()
@@ -392,8 +394,8 @@ impl fmt::Debug for Delivery {
 /// Splits a builder's headers into lines, each including its LF.
 fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || {
-        let line;
-        (line, rest) = rest.split_at_checked(memchr::memchr(b'\n', rest)? + 1)?;
+        let (line, after) = rest.split_at_checked(memchr::memchr(b'\n', rest)? + 1)?;
+        rest = after;
         Some(line)
     })
 }

@@ -168,7 +168,8 @@ impl<I: Instant> Connection<I> {
     }
 
     pub(super) fn is_close_pending(&self) -> bool {
-        self.can_write() && self.end.as_ref().is_some_and(|it| it.half_close == HalfClose::Pending)
+        self.can_write()
+            && self.end.as_ref().is_some_and(|end| end.half_close == HalfClose::Pending)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

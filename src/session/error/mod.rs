@@ -72,7 +72,8 @@ impl fmt::Display for CloseReason {
             }
             Self::Protocol(error) => write!(f, "protocol error: {error}"),
             Self::Error { frame, .. } => {
-                let (message, why) = (frame.header(name::MESSAGE), explanation(frame));
+                let message = frame.header(name::MESSAGE);
+                let why = explanation(frame);
                 match &message {
                     Some(message) => write!(f, "broker reported {message:?}")?,
                     None => f.write_str("broker reported an error")?,

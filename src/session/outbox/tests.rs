@@ -31,7 +31,7 @@ fn all(outbox: &mut Outbox) -> Vec<u8> {
 fn frames_come_out_one_by_one_with_their_kind() {
     let (mut outbox, large) = outbox();
     assert!(!outbox.is_empty());
-    let next = |outbox: &mut Outbox| outbox.next_frame().map(|it| (it.bytes, it.is_text));
+    let next = |outbox: &mut Outbox| outbox.next_frame().map(|frame| (frame.bytes, frame.is_text));
     assert_eq!(next(&mut outbox), Some((Bytes::from_static(b"SEND\n\nhi\0"), true)));
     let expected = [b"SEND\n\n", &large[..], b"\0"].concat();
     assert_eq!(next(&mut outbox), Some((expected.into(), true)));
@@ -47,8 +47,9 @@ fn pieces_have_the_boundaries_and_text_flag_of_their_frame() {
     let (mut outbox, _) = outbox();
     put(&mut outbox, b"SEND\n\n", &alloc::vec![0xff; 2000].into());
     let pieces = core::iter::from_fn(|| outbox.next_piece());
-    let pieces: Vec<_> =
-        pieces.map(|it| (it.bytes.len(), it.is_text, it.is_first, it.is_last)).collect();
+    let pieces: Vec<_> = pieces
+        .map(|piece| (piece.bytes.len(), piece.is_text, piece.is_first, piece.is_last))
+        .collect();
     let whole = |len, is_text| [(len, is_text, true, true)];
     let three = |len, is_text| {
         [(6, is_text, true, false), (len, is_text, false, false), (1, is_text, false, true)]
@@ -117,7 +118,8 @@ fn taking_all_chunks_empties_the_outbox() {
 /// An idle outbox has no write buffer, and a shared body splits it off.
 #[test]
 fn head_capacity_is_reserved_at_once() {
-    let (large, small) = (Bytes::from(alloc::vec![b'x'; 3000]), Bytes::from_static(b"hi"));
+    let large = Bytes::from(alloc::vec![b'x'; 3000]);
+    let small = Bytes::from_static(b"hi");
     for (before, body, after) in [
         (0, &large, HEAD_CAPACITY),
         (63, &large, HEAD_CAPACITY),
@@ -139,7 +141,8 @@ fn head_capacity_is_reserved_at_once() {
 #[test]
 fn shrink_frees_memory_and_keeps_counters() {
     let (mut outbox, _) = outbox();
-    let (count, counts) = (outbox.remaining(), (outbox.max_len(), outbox.beats()));
+    let count = outbox.remaining();
+    let counts = (outbox.max_len(), outbox.beats());
     outbox.shrink();
     assert_eq!(outbox.remaining(), count, "not while there is something to write");
     outbox.advance(count);
@@ -222,7 +225,11 @@ fn discard_unwritten_keeps_a_partly_written_frame() {
         outbox.discard_unwritten();
         let left = taken as u64;
         assert_eq!((outbox.written(), outbox.end()), (left, left + rest.len() as u64), "{taken}");
-        assert_eq!(outbox.frames.iter().map(|it| it.len).sum::<usize>(), rest.len(), "{taken}");
+        assert_eq!(
+            outbox.frames.iter().map(|frame| frame.len).sum::<usize>(),
+            rest.len(),
+            "{taken}"
+        );
         outbox.discard_unwritten();
         assert_eq!(all(&mut outbox), rest, "{taken}");
         put(&mut outbox, b"ERROR\n\n", &Bytes::new());
@@ -304,10 +311,10 @@ proptest! {
                     taken.extend_from_slice(&outbox.chunk()[..take]);
                     outbox.advance(take);
                 }
-                _ => taken.extend(outbox.next_frame().into_iter().flat_map(|it| it.bytes)),
+                _ => taken.extend(outbox.next_frame().into_iter().flat_map(|frame| frame.bytes)),
             }
             prop_assert_eq!(outbox.written(), taken.len() as u64);
-            let frames: usize = outbox.frames.iter().map(|it| it.len).sum();
+            let frames: usize = outbox.frames.iter().map(|frame| frame.len).sum();
             prop_assert_eq!(frames, outbox.remaining());
         }
         taken.extend(all(&mut outbox));

@@ -63,7 +63,8 @@ async fn drive<S: Session<Instant = Instant>>(
                     })
                 };
                 let Poll::Ready(result) = output else { break };
-                (progress, needs_flush) = (true, !needs_flush && result.is_ok());
+                progress = true;
+                needs_flush = !needs_flush && result.is_ok();
                 if let Err(error) = result {
                     eprintln!("I/O error: {error}");
                     session.handle_write_failed();

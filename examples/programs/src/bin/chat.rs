@@ -36,7 +36,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .with_state(Chat { passcode, posts: broadcast::Sender::new(1024) });
     let listener = TcpListener::bind(address).await?;
     println!("listening on http://{}", listener.local_addr()?);
-    let configure = |socket: &mut _| drop(stomp_tokio::transport::configure_tcp(socket));
+    let configure = |socket: &mut _| {
+        let _ = stomp_tokio::transport::configure_tcp(socket);
+    };
     Ok(axum::serve(axum::serve::ListenerExt::tap_io(listener, configure), app).await?)
 }
 
@@ -99,7 +101,7 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
                 // The sender's headers are not forwarded, so nobody can forge `user`.
                 let post = Delivery::builder_with_body(frame.destination(), frame.body());
                 let post = post.header("user", &user).build();
-                drop(chat.posts.send((frame.destination().into_owned(), post)));
+                let _ = chat.posts.send((frame.destination().into_owned(), post));
                 server.confirm(responder);
             }
             Next::Event(Event::Disconnect { responder, .. }) => server.confirm(responder),

@@ -37,8 +37,10 @@ async fn report(
     let heart_beat = HeartBeat::every(Duration::from_secs(5));
     let config = ClientConfig::new("/").heart_beat(heart_beat).limits(LIMITS);
     let mut client = Client::new(config, now())?;
-    let (mut buffer, mut io_error) = ([0; 256], None);
-    let (mut may_send, mut needs_flush) = (false, false);
+    let mut buffer = [0; 256];
+    let mut io_error = None;
+    let mut may_send = false;
+    let mut needs_flush = false;
     loop {
         while let Some(event) = client.poll_event(now()) {
             match event {

@@ -34,7 +34,9 @@ async fn main() -> Result<()> {
     println!("listening on {}", listener.local_addr()?);
     loop {
         match listener.accept().await {
-            Ok((socket, _)) => drop(tokio::spawn(open(socket, broker.clone()))),
+            Ok((socket, _)) => {
+                tokio::spawn(open(socket, broker.clone()));
+            }
             Err(error) => {
                 eprintln!("cannot accept: {error}");
                 sleep(Duration::from_millis(100)).await;

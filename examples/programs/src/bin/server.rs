@@ -15,7 +15,9 @@ async fn main() -> std::io::Result<()> {
     println!("listening on {}", listener.local_addr()?);
     loop {
         match listener.accept().await {
-            Ok((socket, _)) => drop(tokio::spawn(serve(socket))),
+            Ok((socket, _)) => {
+                tokio::spawn(serve(socket));
+            }
             // Usually the process is out of file descriptors, until a connection ends.
             Err(error) => {
                 eprintln!("cannot accept: {error}");

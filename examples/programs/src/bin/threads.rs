@@ -35,7 +35,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         waker.wake();
     });
 
-    let (mut sent, mut confirmed, mut end) = (0, 0, CloseReason::Lost);
+    let mut sent = 0;
+    let mut confirmed = 0;
+    let mut end = CloseReason::Lost;
     loop {
         let next_line = || match (sent - confirmed < WINDOW).then(|| lines.try_recv())? {
             Ok(line) => Some(Some(line)),

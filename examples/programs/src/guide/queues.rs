@@ -55,7 +55,9 @@ impl Broker {
                 let open = session.release(frame.subscription());
                 session.confirm(responder);
                 let ended = (who, frame.subscription());
-                self.queues.values_mut().for_each(|it| it.consumers.retain(|it| *it != ended));
+                for queue in self.queues.values_mut() {
+                    queue.consumers.retain(|consumer| *consumer != ended);
+                }
                 self.requeue(open);
             }
             Event::Ack { responder, .. } => session.confirm(responder),
@@ -75,7 +77,9 @@ impl Broker {
             }
             Event::Disconnect { responder, .. } => session.confirm(responder),
             Event::Closed { open, .. } => {
-                self.queues.values_mut().for_each(|it| it.consumers.retain(|it| it.0 != who));
+                for queue in self.queues.values_mut() {
+                    queue.consumers.retain(|(client, _)| *client != who);
+                }
                 self.requeue(open);
             }
         }
