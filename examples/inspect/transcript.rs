@@ -30,7 +30,7 @@ pub(crate) struct Reader<R> {
     /// The current line number, starting at 1.
     number: usize,
     /// The time and sender of a line that continues in the next piece.
-    going_on: Option<(u64, Role)>,
+    unfinished_line: Option<(u64, Role)>,
     /// Whether a `connection` line has been seen. Reads are invalid before it.
     has_title: bool,
     /// The whitespace after the last `connection` line. A recorder writes none, so an editor or a
@@ -81,7 +81,7 @@ impl<R: BufRead> Reader<R> {
             line: Vec::new(),
             is_whole: true,
             number: 0,
-            going_on: None,
+            unfinished_line: None,
             has_title: false,
             padding: Vec::new(),
         }
@@ -121,18 +121,18 @@ impl<R: BufRead> Reader<R> {
         let used = self.line.len() - bytes.len();
         self.line.drain(..used);
         let bytes = self.bytes()?;
-        self.going_on = if self.is_whole { None } else { Some((at_ms, from)) };
+        self.unfinished_line = if self.is_whole { None } else { Some((at_ms, from)) };
         Ok(Line::Read(Read { at_ms, from, bytes, line: self.number }))
     }
 
     /// Returns the next piece of a long line.
     fn go_on(&mut self) -> Result<Option<Read>, Failure> {
-        let Some((at_ms, from)) = self.going_on else { return Ok(None) };
+        let Some((at_ms, from)) = self.unfinished_line else { return Ok(None) };
         self.fill()?;
         self.remove_padding();
         let bytes = self.bytes()?;
         if self.is_whole {
-            self.going_on = None;
+            self.unfinished_line = None;
         }
         // An empty last piece must not be mistaken for EOF.
         Ok(Some(Read { at_ms, from, bytes, line: self.number })

@@ -152,7 +152,8 @@ impl<I: Instant> Client<I> {
             limits: config.limits.clone(),
             malformed_header: config.malformed_header,
         };
-        let mut connection = Connection::new(Role::Server, decoder, config.heart_beat_timing, now);
+        let mut connection =
+            Connection::with_peer(Role::Server, decoder, config.heart_beat_timing, now);
         if config.malformed_header == MalformedHeader::Keep && config.tolerances.is_lenient() {
             connection.inbox.decoder.keep_nul_values();
         }

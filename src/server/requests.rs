@@ -15,7 +15,7 @@ use super::response::{OnConfirm, Responder};
 use super::server::Server;
 use super::state::SessionState;
 use super::subscriptions::{SubscriptionId, WireId};
-use super::transactions::HeldFrame;
+use super::transactions::BufferedFrame;
 use crate::codec::HeadWriter;
 use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
 use crate::session::{
@@ -127,7 +127,7 @@ impl<I: Instant, T> Server<I, T> {
             Command::Disconnect => {
                 // STOMP 1.2, "BEGIN": open transactions are aborted.
                 for frame in self.transactions.end_all() {
-                    if let HeldFrame::Acknowledge(_, hold) = frame {
+                    if let BufferedFrame::Acknowledge(_, hold) = frame {
                         self.deliveries.abort(hold);
                     }
                 }
@@ -151,7 +151,7 @@ impl<I: Instant, T> Server<I, T> {
             return Ok(Some(Accepted::Send));
         };
         self.transactions.check_capacity(&transaction, frame.bytes(), self.connection.limits())?;
-        self.transactions.hold(&transaction, HeldFrame::Send(frame.to_compact()));
+        self.transactions.buffer(&transaction, BufferedFrame::Send(frame.to_compact()));
         Ok(None)
     }
 
@@ -258,7 +258,7 @@ impl<I: Instant, T> Server<I, T> {
         let (Receiver { subscription, scope, .. }, hold) =
             self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
         let frame = AckFrame::new(frame.to_compact(), subscription, scope);
-        self.transactions.hold(&transaction, HeldFrame::Acknowledge(frame, hold));
+        self.transactions.buffer(&transaction, BufferedFrame::Acknowledge(frame, hold));
         Ok(None)
     }
 
@@ -297,8 +297,8 @@ impl<I: Instant, T> Server<I, T> {
         let mut operations = Vec::with_capacity(frames.len());
         for frame in frames {
             operations.push(match frame {
-                HeldFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
-                HeldFrame::Acknowledge(frame, hold) => {
+                BufferedFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
+                BufferedFrame::Acknowledge(frame, hold) => {
                     let deliveries = self.deliveries.settle_held(hold);
                     self.forget_finished(frame.subscription);
                     match frame.frame.command() {
@@ -311,9 +311,9 @@ impl<I: Instant, T> Server<I, T> {
         Ok(Some(Accepted::Commit(SharedStr::new(&transaction), operations)))
     }
 
-    fn abort(&mut self, frames: Vec<HeldFrame>) {
+    fn abort(&mut self, frames: Vec<BufferedFrame>) {
         for frame in frames {
-            let HeldFrame::Acknowledge(ack, hold) = frame else { continue };
+            let BufferedFrame::Acknowledge(ack, hold) = frame else { continue };
             if self.subscriptions.is_released(ack.subscription) {
                 self.aborted.push_back((ack.subscription, ack.scope, hold));
             } else {

@@ -99,7 +99,7 @@ impl<I: Instant, T> Server<I, T> {
             ..
         } = config;
         let decoder = DecoderConfig { limits, malformed_header };
-        let mut connection = Connection::new(Role::Client, decoder, timing, now);
+        let mut connection = Connection::with_peer(Role::Client, decoder, timing, now);
         if frame_end == FrameEnd::NulAndEol {
             connection.outbox.end_frames_with_eol();
         }

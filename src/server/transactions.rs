@@ -22,18 +22,18 @@ pub(super) struct Transactions {
 #[derive(Debug)]
 struct OpenTransaction {
     number: u64,
-    frames: Vec<HeldFrame>,
+    frames: Vec<BufferedFrame>,
 }
 
 /// A frame that waits for COMMIT.
 #[derive(Debug)]
-pub(super) enum HeldFrame {
+pub(super) enum BufferedFrame {
     Send(Frame),
     /// An ACK or NACK, with the deliveries that it settles.
     Acknowledge(AckFrame, Hold),
 }
 
-impl HeldFrame {
+impl BufferedFrame {
     fn bytes(&self) -> usize {
         match self {
             Self::Send(frame) => frame.bytes(),
@@ -70,10 +70,10 @@ impl Transactions {
         bytes: usize,
         limits: &Limits,
     ) -> Result<(), ProtocolError> {
-        let held = &self.open.get(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
+        let buffered = &self.open.get(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
         LimitExceeded::check(
             LimitKind::TransactionFrames,
-            held.len() + 1,
+            buffered.len() + 1,
             limits.max_transaction_frames,
         )
         .map_err(ProtocolError::LimitExceeded)?;
@@ -83,22 +83,22 @@ impl Transactions {
     }
 
     /// Buffers a frame that has passed [`Transactions::check_capacity`].
-    pub(super) fn hold(&mut self, name: &str, held: HeldFrame) {
+    pub(super) fn buffer(&mut self, name: &str, buffered: BufferedFrame) {
         debug_assert!(self.open.contains_key(name), "`check_capacity` refuses other names");
         if let Some(transaction) = self.open.get_mut(name) {
-            self.bytes += held.bytes();
-            transaction.frames.push(held);
+            self.bytes += buffered.bytes();
+            transaction.frames.push(buffered);
         }
     }
 
     /// Ends a transaction and returns its frames.
-    pub(super) fn end(&mut self, name: &str) -> Result<Vec<HeldFrame>, ProtocolError> {
-        let held = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
-        let bytes: usize = held.iter().map(HeldFrame::bytes).sum();
-        debug_assert!(bytes <= self.bytes, "`hold` counted these bytes");
+    pub(super) fn end(&mut self, name: &str) -> Result<Vec<BufferedFrame>, ProtocolError> {
+        let buffered = self.open.remove(name).ok_or(ProtocolError::UnknownTransaction)?.frames;
+        let bytes: usize = buffered.iter().map(BufferedFrame::bytes).sum();
+        debug_assert!(bytes <= self.bytes, "`buffer` counted these bytes");
         self.bytes = self.bytes.saturating_sub(bytes);
         debug_assert!(self.bytes == 0 || !self.open.is_empty(), "only open transactions count");
-        Ok(held)
+        Ok(buffered)
     }
 
     /// Frees the node that an empty map retains.
@@ -109,7 +109,7 @@ impl Transactions {
     }
 
     /// Ends all transactions and returns their frames.
-    pub(super) fn end_all(&mut self) -> Vec<HeldFrame> {
+    pub(super) fn end_all(&mut self) -> Vec<BufferedFrame> {
         self.bytes = 0;
         core::mem::take(&mut self.open)
             .into_values()
@@ -165,14 +165,14 @@ mod tests {
         assert_eq!(check(&all, "t", 20), Ok(()));
         assert_eq!(check(&all, "t", 21), exceeded(LimitKind::TransactionBytes, 20));
         assert_eq!(check(&all, "t", usize::MAX), exceeded(LimitKind::TransactionBytes, 20));
-        all.hold("t", HeldFrame::Send(body(7)));
-        all.hold("t", HeldFrame::Send(body(6)));
+        all.buffer("t", BufferedFrame::Send(body(7)));
+        all.buffer("t", BufferedFrame::Send(body(6)));
         assert_eq!(check(&all, "t", 0), exceeded(LimitKind::TransactionFrames, 2));
         assert_eq!(check(&all, "u", 7), Ok(()));
         assert_eq!(check(&all, "u", 8), exceeded(LimitKind::TransactionBytes, 20));
         all.end("t").unwrap();
         assert_eq!(check(&all, "u", 20), Ok(()), "their bytes are free again");
-        all.hold("u", HeldFrame::Send(body(20)));
+        all.buffer("u", BufferedFrame::Send(body(20)));
         assert_eq!(all.end_all().len(), 1);
         all.begin("t".into(), &limits).unwrap();
         assert_eq!(check(&all, "t", 20), Ok(()));

@@ -120,7 +120,7 @@ struct End {
 
 // Construction, the handshake and getters.
 impl<I: Instant> Connection<I> {
-    pub(crate) fn new(
+    pub(crate) fn with_peer(
         peer: Role,
         mut config: DecoderConfig,
         timing: HeartBeatTiming,
@@ -395,7 +395,7 @@ impl<I: Instant> Connection<I> {
             self.idleness = Idleness::Idle;
         }
         if self.end.is_some() || self.directions != Directions::Both {
-            self.linger();
+            self.apply_close_timeout();
         }
     }
 

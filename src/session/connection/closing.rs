@@ -102,7 +102,7 @@ impl<I: Instant> Connection<I> {
 
     /// Applies `close_timeout` once the session has ended or one direction has closed.
     #[cold]
-    pub(super) fn linger(&mut self) {
+    pub(super) fn apply_close_timeout(&mut self) {
         if self.end.is_some() {
             self.inbox.discard();
         } else if let (Directions::ReadOnly, Some(time_left)) =
@@ -181,7 +181,7 @@ impl<I: Instant> Connection<I> {
         let reason = self.end.as_mut()?.reason.take();
         self.must_poll = false;
         // `close_timeout` starts with the last event, not with the next poll.
-        self.linger();
+        self.apply_close_timeout();
         reason
     }
 
