@@ -153,7 +153,7 @@ impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // Write before reading, because in a TLS handshake the peer answers only after it has all
         // of our bytes.
-        let _ = self.send_buffered();
+        drop(self.send_buffered());
         (&*self.tcp).read(buffer)
     }
 }
@@ -168,7 +168,7 @@ impl Write for Socket {
         let bytes = bytes.get(..capacity).unwrap_or(bytes);
         output.unsent.extend(bytes);
         drop(output);
-        let _ = self.send_buffered();
+        drop(self.send_buffered());
         Ok(bytes.len())
     }
 

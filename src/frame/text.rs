@@ -188,7 +188,7 @@ pub(crate) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
         if rest < 100 {
             return before.len() + usize::from(rest < 10);
         }
-        rest = rest / 100;
+        rest /= 100;
         unused = before;
     }
     0
