@@ -27,7 +27,7 @@ use core::time::Duration;
 use std::time::Instant;
 
 use bytes::Buf;
-use counting::{counted, held};
+use counting::{counted, retained};
 use sessions::{
     Broker, confirm, connected, deliver, relay, send_with_receipt, settle_batch, subscribed,
     subscribed_in,
@@ -86,7 +86,7 @@ fn main() {
 }
 
 fn run(job: &str, set_up: SetUp, size: usize, count: usize, rounds: usize) {
-    let (held, mut round) = held(|| set_up(size));
+    let (held, mut round) = retained(|| set_up(size));
     let (mut units, mut allocations, mut nanoseconds) = (0, 0, u128::MAX);
     for _ in 0..rounds {
         let start = Instant::now();

@@ -139,7 +139,7 @@ fn run(point: SessionStage, how: CloseKind) {
         CloseKind::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
         // A WebSocket that ends without Close was not ended by the broker.
         CloseKind::Close | CloseKind::Reset | CloseKind::HalfClose => {
-            assert_prints(&end, &[LOST], &case)
+            assert_prints(&end, &[LOST], &case);
         }
     }
     if let Some(mut socket) = held {
