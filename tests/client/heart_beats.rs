@@ -221,3 +221,23 @@ fn timing_can_change_before_and_after_connected() {
     assert_eq!(app.written_at(750), ["\n"], "the scheduled heart-beat keeps its time");
     assert_eq!(app.deadline(), Some(1250));
 }
+
+#[test]
+fn changing_the_timing_after_disconnect_does_not_restart_heart_beats() {
+    for policy in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
+        // Writing DISCONNECT would schedule the next heart-beat, so try both orders.
+        for is_written in [false, true] {
+            let mut app = ClientEnd::with_heart_beats(offer(1000, 0), "0,1000");
+            if is_written {
+                app.disconnect();
+            } else {
+                app.client.disconnect(app.now).unwrap();
+            }
+            app.client.set_heart_beat_timing(HeartBeatTiming { policy, ..Default::default() });
+            assert_eq!(app.written().len(), usize::from(!is_written), "DISCONNECT");
+            for time in [0, 750, 1000, 2000, 3000] {
+                assert_eq!(app.written_at(time), NOTHING, "{policy:?} at {time} ms");
+            }
+        }
+    }
+}

@@ -161,3 +161,26 @@ fn line_with_a_nul_is_never_passed_on() {
     let relayed = broker.send(0, &server::Delivery::relay_frame(message.as_frame()).build(), 1);
     assert!(relayed.0.ends_with("destination:/q\nkept:1\ncontent-length:1\n\nx\0"), "{relayed:?}");
 }
+
+#[test]
+fn tolerated_nul_does_not_affect_the_next_frame() {
+    for read_len in [1, 7, 1000] {
+        // In both frames, the line under test starts at the same offset.
+        for before in ["", "a:1\n", REQUIRED] {
+            let message = |line| format!("MESSAGE\n{before}{line}\n{REQUIRED}\n\0");
+            let mut app = ClientEnd::subscribed(V1_2, AckMode::Auto);
+            let bytes = message("k:\0") + &message("k:é");
+            let received = events(&mut app, bytes.as_bytes(), read_len);
+            let [Event::Message(first), Event::Message(second)] = &received[..] else {
+                panic!("{bytes:?}: {received:?}")
+            };
+            assert_eq!(first.headers().get("k"), None);
+            assert_eq!(second.headers().get("k").as_deref(), Some("é"));
+            assert_eq!(second.as_frame().malformed_headers().count(), 0);
+
+            // RECEIPT is as long as MESSAGE, but may not have a NUL in a value.
+            app.message(message("k:\0"));
+            assert_fatal(app, &format!("RECEIPT\n{before}k:\0"), read_len);
+        }
+    }
+}

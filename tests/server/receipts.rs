@@ -133,3 +133,27 @@ fn refused_confirm_with_changes_nothing() {
         assert_eq!(broker.written(), [receipt("r")]);
     }
 }
+
+#[test]
+fn half_closed_client_gets_its_receipt_after_a_refused_confirm_with() {
+    // One header is refused before the RECEIPT is encoded, and the other while it is.
+    for header in [("receipt-id", "other"), ("k", "a\0")] {
+        for closes_first in [false, true] {
+            let mut broker = ServerEnd::connected(V1_2);
+            broker.feed("SEND\ndestination:/q\nreceipt:r\n\n\0");
+            assert_eq!(broker.events().len(), 1);
+            if closes_first {
+                broker.server.handle_eof();
+            }
+            let responder = broker.responders.remove(0);
+            let refused = broker.server.confirm_with(responder, &[header]).unwrap_err();
+            if !closes_first {
+                broker.server.handle_eof();
+            }
+            assert_eq!(broker.events(), NOTHING, "the session waits for the answer");
+            broker.server.confirm(refused.value);
+            assert_eq!(broker.written(), [receipt("r")]);
+            assert_eq!(broker.events(), ["CLOSED Eof []"]);
+        }
+    }
+}
