@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from clients.catalogue import CLIENTS, NODE, OWN, PYTHON
 from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
+from harness.cluster import check_cluster
 from harness.commands import check_commands
 from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
@@ -31,7 +32,7 @@ PLAYERS = 3
 
 # What a run checks in addition to the clients.
 QUICK_PARTS = ("broker", "tls", "commands", "contract", "recipes")
-PARTS = (*QUICK_PARTS, "chat", "crashes")
+PARTS = (*QUICK_PARTS, "chat", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
@@ -47,12 +48,17 @@ class Run:
     is_quick: bool
     only: str
     guarantees: str = ""
+    failovers: str = ""
     results: list = field(default_factory=list)
     own_results: list = field(default_factory=list)
     queues: object = field(default_factory=lambda: itertools.count(1))
 
     def prepare(self, may_install):
         """Installs what the run needs, and builds what it is about."""
+        if self.only == "cluster":
+            install_rabbitmq()
+            build(["build", "--workspace", "--bin", "stomp-broker", "--test", "contract"])
+            return
         clients = list(self._wanted(CLIENTS))
         if not (clients or any(self._wanted(OWN)) or self.only in PARTS):
             raise CheckError("there is nothing of that name to run")
@@ -72,6 +78,14 @@ class Run:
     def play(self):
         """Starts the servers and runs every check."""
         allow_many_files()
+        if self.only != "cluster":
+            self._play_on_single_servers()
+        if self._includes("cluster"):
+            # The other servers have stopped by now, which leaves the machine to the three nodes.
+            with place.run_folder() as folder:
+                self.failovers = check_cluster(folder, Ports())
+
+    def _play_on_single_servers(self):
         with place.run_folder() as folder, ExitStack() as servers:
             self.folder = folder
             self.players = ThreadPoolExecutor(PLAYERS)
@@ -134,7 +148,7 @@ class Run:
         """All results in Markdown."""
         groups = (self.results, FEATURES), (self.own_results, OWN_FEATURES)
         tables = [table(results, features) for results, features in groups if results]
-        return "\n\n".join([*tables, self.guarantees]).strip()
+        return "\n\n".join([*tables, self.guarantees, self.failovers]).strip()
 
     def _wanted(self, clients):
         for client in clients:

@@ -30,8 +30,8 @@ def build(what):
 
 
 @contextmanager
-def broker(backend, folder, ports, amqp=None):
-    """Starts a broker; with `amqp`, the port of a RabbitMQ, its queues are there."""
+def broker(backend, folder, ports, amqp=None, query=""):
+    """Starts a broker; with `amqp`, the port of a RabbitMQ, its queues are there. `query` ends the URI."""
     tcp, ws = ports.take(), ports.take()
     log = folder / f"broker-{backend}.log"
     command = [
@@ -41,7 +41,7 @@ def broker(backend, folder, ports, amqp=None):
         "--allow-origin", "*",
     ]
     if amqp:
-        command += ["--amqp", f"amqp://guest:guest@127.0.0.1:{amqp}/%2f"]
+        command += ["--amqp", f"amqp://guest:guest@127.0.0.1:{amqp}/%2f{query}"]
 
     def is_ready():
         """It says so of each socket."""

@@ -104,7 +104,7 @@ def rabbitmq(folder, ports):
         amqp=amqp, amqps=amqps, stomp=stomp, stomps=stomps, ws=ws, definitions=definitions, files=files
     )
     (base / "rabbitmq.conf").write_text(config)
-    env = _env(base, amqp, mapper, distribution)
+    env = node_env(base, amqp, mapper, distribution)
     env["PATH"] = f"{programs}{os.pathsep}{os.environ['PATH']}"
     # A node starts a port mapper of its own if it finds none, and leaves it behind when it ends.
     epmd = ["epmd", "-port", mapper, "-address", "127.0.0.1"]
@@ -151,7 +151,8 @@ def _definitions():
     }
 
 
-def _env(base, amqp, mapper, distribution):
+def node_env(base, amqp, mapper, distribution):
+    """The environment of a node with its files in `base`, and of its command-line tools."""
     return {
         "HOME": str(base / "home"),
         "LANG": "C.UTF-8",

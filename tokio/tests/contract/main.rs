@@ -26,6 +26,7 @@ mod transactions;
 
 // Tests for particular servers.
 mod blocking;
+mod cluster;
 mod crashes;
 mod delivery_limits;
 mod odd_frames;

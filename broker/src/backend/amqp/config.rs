@@ -40,7 +40,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// ```
 /// use stomp_broker::backend::Amqp;
 ///
-/// let backend = Amqp::new("amqp://guest:guest@127.0.0.1:5672/%2f")?.allow_anonymous(false);
+/// let uri = "amqp://guest:guest@127.0.0.1:5672/%2f?heartbeat=10";
+/// let backend = Amqp::new(uri)?.allow_anonymous(false);
 /// # Ok::<(), String>(())
 /// ```
 #[derive(Clone)]
