@@ -51,7 +51,7 @@ def generated(target: str) -> list[bytes]:
     noise = random.Random(1).randbytes
     streams = {direction: set(codec_vectors()) for direction in ("c2s", "s2c")}
     for capture in (ROOT / "tests/captures").glob("*.txt"):
-        for direction, data in chunks(capture.read_text(encoding="utf-8")):
+        for direction, data in captured_streams(capture.read_text(encoding="utf-8")):
             streams[direction].add(data)
     frames = sorted(streams["c2s"] | streams["s2c"])
     match target:
@@ -73,8 +73,8 @@ def generated(target: str) -> list[bytes]:
             return []
 
 
-def chunks(transcript: str) -> list[tuple[str, bytes]]:
-    """The bytes of each direction of each connection."""
+def captured_streams(transcript: str) -> list[tuple[str, bytes]]:
+    """Returns the bytes that each connection of a capture carried in each direction."""
     streams: dict[tuple[str | None, str], bytes] = {}
     connection = None
     for line in transcript.splitlines():

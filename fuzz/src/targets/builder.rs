@@ -1,5 +1,5 @@
-//! Anything that a frame can be made of: it is refused, or encoded to bytes that decode to it.
-//! `FrameWriter` does the same as `encode`.
+//! A frame with any command, headers and body is either refused, or encoded to bytes that decode to
+//! the same frame. `FrameWriter` agrees with `encode`.
 
 use bytes::BytesMut;
 use stomp_proto::codec::{ContentLength, FrameWriter, encode};
@@ -13,8 +13,8 @@ pub fn run(input: &[u8]) {
     let version = Version::ALL[usize::from(*first) % 3];
     let lengths = [ContentLength::Automatic, ContentLength::Omit];
     let content_length = lengths[usize::from(first / 3) % 2];
-    let Some(frame) = plain(bytes) else { return };
-    // A decoder wants no more than 128.
+    let Some(frame) = parse_frame(bytes) else { return };
+    // Stay below the decoder's default limit of 128 headers.
     if frame.headers.len() > 100 {
         return;
     }
@@ -31,7 +31,8 @@ pub fn run(input: &[u8]) {
     });
     assert_eq!((&written, &from_parts[..]), (&encoded, &out[..]));
     if encoded.is_err() {
-        return assert_eq!(out, "before");
+        assert_eq!(out, "before");
+        return;
     }
     let setup = Setup { version: Some(version), ..Setup::default() };
     let outcome = setup.decode([&out["before".len()..]]);
@@ -46,8 +47,9 @@ pub fn run(input: &[u8]) {
     assert_eq!(decoded, frame);
 }
 
-/// A command, then names and values by turns that FF ends, the last of which is the body.
-fn plain(bytes: &[u8]) -> Option<PlainFrame> {
+/// Reads a command byte, and then fields that are separated by 0xFF. The last field is the body, and
+/// the others are header names and values.
+fn parse_frame(bytes: &[u8]) -> Option<PlainFrame> {
     let (command, rest) = bytes.split_first()?;
     let command = Command::ALL[usize::from(*command) % Command::ALL.len()];
     let mut texts: Vec<_> = rest.split(|byte| *byte == 0xff).collect();

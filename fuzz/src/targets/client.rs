@@ -1,41 +1,59 @@
-//! Any bytes against a client with a scripted application and an unreliable driver: the output is
+//! Feeds any bytes to a client with a scripted application and an unreliable driver. The output is
 //! valid, each receipt is confirmed once or listed as unconfirmed, and `Closed` comes last.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
+use bytes::Buf;
 use stomp_proto::client::{
-    AckMode, AckRequest, AckToken, EndTransaction, Event, Leniency, ReceiptId, SendRequest,
-    SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
+    AckMode, AckRequest, AckToken, BeginTransaction, EndTransaction, Event, Leniency, ReceiptId,
+    SendRequest, SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
 };
 use stomp_proto::codec::Limits;
-use stomp_proto::{Client, ClientConfig, CloseReason, Frame, HeartBeat, Io, Version, VersionSet};
+use stomp_proto::{
+    Client, ClientConfig, CloseReason, Command, Frame, HeartBeat, Io, RequestError, Version,
+    VersionSet,
+};
 use stomp_test::choices::Choices;
 use stomp_test::client_app::ClientApp;
 
 use super::network::Network;
+use super::rules::choose_timing;
 
 const PASSCODE: &str = "secret";
 const RECEIPT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The bound that `Client::poll_notice` documents.
+const MAX_NOTICES: usize = 64;
+/// One header that is always accepted, and others that some versions or commands refuse.
+const HEADERS: [(&str, &str); 5] =
+    [("a", "b"), ("a", "b\r"), ("transaction", "t"), ("transaction", "1"), ("id", "0")];
 
 /// Checks one input, and panics if it finds a fault.
 pub fn run(input: &[u8]) {
     let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
     let mut config = ClientConfig::new("broker").login("user").passcode(PASSCODE);
     config = config.heart_beat(HeartBeat { outgoing: 1000, incoming: 1000 });
-    let versions = choices.option(3).map_or(VersionSet::ALL, |place| Version::ALL[place].into());
+    let versions = choices.option(3).map_or(VersionSet::ALL, |index| Version::ALL[index].into());
     config = config.versions(versions).receipt_timeout(RECEIPT_TIMEOUT);
     if choices.below(2) == 1 {
-        let mut limits = Limits::CLIENT;
-        (limits.max_head_len, limits.max_connect_head_len, limits.max_body_len) = (200, 100, 50);
-        (limits.max_inbox_len, limits.max_outbox_len) = (300, 400);
-        config = config.limits(limits);
+        config = config.limits(Limits {
+            max_head_len: 200,
+            max_connect_head_len: 100,
+            max_body_len: 50,
+            max_inbox_len: 300,
+            max_outbox_len: 400,
+            ..Limits::CLIENT
+        });
     }
     if choices.one_in(4) {
         config = config.leniency(Leniency::STRICT);
     }
     let size = 1 + choices.below(32);
-    assert_eq!(listen(&config, bytes.chunks(size)), listen(&config, [bytes]), "reads of {size}");
+    assert_eq!(
+        receive_all(&config, bytes.chunks(size)),
+        receive_all(&config, [bytes]),
+        "reads of {size}"
+    );
 
     let client = Client::new(config.clone(), Duration::ZERO).unwrap();
     let mut app = App {
@@ -47,8 +65,7 @@ pub fn run(input: &[u8]) {
         transactions: Vec::new(),
         pending: BTreeMap::new(),
         is_closed: false,
-        // What the broker says is passed on, whatever it is.
-        is_told: bytes.windows(PASSCODE.len()).any(|it| it == PASSCODE.as_bytes()),
+        input_has_passcode: bytes.windows(PASSCODE.len()).any(|text| text == PASSCODE.as_bytes()),
     };
     let mut rest = bytes;
     while !rest.is_empty() && app.network.driver.wants_read() {
@@ -71,14 +88,14 @@ pub fn run(input: &[u8]) {
     assert!(app.is_closed && app.network.driver.is_finished());
     let unconfirmed = app.client.unconfirmed().map(|request| request.receipt);
     assert!(unconfirmed.eq(app.pending.into_keys()));
-    // The next session takes over whatever was left.
+    // Reconnecting must work whatever state the session ended in.
     if app.client.reconnect(config, app.network.now).is_ok() {
         assert!(matches!(app.client.poll_io(app.network.now), Io::Wait { write: true, .. }));
     }
 }
 
 /// Returns the frames that a client without requests accepts, and why its session ends.
-fn listen<'a>(
+fn receive_all<'a>(
     config: &ClientConfig,
     reads: impl IntoIterator<Item = &'a [u8]>,
 ) -> (Vec<Frame>, Option<CloseReason>) {
@@ -106,8 +123,8 @@ struct App {
     /// The pending receipts, each with its deadline until it is reported as overdue.
     pending: BTreeMap<ReceiptId, Option<Duration>>,
     is_closed: bool,
-    /// Whether the broker says the passcode.
-    is_told: bool,
+    /// Whether the broker sends the passcode. Errors quote the broker, so they may then show it.
+    input_has_passcode: bool,
 }
 
 impl App {
@@ -117,32 +134,51 @@ impl App {
             assert!(!self.is_closed, "{event:?} after the last event");
             match event {
                 Event::Message(message) => self.tokens.extend(message.token()),
-                Event::Receipt(id) => assert!(self.pending.remove(&id).is_some(), "{id}"),
+                Event::Receipt(id) => {
+                    assert!(self.pending.remove(&id).is_some(), "{id}");
+                    self.check_receipt_headers(&id.to_string());
+                }
                 Event::ReceiptOverdue(id) => {
                     let due = self.pending.insert(id, None).flatten();
                     assert!(due.is_some_and(|due| due <= self.network.now), "{id} at {due:?}");
                 }
                 Event::Closed(reason) => {
-                    // An ERROR that names a request has told what became of that.
+                    // A request that the ERROR names is rejected, not unconfirmed.
                     if let CloseReason::Error { receipt: Some(id), .. } = &reason {
                         assert!(self.pending.remove(id).is_some(), "{id}");
                     }
                     let shown = format!("{reason} {reason:?}");
-                    assert!(self.is_told || !shown.contains(PASSCODE), "{shown}");
+                    assert!(self.input_has_passcode || !shown.contains(PASSCODE), "{shown}");
                     self.is_closed = true;
                 }
                 Event::Connected(connected) => assert!(self.versions.contains(connected.version())),
-                Event::UnknownReceipt(_) => {}
+                Event::UnknownReceipt(id) => self.check_receipt_headers(&id),
             }
         }
-        self.ask(choices);
+        self.check_getters();
+        self.request(choices);
         let version = self.client.version();
         self.network.perform_io(&mut self.client, version, choices);
         assert!(!format!("{:?}", self.client).contains(PASSCODE));
     }
 
-    /// A request; those that are refused change nothing.
-    fn ask(&mut self, choices: &mut Choices<'_>) {
+    /// Checks that the headers belong to the RECEIPT that was just reported, not to an earlier one.
+    fn check_receipt_headers(&self, id: &str) {
+        if let Some(headers) = self.client.receipt_headers() {
+            assert_eq!(headers.get("receipt-id").as_deref(), Some(id));
+        }
+    }
+
+    fn check_getters(&self) {
+        let client = &self.client;
+        assert!(self.is_closed || client.rejected_bytes().is_empty());
+        assert!(client.version().is_some() || client.heart_beat().outgoing.is_none());
+        let has_frames = client.stats().frames_received > 0;
+        assert!(has_frames || !client.is_disconnect_confirmed());
+    }
+
+    /// Makes one request, which the client may refuse.
+    fn request(&mut self, choices: &mut Choices<'_>) {
         let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
         let due = Some(self.network.now + RECEIPT_TIMEOUT);
         match choices.below(11) {
@@ -182,7 +218,11 @@ impl App {
                     _ => self.client.nack(request),
                 };
             }
-            6 => self.transactions.extend(self.client.begin()),
+            6 => {
+                if let Ok(transaction) = self.client.begin() {
+                    self.add_transaction(transaction);
+                }
+            }
             7 if !self.transactions.is_empty() => {
                 let transaction = self.transactions.swap_remove(0);
                 let end = EndTransaction::new(transaction);
@@ -192,7 +232,7 @@ impl App {
                 };
             }
             8 if choices.below(8) == 0 => {
-                // Its receipt is not one of ours.
+                // The client handles the receipt of DISCONNECT itself.
                 let _: Result<_, _> = self.client.disconnect(self.network.now);
             }
             9 => {
@@ -200,7 +240,65 @@ impl App {
                 let sent = self.client.send(&SendRequest::new("/queue/b").untracked_receipt(id));
                 assert!(id != "1" || sent.is_err(), "it could confirm a tracked request");
             }
+            10 => self.make_rare_call(choices),
             _ => {}
         }
+    }
+
+    fn make_rare_call(&mut self, choices: &mut Choices<'_>) {
+        match choices.below(6) {
+            0 => self.client.set_heart_beat_timing(choose_timing(choices)),
+            1 => self.client.reuse_transaction_ids(),
+            2 => {
+                let before = self.client.outbox().remaining();
+                let is_queued = self.client.send_heart_beat().is_ok() && before == 0;
+                assert_eq!(self.client.outbox().remaining(), before + usize::from(is_queued));
+            }
+            3 => {
+                let notices = core::iter::from_fn(|| self.client.poll_notice());
+                assert!(notices.count() <= MAX_NOTICES);
+            }
+            4 => {
+                let (name, value) = choices.pick(&HEADERS);
+                let transaction = self.request_with_receipt(|client, receipt| {
+                    client.begin_with(&BeginTransaction::new().header(name, value).receipt(receipt))
+                });
+                if let Some(transaction) = transaction {
+                    self.add_transaction(transaction);
+                }
+            }
+            _ => {
+                let (name, value) = choices.pick(&HEADERS);
+                let frame = Frame::builder(choices.pick(&Command::ALL)).header(name, value);
+                self.request_with_receipt(|client, receipt| {
+                    client.send_frame(&frame.header("receipt", &receipt.to_string()).build())
+                });
+            }
+        }
+    }
+
+    /// Tracks the receipt of an accepted request, and checks that a refused one queues nothing.
+    fn request_with_receipt<T>(
+        &mut self,
+        request: impl FnOnce(&mut Client<Duration>, ReceiptId) -> Result<T, RequestError>,
+    ) -> Option<T> {
+        let receipt = self.client.next_receipt();
+        let before = self.client.outbox().remaining();
+        let had_capacity = self.client.has_room();
+        let result = request(&mut self.client, receipt);
+        assert_eq!(self.client.outbox().remaining() > before, result.is_ok());
+        match result {
+            Ok(_) => {
+                self.pending.insert(receipt, Some(self.network.now + RECEIPT_TIMEOUT));
+            }
+            Err(RequestError::Full(_)) => assert!(!had_capacity),
+            Err(_) => {}
+        }
+        result.ok()
+    }
+
+    fn add_transaction(&mut self, transaction: Transaction) {
+        assert!(!self.transactions.contains(&transaction), "{transaction:?} is already open");
+        self.transactions.push(transaction);
     }
 }

@@ -1,5 +1,5 @@
-//! Both ends of a session under any operations, on a network that is late, cuts bytes off and loses the
-//! connection, with clocks that jump: what the properties of `tests/pair` say holds.
+//! Runs any operations on a client and a server, and checks the properties of `tests/pair`. The
+//! network delays and truncates data and loses the connection, and the clocks jump.
 
 #[expect(dead_code, reason = "the tests use more of it")]
 #[path = "../../../tests/pair/model/mod.rs"]
@@ -31,7 +31,8 @@ pub fn run(input: &[u8]) {
         play(((setup, answers), operations));
     } else {
         let setup = setup(&mut choices).buffers(50 + choices.below(5000), 50 + choices.below(5000));
-        let (names, mut steps) = (weighted(STEPS), Vec::new());
+        let names = weighted(STEPS);
+        let mut steps = Vec::new();
         while choices.next().is_some() {
             steps.push((choices.pick(&names), choices.below(3000)));
         }

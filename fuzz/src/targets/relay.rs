@@ -170,7 +170,7 @@ fn check_send(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>) {
     }
 }
 
-/// A server omits the headers that it cannot write. `late` are set on the finished message.
+/// A server omits the headers that it cannot write. The `late` headers are set after `build`.
 fn check_message<'a>(
     frame: &Frame,
     edits: &[Edit<'_>],

@@ -1,4 +1,5 @@
-//! A decoded frame is encoded exactly if its version can represent it, and then decodes to the same frame.
+//! A decoded frame can be encoded if and only if its version can represent it. The result decodes to
+//! the same frame.
 
 use bytes::BytesMut;
 use stomp_proto::Version;
@@ -18,7 +19,7 @@ pub fn run(input: &[u8]) {
     while let Ok(Some(item)) = decoder.next_item() {
         let Item::Frame(frame) = item else { continue };
         let decoding::Item::Frame(mut plain) = frame.as_frame_ref().into() else { continue };
-        // Those are not written.
+        // The encoder omits malformed lines.
         plain.malformed.clear();
         let representable = plain
             .headers
@@ -28,7 +29,7 @@ pub fn run(input: &[u8]) {
         match encode(frame.as_frame_ref(), version, ContentLength::Automatic, &mut out) {
             Ok(()) => {
                 assert!(representable && has_exact_length(&plain), "{version}: {frame:?}");
-                assert_eq!(decoded(version, &out), with_length(plain));
+                assert_eq!(decode_one(version, &out), with_length(plain));
                 continue;
             }
             Err(EncodeError::ContentLengthMismatch { .. }) if !has_exact_length(&plain) => {}
@@ -45,9 +46,9 @@ fn has_exact_length(frame: &PlainFrame) -> bool {
     lengths.all(|(_, value)| !value.starts_with('+') && value.parse() == Ok(frame.body.len()))
 }
 
-fn decoded(version: Version, bytes: &[u8]) -> PlainFrame {
+fn decode_one(version: Version, bytes: &[u8]) -> PlainFrame {
     let mut setup = Setup { version: Some(version), ..Setup::default() };
-    // With the `content-length` that was added there may be one more than before.
+    // The encoder may have added `content-length` to a frame that was at the limits.
     setup.config.limits.max_headers += 1;
     setup.config.limits.max_head_len += 100;
     let outcome = setup.decode([bytes]);

@@ -1,12 +1,13 @@
-//! Decoder settings and encoding rules that several targets share.
+//! Settings and encoding rules that several targets share.
 
 use stomp_proto::codec::{Limits, MalformedHeader};
-use stomp_proto::{Command, Version};
+use stomp_proto::{Command, HeartBeatPolicy, HeartBeatTiming, Version};
 use stomp_test::choices::Choices;
 use stomp_test::decoding::Setup;
+use stomp_test::ms;
 
 /// Returns the version and the limits of a decoder.
-pub(super) fn choose(choices: &mut Choices<'_>) -> Setup {
+pub(super) fn choose_setup(choices: &mut Choices<'_>) -> Setup {
     let versions = [None, Some(Version::V1_0), Some(Version::V1_1), Some(Version::V1_2)];
     let mut setup = Setup { version: choices.pick(&versions), ..Setup::default() };
     setup.config.malformed_header = choices.pick(&[MalformedHeader::Reject, MalformedHeader::Keep]);
@@ -20,6 +21,17 @@ pub(super) fn choose(choices: &mut Choices<'_>) -> Setup {
         setup.config.limits = limits;
     }
     setup
+}
+
+/// Returns a timing with any policy, whose margin and grace period can be zero.
+pub(super) fn choose_timing(choices: &mut Choices<'_>) -> HeartBeatTiming {
+    HeartBeatTiming {
+        send_margin_divisor: choices.pick(&[0, 2, 4]),
+        timeout_intervals: choices.pick(&[1, 2, 3]),
+        timeout_grace: ms(choices.pick(&[0, 500])),
+        policy: choices.pick(&[HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always]),
+        ..HeartBeatTiming::default()
+    }
 }
 
 /// Applies the rules that `encode` documents for header names and values.

@@ -1,4 +1,4 @@
-//! Any bytes against a server with a scripted application and an unreliable driver: the highest common
+//! Feeds any bytes to a server with a scripted application and an unreliable driver. The highest common
 //! version is negotiated, each delivery is settled once, the output is valid, and `Closed` comes last.
 
 use alloc::collections::BTreeSet;
@@ -19,7 +19,7 @@ use super::network::Network;
 pub fn run(input: &[u8]) {
     let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
     let dialect = choices.pick(&[Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ]);
-    let limits = if choices.below(2) == 1 { tight() } else { Limits::SERVER };
+    let limits = if choices.below(2) == 1 { small_limits() } else { Limits::SERVER };
     // The start of a frame that was polled already does not count as waiting input.
     let max_inbox = limits.max_inbox_len + limits.max_head_len + limits.max_body_len;
     let versions = choices.pick(&[&Version::ALL[..], &Version::ALL[..2], &Version::ALL[1..]]);
@@ -34,7 +34,7 @@ pub fn run(input: &[u8]) {
         network: Network::default(),
         pending: Vec::new(),
         subscriptions: Vec::new(),
-        open: BTreeSet::new(),
+        unsettled: BTreeSet::new(),
         delivered: 0,
         is_closed: false,
     };
@@ -59,15 +59,21 @@ pub fn run(input: &[u8]) {
     broker.server.handle_lost();
     broker.turn(&mut choices);
     assert!(broker.is_closed && broker.network.driver.is_finished());
-    assert!(broker.open.is_empty(), "{:?} were never settled", broker.open);
+    assert!(broker.unsettled.is_empty(), "{:?} were never settled", broker.unsettled);
 }
 
-fn tight() -> Limits {
-    let mut limits = Limits::SERVER;
-    (limits.max_head_len, limits.max_connect_head_len, limits.max_body_len) = (200, 100, 50);
-    (limits.max_subscriptions, limits.max_unacknowledged, limits.max_transactions) = (2, 3, 2);
-    (limits.max_inbox_len, limits.max_outbox_len) = (300, 400);
-    limits
+fn small_limits() -> Limits {
+    Limits {
+        max_head_len: 200,
+        max_connect_head_len: 100,
+        max_body_len: 50,
+        max_subscriptions: 2,
+        max_unacknowledged: 3,
+        max_transactions: 2,
+        max_inbox_len: 300,
+        max_outbox_len: 400,
+        ..Limits::SERVER
+    }
 }
 
 /// Negotiates the version as STOMP 1.2, "Protocol Negotiation", describes.
@@ -86,8 +92,8 @@ struct Broker {
     network: Network,
     pending: Vec<Responder>,
     subscriptions: Vec<SubscriptionId>,
-    /// Delivered and not settled.
-    open: BTreeSet<u64>,
+    /// The values of the deliveries that are not settled yet.
+    unsettled: BTreeSet<u64>,
     delivered: u64,
     is_closed: bool,
 }
@@ -97,14 +103,15 @@ impl Broker {
         self.network.pass_time(choices);
         while let Some(event) = self.server.poll_event(self.network.now) {
             assert!(!self.is_closed, "{event:?} after the last event");
-            self.act(choices, event);
+            self.handle(choices, event);
         }
-        self.act_unasked(choices);
+        self.check_getters();
+        self.act_unprompted(choices);
         let version = self.server.version();
         self.network.perform_io(&mut self.server, version, choices);
     }
 
-    fn act(&mut self, choices: &mut Choices<'_>, event: Event<u64>) {
+    fn handle(&mut self, choices: &mut Choices<'_>, event: Event<u64>) {
         match event {
             Event::Connect { frame, responder } => {
                 assert_eq!(Some(frame.version()), highest_common(&frame, self.versions));
@@ -121,8 +128,8 @@ impl Broker {
                 self.answer(choices, responder);
             }
             Event::Unsubscribe { frame, responder } => {
-                let open = self.server.release(frame.subscription());
-                self.settle(open);
+                let released = self.server.release(frame.subscription());
+                self.settle(released);
                 self.answer(choices, responder);
             }
             Event::Ack { deliveries, responder, .. }
@@ -152,8 +159,8 @@ impl Broker {
         }
     }
 
-    /// What the broker does of its own accord.
-    fn act_unasked(&mut self, choices: &mut Choices<'_>) {
+    /// Makes the calls that no event prompts: deliveries, late answers and changes to subscriptions.
+    fn act_unprompted(&mut self, choices: &mut Choices<'_>) {
         if !self.subscriptions.is_empty() && choices.below(3) > 0 {
             let subscription = choices.pick(&self.subscriptions);
             // These ids are in the dictionary, and two of them collide with generated ones.
@@ -165,9 +172,12 @@ impl Broker {
                 .header("a", "b:c")
                 .body("hi\0");
             self.delivered += 1;
-            match self.server.deliver(subscription, &delivery.build(), self.delivered) {
+            let had_capacity = self.server.has_room();
+            let result = self.server.deliver(subscription, &delivery.build(), self.delivered);
+            assert!(had_capacity || result.is_err(), "a full outbox accepted a delivery");
+            match result {
                 Ok(delivered) if delivered.settled.is_some() => {}
-                Ok(_) => assert!(self.open.insert(self.delivered)),
+                Ok(_) => assert!(self.unsettled.insert(self.delivered)),
                 Err(refused) => assert_eq!(refused.value, self.delivered),
             }
         }
@@ -175,11 +185,34 @@ impl Broker {
             let responder = self.pending.remove(choices.below(self.pending.len()));
             self.server.confirm(responder);
         }
-        if !self.subscriptions.is_empty() && choices.below(16) == 15 {
-            let subscription = choices.pick(&self.subscriptions);
-            let open = self.server.release(subscription);
-            self.settle(open);
+        if !self.subscriptions.is_empty() {
+            match choices.below(16) {
+                14 => self.open_subscription(choices),
+                15 => {
+                    let released = self.server.release(choices.pick(&self.subscriptions));
+                    self.settle(released);
+                }
+                _ => {}
+            }
         }
+    }
+
+    /// Opens a subscription that the client did not request, as for a temporary queue.
+    fn open_subscription(&mut self, choices: &mut Choices<'_>) {
+        // The client may use "0" too, and the other ids need escapes.
+        let id = choices.pick(&["/temp-queue/a", "0", "a:b", "a\r"]);
+        if let Ok(subscription) = self.server.open_subscription(id) {
+            assert_eq!(self.server.subscription_name(subscription).as_deref(), Some(id));
+            self.subscriptions.push(subscription);
+        }
+    }
+
+    fn check_getters(&self) {
+        let server = &self.server;
+        assert_eq!(server.unacknowledged(), self.unsettled.len());
+        assert!(server.stats().max_unacknowledged >= self.unsettled.len());
+        assert!(self.is_closed || server.rejected_bytes().is_empty());
+        assert!(server.version().is_some() || server.heart_beat().outgoing.is_none());
     }
 
     fn answer(&mut self, choices: &mut Choices<'_>, responder: Responder) {
@@ -202,7 +235,7 @@ impl Broker {
 
     fn settle(&mut self, deliveries: Vec<UnackedDelivery<u64>>) {
         for delivery in deliveries {
-            assert!(self.open.remove(&delivery.value), "{} is settled twice", delivery.value);
+            assert!(self.unsettled.remove(&delivery.value), "{} is settled twice", delivery.value);
         }
     }
 }

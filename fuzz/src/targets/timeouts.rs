@@ -1,5 +1,5 @@
-//! One end against a peer that is slow, silent or gone. The driver is punctual, so the model knows the
-//! exact time and reason of every timeout.
+//! Runs a client or a server against a peer that is slow, silent or gone. The driver is never late, so
+//! the model knows the exact time and reason of every timeout.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -8,11 +8,14 @@ use bytes::Buf;
 use stomp_proto::client::{self, ReceiptId, SendRequest};
 use stomp_proto::server::{self, ConnectResponse};
 use stomp_proto::{
-    Client, ClientConfig, CloseReason, HeartBeat, Limits, Server, ServerConfig, Session,
+    Client, ClientConfig, CloseReason, HeartBeat, HeartBeatTiming, Limits, Server, ServerConfig,
+    Session,
 };
 use stomp_test::choices::Choices;
 use stomp_test::driver::Driver;
 use stomp_test::{beats, ms, receipt};
+
+use super::rules::choose_timing;
 
 /// Checks one input, and panics if it finds a fault.
 pub fn run(input: &[u8]) {
@@ -23,10 +26,10 @@ pub fn run(input: &[u8]) {
     if is_client {
         let config = ClientConfig::new("h").heart_beat(model.ours).limits(limits);
         let config = config.receipt_timeout(model.receipt_timeout);
-        play(Client::new(config, Duration::ZERO).unwrap(), model, choices);
+        simulate(Client::new(config, Duration::ZERO).unwrap(), model, choices);
     } else {
         let config = ServerConfig::new().limits(limits).strict_write_timeout(model.write_timeout);
-        play(Server::new(config, Duration::ZERO), model, choices);
+        simulate(Server::new(config, Duration::ZERO), model, choices);
     }
 }
 
@@ -35,16 +38,16 @@ fn duration(choices: &mut Choices<'_>) -> Duration {
     ms(50 + 50 * choices.below(128) as u64)
 }
 
-fn play<S: End>(session: S, model: Model, mut choices: Choices<'_>) {
-    let mut player = Player { session, driver: Driver::NEW, model };
-    player.turn();
+fn simulate<S: End>(session: S, model: Model, mut choices: Choices<'_>) {
+    let mut simulation = Simulation { session, driver: Driver::NEW, model };
+    simulation.turn();
     while let Some(step) = choices.next() {
-        let Player { session, model, .. } = &mut player;
+        let Simulation { session, model, .. } = &mut simulation;
         if model.is_closed {
             break;
         }
         match step % 16 {
-            0..=3 => player.wait(duration(&mut choices) / 4),
+            0..=3 => simulation.wait(duration(&mut choices) / 4),
             4 | 5 => {
                 session.receive(b"\n");
                 model.last_input = model.now;
@@ -64,10 +67,10 @@ fn play<S: End>(session: S, model: Model, mut choices: Choices<'_>) {
             }
             _ => session.act(model, &mut choices),
         }
-        player.turn();
+        simulation.turn();
     }
-    player.wait(ms(30_000));
-    assert_eq!(player.driver.is_finished(), player.model.is_closed);
+    simulation.wait(ms(30_000));
+    assert_eq!(simulation.driver.is_finished(), simulation.model.is_closed);
 }
 
 /// What has happened so far, and the deadlines that the documentation derives from it.
@@ -78,6 +81,7 @@ struct Model {
     write_timeout: Duration,
     ours: HeartBeat,
     theirs: HeartBeat,
+    timing: HeartBeatTiming,
     now: Duration,
     is_connected: bool,
     is_closed: bool,
@@ -113,6 +117,11 @@ impl Model {
             write_timeout: duration(choices),
             ours,
             theirs,
+            timing: HeartBeatTiming {
+                timeout_intervals: 2,
+                timeout_grace: ms(500),
+                ..HeartBeatTiming::default()
+            },
             now: Duration::ZERO,
             is_connected: false,
             is_closed: false,
@@ -145,36 +154,37 @@ impl Model {
     }
 
     /// Returns when and why the session ends if nothing more happens.
-    fn endings(&self) -> Vec<(Duration, CloseReason)> {
+    fn timeouts(&self) -> Vec<(Duration, CloseReason)> {
         let limits = &self.limits;
-        let mut endings = Vec::new();
+        let mut timeouts = Vec::new();
         let mut unanswered = CloseReason::TimedOut;
         if let Some(failed) = self.write_failed_at {
             // The peer may not have received the frame that it should answer.
             unanswered = CloseReason::Lost;
-            endings.push((failed + limits.close_timeout, CloseReason::Lost));
+            timeouts.push((failed + limits.close_timeout, CloseReason::Lost));
         }
         if !self.is_connected {
-            endings.push((limits.connect_timeout, unanswered.clone()));
+            timeouts.push((limits.connect_timeout, unanswered.clone()));
         }
         if let Some(start) = self.disconnected_at {
             let stalled = start.max(self.last_progress) + limits.disconnect_timeout;
             let latest = start + limits.max_disconnect_timeout.max(limits.disconnect_timeout);
-            endings.push((stalled.min(latest), unanswered));
+            timeouts.push((stalled.min(latest), unanswered));
         }
         if let Some(since) = self.output_waits_since {
-            endings.push((since + self.write_timeout, CloseReason::TimedOut));
+            timeouts.push((since + self.write_timeout, CloseReason::TimedOut));
         }
         if let Some(interval) = self.interval(self.theirs, self.ours) {
-            endings.push((self.last_input + 2 * interval + ms(500), CloseReason::PeerSilent));
+            let silence = self.timing.timeout_intervals * interval + self.timing.timeout_grace;
+            timeouts.push((self.last_input + silence, CloseReason::PeerSilent));
         }
-        endings
+        timeouts
     }
 
     fn close(&mut self, reason: CloseReason) {
         assert!(!self.is_closed, "closed twice");
-        let ending = (self.now, reason);
-        assert!(self.endings().contains(&ending), "unexpected {ending:?}: {self:?}");
+        let timeout = (self.now, reason);
+        assert!(self.timeouts().contains(&timeout), "unexpected {timeout:?}: {self:?}");
         self.is_closed = true;
     }
 
@@ -191,7 +201,7 @@ impl Model {
         }
         let mut deadlines = self.receipts.values().flatten();
         assert!(deadlines.all(|due| *due > self.now), "a receipt is overdue: {self:?}");
-        assert!(self.endings().iter().all(|(due, _)| *due > self.now), "still open: {self:?}");
+        assert!(self.timeouts().iter().all(|(due, _)| *due > self.now), "still open: {self:?}");
         match self.interval(self.ours, self.theirs) {
             Some(interval) if self.disconnected_at.is_none() => {
                 assert!(self.now <= self.last_output + interval, "a late heart-beat: {self:?}");
@@ -205,13 +215,13 @@ impl Model {
     }
 }
 
-struct Player<S> {
+struct Simulation<S> {
     session: S,
     driver: Driver,
     model: Model,
 }
 
-impl<S: End> Player<S> {
+impl<S: End> Simulation<S> {
     /// Does everything that can be done at the current time.
     fn turn(&mut self) {
         let Self { session, driver, model } = self;
@@ -294,6 +304,12 @@ impl End for Client<Duration> {
             }
         };
         assert_eq!(result.is_ok(), model.is_connected && is_open, "{result:?}: {model:?}");
+        if choices.one_in(4) {
+            model.timing = choose_timing(choices);
+            self.set_heart_beat_timing(model.timing);
+            // The peer's timeout restarts.
+            model.last_input = model.now;
+        }
     }
 }
 
