@@ -22,11 +22,11 @@
 //! taken up to `max_outbox_len`, until the peer reads again. While the transport is flushing a large
 //! frame, that time is 5 s for each 64 KiB of it, and at most 60 s.
 //!
-//! **A source that cannot be slowed down must not be passed as work.** A broadcast channel would
-//! overflow during a burst, although the peer keeps reading. Receive from it in another branch of
-//! `select!`, and queue each item at once. The outbox then absorbs bursts up to `max_outbox_len`,
-//! which bounds the memory of each connection. End the session if a frame is refused as
-//! [`Full`](crate::RequestError::Full), or if the channel reports lost items. The
+//! **A source that cannot be slowed down needs the outbox as a buffer.** Passed as work, a broadcast
+//! channel would overflow during a burst, although the peer keeps reading. Receive from it in another
+//! branch of `select!`, and queue each item at once. Pass it as work only when the outbox is near
+//! `max_outbox_len`, which bounds the memory of each connection. End the session if a frame is refused
+//! as [`Full`](crate::RequestError::Full), or if the channel reports lost items. The
 //! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this.
 //!
 //! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be

@@ -7,14 +7,17 @@ use axum::extract::ws::{self, Message, WebSocketUpgrade};
 use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::{Html, Response};
 use axum::{Router, extract::State, routing::get};
+use stomp_proto::bytes::Buf;
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
 use stomp_proto::{AckMode, HeartBeat, Limits, Server, ServerConfig, Version};
 use stomp_tokio::{Driver, Next, transport::WebSocket};
 use tokio::{net::TcpListener, sync::broadcast, time::Instant};
 
 const MAX_MESSAGE_LEN: usize = 64 << 10;
-/// The most bytes that wait for one user. This is how much of a burst a slow user survives.
-const MAX_BACKLOG_LEN: usize = 16 << 20;
+/// How many bytes of a burst move to a user's outbox. Further posts wait in the channel.
+const BACKLOG_LEN: usize = 16 << 20;
+/// The extra space is for a post that matches several of the user's subscriptions.
+const MAX_OUTBOX_LEN: usize = BACKLOG_LEN + (1 << 20);
 
 #[derive(Clone)]
 struct Chat {
@@ -52,7 +55,7 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
     let subprotocol = socket.protocol().and_then(|name| name.to_str().ok());
     let version = subprotocol.and_then(Version::from_subprotocol);
     let limits =
-        Limits { max_body_len: MAX_MESSAGE_LEN, max_outbox_len: MAX_BACKLOG_LEN, ..Limits::SERVER };
+        Limits { max_body_len: MAX_MESSAGE_LEN, max_outbox_len: MAX_OUTBOX_LEN, ..Limits::SERVER };
     let config = ServerConfig::new().subprotocol(version).limits(limits);
     let config = config.strict_write_timeout(Duration::from_secs(30));
     let transport = WebSocket::new(socket, |message: Message| {
@@ -64,16 +67,18 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
     let mut posts = chat.posts.subscribe();
 
     loop {
-        // A broadcast channel cannot be slowed down. Its posts move to the outbox at once, whereas
-        // `next_event_or` would leave them in the channel until they are overwritten.
-        let next = tokio::select! {
-            biased;
-            post = posts.recv() => Next::Work(post),
-            event = driver.next_event() => match event {
-                Some(event) => Next::Event(event),
-                None => return,
-            },
+        // A broadcast channel cannot be slowed down, and overwrites its oldest posts. So they move
+        // to the outbox at once, and wait in the channel only when the outbox has its backlog.
+        let next = if driver.session().outbox().remaining() < BACKLOG_LEN {
+            tokio::select! {
+                biased;
+                post = posts.recv() => Some(Next::Work(post)),
+                event = driver.next_event() => event.map(Next::Event),
+            }
+        } else {
+            driver.next_event_or(posts.recv()).await
         };
+        let Some(next) = next else { return };
         let server = driver.session();
         match next {
             Next::Event(Event::Connect { frame, responder }) => {

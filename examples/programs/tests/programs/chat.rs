@@ -101,36 +101,46 @@ fn wrong_login_gets_an_error_and_a_close() {
     }
 }
 
-/// Ann posts a burst while Bob is not reading. Returns the number of posts that Bob then reads, and
-/// the ERROR that followed them, if any.
-fn burst(count: usize, body_len: usize) -> (usize, Option<String>) {
+/// Ann posts a burst while Bob is not reading. Returns the number of messages that Bob then reads
+/// on his `subscriptions`, and the ERROR that followed them, if any.
+fn burst(count: usize, body_len: usize, subscriptions: usize) -> (usize, Option<String>) {
     let (_program, address) = start();
     let mut ann = User::join(&address, "ann", "/coffee");
     let mut bob = User::join(&address, "bob", "/tea");
+    for id in 1..subscriptions {
+        let subscribe = format!("SUBSCRIBE\nid:extra-{id}\ndestination:/tea\nreceipt:1\n\n\0");
+        assert!(bob.ask(&subscribe).starts_with("RECEIPT\n"));
+    }
     let post = format!("SEND\ndestination:/tea\n\n{}\0", "x".repeat(body_len));
     for _ in 0..count {
         ann.0.write(post.as_str().into()).unwrap();
     }
     assert!(ann.ask("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
-    for received in 0..count {
+    for received in 0..count * subscriptions {
         let frame = bob.read();
         if !frame.starts_with("MESSAGE\n") {
             return (received, Some(frame));
         }
     }
-    (count, None)
+    (count * subscriptions, None)
 }
 
 #[test]
 fn burst_within_the_backlog_reaches_a_slow_user() {
     for (count, body_len) in [(3000, 1000), (10_000, 10), (200, 60_000)] {
-        assert_eq!(burst(count, body_len), (count, None), "{count} posts of {body_len} bytes");
+        assert_eq!(burst(count, body_len, 1), (count, None), "{count} posts of {body_len} bytes");
     }
 }
 
 #[test]
-fn burst_beyond_the_backlog_closes_a_slow_user() {
-    let (received, error) = burst(400, 60_000);
-    assert!(received * 60_000 > 15 << 20, "{received}");
-    assert!(error.unwrap().starts_with("ERROR\nmessage:cannot deliver a post\n"));
+fn burst_beyond_the_backlog_waits_in_the_channel() {
+    assert_eq!(burst(600, 60_000, 1), (600, None));
+    assert_eq!(burst(60, 60_000, 10), (600, None));
+}
+
+#[test]
+fn burst_beyond_the_backlog_and_the_channel_closes_a_slow_user() {
+    let (received, error) = burst(5000, 8000, 1);
+    assert!(received * 8000 > 15 << 20, "{received}");
+    assert!(error.unwrap().starts_with("ERROR\nmessage:too far behind\n"));
 }
