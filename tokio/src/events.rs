@@ -30,6 +30,9 @@ pub struct State {
     ///
     /// It stays `false` if there was no session to end, or if the broker closed the connection instead of
     /// replying. Neither changes [`last_error`](Self::last_error).
+    ///
+    /// Received does not mean accepted: RabbitMQ can confirm DISCONNECT before it refuses a message to a
+    /// missing exchange. To learn the outcome of a message, request its [receipt](crate::Config::receipts).
     pub is_disconnect_confirmed: bool,
 }
 
