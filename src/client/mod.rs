@@ -30,8 +30,8 @@
 //! ┌───────────────┐                                               │
 //! │    Closed     │◀──────────────────────────────────────────────┤
 //! └───────────────┘                                               │
-//!                     from any other state:                       │
-//!                     ERROR arrives [Error] ──────────────────────┤
+//!                     from any open state:                        │
+//!                     ERROR arrives¹ [Error] ─────────────────────┤
 //!                     invalid or unexpected input [Protocol] ─────┤
 //!                     any other EOF [Eof] ────────────────────────┤
 //!                     the transport fails [Lost] ─────────────────┘
@@ -39,21 +39,24 @@
 //!
 //! | state | calls that it accepts | timers that run |
 //! |---|---|---|
-//! | Connecting | `reconnect`, `unsubscribe`¹ | `connect_timeout` |
+//! | Connecting | `reconnect`, `unsubscribe`² | `connect_timeout` |
 //! | Connected | `send`, `subscribe`, `unsubscribe`, `ack`, `nack`, `begin`, `begin_with`, `commit`, `abort`, `send_frame`, `send_heart_beat`, `disconnect`, `reconnect` | outgoing heart-beat, heart-beat timeout, `receipt_timeout` |
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
-//! ¹ Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
+//! ¹ Except for [a side effect of UNSUBSCRIBE](Notice::SubscriptionNotFound).
+//!
+//! ² Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
 //!
 //! In other states these calls fail with [`NotConnected`](crate::RequestError::NotConnected), or
-//! with [`Ended`](crate::RequestError::Ended) once closed. Messages and receipts arrive while
-//! connected or disconnecting.
+//! with [`Ended`](crate::RequestError::Ended) once the session is closed or a write has failed.
+//! Messages and receipts arrive while connected or disconnecting. EOF in the middle of a frame is
+//! invalid input.
 //!
 //! The timeouts are in [`Limits`](crate::Limits). Heart-beats and
 //! [`receipt_timeout`](ClientConfig::receipt_timeout) are off by default, and the latter does not
 //! end the session. `close_timeout` also starts in any state when one direction of the transport
-//! ends.
+//! ends. If it expires, the transport counts as failed.
 //!
 //! # Example
 //!

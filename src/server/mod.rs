@@ -43,7 +43,7 @@
 //! ┌────────────────┐                                                │
 //! │     Closed     │◀───────────────────────────────────────────────┤
 //! └────────────────┘                                                │
-//!                      from any other state:                        │
+//!                      from any open state:                         │
 //!                      fail() [Failed] ─────────────────────────────┤
 //!                      any other EOF [Eof] ─────────────────────────┤
 //!                      the transport fails [Lost] ──────────────────┘
@@ -59,7 +59,7 @@
 //!
 //! In other states `deliver` and `open_subscription` fail with
 //! [`NotConnected`](crate::RequestError::NotConnected) or [`Ended`](crate::RequestError::Ended),
-//! and the other calls do nothing.
+//! and the other calls do nothing. EOF in the middle of a frame is invalid input.
 //!
 //! The timeouts are in [`Limits`](crate::Limits), except for
 //! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.

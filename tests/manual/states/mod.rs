@@ -166,7 +166,7 @@ fn diagram(docs: &str) -> &str {
 
 /// Splits a cell at its commas, and removes the markup and footnote marks.
 fn names(cell: &str) -> BTreeSet<&str> {
-    let names = cell.split(',').map(|name| name.trim_matches([' ', '`', '¹']));
+    let names = cell.split(',').map(|name| name.trim_matches([' ', '`', '²']));
     names.filter(|name| *name != "none").collect()
 }
 
