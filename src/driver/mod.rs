@@ -133,6 +133,10 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// No events are consumed. If the peer does not read until its own output is read, a large
     /// flush can therefore wait indefinitely.
     ///
+    /// Success does not mean that the peer has read the frames, and dropping the connection can
+    /// still lose them. A client should [`disconnect`](crate::Client::disconnect) and wait for
+    /// `Closed` first.
+    ///
     /// # Errors
     ///
     /// * [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the transport has failed, with the cause in

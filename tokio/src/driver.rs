@@ -166,6 +166,8 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     }
 
     /// Polls for the [next event](Self::next_event), for use in a `Future` or `Stream` of your own.
+    ///
+    /// Using the [`session`](Self::session) wakes no task, so poll again after you queue a frame.
     pub fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<S::Event>> {
         self.poll_with(cx, driver::Driver::poll_event)
     }
@@ -194,6 +196,9 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     }
 
     /// Polls for a [flush](Self::flush), for use in a `Future` or `Sink` of your own.
+    ///
+    /// It also reads, and [replaces the waker](Self#one-waker) of a task that waits for events.
+    /// Success does not mean that the peer has read the frames.
     ///
     /// # Errors
     ///

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::error::Error;
-use super::ids::{Client, Ids};
+use super::ids::Client;
 use super::messages::{Reply, Request};
 use super::shared::{Shared, State, keep_alive};
 
@@ -31,8 +31,14 @@ pub struct Options<'a> {
 
 /// A connection to a broker.
 ///
-/// A refused request leaves it usable. An error in the stream is the last item. To shut down, close
-/// the sink and read the stream to its end. Dropping the connection closes the socket at once.
+/// A refused request leaves it usable. An error in the stream is the last item.
+///
+/// To shut down, close the sink. That succeeds once the broker confirms that it has received every
+/// request, and the replies until then stay in the stream. If it fails, read the stream to its end
+/// to learn why. It fails with [`Error::Busy`] if more than 16 MiB of messages are unread; you can
+/// close again after reading them.
+///
+/// Dropping the connection closes the socket at once, which can lose requests that were flushed.
 pub struct Connection<T> {
     shared: Arc<Shared<T>>,
     background: JoinHandle<()>,
@@ -56,7 +62,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Connection<T> {
         if let Some(Event::Closed(reason)) = driver.next_event().await {
             return Err(reason.into());
         }
-        let state = Mutex::new(State { driver, ids: Ids::default() });
+        let state = Mutex::new(State::new(driver));
         let shared = Arc::new(Shared { state, wakers: Arc::default() });
         let background = tokio::spawn(keep_alive(shared.clone()));
         Ok(Self { shared, background })
@@ -75,17 +81,16 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Stream for Connection<T> {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let wakers = &self.shared.wakers;
         wakers.reader.register(cx.waker());
-        self.shared.poll(|State { driver, ids }, cx| {
-            while let Some(event) = ready!(driver.poll_event(cx)) {
-                if let Event::Closed(_) = event {
-                    // A flush that is waiting has now failed.
+        self.shared.poll(|state, cx| {
+            while state.backlog.is_empty() {
+                let Some(event) = ready!(state.driver.poll_event(cx)) else { break };
+                state.handle(event);
+                if state.is_closed {
+                    // A flush or close that is waiting now has its result.
                     wakers.writer.wake();
                 }
-                if let Some(reply) = ids.reply(driver.session(), event) {
-                    return Poll::Ready(Some(reply));
-                }
             }
-            Poll::Ready(None)
+            Poll::Ready(state.backlog.pop())
         })
     }
 }
@@ -98,7 +103,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
     }
 
     fn start_send(self: Pin<&mut Self>, request: Request) -> Result<(), Error> {
-        let State { driver, ids } = &mut *self.shared.state.lock().unwrap();
+        let State { driver, ids, .. } = &mut *self.shared.state.lock().unwrap();
         ids.queue(driver.session(), request)?;
         // The driver does not notice new output by itself.
         self.shared.wakers.background.wake();
@@ -111,8 +116,22 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
     }
 
     fn poll_close(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        // This fails only if DISCONNECT is already queued or the session has ended.
-        let _ = self.shared.state.lock().unwrap().driver.session().disconnect(Instant::now());
-        self.poll_flush(cx)
+        let wakers = &self.shared.wakers;
+        wakers.writer.register(cx.waker());
+        self.shared.poll(|state, cx| {
+            // This fails only if DISCONNECT is already queued or the session has ended.
+            let _ = state.driver.session().disconnect(Instant::now());
+            // The answer comes after all other replies, and the caller may not be reading.
+            while !state.is_closed {
+                if state.backlog.is_full() {
+                    return Poll::Ready(Err(Error::Busy));
+                }
+                let Some(event) = ready!(state.driver.poll_event(cx)) else { break };
+                state.handle(event);
+                wakers.reader.wake();
+            }
+            let is_confirmed = state.driver.session().is_disconnect_confirmed();
+            Poll::Ready(if is_confirmed { Ok(()) } else { Err(Error::Closed) })
+        })
     }
 }

@@ -13,7 +13,7 @@ pub enum Error {
     DuplicateId,
     /// The destination is empty, or a header is reserved or cannot be sent in this STOMP version.
     Invalid,
-    /// There are too many subscriptions, pending receipts or unwritten bytes.
+    /// There are too many subscriptions, pending receipts, unwritten bytes or unread messages.
     Busy,
     /// The broker sent an ERROR, which ended the connection.
     Broker {
@@ -67,7 +67,7 @@ impl fmt::Display for Error {
             Self::UnknownId => f.write_str("unknown id"),
             Self::DuplicateId => f.write_str("the id is already in use"),
             Self::Invalid => f.write_str("invalid destination or header"),
-            Self::Busy => f.write_str("too many subscriptions or pending requests"),
+            Self::Busy => f.write_str("too many subscriptions, requests or unread messages"),
             Self::Broker { message, .. } => write!(f, "the broker reported {message:?}"),
             Self::Protocol => f.write_str("the broker sent an invalid or oversized frame"),
             Self::TimedOut => f.write_str("the broker did not respond in time"),

@@ -4,6 +4,7 @@
 //! It has its own message types, and its callers choose the ids of subscriptions, receipts and
 //! transactions. A [`Connection`] is a `Sink` of [`Request`]s and a `Stream` of [`Reply`]s.
 
+mod backlog;
 pub mod codec;
 mod connection;
 mod error;

@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::task::AtomicWaker;
+use stomp_proto::client::Event;
 use stomp_tokio::Driver;
 use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::backlog::Backlog;
 use super::ids::{Client, Ids};
 
 #[derive(Default)]
@@ -29,6 +31,8 @@ impl Wake for Wakers {
 pub(super) struct State<T> {
     pub(super) driver: Driver<Client, ByteStream<T>>,
     pub(super) ids: Ids,
+    pub(super) backlog: Backlog,
+    pub(super) is_closed: bool,
 }
 
 pub(super) struct Shared<T> {
@@ -49,6 +53,20 @@ impl<T> Shared<T> {
             self.wakers.background.wake();
         }
         result
+    }
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
+    pub(super) fn new(driver: Driver<Client, ByteStream<T>>) -> Self {
+        Self { driver, ids: Ids::default(), backlog: Backlog::default(), is_closed: false }
+    }
+
+    /// Adds the event's reply to the backlog, if it has one.
+    pub(super) fn handle(&mut self, event: Event) {
+        self.is_closed = matches!(event, Event::Closed(_));
+        if let Some(reply) = self.ids.reply(self.driver.session(), event) {
+            self.backlog.push(reply);
+        }
     }
 }
 

@@ -105,19 +105,6 @@ async fn request_is_written_without_a_flush() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_reader_sees_the_timeout_of_a_close_by_the_other_task() {
-    let (connection, mut broker) = connect(Version::V1_2, "0,0").await;
-    let (mut sink, mut stream) = connection.split();
-    let reader = tokio::spawn(async move { stream.next().await });
-    sleep(SECOND).await;
-    sink.close().await.unwrap();
-    let start = Instant::now();
-    assert!(broker.read().await.starts_with("DISCONNECT\n"));
-    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
-    assert_eq!(start.elapsed().as_secs(), 5);
-}
-
-#[tokio::test(start_paused = true)]
 async fn both_halves_fail_when_the_broker_is_silent() {
     let (connection, _broker) = connect(Version::V1_2, "1000,0").await;
     let (mut sink, mut stream) = connection.split();

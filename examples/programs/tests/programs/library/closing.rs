@@ -1,0 +1,97 @@
+//! Closing the sink succeeds only when the broker confirms DISCONNECT, and loses no reply.
+
+use futures_util::{FutureExt, SinkExt, StreamExt};
+use stomp_programs::library::{Ack, Command, Error, Reply};
+use stomp_proto::Version;
+use tokio::io::AsyncWriteExt;
+use tokio::time::{Instant, advance, sleep};
+
+use super::{SECOND, connect, send, soon, subscribe};
+
+#[tokio::test(start_paused = true)]
+async fn close_waits_for_the_confirmation_and_keeps_the_unread_replies() {
+    // The receipts of 5,000 requests do not fit into the inbox.
+    for count in [0, 1, 5000] {
+        let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+        for number in 1..=count {
+            connection.send(send("x", None).with_receipt(&format!("r{number}"))).await.unwrap();
+            broker.read().await;
+        }
+        let closer = tokio::spawn(async move { (connection.close().await, connection) });
+        assert!(broker.read().await.starts_with("DISCONNECT\n"));
+        for number in 1..=count {
+            broker.write(&format!("RECEIPT\nreceipt-id:{number}\n\n\0")).await;
+        }
+        sleep(SECOND).await;
+        assert!(!closer.is_finished());
+        broker.write(&format!("RECEIPT\nreceipt-id:{}\n\n\0", count + 1)).await;
+        let (result, connection) = soon(closer).await.unwrap();
+        assert_eq!(result, Ok(()));
+        let receipts = (1..=count).map(|number| Ok(Reply::Receipt(format!("r{number}"))));
+        assert_eq!(soon(connection.collect::<Vec<_>>()).await, receipts.collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_fails_without_a_confirmation_and_the_stream_has_the_reason() {
+    let error = Error::Broker { message: "no".into(), receipt: None };
+    for (answer, reason) in [("ERROR\nmessage:no\n\n\0", Some(Err(error))), ("", None)] {
+        let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+        connection.send(Command::Disconnect.into()).await.unwrap();
+        broker.write(answer).await;
+        broker.0.shutdown().await.unwrap();
+        assert_eq!(soon(connection.close()).await, Err(Error::Closed));
+        assert_eq!(soon(connection.next()).await, reason);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_halves_see_the_timeout_of_a_close() {
+    let (connection, _broker) = connect(Version::V1_2, "0,0").await;
+    let (mut sink, mut stream) = connection.split();
+    let reader = tokio::spawn(async move { stream.next().await });
+    sleep(SECOND).await;
+    let start = Instant::now();
+    assert_eq!(soon(sink.close()).await, Err(Error::Closed));
+    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert_eq!(start.elapsed().as_secs(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_sees_a_timeout_that_close_finds_before_the_timer_fires() {
+    let (connection, _broker) = connect(Version::V1_2, "0,0").await;
+    let (mut sink, mut stream) = connection.split();
+    let reader = tokio::spawn(async move { stream.next().await });
+    sink.send(Command::Disconnect.into()).await.unwrap();
+    sleep(SECOND).await;
+    // Awaiting this would let the runtime fire the timer.
+    let _ = advance(4 * SECOND).now_or_never();
+    let start = Instant::now();
+    assert_eq!(soon(sink.close()).await, Err(Error::Closed));
+    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert_eq!(Instant::now(), start);
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_is_refused_while_too_many_messages_are_unread() {
+    for (count, expected) in [(15, Ok(())), (17, Err(Error::Busy))] {
+        let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+        connection.send(subscribe("s", Ack::Auto).into()).await.unwrap();
+        tokio::spawn(async move {
+            broker.read().await;
+            broker.read().await;
+            let head = "MESSAGE\nsubscription:s\nmessage-id:m\ndestination:/q";
+            let body = "x".repeat(1 << 20);
+            let frame = format!("{head}\ncontent-length:{}\n\n{body}\0", body.len());
+            for _ in 0..count {
+                broker.write(&frame).await;
+            }
+            broker.write("RECEIPT\nreceipt-id:1\n\n\0").await;
+        });
+        assert_eq!(soon(connection.close()).await, expected);
+        for _ in 0..count {
+            assert!(matches!(soon(connection.next()).await, Some(Ok(Reply::Message(_)))));
+        }
+        assert_eq!(soon(connection.close()).await, Ok(()));
+    }
+}
