@@ -194,7 +194,8 @@ async fn health<B: Backend>(sources: &Sources<B>) -> Response<Full<Bytes>> {
             json(StatusCode::OK, &Health { status: "ok", error: None, connections, totals })
         }
         Err(error) => {
-            let (error, totals) = (Some(error), Totals::default());
+            let error = Some(error);
+            let totals = Totals::default();
             let health = Health { status: "unavailable", error, connections, totals };
             json(StatusCode::SERVICE_UNAVAILABLE, &health)
         }

@@ -176,7 +176,8 @@ impl<B: Backend> Broker<B> {
         };
         let mut listening = JoinSet::new();
         if let Some(admin) = admin {
-            let (records, backend) = (service.records.clone(), service.backend.clone());
+            let records = service.records.clone();
+            let backend = service.backend.clone();
             listening.spawn(admin.serve(records, backend, service.shutdown()));
         }
         for listener in listeners {
@@ -214,7 +215,8 @@ impl Listener {
                 accepted = self.socket.accept(), if connections.len() < max_connections => {
                     match accepted {
                         Ok((stream, peer)) => {
-                            let (service, tls) = (service.clone(), self.tls.clone());
+                            let service = service.clone();
+                            let tls = self.tls.clone();
                             connections.spawn(service.handle(self.protocol, tls, stream, peer));
                         }
                         Err(error) => {

@@ -157,10 +157,10 @@ async fn step<T>(link: &mut Link<ClientTransport>, server: &mut Server<Instant, 
         if timer.as_ref().as_pin_ref().map(|timer| timer.deadline()) != deadline {
             timer.set(deadline.map(sleep_until));
         }
-        timer
-            .as_mut()
-            .as_pin_mut()
-            .map_or(Poll::Pending, |timer| timer.poll(context).map(|()| false))
+        match timer.as_mut().as_pin_mut() {
+            Some(timer) => timer.poll(context).map(|()| false),
+            None => Poll::Pending,
+        }
     })
     .await
 }
@@ -171,7 +171,8 @@ async fn step<T>(link: &mut Link<ClientTransport>, server: &mut Server<Instant, 
 /// Relying on it alone would delay other connections for too long.
 async fn yield_periodically(turns: &mut Range<u32>) {
     if turns.next().is_some() {
-        return consume_budget().await;
+        consume_budget().await;
+        return;
     }
     *turns = 0..TURNS;
     yield_now().await;

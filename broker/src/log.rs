@@ -26,7 +26,7 @@ pub(crate) fn start(level: LevelFilter) {
 
 fn lines(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Layer<Registry> {
     let has_colour =
-        io::stderr().is_terminal() && env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
+        io::stderr().is_terminal() && env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     tracing_subscriber::fmt::layer()
         .with_ansi(has_colour)
         .with_writer(writer)

@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn same_or_listed_origin_is_allowed() {
-        let (near, far) = ("127.0.0.1", "192.0.2.1");
+        let near = "127.0.0.1";
+        let far = "192.0.2.1";
         for (local, host, origin, listed, expected) in [
             (near, "localhost:1", "http://localhost:1", "", true),
             (near, "[::1]:1", "http://[::1]:1", "", true),
@@ -122,9 +123,10 @@ mod tests {
         ] {
             let headers = [(HOST, host), (ORIGIN, origin)];
             let headers = HeaderMap::from_iter(
-                headers.map(|(name, it)| (name, HeaderValue::from_static(it))),
+                headers.map(|(name, value)| (name, HeaderValue::from_static(value))),
             );
-            let listed: Vec<_> = listed.split_whitespace().map(|it| it.parse().unwrap()).collect();
+            let listed: Vec<_> =
+                listed.split_whitespace().map(|origin| origin.parse().unwrap()).collect();
             assert_eq!(
                 is_allowed(&headers, local.parse().unwrap(), &listed),
                 expected,
@@ -146,7 +148,8 @@ mod tests {
         let mut allowed = 0;
         for seed in 0..3000 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let ((listed, typed), (page, sent)) = (random(&mut rng), random(&mut rng));
+            let (listed, typed) = random(&mut rng);
+            let (page, sent) = random(&mut rng);
             let typed = if rng.bool() { typed } else { format!(" {}/", typed.to_uppercase()) };
             let headers = [(HOST, "broker.example"), (ORIGIN, &*sent)];
             let headers =

@@ -185,7 +185,7 @@ impl Record {
 
 /// Truncates a user name, which could otherwise be as long as a frame head.
 pub(crate) fn user(name: &str) -> Arc<str> {
-    let fits = |character: &(usize, char)| character.0 + character.1.len_utf8() <= MAX_USER_LEN;
+    let fits = |(start, character): &(usize, char)| start + character.len_utf8() <= MAX_USER_LEN;
     let kept: String =
         name.char_indices().take_while(fits).map(|(_, character)| character).collect();
     kept.into()
@@ -216,7 +216,8 @@ mod tests {
             (0..5).map(|port| records.register(peer(port), Protocol::Tcp)).collect();
         let ports = |from, count| {
             let Connections { total, connections } = records.connections(from, count);
-            let ports: Vec<_> = connections.iter().map(|it| it.peer.port()).collect();
+            let ports: Vec<_> =
+                connections.iter().map(|connection| connection.peer.port()).collect();
             (total, ports)
         };
         assert_eq!(ports(0, 10), (5, vec![0, 1, 2, 3, 4]));

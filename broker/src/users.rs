@@ -53,7 +53,8 @@ impl Users {
         if passcode.is_empty() {
             return Err(UserError::EmptyPasscode);
         }
-        if !self.names.insert(hash(name, "")) {
+        let is_new = self.names.insert(hash(name, ""));
+        if !is_new {
             return Err(UserError::Duplicate);
         }
         self.hashes.push(hash(name, passcode));
@@ -231,7 +232,8 @@ mod tests {
     #[test]
     fn any_matching_login_is_enough() {
         let users = users(&["alice:a:b"]);
-        let (right, wrong) = (|| login("alice", "a:b"), || login("alice", r"a\cb"));
+        let right = || login("alice", "a:b");
+        let wrong = || login("alice", r"a\cb");
         assert!(users.admit(&[wrong(), right()]) && users.admit(&[right(), wrong()]));
         assert!(!users.admit(&[wrong(), wrong()]));
     }
@@ -278,7 +280,8 @@ mod tests {
         for seed in 0..300 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let ending = rng.choice(["\n", "\r\n", "\r"]).unwrap();
-            let (mut lines, mut expected) = (Vec::new(), Vec::new());
+            let mut lines = Vec::new();
+            let mut expected = Vec::new();
             for number in 0..rng.usize(1..5) {
                 let name = format!("{number}{}", random_text(&mut rng, PIECES, 3));
                 let passcode = [(); 2].map(|()| random_text(&mut rng, PIECES, 3)).join(":");

@@ -162,7 +162,11 @@ impl<C: Channel> Gateway<C> {
             return;
         };
         let is_waiting = self.is_open() && !self.channel.is_ready();
-        if is_waiting && self.departure.is_none() && self.channel.stop_deliveries(departure) {
+        if !is_waiting || self.departure.is_some() {
+            return;
+        }
+        let has_stopped = self.channel.stop_deliveries(departure);
+        if has_stopped {
             self.departure = Some(departure);
             self.stage = self.stage.max(Stage::Answering);
         }
@@ -200,8 +204,8 @@ impl<C: Channel> Gateway<C> {
             version: server.version(),
             // Only an accepted login is listed, because a refused one may be a password typed into
             // the wrong field.
-            user: self.user.clone().filter(|_| self.is_accepted),
-            heart_beat: server.version().map(|_| server.heart_beat()),
+            user: if self.is_accepted { self.user.clone() } else { None },
+            heart_beat: server.version().is_some().then(|| server.heart_beat()),
             subscriptions: self.consumers.len(),
             unacknowledged: server.unacknowledged(),
             frames_in: stats.frames_received,
@@ -257,7 +261,8 @@ impl<C: Channel> Gateway<C> {
         token: C::Token,
     ) {
         let Some(&subscription) = self.subscriptions.get(consumer) else {
-            return self.channel.settle(Outcome::Unsent, vec![token]);
+            self.channel.settle(Outcome::Unsent, vec![token]);
+            return;
         };
         let delivery = match self.ack_ids {
             AckIds::Uuid if server.version() == Some(Version::V1_2) => {

@@ -118,7 +118,8 @@ impl<C: Channel> Gateway<C> {
         server: &mut Server<C>,
         frame: &'a SendFrame,
     ) -> Result<Job<'a, C::Token>, ErrorResponse> {
-        let plan = self.planner.send(frame.headers(), names::queue).map_err(|e| failure(&e))?;
+        let plan =
+            self.planner.send(frame.headers(), names::queue).map_err(|error| failure(&error))?;
         for action in &plan {
             let Action::Consume { tag, .. } = action else { continue };
             let id = tag.subscription_id().unwrap_or_default();
@@ -134,10 +135,12 @@ impl<C: Channel> Gateway<C> {
     fn subscribe(&mut self, server: &mut Server<C>, frame: &SubscribeFrame, responder: Responder) {
         let headers = frame.headers();
         if self.selectors == Selectors::Refused && has_selector(headers) {
-            return self.fail(server, responder, no_selectors());
+            self.fail(server, responder, no_selectors());
+            return;
         }
         if headers.get("browser").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return self.fail(server, responder, no_browsing());
+            self.fail(server, responder, no_browsing());
+            return;
         }
         let id = match self.missing_id {
             MissingIdOn1_0::Numbered => server.subscription_name(frame.subscription()),
@@ -182,7 +185,9 @@ impl<C: Channel> Gateway<C> {
         let headers = frame.headers();
         let named = match (headers.get(name::ID), headers.get(name::DESTINATION)) {
             (Some(id), _) => Some(ConsumerTag::of_id(&id)),
-            (None, destination) => destination.map(|it| ConsumerTag::of_destination(&it)),
+            (None, destination) => {
+                destination.map(|destination| ConsumerTag::of_destination(&destination))
+            }
         };
         let recorded = self.consumers.remove(&frame.subscription());
         if let Some(tag) = &recorded {
@@ -205,7 +210,8 @@ impl<C: Channel> Gateway<C> {
         operations: Vec<TransactionOperation<C::Token>>,
         responder: Responder,
     ) {
-        let (mut sends, mut settled) = (Vec::new(), Vec::new());
+        let mut sends = Vec::new();
+        let mut settled = Vec::new();
         for operation in operations {
             match operation {
                 TransactionOperation::Send(frame) => sends.push(frame),
@@ -288,7 +294,8 @@ impl<C: Channel> Gateway<C> {
 /// unescaped ones if they differ, because some clients escape CONNECT.
 fn logins(frame: &ConnectFrame) -> Vec<Login> {
     let literal = login(|name| frame.literal(name));
-    let unescaped = login(|name| frame.unescaped(name)).filter(|it| Some(it) != literal.as_ref());
+    let unescaped =
+        login(|name| frame.unescaped(name)).filter(|login| Some(login) != literal.as_ref());
     literal.into_iter().chain(unescaped).collect()
 }
 

@@ -49,7 +49,8 @@ impl Tls {
             }
             false
         });
-        let own = chain.remove(own.ok_or(cause)?);
+        let position = own.ok_or(cause)?;
+        let own = chain.remove(position);
         chain.insert(0, own);
 
         let config = ServerConfig::builder_with_provider(provider)

@@ -43,7 +43,7 @@ impl Closing {
 
     fn new(code: CloseCode, reason: &str) -> Self {
         // RFC 6455, 5.5: a control frame has up to 125 bytes, and two of them are the code.
-        let fits = |character: &(usize, char)| character.0 + character.1.len_utf8() <= 123;
+        let fits = |(start, character): &(usize, char)| start + character.len_utf8() <= 123;
         let reason = reason.char_indices().take_while(fits).map(|(_, character)| character);
         Self { code, reason: reason.collect() }
     }

@@ -164,7 +164,8 @@ mod tests {
     #[test]
     fn boundaries_are_found_in_reads_of_any_size() {
         let data = |kind, len, is_final| Frame::message(vec![0; len], OpCode::Data(kind), is_final);
-        let (mut bytes, mut boundaries) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut boundaries = Vec::new();
         for message in [
             vec![data(Data::Text, 0, true)],
             vec![Frame::ping(vec![1])],
@@ -178,7 +179,8 @@ mod tests {
             boundaries.push(bytes.len());
         }
         for size in [1, 2, 3, 7, 13, 14, 15, 1000, bytes.len()] {
-            let (mut position, mut read) = (ReadPosition::default(), 0);
+            let mut position = ReadPosition::default();
+            let mut read = 0;
             for chunk in bytes.chunks(size) {
                 position.advance(chunk);
                 read += chunk.len();

@@ -172,7 +172,8 @@ impl WebSocket {
         if !is_due || !matches!(self.socket.poll_flush_unpin(context), Poll::Ready(Ok(()))) {
             return Ok(false);
         }
-        let (stream, config) = (mem::take(self.socket.get_mut()), *self.socket.get_config());
+        let stream = mem::take(self.socket.get_mut());
+        let config = *self.socket.get_config();
         // Without a handshake the constructor does no I/O and completes at once.
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config));
         self.socket = socket.now_or_never().ok_or(ErrorKind::WouldBlock)?;
@@ -225,15 +226,17 @@ impl Transport for WebSocket {
         let message = self.socket.poll_next_unpin(context);
         let has_new_data = self.socket.get_mut().take_new_data();
         let Poll::Ready(message) = message else {
-            return match self.socket.get_ref().exceeded_limit() {
-                Some(limit) if self.access == Access::None => {
-                    Poll::Ready(Ok(self.fail(Fault::too_large_before_login(limit))))
-                }
-                _ if has_new_data => Poll::Ready(Ok(Received::Partial)),
-                // The new instance has to be polled, so that it registers the waker.
-                _ if self.release_buffers(context)? => Poll::Ready(Ok(Received::Data)),
-                _ => Poll::Pending,
-            };
+            if let (Some(limit), Access::None) =
+                (self.socket.get_ref().exceeded_limit(), self.access)
+            {
+                return Poll::Ready(Ok(self.fail(Fault::too_large_before_login(limit))));
+            }
+            if has_new_data {
+                return Poll::Ready(Ok(Received::Partial));
+            }
+            let is_replaced = self.release_buffers(context)?;
+            // The new instance has to be polled, so that it registers the waker.
+            return if is_replaced { Poll::Ready(Ok(Received::Data)) } else { Poll::Pending };
         };
         Poll::Ready(match message {
             Some(Ok(Message::Text(text))) => self.receive(context, inbox, text.as_bytes()),
@@ -277,7 +280,9 @@ impl Transport for WebSocket {
     }
 
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if !mem::replace(&mut self.has_sent_close, true) && self.input != Input::Closed {
+        let needs_close = !self.has_sent_close && self.input != Input::Closed;
+        self.has_sent_close = true;
+        if needs_close {
             let close = Message::Close(self.closing.as_ref().map(Closing::frame));
             self.socket.start_send_unpin(close).map_err(io::Error::other)?;
         }

@@ -231,13 +231,12 @@ impl Amqp {
 
     /// Applies the rules that RabbitMQ cannot, because it does not see the client.
     fn admit(&self, LoginRequest { peer, logins, .. }: &LoginRequest) -> Result<(), Denial> {
+        let has_nul = |login: &Login| login.name.contains('\0') || login.passcode.contains('\0');
         let is_guest = match logins.as_slice() {
             [] if !self.allows_anonymous => return Err(Denial::Anonymous),
             [] => self.endpoint.uri.authority.userinfo.username == "guest",
             // SASL PLAIN separates fields with NUL, so RabbitMQ could read a different name.
-            logins
-                if logins.iter().any(|it| it.name.contains('\0') || it.passcode.contains('\0')) =>
-            {
+            logins if logins.iter().any(has_nul) => {
                 return Err(Denial::Credentials);
             }
             logins => logins.iter().any(|login| login.name == "guest"),
@@ -256,7 +255,8 @@ impl Amqp {
                  write '/' in a user or password as %2F, and '@' in a virtual host as %40"
             ));
         }
-        let (host, port) = (&self.endpoint.uri.authority.host, self.endpoint.uri.authority.port);
+        let host = &self.endpoint.uri.authority.host;
+        let port = self.endpoint.uri.authority.port;
         let host = if host.contains(':') { &format!("[{host}]") } else { host };
         io::Error::other(format!("cannot use RabbitMQ at {host}:{port}: {why}"))
     }

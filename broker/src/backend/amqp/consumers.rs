@@ -51,8 +51,9 @@ impl Started {
                 None => Some((None, None)),
             }
         });
-        let of = tag.clone();
-        let arrivals = deliveries.map(move |delivery| (of.clone(), delivery.inspect(&note)));
+        let consumer_tag = tag.clone();
+        let arrivals =
+            deliveries.map(move |delivery| (consumer_tag.clone(), delivery.inspect(&note)));
         Self { number, tag, arrivals: arrivals.fuse().boxed() }
     }
 }
@@ -86,10 +87,10 @@ impl Consumers {
     pub(super) fn end(&mut self, tag: &ConsumerTag) -> Leftovers {
         let Some((number, _)) = self.live.remove(tag) else { return Leftovers::default() };
         self.streams.remove(&number);
-        let waiting = self.waiting.iter().filter(|((of, _), _)| of == tag);
+        let waiting = self.waiting.iter().filter(|((consumer, _), _)| consumer == tag);
         let unsent = waiting.filter_map(|(_, token)| Some((token.0?, number))).collect();
-        self.waiting.retain(|((of, _), _)| of != tag);
-        let unacked = self.taken.unacked.iter().filter(|(_, of)| **of == number);
+        self.waiting.retain(|((consumer, _), _)| consumer != tag);
+        let unacked = self.taken.unacked.iter().filter(|(_, consumer)| **consumer == number);
         Leftovers { unacked: unacked.map(|(tag, _)| (*tag, number)).collect(), unsent }
     }
 
@@ -103,7 +104,9 @@ impl Consumers {
     /// to their queue before its older messages.
     pub(super) fn keep_unsent(&mut self, deliveries: &[Token]) {
         for tag in deliveries.iter().filter_map(|token| token.0) {
-            self.taken.unsent.extend(self.taken.unacked.remove_entry(&tag));
+            if let Some(consumer) = self.taken.unacked.remove(&tag) {
+                self.taken.unsent.insert(tag, consumer);
+            }
         }
     }
 
@@ -113,8 +116,9 @@ impl Consumers {
 
     pub(super) fn into_leftovers(mut self) -> Leftovers {
         for ((tag, _), token) in &self.waiting {
-            let entry = token.0.zip(self.number(tag));
-            self.taken.unsent.extend(entry);
+            if let (Some(delivery_tag), Some(number)) = (token.0, self.number(tag)) {
+                self.taken.unsent.insert(delivery_tag, number);
+            }
         }
         self.taken
     }
@@ -139,14 +143,17 @@ impl Consumers {
             self.live.remove(&tag);
             return Notice::Cancelled(tag);
         };
-        self.taken.unacked.extend(token.0.zip(self.number(&tag)));
+        if let (Some(delivery_tag), Some(number)) = (token.0, self.number(&tag)) {
+            self.taken.unacked.insert(delivery_tag, number);
+        }
         notice(tag, delivery, token)
     }
 
     /// Returns the messages that have waited since the previous periodic check, and must be
     /// acknowledged now to avoid RabbitMQ's consumer timeout.
     pub(super) fn round(&mut self) -> Vec<Token> {
-        let (mut due, mut bytes) = (Vec::new(), 0);
+        let mut due = Vec::new();
+        let mut bytes = 0;
         for ((_, delivery), Token(tag)) in &mut self.waiting {
             bytes += delivery.as_ref().map_or(0, delivery_bytes);
             if tag.is_some() && bytes <= MAX_WAITING_LEN {

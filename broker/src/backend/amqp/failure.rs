@@ -80,7 +80,8 @@ impl AmqpFailure {
 
     /// Queues have refused messages of a COMMIT. Its SENDs are numbered from 1.
     pub(super) fn incomplete(published: &[usize], refused: &[usize]) -> Self {
-        let (published, refused) = (ranges(published), ranges(refused));
+        let published = ranges(published);
+        let refused = ranges(refused);
         let explanation = format!(
             "SENDs of the transaction that were published: {published}\n\
              SENDs that a queue refused, because it is full or not available: {refused}\n\

@@ -137,7 +137,8 @@ impl<'a> AmqpLink<'a> {
     /// permissions, sizes and properties as the messages arrive, and the rollback discards them.
     pub(super) async fn commit(&mut self, steps: Vec<AmqpStep>) -> Result<Performed, Fault> {
         let mut performed = Performed::default();
-        let (mut messages, mut settlements) = (Vec::new(), Vec::new());
+        let mut messages = Vec::new();
+        let mut settlements = Vec::new();
         for step in steps {
             match step {
                 AmqpStep::Publish(message) => messages.push(message),
@@ -155,7 +156,8 @@ impl<'a> AmqpLink<'a> {
         for message in messages {
             confirms.push(self.publish(&self.channel, message).await.map_err(Fault::Midway)?);
         }
-        let (mut published, mut refused) = (Vec::new(), Vec::new());
+        let mut published = Vec::new();
+        let mut refused = Vec::new();
         for (number, confirm) in (1..).zip(confirms) {
             if confirm.await.map_err(Fault::Midway)?.is_nack() {
                 refused.push(number);
@@ -200,18 +202,19 @@ impl<'a> AmqpLink<'a> {
                 self.reply_queues.insert(planned, queue.name().clone());
             }
             AmqpStep::Bind { queue, exchange, key } => {
-                let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
+                let options = QueueBindOptions::default();
+                let arguments = FieldTable::default();
                 self.channel.queue_bind(queue, exchange, key, options, arguments).await?;
             }
             AmqpStep::Qos { prefetch_count } => self.prefetch_count = Some(prefetch_count),
             AmqpStep::Consume(start) => performed.started.push(self.consume(start).await?),
-            AmqpStep::Publish(it) if it.is_best_effort => {
-                performed
-                    .best_effort
-                    .push((it.key.clone(), self.publish(&self.channel, it).await?));
+            AmqpStep::Publish(message) if message.is_best_effort => {
+                let key = message.key.clone();
+                let confirm = self.publish(&self.channel, message).await?;
+                performed.best_effort.push((key, confirm));
             }
-            AmqpStep::Publish(it) => {
-                performed.confirms.push(self.publish(&self.channel, it).await?);
+            AmqpStep::Publish(message) => {
+                performed.confirms.push(self.publish(&self.channel, message).await?);
             }
             AmqpStep::Cancel { tag, mut leftovers } => {
                 let queue = self.consumers.get(&tag).map(|subscription| subscription.queue.clone());
@@ -259,7 +262,8 @@ impl<'a> AmqpLink<'a> {
         let name = (self.connected.virtual_host.clone(), queue.clone());
         let prefetch_count = self.quorum_queues.prefetch_count(&name, mode, self.prefetch_count);
         self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
-        let (id, options) = (number.to_string().into(), BasicConsumeOptions::default());
+        let id = number.to_string().into();
+        let options = BasicConsumeOptions::default();
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
         self.backlogs.note_consume(&name);
         let received = Arc::new(AtomicUsize::new(0));
@@ -312,7 +316,7 @@ impl<'a> AmqpLink<'a> {
     /// closing the channel requeues them, which avoids waiting for deliveries in flight.
     pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
         let mut has_quorum = !self.unsubscribed.is_empty();
-        leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|it| it.unsent));
+        leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|ended| ended.unsent));
         for subscription in self.consumers.values_mut() {
             if self.quorum_queues.contains(&subscription.queue) {
                 has_quorum = true;
@@ -325,7 +329,8 @@ impl<'a> AmqpLink<'a> {
         let ending = self.consumers.iter().filter(|(_, AmqpConsumer { queue, .. })| {
             cancels_all || at_risk.contains(queue) || self.own_queues.contains(&queue.1)
         });
-        for tag in ending.map(|(tag, _)| tag.clone()).collect::<Vec<_>>() {
+        let ending: Vec<_> = ending.map(|(tag, _)| tag.clone()).collect();
+        for tag in ending {
             self.cancel(&tag, &mut leftovers).await?;
         }
         if cancels_all || at_risk.iter().any(|queue| self.quorum_queues.contains(queue)) {
@@ -425,7 +430,10 @@ impl AmqpConsumer {
         leftovers: &mut Leftovers,
     ) -> Result<(), Error> {
         self.collect_arrived(leftovers)?;
-        let held @ 1.. = leftovers.count_of(self.number) else { return Ok(()) };
+        let held = leftovers.count_of(self.number);
+        if held == 0 {
+            return Ok(());
+        }
         let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
         for _ in held..self.prefetch_count.into() {
             match timeout_at(deadline, self.consumer.next()).await {
@@ -447,7 +455,8 @@ impl AmqpConsumer {
         channel: &Channel,
         leftovers: &mut Leftovers,
     ) -> Result<(), Error> {
-        let (queue, id) = (self.queue.1.clone(), format!("{}-probe", self.number).into());
+        let queue = self.queue.1.clone();
+        let id = format!("{}-probe", self.number).into();
         channel.basic_qos(1, BasicQosOptions::default()).await?;
         let options = BasicConsumeOptions::default();
         let mut probe = channel.basic_consume(queue, id, options, FieldTable::default()).await?;

@@ -83,7 +83,8 @@ pub(super) fn properties(
 /// Converts an AMQP delivery to a MESSAGE for `consumer`.
 pub(super) fn notice(consumer: ConsumerTag, delivered: Delivered, token: Token) -> Notice<Token> {
     let Delivered { exchange, routing_key, redelivered, properties, data, .. } = delivered;
-    let (exchange, key) = (exchange.as_str(), routing_key.as_str());
+    let exchange = exchange.as_str();
+    let key = routing_key.as_str();
     let spelling = match of_subscription(&consumer, exchange, key) {
         Some(subscribed) => Some(subscribed.into()),
         None => spelling(&properties).filter(|spelling| leads_to(spelling, exchange, key)),
@@ -151,19 +152,19 @@ fn spelling(properties: &BasicProperties) -> Option<Cow<'_, str>> {
 /// Formats an AMQP table value as a header value. Native AMQP clients can use any type.
 fn text(value: &AMQPValue) -> Option<String> {
     Some(match value {
-        AMQPValue::Boolean(it) => it.to_string(),
-        AMQPValue::ShortShortInt(it) => it.to_string(),
-        AMQPValue::ShortShortUInt(it) => it.to_string(),
-        AMQPValue::ShortInt(it) => it.to_string(),
-        AMQPValue::ShortUInt(it) => it.to_string(),
-        AMQPValue::LongInt(it) => it.to_string(),
-        AMQPValue::LongUInt(it) => it.to_string(),
-        AMQPValue::LongLongInt(it) => it.to_string(),
-        AMQPValue::Float(it) => it.to_string(),
-        AMQPValue::Double(it) => it.to_string(),
-        AMQPValue::Timestamp(it) => it.to_string(),
-        AMQPValue::ShortString(it) => it.to_string(),
-        AMQPValue::LongString(it) => String::from_utf8_lossy(it.as_bytes()).into_owned(),
+        AMQPValue::Boolean(flag) => flag.to_string(),
+        AMQPValue::ShortShortInt(number) => number.to_string(),
+        AMQPValue::ShortShortUInt(number) => number.to_string(),
+        AMQPValue::ShortInt(number) => number.to_string(),
+        AMQPValue::ShortUInt(number) => number.to_string(),
+        AMQPValue::LongInt(number) => number.to_string(),
+        AMQPValue::LongUInt(number) => number.to_string(),
+        AMQPValue::LongLongInt(number) => number.to_string(),
+        AMQPValue::Float(number) => number.to_string(),
+        AMQPValue::Double(number) => number.to_string(),
+        AMQPValue::Timestamp(seconds) => seconds.to_string(),
+        AMQPValue::ShortString(text) => text.to_string(),
+        AMQPValue::LongString(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
         // These types have no text form.
         AMQPValue::DecimalValue(_)
         | AMQPValue::FieldArray(_)

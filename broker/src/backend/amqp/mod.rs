@@ -176,7 +176,8 @@ impl Channel for AmqpChannel {
 
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
         if outcome == Outcome::Unsent {
-            return self.consumers.keep_unsent(&deliveries);
+            self.consumers.keep_unsent(&deliveries);
+            return;
         }
         self.consumers.settle(&deliveries);
         self.send_settlement(outcome, deliveries);
@@ -255,7 +256,9 @@ impl AmqpChannel {
         let peer = self.peer.map(field::display);
         match reports {
             Report::Done(started) => {
-                self.bytes -= self.in_flight.pop_front().map_or(0, |oldest| oldest.bytes);
+                if let Some(oldest) = self.in_flight.pop_front() {
+                    self.bytes -= oldest.bytes;
+                }
                 for consumer in started {
                     self.consumers.start(consumer);
                 }

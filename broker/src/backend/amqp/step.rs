@@ -68,7 +68,11 @@ pub(super) struct Leftovers {
 
 impl Leftovers {
     pub(super) fn count_of(&self, consumer: ConsumerNumber) -> usize {
-        self.unacked.values().chain(self.unsent.values()).filter(|it| **it == consumer).count()
+        self.unacked
+            .values()
+            .chain(self.unsent.values())
+            .filter(|number| **number == consumer)
+            .count()
     }
 
     /// Returns the number of deliveries of each consumer.
@@ -180,7 +184,7 @@ pub(super) fn steps(
                     _ => None,
                 });
                 for action in plan {
-                    steps.extend(match action {
+                    let step = match action {
                         Action::Declare { queue, flags, .. }
                             if reply_queue.as_ref() == Some(&queue) =>
                         {
@@ -190,7 +194,8 @@ pub(super) fn steps(
                             })
                         }
                         action => step(action, message, &mut next_number)?,
-                    });
+                    };
+                    steps.extend(step);
                 }
             }
         }
@@ -207,11 +212,13 @@ fn step(
         // RabbitMQ checks the topic permission when the queue is bound.
         Action::CheckTopicRead { .. } => None,
         Action::Declare { queue, flags, arguments } => {
-            let (queue, options) = (short(&queue)?, declare(flags));
+            let queue = short(&queue)?;
+            let options = declare(flags);
             Some(AmqpStep::Declare { queue, options, arguments: table(arguments)? })
         }
         Action::Bind { queue, exchange, key } => {
-            let (exchange, key) = (short(&exchange)?, short(&key)?);
+            let exchange = short(&exchange)?;
+            let key = short(&key)?;
             Some(AmqpStep::Bind { queue: short(&queue)?, exchange, key })
         }
         Action::Qos { prefetch_count } => Some(AmqpStep::Qos { prefetch_count }),
@@ -219,7 +226,8 @@ fn step(
             // AMQP sees only the consumer's number, not its tag. Checking the tag's length keeps
             // the limit the same for both backends.
             short(tag.as_str())?;
-            let (queue, arguments) = (short(&queue)?, table(arguments)?);
+            let queue = short(&queue)?;
+            let arguments = table(arguments)?;
             Some(AmqpStep::Consume(Start { number: next_number(), tag, queue, mode, arguments }))
         }
         Action::Publish { exchange, key, properties } => {
@@ -228,8 +236,10 @@ fn step(
             let is_own = spelling != message_destination(&exchange, &key);
             let properties = message::properties(&properties, is_own.then_some(&*spelling))?;
             let is_best_effort = is_best_effort(message, &exchange);
-            let (exchange, key) = (short(&exchange)?, short(&key)?);
-            let (body, bytes) = (message.body.clone(), message_bytes(message));
+            let exchange = short(&exchange)?;
+            let key = short(&key)?;
+            let body = message.body.clone();
+            let bytes = message_bytes(message);
             let properties = Box::new(properties);
             Some(AmqpStep::Publish(Publish {
                 exchange,
@@ -276,12 +286,12 @@ fn table(arguments: Arguments) -> Result<FieldTable, ErrorResponse> {
 fn value(argument: Argument) -> AMQPValue {
     let text = |text: &str| AMQPValue::LongString(LongString::from(text));
     match argument {
-        Argument::Text(it) => text(&it),
+        Argument::Text(string) => text(&string),
         Argument::Integer(integer) => AMQPValue::LongLongInt(integer),
         Argument::Boolean(boolean) => AMQPValue::Boolean(boolean),
         Argument::Timestamp(timestamp) => AMQPValue::Timestamp(timestamp),
         Argument::Texts(texts) => {
-            let texts: Vec<_> = texts.iter().map(|it| text(it)).collect();
+            let texts: Vec<_> = texts.iter().map(|string| text(string)).collect();
             AMQPValue::FieldArray(texts.into())
         }
     }
@@ -297,7 +307,8 @@ mod tests {
 
     fn bytes(frame: &Frame) -> usize {
         let mut planner = Planner::new(PlannerConfig::default());
-        let (headers, body) = (frame.headers(), frame.body());
+        let headers = frame.headers();
+        let body = frame.body();
         let (plan, message) = match frame.command() {
             Command::Send => {
                 (planner.send(headers, names::queue), Some(Outgoing { headers, body }))
@@ -322,7 +333,8 @@ mod tests {
             (subscribe(), subscribe().header("x-dead-letter-exchange", &long)),
             (subscribe(), subscribe().header("x-stream-filter", &long)),
         ] {
-            let (short, long) = (bytes(&short.build()), bytes(&long.build()));
+            let short = bytes(&short.build());
+            let long = bytes(&long.build());
             assert!(short < 10_000 && (60_000..70_000).contains(&long), "{short} {long}");
         }
         let deliveries = vec![Token(None); 1000];

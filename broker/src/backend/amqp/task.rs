@@ -55,7 +55,9 @@ pub(super) async fn work(
     reports: UnboundedSender<Report>,
 ) {
     // Sending fails only if the session has ended.
-    let report = |what| drop(reports.send(what));
+    let report = |report| {
+        let _ = reports.send(report);
+    };
     let Some(TaskCommand::LogIn(entry)) = commands.recv().await else { return };
     let peer = entry.peer.map(field::display);
     let admitted = select! {
@@ -67,14 +69,16 @@ pub(super) async fn work(
         Ok(admitted) => admitted,
         Err(response) => {
             warn!(peer, "login refused: too many sessions; see --max-sessions");
-            return report(Report::Failed(AmqpFailure::Refused(response)));
+            report(Report::Failed(AmqpFailure::Refused(response)));
+            return;
         }
     };
     let connected = match amqp.log_in(entry).await {
         Ok(connected) => connected,
         Err(denial) => {
             warn!(peer, "login refused: {denial}");
-            return report(Report::Failed(AmqpFailure::Refused(denial.response())));
+            report(Report::Failed(AmqpFailure::Refused(denial.response())));
+            return;
         }
     };
     drop(login_permit);
@@ -108,7 +112,9 @@ async fn watch(
         match event {
             Event::ConnectionBlocked(reason) => report(Report::Alarm(Some(reason))),
             Event::ConnectionUnblocked => report(Report::Alarm(None)),
-            Event::Error(error) => drop(errors.send(error)),
+            Event::Error(error) => {
+                let _ = errors.send(error);
+            }
             _ => {}
         }
     }
@@ -190,10 +196,9 @@ async fn run_commands(
 
 /// Whether the steps contain several messages, or a message and an acknowledgement.
 fn is_transaction(steps: &[AmqpStep]) -> bool {
-    let count = |is: fn(&AmqpStep) -> bool| steps.iter().filter(|step| is(step)).count();
-    let messages = count(|step| matches!(step, AmqpStep::Publish(_)));
-    let settlements = count(|step| matches!(step, AmqpStep::Settle { .. }));
-    messages > 1 || (messages == 1 && settlements > 0)
+    let messages = steps.iter().filter(|step| matches!(step, AmqpStep::Publish(_))).count();
+    let has_settlement = steps.iter().any(|step| matches!(step, AmqpStep::Settle { .. }));
+    messages > 1 || (messages == 1 && has_settlement)
 }
 
 /// Finds the cause of an error. On a closing channel every step fails alike, and the cause arrives

@@ -127,7 +127,8 @@ mod tests {
         let mut refused = 0;
         for seed in 0..5000 {
             let mut rng = Rng::with_seed(seed);
-            let (user, password) = (text(&mut rng, PIECES), text(&mut rng, PIECES));
+            let user = text(&mut rng, PIECES);
+            let password = text(&mut rng, PIECES);
             let host = rng.choice(HOSTS).unwrap();
             // Without a port and a path, the rest of a password cannot be told from a virtual host.
             let end = rng.choice([":5672", ":1/", "/%2f", ":5672/v?heartbeat=5", ":1\n"]).unwrap();
@@ -176,7 +177,8 @@ mod tests {
         let mut misread = 0;
         for seed in 0..20_000 {
             let mut rng = Rng::with_seed(seed);
-            let (user, password) = (text(&mut rng, PIECES), text(&mut rng, PIECES));
+            let user = text(&mut rng, PIECES);
+            let password = text(&mut rng, PIECES);
             let text = format!("amqp://{user}:{password}@rabbit");
             if parse(&text).is_ok_and(|uri| uri.authority.host != "rabbit") {
                 assert!(is_ambiguous(&text), "{text}");

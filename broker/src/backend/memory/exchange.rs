@@ -73,7 +73,8 @@ impl Exchanges {
     pub(super) fn bind(&mut self, name: &str, key: &SharedStr, queue: QueueId) {
         let exchange = self.all.iter_mut().enumerate().find(|(_, (known, _))| *known == name);
         let Some((index, (_, exchange))) = exchange else { return };
-        if !self.bound.entry(queue).or_default().insert((index, key.clone())) {
+        let is_new = self.bound.entry(queue).or_default().insert((index, key.clone()));
+        if !is_new {
             return;
         }
         if exchange.kind == ExchangeKind::Topic && is_pattern(key) {
@@ -183,7 +184,10 @@ mod tests {
         exchanges.unbind(SECOND);
         assert_eq!(exchanges.bindings(), 0);
         assert!(
-            exchanges.all.iter().all(|(_, it)| it.bindings.is_empty() && it.patterns.is_empty())
+            exchanges
+                .all
+                .iter()
+                .all(|(_, exchange)| exchange.bindings.is_empty() && exchange.patterns.is_empty())
         );
         assert!(exchanges.bound.is_empty());
     }

@@ -50,7 +50,8 @@ impl Holding {
     /// Restores the allowance. If the others have freed nothing in the meantime, the session keeps
     /// it until they do.
     pub(super) fn stop_yielding(&mut self, overshoot: usize) {
-        if self.yielding_at.take().is_some_and(|before| self.taken(overshoot) <= before) {
+        let Some(before) = self.yielding_at.take() else { return };
+        if self.taken(overshoot) <= before {
             self.surplus = self.surplus.min(overshoot + self.bytes);
         }
     }

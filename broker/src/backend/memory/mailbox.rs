@@ -24,12 +24,12 @@ pub(super) enum Mail {
 
 impl Mail {
     pub(super) fn is_from(&self, queue: QueueId) -> bool {
-        matches!(self, Self::Message(it) if it.token.queue == queue)
+        matches!(self, Self::Message(assignment) if assignment.token.queue == queue)
     }
 
     fn bytes(&self) -> usize {
         match self {
-            Self::Message(it) => it.message.bytes(),
+            Self::Message(assignment) => assignment.message.bytes(),
             Self::Cancelled(_) => 0,
         }
     }
@@ -87,7 +87,8 @@ impl Mailbox {
     }
 
     pub(super) fn take_batch(&mut self) -> VecDeque<Mail> {
-        let (mut batch, mut bytes) = (VecDeque::with_capacity(self.mail.len().min(BATCH)), 0);
+        let mut batch = VecDeque::with_capacity(self.mail.len().min(BATCH));
+        let mut bytes = 0;
         while batch.len() < BATCH && bytes < MAX_LEN {
             let Some(mail) = self.mail.pop_front() else { break };
             bytes += mail.bytes();

@@ -176,11 +176,11 @@ impl Channel for MemoryChannel {
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
-        if let ([Job::Settle(Outcome::Consumed, deliveries)], None) =
-            (jobs.as_slice(), self.wait_deadline)
-        {
-            self.consumed.extend(deliveries);
-            return Submitted::Done;
+        if let [Job::Settle(Outcome::Consumed, deliveries)] = jobs.as_slice() {
+            if self.wait_deadline.is_none() {
+                self.consumed.extend(deliveries);
+                return Submitted::Done;
+            }
         }
         self.flush();
         if !self.persistence_warning.is_completed() && jobs.iter().any(asks_for_persistence) {
@@ -235,7 +235,8 @@ impl Channel for MemoryChannel {
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
-        if mem::replace(&mut self.wanted, wanted) != wanted {
+        if self.wanted != wanted {
+            self.wanted = wanted;
             lock(&self.core).set_congested(self.session, wanted == Wanted::NoMessage);
         }
         loop {

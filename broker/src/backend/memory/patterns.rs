@@ -34,7 +34,8 @@ impl Patterns {
         let common = self.label.iter().zip(pattern).take_while(|(a, b)| a.as_str() == **b).count();
         let label = self.label.split_off(common);
         if let Some(first) = label.first().cloned() {
-            let (children, queues) = (mem::take(&mut self.children), mem::take(&mut self.queues));
+            let children = mem::take(&mut self.children);
+            let queues = mem::take(&mut self.queues);
             self.children.insert(first, Self { label, children, queues });
         }
         let Some(rest @ [first, ..]) = pattern.get(common..) else {
@@ -60,9 +61,12 @@ impl Patterns {
             match child.children.pop_first() {
                 Some((_, only)) => {
                     child.label.extend(only.label);
-                    (child.children, child.queues) = (only.children, only.queues);
+                    child.children = only.children;
+                    child.queues = only.queues;
                 }
-                None => drop(self.children.remove(*first)),
+                None => {
+                    self.children.remove(*first);
+                }
             }
         }
     }
@@ -149,7 +153,8 @@ mod tests {
         let random = |rng: &mut Rng| -> Vec<_> {
             (0..rng.usize(1..7)).map(|_| ["a", "b", "", "*", "#"][rng.usize(..5)]).collect()
         };
-        let (mut trie, mut bound) = (Patterns::default(), Vec::new());
+        let mut trie = Patterns::default();
+        let mut bound = Vec::new();
         for queue in (0..3000).map(QueueId) {
             let pattern = random(&mut rng);
             trie.insert(&pattern, queue);

@@ -226,10 +226,14 @@ impl Queue {
             return None;
         }
         let Consumer { id, session, tag, mode, .. } = self.consumers.take_turn(has_space)?;
-        let (consumer, session, tag) = (id.number, *session, tag.clone());
+        let consumer = id.number;
+        let session = *session;
+        let tag = tag.clone();
         let is_held = *mode != AckMode::Auto;
         let entry = self.pop()?;
-        let (position, message, attempt) = (entry.position, entry.message.clone(), entry.attempt);
+        let position = entry.position;
+        let message = entry.message.clone();
+        let attempt = entry.attempt;
         if is_held {
             holdings.add(session, self.id, message.bytes());
         }

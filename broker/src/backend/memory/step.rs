@@ -55,7 +55,7 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
             }
             Job::Carry { plan, message } => {
                 for action in plan {
-                    steps.extend(match action {
+                    let step = match action {
                         // This backend has no permissions and ignores queue arguments.
                         Action::CheckTopicRead { .. } => None,
                         Action::Declare { queue, flags, arguments: _ } => {
@@ -74,7 +74,8 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
                         }),
                         Action::Cancel { tag } => Some(MemoryStep::Cancel { tag }),
                         Action::Delete { queue } => Some(MemoryStep::Delete { queue }),
-                    });
+                    };
+                    steps.extend(step);
                 }
             }
         }

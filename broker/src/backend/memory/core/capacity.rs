@@ -111,7 +111,11 @@ impl Core {
             }
             match self.decide(sender, total, demand) {
                 Decision::Accept => {}
-                Decision::TrimTo(bytes) => trims.extend(demand.queue.map(|it| (it.id, bytes))),
+                Decision::TrimTo(bytes) => {
+                    if let Some(queue) = demand.queue {
+                        trims.insert(queue.id, bytes);
+                    }
+                }
                 // Among equals the last one counts, because subscribers are woken in this order.
                 Decision::Wait(cause) => {
                     if worst.is_none_or(|(_, worst)| cause >= worst) {
@@ -163,7 +167,8 @@ impl Core {
     }
 
     fn is_full_for(&self, sender: &Sender, queue: &Queue) -> bool {
-        let (len, max) = (queue.bytes(), self.limits.max_queue_len);
+        let len = queue.bytes();
+        let max = self.limits.max_queue_len;
         len > 0 && len >= max && (len / 2 >= max || !self.may_exceed(sender, queue))
     }
 

@@ -52,10 +52,11 @@ impl Core {
         if key.len() > MAX_NAME_LEN {
             return None;
         }
-        let (route, bytes) = (self.route(exchange, key), message.bytes());
+        let route = self.route(exchange, key);
+        let bytes = message.bytes();
         let total = bytes + route.len().checked_sub(1)? * ENTRY_LEN;
         let queues = route.iter().filter_map(|id| self.queues.get(id));
-        let demands = queues.map(|it| Demand { name: &it.name, queue: Some(it), bytes });
+        let demands = queues.map(|queue| Demand { name: &queue.name, queue: Some(queue), bytes });
         let admission = self.admit(sender, total, demands).ok()?;
         Some((route, admission))
     }
@@ -210,7 +211,8 @@ fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(
         return Err(refusal::locked(name));
     }
     let same = |property, of: fn(QueueFlags) -> Option<bool>| {
-        let [wanted, current] = [wanted, current].map(|it| of(it.flags).unwrap_or(false));
+        let [wanted, current] =
+            [wanted, current].map(|declaration| of(declaration.flags).unwrap_or(false));
         if wanted == current {
             return Ok(());
         }

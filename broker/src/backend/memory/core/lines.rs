@@ -70,7 +70,8 @@ impl Lines {
     }
 
     pub(super) fn insert(&mut self, waiter: Waiter) {
-        let (session, cause) = (waiter.sender.session, waiter.shortage.cause);
+        let session = waiter.sender.session;
+        let cause = waiter.shortage.cause;
         self.by_queue.entry(waiter.shortage.queue.clone()).or_default().insert(waiter.place());
         let previous = self.waiters.insert(session, waiter);
         debug_assert!(previous.is_none(), "a session has two waiting requests");

@@ -246,9 +246,11 @@ impl Core {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             let was_full = queue.bytes() >= self.limits.max_queue_len;
             queue.push(message.clone(), &mut self.usage);
-            if let (Some(owner), false) = (queue.owner, queue.is_in_backlogs) {
-                queue.is_in_backlogs = true;
-                self.backlogs.insert((owner, *id));
+            if let Some(owner) = queue.owner {
+                if !queue.is_in_backlogs {
+                    queue.is_in_backlogs = true;
+                    self.backlogs.insert((owner, *id));
+                }
             }
             if queue.is_stalled() {
                 self.reclaimable.insert(*id);
@@ -305,7 +307,11 @@ impl Core {
         let mut gone = Vec::with_capacity(deliveries.len());
         for token in deliveries {
             let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
-            gone.extend(queue.settle(*token, outcome, &mut self.usage, &mut self.holdings));
+            if let Some(message) =
+                queue.settle(*token, outcome, &mut self.usage, &mut self.holdings)
+            {
+                gone.push(message);
+            }
             touched.insert(token.queue);
         }
         gone

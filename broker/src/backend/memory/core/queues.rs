@@ -30,7 +30,9 @@ impl Core {
         }
         let id = QueueId(self.generate_id());
         let owner = flags.exclusive.unwrap_or(false).then_some(session);
-        self.owned.extend(owner.map(|owner| (owner, id)));
+        if let Some(owner) = owner {
+            self.owned.insert((owner, id));
+        }
         self.names.insert(name.as_str().into(), id);
         self.queues.insert(id, Queue::new(id, name, flags, owner));
     }

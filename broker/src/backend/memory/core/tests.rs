@@ -228,7 +228,8 @@ fn sender_waits_while_delivery_lags() {
 #[test]
 fn sender_stops_waiting_for_a_subscriber_that_becomes_congested() {
     let mut core = Core::new(MemoryLimits::default());
-    let (sender, session) = (core.open(Arc::default()), subscribe(&mut core, "/topic/a"));
+    let sender = core.open(Arc::default());
+    let session = subscribe(&mut core, "/topic/a");
     assert!(fill(&mut core, sender, "/topic/a", 10_000, 100) < 100);
     core.set_congested(session, true);
     assert!(is_done(&mut core, sender));
@@ -273,7 +274,8 @@ fn idle_consumers_are_served_while_another_queue_fills_the_pool() {
 #[test]
 fn subscriber_that_never_acknowledges_delays_a_sender_only_briefly() {
     let mut core = Core::new(MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() });
-    let (sender, session) = (core.open(Arc::default()), subscribe(&mut core, "/topic/a"));
+    let sender = core.open(Arc::default());
+    let session = subscribe(&mut core, "/topic/a");
     assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), 2);
     assert_eq!(core.fetch(session).len(), 2);
     let now = Instant::now();

@@ -99,8 +99,11 @@ impl Core {
                 }
                 _ => None,
             };
-            let (route, admission) = routed.unzip();
-            let trims = match admission.map_or_else(|| self.check(&sender, &steps), Ok) {
+            let (route, admission) = match routed {
+                Some((route, admission)) => (Some(route), Ok(admission)),
+                None => (None, self.check(&sender, &steps)),
+            };
+            let trims = match admission {
                 Ok(Admission::Accept(trims)) => trims,
                 Ok(Admission::Wait(shortage)) => {
                     if let Cause::Memory(Reverse(level)) = shortage.cause {
@@ -149,11 +152,8 @@ impl Core {
 
     /// Fails a waiting COMMIT whose acknowledgements have become void.
     pub(super) fn refuse_waiting_acks(&mut self, id: SessionId) {
-        if self
-            .lines
-            .get(id)
-            .is_some_and(|waiter| waiter.steps.iter().any(MemoryStep::is_settlement))
-        {
+        let Some(waiter) = self.lines.get(id) else { return };
+        if waiter.steps.iter().any(MemoryStep::is_settlement) {
             self.lines.remove(id);
             self.report(id, Err(refusal::void_commit()));
         }
@@ -188,7 +188,8 @@ impl Core {
                 self.retry(oldest.sender.session, |sender| sender.has_memory_turn = true);
             }
             _ => {
-                let (id, queue) = (fitting.sender.session, fitting.shortage.queue.clone());
+                let id = fitting.sender.session;
+                let queue = fitting.shortage.queue.clone();
                 if !self.serve_first(&queue) {
                     self.retry(id, |_| {});
                 }
@@ -200,7 +201,8 @@ impl Core {
     /// Gives the first request in a line its turn. Returns `false` if the queue cannot accept it.
     fn serve_first(&mut self, name: &str) -> bool {
         let Some(Waiter { sender, shortage, .. }) = self.lines.first(name) else { return false };
-        let (id, queue) = (sender.session, self.queue_named(name));
+        let id = sender.session;
+        let queue = self.queue_named(name);
         // The request can involve thousands of queues, so check only this one first.
         let demand = Demand { name, queue, bytes: shortage.bytes };
         let turn = match (self.decide(sender, shortage.total, demand), queue) {

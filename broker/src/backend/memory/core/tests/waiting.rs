@@ -201,7 +201,8 @@ fn random_operations_leave_no_fitting_request_waiting() {
         let mut now = Instant::now();
         for _ in 0..1000 {
             let client = &mut clients[rng.usize(..8)];
-            let (session, held) = (client.0, &mut client.1);
+            let session = client.0;
+            let held = &mut client.1;
             resumed += usize::from(core.take_result(session) == Some(Ok(())));
             match rng.usize(..40) {
                 0 => {
