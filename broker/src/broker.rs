@@ -21,7 +21,7 @@ use crate::admin::Admin;
 use crate::backend::Backend;
 use crate::config::{Address, Config, Protocol};
 use crate::connection::serve;
-use crate::gateway::Gateway;
+use crate::gateway::Bridge;
 use crate::names;
 use crate::origins::Origin;
 use crate::records::{Entry, Records};
@@ -285,7 +285,7 @@ impl<B: Backend> Service<B> {
         } else {
             self.records.register(peer, protocol)
         };
-        let gateway = self.gateway(&limits, &entry).await?;
+        let bridge = self.bridge(&limits, &entry).await?;
         let mut server = ServerConfig::new()
             .dialect(self.config.dialect)
             .limits(limits.clone())
@@ -297,12 +297,12 @@ impl<B: Backend> Service<B> {
             Protocol::Tcp => {
                 let server = server.frame_end(FrameEnd::NulAndEol);
                 let transport = Tcp::new(stream, entry.record().clone());
-                serve(transport.into(), server, gateway, self.shutdown()).await;
+                serve(transport.into(), server, bridge, self.shutdown()).await;
             }
             Protocol::WebSocket => {
                 let server = server.subprotocol(subprotocol);
                 let transport = WebSocket::new(stream, &limits, entry.record().clone()).await;
-                serve(transport.into(), server, gateway, self.shutdown()).await;
+                serve(transport.into(), server, bridge, self.shutdown()).await;
             }
         }
         Ok(())
@@ -329,10 +329,10 @@ impl<B: Backend> Service<B> {
         Ok((stream, subprotocol))
     }
 
-    /// Opens a backend channel and wraps it in a gateway.
-    async fn gateway(&self, limits: &Limits, entry: &Entry) -> io::Result<Gateway<B::Channel>> {
+    /// Opens a backend channel and wraps it in a bridge.
+    async fn bridge(&self, limits: &Limits, entry: &Entry) -> io::Result<Bridge<B::Channel>> {
         let channel = self.backend.open_for(entry.record().peer()).await?;
-        Ok(Gateway::new(entry.record().clone(), channel, &self.config, limits))
+        Ok(Bridge::new(entry.record().clone(), channel, &self.config, limits))
     }
 
     /// Completes when the broker shuts down.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio::{join, select};
 
 use crate::backend::{Channel, Departure, Notice, Wanted};
-use crate::gateway::Gateway;
+use crate::gateway::Bridge;
 use crate::transport::{ClientTransport, SHUTTING_DOWN, Stream};
 
 /// How long pending backend requests may take at shutdown.
@@ -39,7 +39,7 @@ const BATCH: usize = 128;
 pub(crate) async fn serve<C: Channel>(
     transport: ClientTransport,
     config: ServerConfig,
-    mut gateway: Gateway<C>,
+    mut bridge: Bridge<C>,
     shutdown: impl Future<Output = ()>,
 ) {
     let mut server = Server::new(config, Instant::now());
@@ -51,25 +51,25 @@ pub(crate) async fn serve<C: Channel>(
     let mut turns = 0..TURNS;
     loop {
         yield_periodically(&mut turns).await;
-        let mut frames = gather(&mut gateway, &mut server);
+        let mut frames = gather(&mut bridge, &mut server);
         let now = Instant::now();
         // Not polling applies back-pressure: the inbox fills and the session stops reading.
-        while gateway.is_ready() {
+        while bridge.is_ready() {
             let Some(event) = server.poll_event(now) else { break };
-            gateway.handle(&mut server, event);
+            bridge.handle(&mut server, event);
             frames += 1;
         }
         if frames >= BATCH {
             // Yield to the other connections after a full batch.
             turns = 0..0;
         }
-        if gateway.has_ended() {
+        if bridge.has_ended() {
             break;
         }
         if let Some(websocket) = link.transport_mut().as_websocket() {
-            websocket.set_access(gateway.access());
+            websocket.set_access(bridge.access());
             if let Some(fault) = websocket.take_fault() {
-                gateway.fail(&mut server, None, fault.failure());
+                bridge.fail(&mut server, None, fault.failure());
                 continue;
             }
         }
@@ -80,45 +80,45 @@ pub(crate) async fn serve<C: Channel>(
             None => Some(Departure::Failed),
             known @ Some(_) => known,
         };
-        gateway.watch_connection(&mut server, departure);
-        let wanted = gateway.wanted(&mut server);
-        gateway.flush(&server);
+        bridge.watch_connection(&mut server, departure);
+        let wanted = bridge.wanted(&mut server);
+        bridge.flush(&server);
         select! {
             biased;
             () = &mut shutdown, if grace_deadline.is_none() => {
                 grace_deadline = Some(Instant::now() + SHUTDOWN_GRACE);
-                gateway.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
+                bridge.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
             }
-            () = sleep(grace_deadline), if gateway.is_open() => gateway.send_deferred_error(&mut server),
+            () = sleep(grace_deadline), if bridge.is_open() => bridge.send_deferred_error(&mut server),
             is_finished = step(&mut link, &mut server) => if is_finished { break },
-            notice = gateway.next_notice(wanted), if gateway.is_open() => {
-                gateway.act_on(&mut server, notice);
+            notice = bridge.next_notice(wanted), if bridge.is_open() => {
+                bridge.act_on(&mut server, notice);
             }
         }
     }
-    gateway.flush(&server);
+    bridge.flush(&server);
     if let Some(websocket) = link.transport_mut().as_websocket() {
-        websocket.set_closing(gateway.closing());
+        websocket.set_closing(bridge.closing());
     }
     // Requeue unacknowledged messages without waiting for the client to close. The futures are
-    // boxed so that an open connection does not reserve space for a second gateway and session.
-    join!(Box::pin(gateway.close()), Box::pin(finish(link, server)));
+    // boxed so that an open connection does not reserve space for a second bridge and session.
+    join!(Box::pin(bridge.close()), Box::pin(finish(link, server)));
 }
 
 /// Handles the notices that are ready, so that their frames share one write. Returns the number of
 /// messages. Results need no limit here, because each belongs to an earlier request.
-fn gather<C: Channel>(gateway: &mut Gateway<C>, server: &mut Server<Instant, C::Token>) -> usize {
+fn gather<C: Channel>(bridge: &mut Bridge<C>, server: &mut Server<Instant, C::Token>) -> usize {
     let mut messages = 0;
-    while messages < BATCH && gateway.is_open() {
-        let wanted = gateway.wanted(server);
+    while messages < BATCH && bridge.is_open() {
+        let wanted = bridge.wanted(server);
         // The backend treats `Wanted::NoMessage` as a sign of a slow client, so try to write the
         // outbox first.
         if wanted == Wanted::NoMessage && messages > 0 {
             break;
         }
-        let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
+        let Some(notice) = bridge.next_notice(wanted).now_or_never() else { break };
         messages += usize::from(matches!(notice, Notice::Message { .. }));
-        gateway.act_on(server, notice);
+        bridge.act_on(server, notice);
     }
     messages
 }

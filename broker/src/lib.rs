@@ -24,7 +24,7 @@
 //! Each connection is a task that drives one [`stomp_proto::Server`]:
 //!
 //! ```text
-//!   socket ◀──▶ Transport ◀──▶ Server ──▶ Event ──▶ Gateway ──▶ Job ──▶ Channel ◀──▶ Backend
+//!   socket ◀──▶ Transport ◀──▶ Server ──▶ Event ──▶ Bridge ───▶ Job ──▶ Channel ◀──▶ Backend
 //!                                ▲                     │                   │
 //!                                └── confirm, fail ────┴──── deliver ◀── Notice
 //! ```
@@ -35,7 +35,7 @@
 // |---|---|
 // | `broker` | accepts connections and shuts down |
 // | `connection` | drives one session |
-// | `gateway` | translates between a session and the backend |
+// | `gateway` | the `Bridge`, which translates between a session and the backend |
 // | `admin` | serves the HTTP API |
 // | `transport` | reads and writes TCP and WebSocket |
 // | `backend` | stores and routes messages |

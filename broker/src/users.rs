@@ -115,7 +115,7 @@ impl Users {
     #[must_use]
     pub fn admit(&self, logins: &[Login]) -> bool {
         // Do not stop at a match, to keep the time constant.
-        logins.iter().fold(false, |found, login| found | self.holds(login))
+        logins.iter().fold(false, |found, login| found | self.contains(login))
     }
 
     /// Explains a refusal for the log, taking the same time for every name.
@@ -131,7 +131,7 @@ impl Users {
         }
     }
 
-    fn holds(&self, Login { name, passcode }: &Login) -> bool {
+    fn contains(&self, Login { name, passcode }: &Login) -> bool {
         let hash = hash(name, passcode);
         self.hashes.iter().fold(false, |found, user| found | constant_time_eq_32(user, &hash))
     }

@@ -1,4 +1,4 @@
-//! Chooses how a MESSAGE spells spelled_key `destination`: as the SEND did, or as the SUBSCRIBE did.
+//! Chooses how a MESSAGE spells its `destination`: as the SEND did, or as the SUBSCRIBE did.
 
 use alloc::borrow::Cow;
 
@@ -29,7 +29,7 @@ pub(super) fn of_send<'a>(sent: Headers<'a>, exchange: &str, key: &str) -> Cow<'
 
 /// Returns the destination of a subscription without an id, if it is a spelling of the given route.
 ///
-/// STOMP 1.0 allows such a subscription, and spelled_key client can match a MESSAGE only by `destination`.
+/// STOMP 1.0 allows such a subscription, and its client can match a MESSAGE only by `destination`.
 pub(super) fn of_subscription<'a>(
     consumer: &'a ConsumerTag,
     exchange: &str,
@@ -51,7 +51,7 @@ fn is_representable(spelling: &str) -> bool {
 /// Whether `spelling` resolves to the given route in either scheme.
 ///
 /// [`X_STOMP_DESTINATION`] cannot be trusted otherwise: any AMQP client can set it, and a
-/// dead-lettered message keeps it on spelled_key new route.
+/// dead-lettered message keeps it on its new route.
 pub(super) fn leads_to(spelling: &str, exchange: &str, key: &str) -> bool {
     let Ok(destination) = Destination::parse(spelling) else { return false };
     match &destination {

@@ -1,5 +1,7 @@
 //! Connects a session to the backend. This module turns notices into frames, and `requests` turns
 //! events into jobs.
+//!
+//! The module keeps the name `gateway` because that is its log target.
 
 mod refusals;
 mod requests;
@@ -32,7 +34,8 @@ type Server<C> = stomp_proto::Server<Instant, <C as Channel>::Token>;
 /// The outbox size in bytes at which further messages stay in their queues.
 const OUTBOX_FULL: usize = 256 << 10;
 
-pub(crate) struct Gateway<C: Channel> {
+/// Translates between one session and its backend channel.
+pub(crate) struct Bridge<C: Channel> {
     session: String,
     record: Arc<Record>,
     /// The `login` header of CONNECT.
@@ -98,7 +101,7 @@ impl AckIds {
     }
 }
 
-impl<C: Channel> Gateway<C> {
+impl<C: Channel> Bridge<C> {
     pub(crate) fn new(
         record: Arc<Record>,
         mut channel: C,
@@ -143,7 +146,7 @@ impl<C: Channel> Gateway<C> {
         }
     }
 
-    /// Whether the gateway can handle another event.
+    /// Whether the bridge can handle another event.
     pub(crate) fn is_ready(&self) -> bool {
         // After DISCONNECT the client gets all pending answers, even if it has half-closed.
         let is_ending =

@@ -1,4 +1,4 @@
-//! The gateway's ERROR frames. They use RabbitMQ's wording where that names the problem.
+//! The bridge's ERROR frames. They use RabbitMQ's wording where that names the problem.
 
 use stomp_proto::destination::{DestinationError, Kind, PlanError};
 use stomp_proto::frame::name;

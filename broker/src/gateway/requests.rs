@@ -15,7 +15,7 @@ use stomp_proto::{CloseReason, HeartBeat, ProtocolError, Refused};
 use tracing::{info, warn};
 
 use super::refusals::{failure, no_browsing, no_selectors, timed_out_while_waiting};
-use super::{Gateway, Server, Stage};
+use super::{Bridge, Server, Stage};
 use crate::backend::{Channel, Departure, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
 use crate::names;
@@ -27,7 +27,7 @@ const SOFTWARE: &str = concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERS
 /// The size in bytes from which a waiting SEND must not keep its read buffer alive.
 const LARGE_BODY_LEN: usize = 16 << 10;
 
-impl<C: Channel> Gateway<C> {
+impl<C: Channel> Bridge<C> {
     pub(crate) fn handle(&mut self, server: &mut Server<C>, event: Event<C::Token>) {
         match event {
             Event::Connect { frame, responder } => self.log_in(server, &frame, responder),

@@ -1,4 +1,4 @@
-//! Tests of the gateway that control the order in which sessions run.
+//! Tests of the bridge that control the order in which sessions run.
 
 use futures_util::FutureExt;
 use stomp_proto::ServerConfig;
@@ -12,7 +12,7 @@ type MemoryChannel = <Memory as Backend>::Channel;
 
 /// A session without a socket, so that a test decides when it runs.
 struct Connection {
-    gateway: Gateway<MemoryChannel>,
+    bridge: Bridge<MemoryChannel>,
     server: Server<MemoryChannel>,
 }
 
@@ -20,10 +20,10 @@ impl Connection {
     async fn open(memory: &Memory, frames: &str) -> Self {
         let entry = Records::default().register(([127, 0, 0, 1], 1).into(), Protocol::Tcp);
         let channel = memory.open().await.unwrap();
-        let gateway =
-            Gateway::new(entry.record().clone(), channel, &Config::default(), &Limits::SERVER);
+        let bridge =
+            Bridge::new(entry.record().clone(), channel, &Config::default(), &Limits::SERVER);
         let server = Server::<MemoryChannel>::new(ServerConfig::new(), Instant::now());
-        let mut connection = Self { gateway, server };
+        let mut connection = Self { bridge, server };
         connection.server.receive(format!("CONNECT\n\n\0{frames}").as_bytes());
         connection.turn();
         connection
@@ -31,17 +31,17 @@ impl Connection {
 
     /// Handles the notices and events that are ready, and returns the output.
     fn turn(&mut self) -> String {
-        let Self { gateway, server } = self;
-        while gateway.is_open() {
-            let wanted = gateway.wanted(server);
-            let Some(notice) = gateway.next_notice(wanted).now_or_never() else { break };
-            gateway.act_on(server, notice);
+        let Self { bridge, server } = self;
+        while bridge.is_open() {
+            let wanted = bridge.wanted(server);
+            let Some(notice) = bridge.next_notice(wanted).now_or_never() else { break };
+            bridge.act_on(server, notice);
         }
-        while gateway.is_ready() {
+        while bridge.is_ready() {
             let Some(event) = server.poll_event(Instant::now()) else { break };
-            gateway.handle(server, event);
+            bridge.handle(server, event);
         }
-        gateway.flush(server);
+        bridge.flush(server);
         let len = server.outbox().remaining();
         String::from_utf8_lossy(&server.outbox().copy_to_bytes(len)).into_owned()
     }
@@ -62,7 +62,7 @@ async fn sends_received_before_a_lost_connection_wait_for_lagging_delivery() {
         sender.turn();
         reader.turn();
     }
-    assert!(sender.gateway.has_ended());
+    assert!(sender.bridge.has_ended());
     assert_eq!(reader.server.stats().frames_queued, 1 + 2000);
 }
 
@@ -76,7 +76,7 @@ async fn stalled_subscriber_does_not_end_a_sender_with_a_short_timeout() {
         let burst = "SEND\ndestination:/topic/a\n\nhi\0".repeat(2);
         let mut sender = Connection::open(&memory, &burst).await;
         assert!(stalled.turn().starts_with("MESSAGE"));
-        let notice = sender.gateway.next_notice(Wanted::All).await;
+        let notice = sender.bridge.next_notice(Wanted::All).await;
         assert!(matches!(notice, Notice::Done), "{max_wait:?}: {notice:?}");
     }
 }

@@ -21,8 +21,8 @@ use crate::origins::{Origin, is_allowed};
 
 /// Limits for draining a refused client. Closing a socket with unread bytes resets it, which can
 /// discard the response.
-const LINGER: Duration = Duration::from_secs(1);
-const LINGER_LEN: u64 = 64 << 10;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_LEN: u64 = 64 << 10;
 
 const NO_SUBPROTOCOL: &str = "a subprotocol of STOMP is required, and Sec-WebSocket-Protocol names none: \
     v10.stomp, v11.stomp or v12.stomp";
@@ -144,8 +144,8 @@ pub(super) async fn send_refusal(stream: &mut Stream, response: &[u8]) {
     let send = async {
         stream.write_all(response).await?;
         stream.shutdown().await?;
-        copy(&mut stream.take(LINGER_LEN), &mut sink()).await
+        copy(&mut stream.take(DRAIN_LEN), &mut sink()).await
     };
     // The caller logs the problem with the request even if the response cannot be sent.
-    let _ = timeout(LINGER, send).await;
+    let _ = timeout(DRAIN_TIMEOUT, send).await;
 }

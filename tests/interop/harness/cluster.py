@@ -37,7 +37,7 @@ def check_cluster(folder: Path, ports: Ports) -> str:
         env = {
             "STOMP_CLUSTER_CONTROL": str(control),
             "STOMP_CLUSTER_NODES": ",".join(str(node.stomp) for node in rabbit.nodes),
-            "STOMP_CLUSTER_BROKERS": ",".join(str(gateway.tcp) for gateway in brokers),
+            "STOMP_CLUSTER_BROKERS": ",".join(str(broker.tcp) for broker in brokers),
         }
         status, out, err = output_of([*SUITE, "--show-output", "cluster::"], env, TIMEOUT)
     table = re.findall(r"^\|.*", out, re.MULTILINE)

@@ -29,7 +29,7 @@ def stomp_url(port: int) -> str:
 
 
 @contextmanager
-def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, gateway: int) -> Iterator[dict[str, str]]:
+def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, broker: int) -> Iterator[dict[str, str]]:
     """Starts Spring and the scripted Artemis. Yields the environment variables that name all servers."""
     default, prefixed = ports.take(), ports.take()
     artemis = [sys.executable, place.INTEROP / "peers" / "artemis.py", default, prefixed]
@@ -43,7 +43,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, gateway
             "STOMP_ACTIVEMQ": stomp_url(activemq),
             "STOMP_ARTEMIS": stomp_url(prefixed),
             "STOMP_ARTEMIS_MULTICAST": stomp_url(default),
-            "STOMP_GATEWAY": stomp_url(gateway),
+            "STOMP_GATEWAY": stomp_url(broker),
             "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
             "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
             "STOMP_RABBITMQ_WS": f"ws://guest:guest@127.0.0.1:{rabbit.ws}/ws",

@@ -1,7 +1,7 @@
-//! Finds the queues for which RabbitMQ may be holding back a session's settlements.
+//! Finds the queues for which RabbitMQ may be delaying a session's settlements.
 //!
-//! While a quorum queue has many of a channel's settlements to commit, the channel holds further
-//! ones back. `basic.cancel` sends them, but closing drops them. Cancelling has its own cost: it
+//! While a quorum queue has many of a channel's settlements to commit, the channel delays further
+//! ones. `basic.cancel` sends them, but closing drops them. Cancelling has its own cost: it
 //! activates the standby of a single-active-consumer queue, which can overtake the messages that
 //! the session still holds. So a session that leaves cancels only where it has to.
 
@@ -10,7 +10,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use super::quorum::QueueName;
 use super::step::Leftovers;
 
-/// RabbitMQ's default `quorum_commands_soft_limit`. It holds nothing back up to this many
+/// RabbitMQ's default `quorum_commands_soft_limit`. It delays nothing up to this many
 /// uncommitted settlements per queue and channel.
 const QUORUM_SOFT_LIMIT: usize = 32;
 
@@ -47,7 +47,7 @@ impl Backlogs {
         }
     }
 
-    /// Returns the queues whose settlements may be held back, given the most that each active
+    /// Returns the queues whose settlements RabbitMQ may be delaying, given the most that each active
     /// consumer can have uncommitted.
     ///
     /// Any queue may be a quorum queue that has not been recognised yet.

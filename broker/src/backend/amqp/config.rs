@@ -298,10 +298,10 @@ pub(super) struct Admission {
     logins: Semaphore,
 }
 
-/// A permit that is held while RabbitMQ checks a login.
+/// A permit for the time in which RabbitMQ checks a login.
 pub(super) type LoginPermit<'a> = SemaphorePermit<'a>;
 
-/// A permit that is held for the lifetime of a session.
+/// A permit for the lifetime of a session.
 pub(super) type SessionPermit<'a> = SemaphorePermit<'a>;
 
 impl Admission {

@@ -3,7 +3,7 @@
 //! Every AMQP consumer uses acknowledgements, because RabbitMQ would otherwise push without limit.
 //! In `auto` mode a message is acknowledged when it enters the outbox. RabbitMQ closes a channel
 //! that holds a message beyond its consumer timeout, so in that mode a message that has waited for
-//! a whole round is acknowledged early and kept here.
+//! a whole check interval is acknowledged early and kept here.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::future::pending;
@@ -151,7 +151,7 @@ impl Consumers {
 
     /// Returns the messages that have waited since the previous periodic check, and must be
     /// acknowledged now to avoid RabbitMQ's consumer timeout.
-    pub(super) fn round(&mut self) -> Vec<Token> {
+    pub(super) fn take_due(&mut self) -> Vec<Token> {
         let mut due = Vec::new();
         let mut bytes = 0;
         for ((_, delivery), Token(tag)) in &mut self.waiting {

@@ -72,7 +72,7 @@ pub(super) struct Performed {
 
 impl Performed {
     /// Waits for the request's publisher confirms, and returns the consumers that it started.
-    pub(super) async fn effect(self) -> Result<Vec<Started>, Fault> {
+    pub(super) async fn confirmed(self) -> Result<Vec<Started>, Fault> {
         for confirm in self.confirms {
             if confirm.await?.is_nack() {
                 return Err(Fault::NotConfirmed(AmqpFailure::not_confirmed()));
@@ -146,11 +146,11 @@ impl<'a> AmqpLink<'a> {
                 step => self.step(step, &mut performed).await?,
             }
         }
-        let trial = self.transactions().await?;
+        let dry_run = self.transactions().await?;
         for message in &messages {
-            self.publish(&trial, message.clone()).await?;
+            self.publish(&dry_run, message.clone()).await?;
         }
-        trial.tx_rollback().await?;
+        dry_run.tx_rollback().await?;
 
         let mut confirms = Vec::new();
         for message in messages {
@@ -353,10 +353,10 @@ impl<'a> AmqpLink<'a> {
         for subscription in self.consumers.values_mut() {
             subscription.collect_arrived(leftovers)?;
         }
-        let held = leftovers.counts();
+        let unsettled = leftovers.counts();
         Ok(self.backlogs.at_risk(self.consumers.values().map(|subscription| {
-            let held = held.get(&subscription.number).copied().unwrap_or(0);
-            (&subscription.queue, subscription.max_uncommitted(held))
+            let unsettled = unsettled.get(&subscription.number).copied().unwrap_or(0);
+            (&subscription.queue, subscription.max_uncommitted(unsettled))
         })))
     }
 
@@ -404,9 +404,12 @@ impl<'a> AmqpLink<'a> {
 
 impl AmqpConsumer {
     /// Returns the most settlements that the queue can have left to commit while the session holds
-    /// `held` deliveries. Each of them still occupies a place in the prefetch window.
-    fn max_uncommitted(&self, held: usize) -> usize {
-        self.received.load(Ordering::Relaxed).min(self.prefetch_count.into()).saturating_sub(held)
+    /// `unsettled` deliveries. Each of them still occupies a place in the prefetch window.
+    fn max_uncommitted(&self, unsettled: usize) -> usize {
+        self.received
+            .load(Ordering::Relaxed)
+            .min(self.prefetch_count.into())
+            .saturating_sub(unsettled)
     }
 
     /// Takes the buffered messages. It does not wait for the end of the stream, which lapin reports to
@@ -420,7 +423,7 @@ impl AmqpConsumer {
     }
 
     /// Waits for the deliveries that RabbitMQ sends after recent ACKs have freed prefetch capacity.
-    /// After `basic.cancel`, it would requeue them ahead of the older ones held here.
+    /// After `basic.cancel`, it would requeue them ahead of the older ones buffered here.
     ///
     /// Nothing is in flight once the prefetch window is full. If it stays open, the queue has run
     /// empty or is slow, and AMQP does not report which.
@@ -430,12 +433,12 @@ impl AmqpConsumer {
         leftovers: &mut Leftovers,
     ) -> Result<(), Error> {
         self.collect_arrived(leftovers)?;
-        let held = leftovers.count_of(self.number);
-        if held == 0 {
+        let unsettled = leftovers.count_of(self.number);
+        if unsettled == 0 {
             return Ok(());
         }
         let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
-        for _ in held..self.prefetch_count.into() {
+        for _ in unsettled..self.prefetch_count.into() {
             match timeout_at(deadline, self.consumer.next()).await {
                 Ok(Some(delivery)) => leftovers.unsent.insert(delivery?.delivery_tag, self.number),
                 Ok(None) => break,

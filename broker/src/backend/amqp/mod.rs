@@ -2,7 +2,7 @@
 //! permissions belong to a connection.
 //!
 //! ```text
-//! Gateway ──▶ AmqpChannel ──▶ TaskCommand ──▶ task ──▶ RabbitMQ
+//! Bridge ───▶ AmqpChannel ──▶ TaskCommand ──▶ task ──▶ RabbitMQ
 //!    ▲           │  ▲  ▲                        │          │
 //!    └─ Notice ──┘  │  └──────── Report ────────┘          │
 //!                   └─────────── messages ─────────────────┘
@@ -53,7 +53,7 @@ const MAX_IN_FLIGHT: usize = 256;
 const MAX_BYTES: usize = 1 << 20;
 /// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
 /// by its second check.
-const ROUNDS: u32 = 4;
+const CHECKS_PER_TIMEOUT: u32 = 4;
 
 impl Backend for Amqp {
     type Channel = AmqpChannel;
@@ -72,8 +72,8 @@ impl Backend for Amqp {
             request_timeout: self.request_timeout,
             last_number: 0,
             consumers: Consumers::default(),
-            last_round: Instant::now(),
-            round: self.consumer_timeout / ROUNDS,
+            last_check: Instant::now(),
+            check_interval: self.consumer_timeout / CHECKS_PER_TIMEOUT,
         })
     }
 
@@ -103,8 +103,8 @@ pub struct AmqpChannel {
     request_timeout: Duration,
     last_number: ConsumerNumber,
     consumers: Consumers,
-    last_round: Instant,
-    round: Duration,
+    last_check: Instant,
+    check_interval: Duration,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -201,9 +201,9 @@ impl Channel for AmqpChannel {
                     }
                 }
                 notice = self.consumers.next(), if wanted == Wanted::All => return notice,
-                () = sleep_until(self.last_round + self.round), if wanted == Wanted::NoMessage => {
-                    self.last_round = Instant::now();
-                    let due = self.consumers.round();
+                () = sleep_until(self.last_check + self.check_interval), if wanted == Wanted::NoMessage => {
+                    self.last_check = Instant::now();
+                    let due = self.consumers.take_due();
                     self.settle(Outcome::Consumed, due);
                 }
                 () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {

@@ -184,7 +184,7 @@ async fn run_commands(
             Some(TaskCommand::LogIn(_)) | None => break Ok(Leftovers::default()),
         };
         match performed {
-            Ok(performed) => effects.push_back(performed.effect()),
+            Ok(performed) => effects.push_back(performed.confirmed()),
             Err(fault) => break Err(fault),
         }
     };

@@ -1,9 +1,9 @@
 //! The in-memory backend.
 
+mod allowances;
 mod consumers;
 mod core;
 mod exchange;
-mod holdings;
 mod limits;
 mod mailbox;
 mod message;
@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
 
-use self::core::Core;
+use self::core::Store;
 use self::mailbox::Mail;
 use crate::backend::interface::{
     Backend, Channel, Departure, Job, Notice, Outcome, Queues, Submitted, Totals, Wanted,
@@ -53,16 +53,16 @@ pub use limits::MemoryLimits;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Memory {
-    core: Arc<Mutex<Core>>,
+    store: Arc<Mutex<Store>>,
     max_wait: Duration,
     stall_check: Duration,
     users: Option<Arc<Users>>,
     persistence_warning: Arc<Once>,
 }
 
-fn lock(core: &Mutex<Core>) -> MutexGuard<'_, Core> {
+fn lock(store: &Mutex<Store>) -> MutexGuard<'_, Store> {
     // A panic in one session must not take down the others.
-    core.lock().unwrap_or_else(PoisonError::into_inner)
+    store.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Memory {
@@ -72,7 +72,7 @@ impl Memory {
         Self {
             max_wait: limits.max_wait,
             stall_check: limits.stall_check(),
-            core: Arc::new(Mutex::new(Core::new(limits))),
+            store: Arc::new(Mutex::new(Store::new(limits))),
             users: None,
             persistence_warning: Arc::new(Once::new()),
         }
@@ -91,10 +91,10 @@ impl Backend for Memory {
 
     async fn open(&self) -> io::Result<MemoryChannel> {
         let wake = Arc::new(Notify::new());
-        let session = lock(&self.core).open(wake.clone());
-        let Self { core, max_wait, stall_check, users, persistence_warning } = self.clone();
+        let session = lock(&self.store).open(wake.clone());
+        let Self { store, max_wait, stall_check, users, persistence_warning } = self.clone();
         Ok(MemoryChannel {
-            core,
+            store,
             session,
             wake,
             fetched: VecDeque::new(),
@@ -115,15 +115,15 @@ impl Backend for Memory {
     }
 
     fn queues(&self, from: usize, count: usize) -> Option<Queues> {
-        Some(lock(&self.core).queues(from, count))
+        Some(lock(&self.store).queues(from, count))
     }
 
     fn dropped(&self, queue: &str) -> u64 {
-        lock(&self.core).dropped(queue)
+        lock(&self.store).dropped(queue)
     }
 
     async fn health(&self) -> io::Result<Totals> {
-        Ok(lock(&self.core).totals())
+        Ok(lock(&self.store).totals())
     }
 }
 
@@ -132,7 +132,7 @@ impl Backend for Memory {
 /// All sessions share one lock, so it fetches and settles messages in batches.
 #[derive(Debug)]
 pub struct MemoryChannel {
-    core: Arc<Mutex<Core>>,
+    store: Arc<Mutex<Store>>,
     session: SessionId,
     peer: Option<SocketAddr>,
     wake: Arc<Notify>,
@@ -142,7 +142,7 @@ pub struct MemoryChannel {
     consumed: Vec<Token>,
     /// The time at which the request that waits for capacity fails, if there is one.
     wait_deadline: Option<Instant>,
-    /// The last value reported to the core.
+    /// The last value reported to the store.
     wanted: Wanted,
     /// The time of the next check for stalled subscribers. It spans requests, so short waits add up.
     next_check: Instant,
@@ -160,7 +160,7 @@ impl Channel for MemoryChannel {
     }
 
     fn set_session_name(&mut self, name: &str) {
-        lock(&self.core).set_name(self.session, name);
+        lock(&self.store).set_name(self.session, name);
     }
 
     /// Ignores `host`, because this backend has no virtual hosts.
@@ -189,13 +189,13 @@ impl Channel for MemoryChannel {
             });
         }
         let steps = steps(jobs);
-        let mut core = lock(&self.core);
+        let mut store = lock(&self.store);
         if self.wait_deadline.is_some() {
             // The caller ignored `is_ready`, and only one request can wait.
-            core.discard(steps);
+            store.discard(steps);
             return Submitted::Failed(refusal::full());
         }
-        match core.perform(self.session, steps) {
+        match store.perform(self.session, steps) {
             Some(Ok(())) => Submitted::Done,
             Some(Err(failure)) => Submitted::Failed(failure),
             None => {
@@ -214,13 +214,13 @@ impl Channel for MemoryChannel {
             self.consumed.extend(deliveries);
         } else {
             self.flush();
-            let _gone = lock(&self.core).settle(outcome, &deliveries);
+            let _gone = lock(&self.store).settle(outcome, &deliveries);
         }
     }
 
     fn stop_deliveries(&mut self, departure: Departure) -> bool {
         self.flush();
-        lock(&self.core).stop_deliveries(self.session, departure);
+        lock(&self.store).stop_deliveries(self.session, departure);
         true
     }
 
@@ -228,16 +228,16 @@ impl Channel for MemoryChannel {
         if self.fetched.is_empty() && self.consumed.is_empty() {
             return;
         }
-        let mut core = lock(&self.core);
-        core.put_back(self.session, mem::take(&mut self.fetched));
-        let _gone = core.settle(Outcome::Consumed, &mem::take(&mut self.consumed));
-        drop(core);
+        let mut store = lock(&self.store);
+        store.put_back(self.session, mem::take(&mut self.fetched));
+        let _gone = store.settle(Outcome::Consumed, &mem::take(&mut self.consumed));
+        drop(store);
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
         if self.wanted != wanted {
             self.wanted = wanted;
-            lock(&self.core).set_congested(self.session, wanted == Wanted::NoMessage);
+            lock(&self.store).set_congested(self.session, wanted == Wanted::NoMessage);
         }
         loop {
             if self.fetched.is_empty() || wanted == Wanted::NoMessage {
@@ -246,7 +246,7 @@ impl Channel for MemoryChannel {
                     return notice;
                 }
                 if wanted == Wanted::All {
-                    self.fetched = lock(&self.core).fetch(self.session);
+                    self.fetched = lock(&self.store).fetch(self.session);
                 }
             }
             match self.fetched.pop_front() {
@@ -268,7 +268,7 @@ impl Channel for MemoryChannel {
 
     async fn close(mut self, open: Vec<Token>) {
         self.flush();
-        lock(&self.core).close(self.session, &open);
+        lock(&self.store).close(self.session, &open);
     }
 }
 
@@ -277,15 +277,15 @@ impl MemoryChannel {
     fn check_wait(&mut self) -> Option<Notice<Token>> {
         let deadline = self.wait_deadline?;
         let now = Instant::now();
-        let mut core = lock(&self.core);
+        let mut store = lock(&self.store);
         if now >= self.next_check {
             self.next_check = deadline.min(now + self.stall_check);
-            core.check_wait(self.session, now);
+            store.check_wait(self.session, now);
         }
         if now >= deadline {
-            core.time_out(self.session);
+            store.time_out(self.session);
         }
-        let result = core.take_result(self.session)?;
+        let result = store.take_result(self.session)?;
         self.wait_deadline = None;
         Some(result.map_or_else(Notice::Failed, |()| Notice::Done))
     }

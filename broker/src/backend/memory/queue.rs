@@ -8,8 +8,8 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
+use super::allowances::Allowances;
 use super::consumers::{Consumer, Consumers};
-use super::holdings::Holdings;
 use super::message::{Attempt, MemoryUsage, StoredMessage};
 use crate::backend::interface::{Outcome, QueueRecord};
 
@@ -63,14 +63,14 @@ pub(super) struct Queue {
     /// The number of messages dropped because the subscriber was too slow.
     pub(super) dropped: u64,
     activity: SubscriberActivity,
-    /// Whether the core lists this queue among the exclusive ones that may hold messages.
+    /// Whether the store lists this queue among the exclusive ones that may hold messages.
     pub(super) is_in_backlogs: bool,
     pub(super) consumers: Consumers,
 }
 
 /// Whether the subscriber of an exclusive queue keeps up while senders wait.
 ///
-/// To become active again it must consume as many messages as it held when it was first checked. An
+/// To become active again it must consume as many messages as it had when it was first checked. An
 /// occasional ACK is not enough, or it would set the pace of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SubscriberActivity {
@@ -103,8 +103,8 @@ struct Unsettled {
     entry: Entry,
     /// The number of the consumer, which may have been cancelled.
     consumer: u64,
-    /// Whether the message counts in the session's [`Holdings`].
-    is_held: bool,
+    /// Whether the message counts in the session's [`Allowances`].
+    needs_ack: bool,
 }
 
 /// A message that has been assigned to a consumer.
@@ -194,14 +194,14 @@ impl Queue {
     }
 
     /// Removes all messages from the accounts, unsettled ones included.
-    pub(super) fn destroy(self, usage: &mut MemoryUsage, holdings: &mut Holdings) {
+    pub(super) fn destroy(self, usage: &mut MemoryUsage, allowances: &mut Allowances) {
         for entry in self.fresh.iter().chain(self.returned.values()) {
             usage.remove(&entry.message);
         }
-        for ((session, _), Unsettled { entry, is_held, .. }) in &self.unsettled {
+        for ((session, _), Unsettled { entry, needs_ack, .. }) in &self.unsettled {
             usage.remove(&entry.message);
-            if *is_held {
-                holdings.remove(*session, self.id, entry.message.bytes());
+            if *needs_ack {
+                allowances.remove(*session, self.id, entry.message.bytes());
             }
         }
     }
@@ -220,7 +220,7 @@ impl Queue {
     pub(super) fn assign(
         &mut self,
         has_space: impl FnMut(&Consumer) -> bool,
-        holdings: &mut Holdings,
+        allowances: &mut Allowances,
     ) -> Option<Assignment> {
         if self.fresh.is_empty() && self.returned.is_empty() {
             return None;
@@ -229,15 +229,15 @@ impl Queue {
         let consumer = id.number;
         let session = *session;
         let tag = tag.clone();
-        let is_held = *mode != AckMode::Auto;
+        let needs_ack = *mode != AckMode::Auto;
         let entry = self.pop()?;
         let position = entry.position;
         let message = entry.message.clone();
         let attempt = entry.attempt;
-        if is_held {
-            holdings.add(session, self.id, message.bytes());
+        if needs_ack {
+            allowances.add(session, self.id, message.bytes());
         }
-        self.unsettled.insert((session, position), Unsettled { entry, consumer, is_held });
+        self.unsettled.insert((session, position), Unsettled { entry, consumer, needs_ack });
         let token = Token { queue: self.id, session, position };
         Some(Assignment { tag, token, message, attempt })
     }
@@ -254,13 +254,13 @@ impl Queue {
         token: Token,
         outcome: Outcome,
         usage: &mut MemoryUsage,
-        holdings: &mut Holdings,
+        allowances: &mut Allowances,
     ) -> Option<Arc<StoredMessage>> {
-        let Unsettled { mut entry, consumer, is_held } =
+        let Unsettled { mut entry, consumer, needs_ack } =
             self.unsettled.remove(&(token.session, token.position))?;
         self.consumers.refund(consumer);
-        if is_held {
-            holdings.remove(token.session, self.id, entry.message.bytes());
+        if needs_ack {
+            allowances.remove(token.session, self.id, entry.message.bytes());
         }
         match outcome {
             Outcome::Consumed | Outcome::Rejected => {

@@ -20,7 +20,7 @@ use core::cmp::Reverse;
 use stomp_proto::SharedStr;
 use stomp_proto::server::ErrorResponse;
 
-use super::Core;
+use super::Store;
 use crate::backend::memory::limits::MemoryLimits;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 use crate::backend::memory::refusal;
@@ -95,7 +95,7 @@ pub(super) enum Decision {
     Wait(Cause),
 }
 
-impl Core {
+impl Store {
     /// Decides on a request that adds `total` bytes to the memory in use. Fails if it can never fit.
     pub(super) fn admit<'a>(
         &self,
@@ -163,7 +163,7 @@ impl Core {
     }
 
     fn may_exceed(&self, sender: &Sender, queue: &Queue) -> bool {
-        sender.turns.contains(&queue.id) || self.holdings.may_exceed(sender.session, queue.id)
+        sender.turns.contains(&queue.id) || self.allowances.may_exceed(sender.session, queue.id)
     }
 
     fn is_full_for(&self, sender: &Sender, queue: &Queue) -> bool {
@@ -180,7 +180,7 @@ impl Core {
             return limits.max_len;
         }
         let is_worker =
-            demand.queue.is_some_and(|queue| self.holdings.may_exceed(sender.session, queue.id));
+            demand.queue.is_some_and(|queue| self.allowances.may_exceed(sender.session, queue.id));
         let mut ceiling = limits.pool();
         if is_worker || sender.has_memory_turn {
             ceiling += limits.max_excess();

@@ -6,7 +6,7 @@ use stomp_proto::destination::QueueFlags;
 use stomp_proto::server::ErrorResponse;
 
 use super::capacity::{Admission, Demand, Sender};
-use super::{Core, Route};
+use super::{Route, Store};
 use crate::backend::memory::message::{ENTRY_LEN, StoredMessage};
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
@@ -17,7 +17,7 @@ const MAX_NAME_LEN: usize = 255;
 
 /// The changes that the steps checked so far would make.
 struct DryRun<'a> {
-    core: &'a Core,
+    store: &'a Store,
     session: SessionId,
     /// The queues that would be created.
     declared: BTreeMap<&'a str, Declaration>,
@@ -40,7 +40,7 @@ struct Declaration {
     owner: Option<SessionId>,
 }
 
-impl Core {
+impl Store {
     /// Routes and admits a single message, which nearly every SEND is, without a [`DryRun`]. Returns
     /// `None` if the message has no queue or may be invalid.
     pub(super) fn check_publish(
@@ -79,7 +79,7 @@ impl Core {
             return Err(refusal::void_commit());
         }
         let mut dry_run = DryRun {
-            core: self,
+            store: self,
             session,
             declared: BTreeMap::new(),
             owned: 0,
@@ -118,7 +118,7 @@ impl<'a> DryRun<'a> {
     fn known(&self, name: &str) -> Option<Declaration> {
         let declared = self.declared.get(name).copied();
         declared.or_else(|| {
-            let queue = self.core.queue_named(name)?;
+            let queue = self.store.queue_named(name)?;
             Some(Declaration { flags: queue.flags, owner: queue.owner })
         })
     }
@@ -131,11 +131,11 @@ impl<'a> DryRun<'a> {
         // Shared and exclusive queues are counted separately, so that shared queues cannot use up
         // the limit of topic subscriptions.
         let count = match owner {
-            Some(_) => self.core.owned.len() + self.owned,
-            None => self.core.shared() + self.declared.len() - self.owned,
+            Some(_) => self.store.owned.len() + self.owned,
+            None => self.store.shared() + self.declared.len() - self.owned,
         };
-        if count >= self.core.limits.max_queues {
-            return Err(refusal::too_many("queues", name, self.core.limits.max_queues));
+        if count >= self.store.limits.max_queues {
+            return Err(refusal::too_many("queues", name, self.store.limits.max_queues));
         }
         self.owned += usize::from(owner.is_some());
         self.declared.insert(name, Declaration { flags, owner });
@@ -146,13 +146,13 @@ impl<'a> DryRun<'a> {
         self.find(queue)?;
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
-        let id = self.core.names.get(queue);
-        if id.is_some_and(|id| self.core.exchanges.is_bound(exchange, key, *id)) {
+        let id = self.store.names.get(queue);
+        if id.is_some_and(|id| self.store.exchanges.is_bound(exchange, key, *id)) {
             return Ok(());
         }
         self.bound.insert((binding, queue));
-        if self.core.exchanges.bindings() + self.bound.len() > self.core.limits.max_bindings {
-            return Err(refusal::too_many("bindings", queue, self.core.limits.max_bindings));
+        if self.store.exchanges.bindings() + self.bound.len() > self.store.limits.max_bindings {
+            return Err(refusal::too_many("bindings", queue, self.store.limits.max_bindings));
         }
         Ok(())
     }
@@ -168,7 +168,7 @@ impl<'a> DryRun<'a> {
 
     fn check_exchange(&self, exchange: &str) -> Result<(), ErrorResponse> {
         // The empty name is the default exchange.
-        if exchange.is_empty() || self.core.exchanges.exists(exchange) {
+        if exchange.is_empty() || self.store.exchanges.exists(exchange) {
             return Ok(());
         }
         Err(refusal::not_found("exchange", exchange))
@@ -181,16 +181,16 @@ impl<'a> DryRun<'a> {
     ) -> Result<(), ErrorResponse> {
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
-        let existing = self.core.route(exchange, key);
+        let existing = self.store.route(exchange, key);
         let mut count = existing.len();
-        for queue in existing.iter().filter_map(|id| self.core.queues.get(id)) {
+        for queue in existing.iter().filter_map(|id| self.store.queues.get(id)) {
             *self.added.entry(&queue.name).or_default() += message.bytes();
         }
         // Exact matching is enough, because no plan that publishes binds a pattern.
         let bound = self.bound.range((binding, "")..).take_while(|(bound, _)| *bound == binding);
         let by_name = exchange.is_empty().then_some(key).into_iter();
         for name in bound.map(|(_, queue)| *queue).chain(by_name) {
-            if self.core.names.get(name).is_some_and(|id| existing.contains(id)) {
+            if self.store.names.get(name).is_some_and(|id| existing.contains(id)) {
                 continue;
             }
             if self.known(name).is_some() {

@@ -1,12 +1,14 @@
 //! The queues, exchanges and sessions of the in-memory backend, which share one lock.
+//!
+//! The module keeps the name `core` because that is part of a log target.
 
 mod capacity;
 mod dry_run;
-mod lines;
 mod queues;
 mod stalls;
 #[cfg(test)]
 mod tests;
+mod wait_lists;
 mod waiting;
 mod workers;
 
@@ -19,11 +21,11 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::capacity::Trims;
-use self::lines::Lines;
+use self::wait_lists::WaitLists;
 use self::waiting::Performed;
+use super::allowances::Allowances;
 use super::consumers::{Consumer, ConsumerId};
 use super::exchange::Exchanges;
-use super::holdings::Holdings;
 use super::limits::MemoryLimits;
 use super::mailbox::{Mail, Mailbox};
 use super::message::{MemoryUsage, StoredMessage};
@@ -35,7 +37,7 @@ use crate::backend::interface::{Departure, Outcome, Queues, Totals};
 type Route = SmallVec<[QueueId; 2]>;
 
 #[derive(Debug)]
-pub(super) struct Core {
+pub(super) struct Store {
     limits: MemoryLimits,
     exchanges: Exchanges,
     queues: BTreeMap<QueueId, Queue>,
@@ -49,8 +51,8 @@ pub(super) struct Core {
     /// The queues of stalled subscribers that may hold more than their share.
     reclaimable: BTreeSet<QueueId>,
     usage: MemoryUsage,
-    holdings: Holdings,
-    lines: Lines,
+    allowances: Allowances,
+    wait_lists: WaitLists,
     /// The number of messages that slow subscribers have lost.
     dropped: u64,
     last_stall_check: Option<Instant>,
@@ -73,10 +75,10 @@ struct SessionState {
     prefetch_count: Option<u16>,
 }
 
-impl Core {
+impl Store {
     pub(super) fn new(limits: MemoryLimits) -> Self {
         Self {
-            lines: Lines::new(limits.max_excess()),
+            wait_lists: WaitLists::new(limits.max_excess()),
             limits,
             exchanges: Exchanges::new(),
             queues: BTreeMap::new(),
@@ -87,7 +89,7 @@ impl Core {
             backlogs: BTreeSet::new(),
             reclaimable: BTreeSet::new(),
             usage: MemoryUsage::default(),
-            holdings: Holdings::default(),
+            allowances: Allowances::default(),
             dropped: 0,
             last_stall_check: None,
         }
@@ -107,7 +109,7 @@ impl Core {
     pub(super) fn totals(&self) -> Totals {
         Totals {
             memory_bytes: Some(self.usage.bytes()),
-            waiting_senders: Some(self.lines.len()),
+            waiting_senders: Some(self.wait_lists.len()),
             dropped: Some(self.dropped),
         }
     }
@@ -132,8 +134,8 @@ impl Core {
         while let Some(consumer) = self.mailbox(id).and_then(Mailbox::next_turn) {
             if let Some(queue) = self.queues.get_mut(&consumer.queue) {
                 queue.consumers.resume(consumer.number);
-                if assign_next(queue, &mut self.sessions, &mut self.holdings) {
-                    self.lines.note_change(&queue.name);
+                if assign_next(queue, &mut self.sessions, &mut self.allowances) {
+                    self.wait_lists.note_change(&queue.name);
                     continue;
                 }
             }
@@ -177,16 +179,16 @@ impl Core {
         session.has_void_acks |= departure == Departure::Failed;
         self.settle_in_queues(Outcome::Unsent, &unsent, &mut touched);
         if departure == Departure::Failed {
-            let queues = self.holdings.queues(id).filter_map(|queue| self.queues.get(&queue));
-            let held: Vec<_> = queues.flat_map(|queue| queue.deliveries_to(id)).collect();
-            self.settle_in_queues(Outcome::GivenBack, &held, &mut touched);
+            let queues = self.allowances.queues(id).filter_map(|queue| self.queues.get(&queue));
+            let unacknowledged: Vec<_> = queues.flat_map(|queue| queue.deliveries_to(id)).collect();
+            self.settle_in_queues(Outcome::GivenBack, &unacknowledged, &mut touched);
         }
         touched
     }
 
     /// Cancels a session's consumers, deletes its exclusive queues and requeues its messages.
     pub(super) fn close(&mut self, id: SessionId, open: &[Token]) {
-        self.lines.remove(id);
+        self.wait_lists.remove(id);
         let mut touched = self.take_back(id, Departure::Failed);
         self.settle_in_queues(Outcome::GivenBack, open, &mut touched);
         let Some(session) = self.sessions.remove(&id) else { return };
@@ -308,7 +310,7 @@ impl Core {
         for token in deliveries {
             let Some(queue) = self.queues.get_mut(&token.queue) else { continue };
             if let Some(message) =
-                queue.settle(*token, outcome, &mut self.usage, &mut self.holdings)
+                queue.settle(*token, outcome, &mut self.usage, &mut self.allowances)
             {
                 gone.push(message);
             }
@@ -321,8 +323,8 @@ impl Core {
     /// a queue.
     fn dispatch(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        while assign_next(queue, &mut self.sessions, &mut self.holdings) {}
-        self.lines.note_change(&queue.name);
+        while assign_next(queue, &mut self.sessions, &mut self.allowances) {}
+        self.wait_lists.note_change(&queue.name);
     }
 
     fn generate_id(&mut self) -> u64 {
@@ -335,13 +337,13 @@ impl Core {
 fn assign_next(
     queue: &mut Queue,
     sessions: &mut BTreeMap<SessionId, SessionState>,
-    holdings: &mut Holdings,
+    allowances: &mut Allowances,
 ) -> bool {
     let has_space = |consumer: &Consumer| {
         let session = sessions.get_mut(&consumer.session);
         session.is_some_and(|session| session.mailbox.request_space(consumer.id))
     };
-    let Some(assignment) = queue.assign(has_space, holdings) else { return false };
+    let Some(assignment) = queue.assign(has_space, allowances) else { return false };
     let Some(session) = sessions.get_mut(&assignment.token.session) else { return false };
     // Only the first message needs to wake the session, because it sleeps only after it has found
     // its mailbox empty.

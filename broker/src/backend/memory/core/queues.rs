@@ -4,7 +4,7 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
-use super::Core;
+use super::Store;
 use crate::backend::interface::Outcome;
 use crate::backend::memory::consumers::{Consumer, ConsumerId};
 use crate::backend::memory::mailbox::Mail;
@@ -13,7 +13,7 @@ use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 /// The number of messages assigned in advance to a consumer in `auto` mode.
 const AUTO_CREDIT: usize = 16;
 
-impl Core {
+impl Store {
     pub(super) fn queue_named(&self, name: &str) -> Option<&Queue> {
         self.names.get(name).and_then(|id| self.queues.get(id))
     }
@@ -68,7 +68,7 @@ impl Core {
                     assignment.token,
                     Outcome::Unsent,
                     &mut self.usage,
-                    &mut self.holdings,
+                    &mut self.allowances,
                 );
                 false
             }
@@ -104,7 +104,7 @@ impl Core {
         }
         self.names.remove(&*queue.name);
         self.exchanges.unbind(id);
-        self.lines.note_change(&queue.name);
+        self.wait_lists.note_change(&queue.name);
         for consumer in queue.consumers.iter() {
             let Some(session) = self.sessions.get_mut(&consumer.session) else { continue };
             session.consumers.remove(&consumer.tag);
@@ -113,6 +113,6 @@ impl Core {
             session.mailbox.push(Mail::Cancelled(consumer.tag.clone()));
             session.wake.notify_one();
         }
-        queue.destroy(&mut self.usage, &mut self.holdings);
+        queue.destroy(&mut self.usage, &mut self.allowances);
     }
 }

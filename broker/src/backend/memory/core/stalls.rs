@@ -3,10 +3,10 @@
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::Core;
+use super::Store;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 
-impl Core {
+impl Store {
     /// Whether the subscriber of an exclusive queue has a full outbox or an exhausted prefetch.
     pub(super) fn is_blocked(&self, queue: &Queue) -> bool {
         let owner = queue.owner.and_then(|owner| self.sessions.get(&owner));
@@ -25,13 +25,13 @@ impl Core {
     pub(in crate::backend::memory) fn set_congested(&mut self, id: SessionId, is_congested: bool) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         session.is_congested = is_congested;
-        if !is_congested || self.lines.is_empty() {
+        if !is_congested || self.wait_lists.is_empty() {
             return;
         }
         // Senders do not wait for a blocked subscriber.
         for (_, queue) in self.backlogs.range(id.all_queues()) {
             if let Some(queue) = self.queues.get(queue) {
-                self.lines.note_change(&queue.name);
+                self.wait_lists.note_change(&queue.name);
             }
         }
         self.serve_waiting();
@@ -55,7 +55,7 @@ impl Core {
                 queue.check_activity();
                 if queue.is_stalled() {
                     self.reclaimable.insert(*id);
-                    self.lines.note_change(&queue.name);
+                    self.wait_lists.note_change(&queue.name);
                 }
             }
             queue.is_in_backlogs
@@ -82,7 +82,7 @@ impl Core {
         let before = queue.dropped;
         queue.shrink_to(bytes, &mut self.usage);
         self.dropped += queue.dropped - before;
-        self.lines.note_change(&queue.name);
+        self.wait_lists.note_change(&queue.name);
         if before == 0 && queue.dropped > 0 {
             let owner = queue.owner.and_then(|owner| self.sessions.get(&owner));
             warn!(

@@ -1,4 +1,4 @@
-//! Tests of limits, lag and slow subscribers, with the helpers for all tests of the core.
+//! Tests of limits, lag and slow subscribers, with the helpers for all tests of the store.
 
 mod waiting;
 mod workers;
@@ -17,9 +17,9 @@ use crate::names;
 const MAX_LEN: usize = 64_000;
 const QUEUES: usize = 4;
 
-fn core() -> Core {
+fn store() -> Store {
     let limits = MemoryLimits { max_len: MAX_LEN, max_queues: QUEUES, ..Default::default() };
-    Core::new(limits)
+    Store::new(limits)
 }
 
 /// Returns the steps of a SEND with a body of `len` bytes.
@@ -31,14 +31,14 @@ fn send(destination: &str, len: usize) -> Vec<MemoryStep> {
     steps(vec![Job::Carry { plan: plan.unwrap(), message }])
 }
 
-fn subscribe(core: &mut Core, destination: &str) -> SessionId {
-    let session = core.open(Arc::default());
-    add_subscription(core, session, destination, &[("ack", "client")]);
+fn subscribe(store: &mut Store, destination: &str) -> SessionId {
+    let session = store.open(Arc::default());
+    add_subscription(store, session, destination, &[("ack", "client")]);
     session
 }
 
 fn add_subscription(
-    core: &mut Core,
+    store: &mut Store,
     session: SessionId,
     destination: &str,
     headers: &[(&str, &str)],
@@ -50,14 +50,14 @@ fn add_subscription(
         headers.iter().fold(frame, |frame, (name, value)| frame.header(name, value)).build();
     let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
     let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
-    assert_eq!(core.perform(session, steps), Some(Ok(())));
+    assert_eq!(store.perform(session, steps), Some(Ok(())));
 }
 
 /// Takes one message from a session's mailbox.
-fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
-    let mut fetched = core.fetch(session);
+fn fetch(store: &mut Store, session: SessionId) -> Option<Token> {
+    let mut fetched = store.fetch(session);
     let first = fetched.pop_front()?;
-    core.put_back(session, fetched);
+    store.put_back(session, fetched);
     match first {
         Mail::Message(message) => Some(message.token),
         Mail::Cancelled(_) => None,
@@ -67,10 +67,10 @@ fn fetch(core: &mut Core, session: SessionId) -> Option<Token> {
 /// Commits to queues that nobody reads, and to topics whose subscribers acknowledge occasionally.
 #[test]
 fn memory_limit_is_never_exceeded() {
-    let mut core = core();
-    let sender = core.open(Arc::new(Notify::new()));
+    let mut store = store();
+    let sender = store.open(Arc::new(Notify::new()));
     let topics = ["/topic/a", "/topic/a", "/topic/b"];
-    let subscribers = topics.map(|topic| subscribe(&mut core, topic));
+    let subscribers = topics.map(|topic| subscribe(&mut store, topic));
     // Knuth's linear congruential generator, with a fixed seed.
     let mut state: u64 = 1;
     let mut random = |max: usize| {
@@ -86,17 +86,17 @@ fn memory_limit_is_never_exceeded() {
         match random(8) {
             0 => {
                 let session = subscribers[random(3)];
-                unacknowledged.extend(core::iter::from_fn(|| fetch(&mut core, session)));
+                unacknowledged.extend(core::iter::from_fn(|| fetch(&mut store, session)));
             }
             1 if !unacknowledged.is_empty() => {
                 let token = unacknowledged.swap_remove(random(unacknowledged.len()));
-                core.settle(Outcome::Consumed, &[token]);
+                store.settle(Outcome::Consumed, &[token]);
             }
             2 => {
-                let session = subscribe(&mut core, &format!("/queue/{}", random(QUEUES)));
-                let tokens = Vec::from_iter(fetch(&mut core, session));
-                core.settle(Outcome::Consumed, &tokens);
-                core.close(session, &[]);
+                let session = subscribe(&mut store, &format!("/queue/{}", random(QUEUES)));
+                let tokens = Vec::from_iter(fetch(&mut store, session));
+                store.settle(Outcome::Consumed, &tokens);
+                store.close(session, &[]);
             }
             _ => {
                 let largest = [100, 3000, 30_000][random(3)];
@@ -107,96 +107,96 @@ fn memory_limit_is_never_exceeded() {
                         send(destination, random(largest))
                     })
                     .collect();
-                match core.perform(sender, commit) {
+                match store.perform(sender, commit) {
                     Some(Ok(())) => done += 1,
                     None => {
                         waiting += 1;
-                        core.check_wait(sender, start + STALL_CHECK * waiting);
-                        withdraw(&mut core, sender);
+                        store.check_wait(sender, start + STALL_CHECK * waiting);
+                        withdraw(&mut store, sender);
                     }
                     Some(Err(_)) => {}
                 }
             }
         }
-        peak = peak.max(core.usage.bytes());
-        assert!(core.usage.bytes() <= MAX_LEN, "{}", core.usage.bytes());
+        peak = peak.max(store.usage.bytes());
+        assert!(store.usage.bytes() <= MAX_LEN, "{}", store.usage.bytes());
     }
     assert!(done > 1000 && waiting > 1000 && peak > MAX_LEN / 2, "{done} {waiting} {peak}");
     for session in subscribers {
-        core.close(session, &[]);
+        store.close(session, &[]);
     }
     for queue in 0..QUEUES {
-        let session = subscribe(&mut core, &format!("/queue/{queue}"));
-        while let Some(token) = fetch(&mut core, session) {
-            core.settle(Outcome::Consumed, &[token]);
+        let session = subscribe(&mut store, &format!("/queue/{queue}"));
+        while let Some(token) = fetch(&mut store, session) {
+            store.settle(Outcome::Consumed, &[token]);
         }
     }
-    assert_eq!(core.usage.bytes(), 0);
+    assert_eq!(store.usage.bytes(), 0);
 }
 
 #[test]
 fn shared_message_counts_once_plus_its_entries() {
-    let mut core = core();
-    let sender = core.open(Arc::new(Notify::new()));
-    let first = subscribe(&mut core, "/topic/a");
+    let mut store = store();
+    let sender = store.open(Arc::new(Notify::new()));
+    let first = subscribe(&mut store, "/topic/a");
     let send = || send("/topic/a", 1000);
-    core.perform(sender, send());
-    let one = core.usage.bytes();
-    let second = subscribe(&mut core, "/topic/a");
-    core.perform(sender, send());
-    assert_eq!(core.usage.bytes(), 2 * one + ENTRY_LEN);
-    core.close(first, &[]);
-    assert_eq!(core.usage.bytes(), one);
-    core.close(second, &[]);
-    assert_eq!(core.usage.bytes(), 0);
+    store.perform(sender, send());
+    let one = store.usage.bytes();
+    let second = subscribe(&mut store, "/topic/a");
+    store.perform(sender, send());
+    assert_eq!(store.usage.bytes(), 2 * one + ENTRY_LEN);
+    store.close(first, &[]);
+    assert_eq!(store.usage.bytes(), one);
+    store.close(second, &[]);
+    assert_eq!(store.usage.bytes(), 0);
 }
 
 /// Sends until a message has to wait, at most `max` times. Returns the number of accepted messages.
-fn fill(core: &mut Core, sender: SessionId, destination: &str, len: usize, max: usize) -> usize {
-    let accepted = |_: &usize| core.perform(sender, send(destination, len)) == Some(Ok(()));
+fn fill(store: &mut Store, sender: SessionId, destination: &str, len: usize, max: usize) -> usize {
+    let accepted = |_: &usize| store.perform(sender, send(destination, len)) == Some(Ok(()));
     (0..max).take_while(accepted).count()
 }
 
 /// Ends a session's wait, whatever its result.
-fn withdraw(core: &mut Core, sender: SessionId) {
-    core.time_out(sender);
-    core.take_result(sender);
+fn withdraw(store: &mut Store, sender: SessionId) {
+    store.time_out(sender);
+    store.take_result(sender);
 }
 
 /// Consumes all messages of a session and returns their number.
-fn drain(core: &mut Core, session: SessionId) -> usize {
+fn drain(store: &mut Store, session: SessionId) -> usize {
     let mut count = 0;
-    while let Some(token) = fetch(core, session) {
-        core.settle(Outcome::Consumed, &[token]);
+    while let Some(token) = fetch(store, session) {
+        store.settle(Outcome::Consumed, &[token]);
         count += 1;
     }
     count
 }
 
 /// Takes the result of a request that has waited, and returns whether there was one.
-fn is_done(core: &mut Core, session: SessionId) -> bool {
-    core.take_result(session).map(Result::unwrap).is_some()
+fn is_done(store: &mut Store, session: SessionId) -> bool {
+    store.take_result(session).map(Result::unwrap).is_some()
 }
 
-fn dropped(core: &Core) -> u64 {
-    assert_eq!(core.dropped, core.queues.values().map(|queue| queue.dropped).sum::<u64>());
-    core.dropped
+fn dropped(store: &Store) -> u64 {
+    assert_eq!(store.dropped, store.queues.values().map(|queue| queue.dropped).sum::<u64>());
+    store.dropped
 }
 
 #[test]
 fn backlog_does_not_starve_other_subscriptions() {
     for destinations in [["/queue/bulk", "/topic/control"], ["/topic/control", "/queue/bulk"]] {
-        let mut core = Core::new(MemoryLimits::default());
-        let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
+        let mut store = Store::new(MemoryLimits::default());
+        let [sender, session] = [(); 2].map(|()| store.open(Arc::default()));
         for destination in destinations {
-            add_subscription(&mut core, session, destination, &[("ack", "client")]);
+            add_subscription(&mut store, session, destination, &[("ack", "client")]);
         }
-        assert_eq!(fill(&mut core, sender, "/queue/bulk", 1, 2000), 2000);
-        assert_eq!(fill(&mut core, sender, "/topic/control", 1, 1), 1);
-        let bulk = core.names["bulk"];
+        assert_eq!(fill(&mut store, sender, "/queue/bulk", 1, 2000), 2000);
+        assert_eq!(fill(&mut store, sender, "/topic/control", 1, 1), 1);
+        let bulk = store.names["bulk"];
         let mut overtaking = 0;
-        while let Some(job) = fetch(&mut core, session).filter(|token| token.queue == bulk) {
-            core.settle(Outcome::Consumed, &[job]);
+        while let Some(job) = fetch(&mut store, session).filter(|token| token.queue == bulk) {
+            store.settle(Outcome::Consumed, &[job]);
             overtaking += 1;
         }
         // The topic message waits for at most a full mailbox plus one more message of the backlog.
@@ -207,32 +207,32 @@ fn backlog_does_not_starve_other_subscriptions() {
 #[test]
 fn sender_waits_while_delivery_lags() {
     for mode in ["auto", "client"] {
-        let mut core = Core::new(MemoryLimits::default());
-        let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
-        add_subscription(&mut core, session, "/topic/a", &[("ack", mode)]);
-        let accepted = fill(&mut core, sender, "/topic/a", 10_000, 100);
-        assert!(accepted < 100 && !is_done(&mut core, sender), "{accepted}");
+        let mut store = Store::new(MemoryLimits::default());
+        let [sender, session] = [(); 2].map(|()| store.open(Arc::default()));
+        add_subscription(&mut store, session, "/topic/a", &[("ack", mode)]);
+        let accepted = fill(&mut store, sender, "/topic/a", 10_000, 100);
+        assert!(accepted < 100 && !is_done(&mut store, sender), "{accepted}");
         // A delay in the broker's own delivery must not mark the subscriber as stalled.
         for check in 0..3 {
-            core.check_for_stalls(Instant::now() + STALL_CHECK * check);
+            store.check_for_stalls(Instant::now() + STALL_CHECK * check);
         }
-        assert!(core.queues.values().all(|queue| !queue.is_stalled()));
-        assert_eq!(fill(&mut core, session, "/topic/a", 1, 1), 0);
-        core.check_wait(session, Instant::now());
-        assert!(is_done(&mut core, session) && !is_done(&mut core, sender));
-        assert_eq!(drain(&mut core, session), accepted + 2);
-        assert!(is_done(&mut core, sender));
+        assert!(store.queues.values().all(|queue| !queue.is_stalled()));
+        assert_eq!(fill(&mut store, session, "/topic/a", 1, 1), 0);
+        store.check_wait(session, Instant::now());
+        assert!(is_done(&mut store, session) && !is_done(&mut store, sender));
+        assert_eq!(drain(&mut store, session), accepted + 2);
+        assert!(is_done(&mut store, sender));
     }
 }
 
 #[test]
 fn sender_stops_waiting_for_a_subscriber_that_becomes_congested() {
-    let mut core = Core::new(MemoryLimits::default());
-    let sender = core.open(Arc::default());
-    let session = subscribe(&mut core, "/topic/a");
-    assert!(fill(&mut core, sender, "/topic/a", 10_000, 100) < 100);
-    core.set_congested(session, true);
-    assert!(is_done(&mut core, sender));
+    let mut store = Store::new(MemoryLimits::default());
+    let sender = store.open(Arc::default());
+    let session = subscribe(&mut store, "/topic/a");
+    assert!(fill(&mut store, sender, "/topic/a", 10_000, 100) < 100);
+    store.set_congested(session, true);
+    assert!(is_done(&mut store, sender));
 }
 
 #[test]
@@ -241,101 +241,101 @@ fn blocked_subscriber_loses_messages_and_delays_no_sender() {
     let small_memory = MemoryLimits { max_len: 200_000, ..MemoryLimits::default() };
     for limits in [small_queue, small_memory] {
         for mode in ["auto", "client"] {
-            let mut core = Core::new(limits.clone());
-            let [sender, session] = [(); 2].map(|()| core.open(Arc::default()));
+            let mut store = Store::new(limits.clone());
+            let [sender, session] = [(); 2].map(|()| store.open(Arc::default()));
             add_subscription(
-                &mut core,
+                &mut store,
                 session,
                 "/topic/a",
                 &[("ack", mode), ("prefetch-count", "1")],
             );
-            core.set_congested(session, mode == "auto");
-            assert_eq!(fill(&mut core, sender, "/topic/a", 1000, 500), 500);
-            assert!(dropped(&core) > 400);
-            assert_eq!(drain(&mut core, session) as u64, 500 - dropped(&core));
+            store.set_congested(session, mode == "auto");
+            assert_eq!(fill(&mut store, sender, "/topic/a", 1000, 500), 500);
+            assert!(dropped(&store) > 400);
+            assert_eq!(drain(&mut store, session) as u64, 500 - dropped(&store));
         }
     }
 }
 
 #[test]
 fn idle_consumers_are_served_while_another_queue_fills_the_pool() {
-    let mut core = core();
-    let sender = core.open(Arc::default());
-    assert!(fill(&mut core, sender, "/queue/unread", 100, 1000) < 1000);
-    withdraw(&mut core, sender);
-    let len = 2 * core.limits.share();
+    let mut store = store();
+    let sender = store.open(Arc::default());
+    assert!(fill(&mut store, sender, "/queue/unread", 100, 1000) < 1000);
+    withdraw(&mut store, sender);
+    let len = 2 * store.limits.share();
     for destination in ["/topic/a", "/queue/a"] {
-        let session = subscribe(&mut core, destination);
-        assert_eq!(fill(&mut core, sender, destination, len, 1), 1);
-        assert_eq!(drain(&mut core, session), 1);
+        let session = subscribe(&mut store, destination);
+        assert_eq!(fill(&mut store, sender, destination, len, 1), 1);
+        assert_eq!(drain(&mut store, session), 1);
     }
 }
 
 #[test]
 fn subscriber_that_never_acknowledges_delays_a_sender_only_briefly() {
-    let mut core = Core::new(MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() });
-    let sender = core.open(Arc::default());
-    let session = subscribe(&mut core, "/topic/a");
-    assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 10), 2);
-    assert_eq!(core.fetch(session).len(), 2);
+    let mut store = Store::new(MemoryLimits { max_queue_len: 10_000, ..MemoryLimits::default() });
+    let sender = store.open(Arc::default());
+    let session = subscribe(&mut store, "/topic/a");
+    assert_eq!(fill(&mut store, sender, "/topic/a", 5000, 10), 2);
+    assert_eq!(store.fetch(session).len(), 2);
     let now = Instant::now();
     for (time, is_accepted) in [(now, false), (now, false), (now + STALL_CHECK, true)] {
-        core.check_wait(sender, time);
-        assert_eq!(is_done(&mut core, sender), is_accepted);
+        store.check_wait(sender, time);
+        assert_eq!(is_done(&mut store, sender), is_accepted);
     }
-    assert_eq!(fill(&mut core, sender, "/topic/a", 5000, 9), 9);
-    assert_eq!(dropped(&core), 10);
+    assert_eq!(fill(&mut store, sender, "/topic/a", 5000, 9), 9);
+    assert_eq!(dropped(&store), 10);
 }
 
 #[test]
 fn every_memory_shortage_reclaims_from_stalled_subscribers() {
     for (destination, has_consumer) in [("/topic/a", true), ("/queue/a", true), ("/queue/a", false)]
     {
-        let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
-        let [sender, stalled] = [(); 2].map(|()| core.open(Arc::default()));
+        let mut store = Store::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
+        let [sender, stalled] = [(); 2].map(|()| store.open(Arc::default()));
         for topic in (0..30).map(|number| format!("/topic/{number}")) {
             let headers = [("ack", "client"), ("prefetch-count", "1")];
-            add_subscription(&mut core, stalled, &topic, &headers);
-            fill(&mut core, sender, &topic, 5000, 5);
-            withdraw(&mut core, sender);
+            add_subscription(&mut store, stalled, &topic, &headers);
+            fill(&mut store, sender, &topic, 5000, 5);
+            withdraw(&mut store, sender);
         }
         if has_consumer {
-            subscribe(&mut core, destination);
+            subscribe(&mut store, destination);
         }
-        assert_eq!(fill(&mut core, sender, destination, 9000, 1), 0);
+        assert_eq!(fill(&mut store, sender, destination, 9000, 1), 0);
         for check in 0..2 {
-            assert!(!is_done(&mut core, sender) && dropped(&core) == 0);
-            core.check_wait(sender, Instant::now() + STALL_CHECK * check);
+            assert!(!is_done(&mut store, sender) && dropped(&store) == 0);
+            store.check_wait(sender, Instant::now() + STALL_CHECK * check);
         }
-        assert!(is_done(&mut core, sender), "{destination}");
+        assert!(is_done(&mut store, sender), "{destination}");
         // Only what was needed is dropped, and the next shortage does not wait for another check.
-        let before = dropped(&core);
-        assert_eq!(fill(&mut core, sender, "/queue/b", 9000, 20), 20);
-        assert!(dropped(&core) > before);
+        let before = dropped(&store);
+        assert_eq!(fill(&mut store, sender, "/queue/b", 9000, 20), 20);
+        assert!(dropped(&store) > before);
     }
 }
 
 #[test]
 fn subscribers_that_never_acknowledge_leave_memory_for_others() {
-    let mut core = Core::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
-    let sender = core.open(Arc::default());
+    let mut store = Store::new(MemoryLimits { max_len: 1_000_000, ..MemoryLimits::default() });
+    let sender = store.open(Arc::default());
     let mut now = Instant::now();
     for topic in (0..12).map(|number| format!("/topic/{number}")) {
-        let session = subscribe(&mut core, &topic);
+        let session = subscribe(&mut store, &topic);
         for _ in 0..200 {
-            if core.lines.is_empty() {
-                core.take_result(sender);
-                fill(&mut core, sender, &topic, 5000, 1);
+            if store.wait_lists.is_empty() {
+                store.take_result(sender);
+                fill(&mut store, sender, &topic, 5000, 1);
             }
-            core.fetch(session);
+            store.fetch(session);
             now += STALL_CHECK;
-            core.check_wait(sender, now);
+            store.check_wait(sender, now);
         }
-        assert!(core.lines.is_empty());
+        assert!(store.wait_lists.is_empty());
     }
     for destination in ["/topic/a", "/queue/a"] {
-        let session = subscribe(&mut core, destination);
-        assert_eq!(fill(&mut core, sender, destination, 50_000, 1), 1);
-        assert_eq!(drain(&mut core, session), 1);
+        let session = subscribe(&mut store, destination);
+        assert_eq!(fill(&mut store, sender, destination, 50_000, 1), 1);
+        assert_eq!(drain(&mut store, session), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Admits requests, and executes the waiting ones as soon as they fit.
 //!
 //! The operation that frees capacity passes it on under the same lock, so a newcomer cannot take it
-//! first. It examines only the lines of the queues that it changed.
+//! first. It examines only the wait lists of the queues that it changed.
 //!
 //! A waiting request reserves nothing, so it cannot block a queue that has capacity. Instead, one
 //! whose turn has come may exceed the limit: that of a queue by the same amount again, and the pool
@@ -12,9 +12,9 @@ use core::cmp::Reverse;
 use stomp_proto::server::ErrorResponse;
 use tokio::time::Instant;
 
-use super::Core;
+use super::Store;
 use super::capacity::{Admission, Cause, Decision, Demand, Pacing, Sender};
-use super::lines::{Ticket, Waiter};
+use super::wait_lists::{ArrivalNumber, Waiter};
 use crate::backend::interface::Outcome;
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
@@ -23,7 +23,7 @@ use crate::backend::memory::step::MemoryStep;
 /// The result of a request, which is executed completely or not at all.
 pub(in crate::backend::memory) type Performed = Result<(), ErrorResponse>;
 
-impl Core {
+impl Store {
     /// Executes the steps of a request atomically. Returns `None` if it has to wait. The session is
     /// then woken when it can [take the result](Self::take_result).
     pub(in crate::backend::memory) fn perform(
@@ -31,8 +31,8 @@ impl Core {
         session: SessionId,
         steps: Vec<MemoryStep>,
     ) -> Option<Performed> {
-        let ticket = self.generate_id();
-        let result = self.attempt(ticket, Sender::new(session), steps);
+        let arrival = self.generate_id();
+        let result = self.attempt(arrival, Sender::new(session), steps);
         self.serve_waiting();
         result
     }
@@ -45,7 +45,7 @@ impl Core {
     /// Looks for stalled subscribers on behalf of a waiting request, and ends its wait for lagging
     /// deliveries or for other senders' turns.
     pub(in crate::backend::memory) fn check_wait(&mut self, id: SessionId, now: Instant) {
-        let Some(Waiter { shortage, .. }) = self.lines.get(id) else { return };
+        let Some(Waiter { shortage, .. }) = self.wait_lists.get(id) else { return };
         let may_wait_for_subscriber = match shortage.cause {
             Cause::Lag => false,
             Cause::Memory(_) => true,
@@ -65,7 +65,7 @@ impl Core {
 
     /// Fails a request that cannot wait any longer.
     pub(in crate::backend::memory) fn time_out(&mut self, id: SessionId) {
-        let Some(Waiter { steps, shortage, .. }) = self.lines.remove(id) else { return };
+        let Some(Waiter { steps, shortage, .. }) = self.wait_lists.remove(id) else { return };
         let error = shortage.timeout_error(self.usage.bytes(), &self.limits);
         self.report(id, Err(error));
         self.discard(steps);
@@ -85,10 +85,10 @@ impl Core {
         }
     }
 
-    /// Executes or refuses a request, or puts it in a line.
+    /// Executes or refuses a request, or puts it in a wait list.
     fn attempt(
         &mut self,
-        ticket: Ticket,
+        arrival: ArrivalNumber,
         mut sender: Sender,
         steps: Vec<MemoryStep>,
     ) -> Option<Performed> {
@@ -112,7 +112,7 @@ impl Core {
                         }
                     }
                     sender.has_memory_turn = false;
-                    self.lines.insert(Waiter { ticket, sender, steps, shortage });
+                    self.wait_lists.insert(Waiter { arrival, sender, steps, shortage });
                     return None;
                 }
                 Err(failure) => {
@@ -133,9 +133,11 @@ impl Core {
 
     /// Attempts a waiting request again, after `update` has changed what its sender may do.
     pub(super) fn retry(&mut self, id: SessionId, update: impl FnOnce(&mut Sender)) {
-        let Some(Waiter { ticket, mut sender, steps, .. }) = self.lines.remove(id) else { return };
+        let Some(Waiter { arrival, mut sender, steps, .. }) = self.wait_lists.remove(id) else {
+            return;
+        };
         update(&mut sender);
-        if let Some(result) = self.attempt(ticket, sender, steps) {
+        if let Some(result) = self.attempt(arrival, sender, steps) {
             self.report(id, result);
         }
     }
@@ -143,18 +145,18 @@ impl Core {
     /// Retries a waiting request if its session has since been given messages from the queue that
     /// it waits for.
     pub(super) fn retry_as_consumer(&mut self, id: SessionId) {
-        let Some(Waiter { shortage, .. }) = self.lines.get(id) else { return };
+        let Some(Waiter { shortage, .. }) = self.wait_lists.get(id) else { return };
         let Some(queue) = self.names.get(&*shortage.queue) else { return };
-        if !shortage.may_exceed && self.holdings.may_exceed(id, *queue) {
+        if !shortage.may_exceed && self.allowances.may_exceed(id, *queue) {
             self.retry(id, |_| {});
         }
     }
 
     /// Fails a waiting COMMIT whose acknowledgements have become void.
     pub(super) fn refuse_waiting_acks(&mut self, id: SessionId) {
-        let Some(waiter) = self.lines.get(id) else { return };
+        let Some(waiter) = self.wait_lists.get(id) else { return };
         if waiter.steps.iter().any(MemoryStep::is_settlement) {
-            self.lines.remove(id);
+            self.wait_lists.remove(id);
             self.report(id, Err(refusal::void_commit()));
         }
     }
@@ -168,12 +170,12 @@ impl Core {
     /// Executes the waiting requests that fit now. Every operation that frees capacity ends with this.
     pub(super) fn serve_waiting(&mut self) {
         // Memory comes first. Otherwise a queue's own senders would take all that its consumers free.
-        while !self.lines.is_empty() {
+        while !self.wait_lists.is_empty() {
             if self.serve_memory() {
                 continue;
             }
-            let Some(queue) = self.lines.take_changed() else { return };
-            // A request that leaves a line marks it as changed, which brings the next one here.
+            let Some(queue) = self.wait_lists.take_changed() else { return };
+            // A request that leaves a wait list marks it as changed, which brings the next one here.
             self.serve_first(&queue);
         }
     }
@@ -181,10 +183,10 @@ impl Core {
     /// Passes free memory to a waiting request. Returns `false` if there is too little for any.
     fn serve_memory(&mut self) -> bool {
         let usage = self.usage.bytes();
-        let Some(fitting) = self.lines.fitting(usage) else { return false };
-        match self.lines.oldest_for_memory() {
+        let Some(fitting) = self.wait_lists.fitting(usage) else { return false };
+        match self.wait_lists.oldest_for_memory() {
             // Smaller requests always fit first, and would overtake a larger one forever.
-            Some(oldest) if oldest.ticket < fitting.ticket && usage <= self.limits.pool() => {
+            Some(oldest) if oldest.arrival < fitting.arrival && usage <= self.limits.pool() => {
                 self.retry(oldest.sender.session, |sender| sender.has_memory_turn = true);
             }
             _ => {
@@ -198,16 +200,18 @@ impl Core {
         true
     }
 
-    /// Gives the first request in a line its turn. Returns `false` if the queue cannot accept it.
+    /// Gives the first request in a wait list its turn. Returns `false` if the queue cannot accept it.
     fn serve_first(&mut self, name: &str) -> bool {
-        let Some(Waiter { sender, shortage, .. }) = self.lines.first(name) else { return false };
+        let Some(Waiter { sender, shortage, .. }) = self.wait_lists.first(name) else {
+            return false;
+        };
         let id = sender.session;
         let queue = self.queue_named(name);
         // The request can involve thousands of queues, so check only this one first.
         let demand = Demand { name, queue, bytes: shortage.bytes };
         let turn = match (self.decide(sender, shortage.total, demand), queue) {
             (Decision::Wait(cause), _) => {
-                self.lines.set_cause(id, cause);
+                self.wait_lists.set_cause(id, cause);
                 return false;
             }
             (Decision::Accept, Some(queue)) if shortage.cause == Cause::QueueSize => Some(queue.id),

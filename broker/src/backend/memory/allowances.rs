@@ -1,4 +1,4 @@
-//! What each session holds unacknowledged from each queue.
+//! How much each session may add to a full queue: as much as it has unacknowledged from it.
 //!
 //! A worker's ACK comes after its SEND. If that SEND waited for the queue that only the ACK can
 //! shorten, it would wait forever. So a session may add to a full queue as much as it holds from it.
@@ -8,12 +8,12 @@ use alloc::collections::btree_map::Entry;
 
 use super::queue::{QueueId, SessionId};
 
-/// The holdings of all sessions. Deliveries in `auto` mode do not count, because they need no ACK.
+/// The allowances of all sessions. Deliveries in `auto` mode do not count, because they need no ACK.
 #[derive(Debug, Default)]
-pub(super) struct Holdings(BTreeMap<(SessionId, QueueId), Holding>);
+pub(super) struct Allowances(BTreeMap<(SessionId, QueueId), Allowance>);
 
 #[derive(Debug, Default)]
-pub(super) struct Holding {
+pub(super) struct Allowance {
     bytes: usize,
     /// The bytes that the session has added beyond a limit since it last settled a message.
     excess: usize,
@@ -24,7 +24,7 @@ pub(super) struct Holding {
 }
 
 /// In these methods, `overshoot` is the number of bytes by which the limit is exceeded.
-impl Holding {
+impl Allowance {
     /// Records a message beyond a limit. The caller decides again whether the session yields.
     pub(super) fn note_excess(&mut self, bytes: usize, overshoot: usize) {
         self.excess = self.excess.saturating_add(bytes);
@@ -61,18 +61,18 @@ impl Holding {
     }
 }
 
-impl Holdings {
+impl Allowances {
     pub(super) fn add(&mut self, session: SessionId, queue: QueueId, bytes: usize) {
         self.0.entry((session, queue)).or_default().bytes += bytes;
     }
 
     pub(super) fn remove(&mut self, session: SessionId, queue: QueueId, bytes: usize) {
         let Entry::Occupied(mut entry) = self.0.entry((session, queue)) else { return };
-        let holding = entry.get_mut();
-        holding.bytes -= bytes;
-        holding.excess = 0;
-        holding.surplus = holding.surplus.saturating_sub(bytes);
-        if holding.bytes == 0 {
+        let allowance = entry.get_mut();
+        allowance.bytes -= bytes;
+        allowance.excess = 0;
+        allowance.surplus = allowance.surplus.saturating_sub(bytes);
+        if allowance.bytes == 0 {
             entry.remove();
         }
     }
@@ -82,14 +82,14 @@ impl Holdings {
     /// This ignores how far others have exceeded the limit, and the size of the request. Otherwise
     /// one large message, or a retry that adds a header, would stop every worker.
     pub(super) fn may_exceed(&self, session: SessionId, queue: QueueId) -> bool {
-        self.0.get(&(session, queue)).is_some_and(Holding::may_exceed)
+        self.0.get(&(session, queue)).is_some_and(Allowance::may_exceed)
     }
 
     pub(super) fn is_yielding(&self, session: SessionId, queue: QueueId) -> bool {
-        self.0.get(&(session, queue)).is_some_and(|holding| holding.yielding_at.is_some())
+        self.0.get(&(session, queue)).is_some_and(|allowance| allowance.yielding_at.is_some())
     }
 
-    pub(super) fn get_mut(&mut self, session: SessionId, queue: QueueId) -> Option<&mut Holding> {
+    pub(super) fn get_mut(&mut self, session: SessionId, queue: QueueId) -> Option<&mut Allowance> {
         self.0.get_mut(&(session, queue))
     }
 

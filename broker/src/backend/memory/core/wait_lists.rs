@@ -10,42 +10,42 @@ use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::step::MemoryStep;
 
 /// Orders requests by the time at which they began to wait.
-pub(super) type Ticket = u64;
+pub(super) type ArrivalNumber = u64;
 
 #[derive(Debug)]
 pub(super) struct Waiter {
-    pub(super) ticket: Ticket,
+    pub(super) arrival: ArrivalNumber,
     pub(super) sender: Sender,
     pub(super) steps: Vec<MemoryStep>,
     pub(super) shortage: Shortage,
 }
 
-/// A position in the line of a queue. Requests that may exceed the queue's limit come first,
+/// A position in the wait list of a queue. Requests that may exceed the queue's limit come first,
 /// because they fit earlier.
-type Place = (Reverse<bool>, Ticket, SessionId);
+type Place = (Reverse<bool>, ArrivalNumber, SessionId);
 
 impl Waiter {
     fn place(&self) -> Place {
-        (Reverse(self.shortage.may_exceed), self.ticket, self.sender.session)
+        (Reverse(self.shortage.may_exceed), self.arrival, self.sender.session)
     }
 }
 
-/// Each request waits in the line of one queue. If it lacks memory, it is also indexed by that.
+/// Each request waits in the wait list of one queue. If it lacks memory, it is also indexed by that.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct WaitLists {
     waiters: BTreeMap<SessionId, Waiter>,
-    /// Lines are found by name, because a waiting request may be the one that declares its queue.
+    /// Wait lists are found by name, because a waiting request may be the one that declares its queue.
     by_queue: BTreeMap<SharedStr, BTreeSet<Place>>,
-    /// The lines whose first request may fit now.
+    /// The wait lists whose first request may fit now.
     changed: BTreeSet<SharedStr>,
     /// The requests that lack memory, by the level below which they fit.
-    by_level: BTreeSet<(usize, Reverse<Ticket>, SessionId)>,
+    by_level: BTreeSet<(usize, Reverse<ArrivalNumber>, SessionId)>,
     /// Those of them that need at most `max_excess` bytes, oldest first.
-    by_age: BTreeSet<(Ticket, SessionId)>,
+    by_age: BTreeSet<(ArrivalNumber, SessionId)>,
     max_excess: usize,
 }
 
-impl Lines {
+impl WaitLists {
     pub(super) fn new(max_excess: usize) -> Self {
         Self {
             waiters: BTreeMap::new(),
@@ -82,9 +82,9 @@ impl Lines {
         self.remove_from_memory_index(session);
         let waiter = self.waiters.remove(&session)?;
         let queue = &waiter.shortage.queue;
-        if let Some(line) = self.by_queue.get_mut(queue) {
-            line.remove(&waiter.place());
-            if line.is_empty() {
+        if let Some(list) = self.by_queue.get_mut(queue) {
+            list.remove(&waiter.place());
+            if list.is_empty() {
                 self.by_queue.remove(queue);
                 self.changed.remove(queue);
             } else {
@@ -100,17 +100,17 @@ impl Lines {
         let Some(waiter) = self.waiters.get_mut(&session) else { return };
         waiter.shortage.cause = cause;
         let Cause::Memory(Reverse(level)) = cause else { return };
-        self.by_level.insert((level, Reverse(waiter.ticket), session));
+        self.by_level.insert((level, Reverse(waiter.arrival), session));
         if waiter.shortage.total <= self.max_excess {
-            self.by_age.insert((waiter.ticket, session));
+            self.by_age.insert((waiter.arrival, session));
         }
     }
 
     fn remove_from_memory_index(&mut self, session: SessionId) {
         let Some(waiter) = self.waiters.get(&session) else { return };
         let Cause::Memory(Reverse(level)) = waiter.shortage.cause else { return };
-        self.by_level.remove(&(level, Reverse(waiter.ticket), session));
-        self.by_age.remove(&(waiter.ticket, session));
+        self.by_level.remove(&(level, Reverse(waiter.arrival), session));
+        self.by_age.remove(&(waiter.arrival, session));
     }
 
     /// Records that a queue may accept more than before.
@@ -124,7 +124,7 @@ impl Lines {
         self.changed.pop_first()
     }
 
-    /// Returns the first request in the line of a queue.
+    /// Returns the first request in the wait list of a queue.
     pub(super) fn first(&self, queue: &str) -> Option<&Waiter> {
         let (_, _, session) = self.by_queue.get(queue)?.first()?;
         self.get(*session)
