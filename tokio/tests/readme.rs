@@ -5,9 +5,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
-#[expect(dead_code, reason = "other tests use more of it")]
-mod support;
-
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/rabbitmq_stream.rs"]
 mod rabbitmq_stream;
@@ -19,16 +16,61 @@ mod refused_login;
 mod worker;
 
 use core::time::Duration;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use stomp_broker::backend::{Memory, MemoryLimits};
+use stomp_broker::{Address, Protocol};
 use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, testing};
-use support::{Broker, Peer, in_time};
-use tokio::io::{copy_bidirectional, duplex};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
+
+/// Fails a test that hangs.
+async fn with_timeout<T>(test: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(60), test).await.unwrap()
+}
+
+/// Starts stomp-broker in this process, and returns its address.
+async fn start_broker() -> SocketAddr {
+    let addresses = [Address { protocol: Protocol::Tcp, address: "127.0.0.1:0".to_owned() }];
+    let backend = Memory::new(MemoryLimits::default());
+    let broker = stomp_broker::Broker::bind(stomp_broker::Config::default(), backend, &addresses);
+    let broker = broker.await.unwrap();
+    let (_, address) = broker.addresses().next().unwrap();
+    tokio::spawn(broker.run(core::future::pending()));
+    address
+}
+
+fn local_url(address: SocketAddr) -> String {
+    format!("stomp://guest:guest@{address}/%2F")
+}
+
+/// Forwards connections to `broker`. Aborting it closes them and the port, as a crash would.
+async fn proxy(listener: TcpListener, broker: SocketAddr) {
+    let mut connections = JoinSet::new();
+    while let Ok((mut client, _)) = listener.accept().await {
+        connections.spawn(async move {
+            let mut broker = TcpStream::connect(broker).await.unwrap();
+            client.set_nodelay(true).and(broker.set_nodelay(true)).unwrap();
+            drop(copy_bidirectional(&mut client, &mut broker).await);
+        });
+    }
+}
+
+/// Reads a frame that starts with `command`, and writes `reply`.
+async fn answer(socket: &mut TcpStream, command: &str, reply: &str) {
+    let mut frame = Vec::new();
+    while let byte @ 1.. = socket.read_u8().await.unwrap() {
+        frame.push(byte);
+    }
+    assert!(frame.trim_ascii_start().starts_with(command.as_bytes()), "{}", frame.escape_ascii());
+    socket.write_all(reply.as_bytes()).await.unwrap();
+}
 
 #[test]
 fn the_pages_show_the_examples_verbatim() {
@@ -51,7 +93,7 @@ fn example(name: &str, url: &str) -> Command {
 }
 
 async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
-    let output = in_time(example(name, url).output()).await.unwrap();
+    let output = with_timeout(example(name, url).output()).await.unwrap();
     assert!(output.status.success(), "{output:?}");
     let expected: Vec<_> = bodies.iter().map(|body| format!("b{body:?}")).collect();
     assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), expected);
@@ -59,8 +101,7 @@ async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
 
 #[tokio::test]
 async fn the_first_program_receives_its_greeting() {
-    let broker = Broker::start().await;
-    assert_prints("greet", &broker.url(), &["hello"]).await;
+    assert_prints("greet", &local_url(start_broker().await), &["hello"]).await;
 }
 
 /// `anyhow::Error` converts from any error type with these bounds.
@@ -76,31 +117,32 @@ async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
     async fn connect(url: &str) -> Result<Client, Any> {
         Ok(Config::new(url.parse()?).connect().await?)
     }
-    assert!(connect(&Broker::start().await.url()).await.unwrap().state().is_connected());
+    assert!(connect(&local_url(start_broker().await)).await.unwrap().state().is_connected());
 }
 
 #[tokio::test]
 async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
     // The texts of RabbitMQ, ActiveMQ and Artemis.
-    assert_recipe_stops_at("Bad CONNECT").await;
-    assert_recipe_stops_at("User name [guest] or password is invalid.").await;
-    assert_recipe_stops_at("Security Error occurred: User name [guest] or password is invalid")
-        .await;
+    tokio::join!(
+        assert_recipe_stops_at("Bad CONNECT"),
+        assert_recipe_stops_at("User name [guest] or password is invalid."),
+        assert_recipe_stops_at("Security Error occurred: User name [guest] or password is invalid"),
+    );
 }
 
 async fn assert_recipe_stops_at(refusal: &str) {
-    in_time(async {
-        let peer = Peer::bind().await;
-        let mut program = example("refused_login", &peer.url());
+    with_timeout(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("stomp://{}/v", listener.local_addr().unwrap());
+        let mut program = example("refused_login", &url);
         let (output, ()) = tokio::join!(program.output(), async {
-            let mut connection = peer.accept().await;
-            assert!(connection.frame().await.starts_with("SUBSCRIBE"));
-            connection.write("RECEIPT\nreceipt-id:1\n\n\0").await;
-            drop(connection);
+            let (mut socket, _) = listener.accept().await.unwrap();
+            answer(&mut socket, "CONNECT", "CONNECTED\nversion:1.2\n\n\0").await;
+            answer(&mut socket, "SUBSCRIBE", "RECEIPT\nreceipt-id:1\n\n\0").await;
+            drop(socket);
             for text in ["Processing error", "broker is unavailable", refusal] {
-                let mut connection = peer.accept_socket().await;
-                connection.frame().await;
-                connection.write(&format!("ERROR\nmessage:{text}\n\n\0")).await;
+                let (mut socket, _) = listener.accept().await.unwrap();
+                answer(&mut socket, "CONNECT", &format!("ERROR\nmessage:{text}\n\n\0")).await;
             }
         });
         let output = output.unwrap();
@@ -125,16 +167,19 @@ async fn artemis_refusal_of_a_login_is_recognized() {
 async fn assert_refused_login_is_recognized(server: &str) {
     let url = url(server).replace(":guest@", ":revoked@");
     let client = Config::new(url.parse().unwrap()).connect_in_background();
-    in_time(client.watch().wait_for(refused_login::login_is_refused)).await.unwrap();
+    with_timeout(client.watch().wait_for(refused_login::login_is_refused)).await.unwrap();
 }
 
 #[tokio::test]
 async fn the_worker_survives_broker_restarts() {
-    in_time(async {
-        let mut broker = Broker::start().await;
-        let mut worker = example("worker", &broker.url()).spawn().unwrap();
+    with_timeout(async {
+        let broker = start_broker().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut running = tokio::spawn(proxy(listener, broker));
+        let mut worker = example("worker", &local_url(address)).spawn().unwrap();
         let backoff = Backoff { first: Duration::from_millis(5), ..Backoff::default() };
-        let config = Config::new(broker.url().parse().unwrap()).backoff(backoff);
+        let config = Config::new(local_url(address).parse().unwrap()).backoff(backoff);
         let client: Client = config.connect().await.unwrap();
         let mut results = client.subscribe("/queue/results").await.unwrap();
         let mut events = client.events();
@@ -142,10 +187,11 @@ async fn the_worker_survives_broker_restarts() {
             client.send("/queue/jobs").body(job).await.unwrap();
             // A job whose ACK was cut off comes again, and so does its result.
             while results.next().await.unwrap().body() != &job.to_ascii_uppercase() {}
-            broker.kill().await;
+            running.abort();
+            running.await.unwrap_err();
             let is_lost = |event| matches!(event, ConnectionEvent::Disconnected { .. });
             while !is_lost(events.recv().await.unwrap()) {}
-            broker.restart().await;
+            running = tokio::spawn(proxy(TcpListener::bind(address).await.unwrap(), broker));
         }
         assert_eq!(worker.try_wait().unwrap(), None, "it still works");
         worker.kill().await.unwrap();
@@ -155,10 +201,10 @@ async fn the_worker_survives_broker_restarts() {
 
 #[tokio::test]
 async fn the_worker_ends_with_an_error_when_there_is_no_broker() {
-    in_time(async {
-        let peer = Peer::bind().await;
-        let url = peer.url();
-        drop(peer);
+    with_timeout(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = local_url(listener.local_addr().unwrap());
+        drop(listener);
         let status = example("worker", &url).status().await.unwrap();
         assert_eq!(status.code(), Some(1));
     })
@@ -190,13 +236,13 @@ async fn the_worker_moves_a_job_with_a_rejected_result_or_exits_without_losing_i
     let worker = tokio::spawn(worker::work(broker.config()));
     let client = broker.config().connect().await.unwrap();
     assert_eq!(
-        in_time(async { client.request("/queue/jobs", "a").await }).await.unwrap().body(),
+        with_timeout(async { client.request("/queue/jobs", "a").await }).await.unwrap().body(),
         "A"
     );
 
     broker.refuse("/queue/jobs.failed");
     broker.put("/queue/jobs", "second");
-    assert!(in_time(worker).await.unwrap().is_err());
+    assert!(with_timeout(worker).await.unwrap().is_err());
     sleep(Duration::from_secs(1)).await;
     assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 1]);
 }
@@ -231,7 +277,7 @@ async fn activemq_recipe() {
 #[tokio::test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
 async fn activemq_worker_survives_a_requester_that_has_left() {
-    in_time(async {
+    with_timeout(async {
         let client = Client::connect(&url("ACTIVEMQ")).await.unwrap();
         let deleted = "/remote-temp-queue/ID:gone:1";
         client.send("/queue/jobs").header("reply-to", deleted).body("old").await.unwrap();
@@ -272,7 +318,7 @@ async fn connect_with_cuts(url: &str, cut: Arc<Notify>) -> Client {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn rabbitmq_stream_resumes_without_gaps_or_duplicates() {
-    in_time(async {
+    with_timeout(async {
         let (queue, cut) = (format!("/queue/log-{}", fastrand::u64(..)), Arc::new(Notify::new()));
         let client = connect_with_cuts(&url("RABBITMQ"), Arc::clone(&cut)).await;
         let sent: Vec<_> = (0..1000).map(|number| number.to_string()).collect();
