@@ -1,6 +1,6 @@
 //! Runs one job at one size a fixed number of times: `growth JOB SIZE COUNT [ROUNDS]`.
 //!
-//! It prints how many units of cost one round had, and the nanoseconds of the fastest round.
+//! It prints the units of work in one round, and the nanoseconds of the fastest round.
 //! `benches/growth.py` runs it for all sizes. Without arguments every job runs once at a small size.
 
 #![expect(
@@ -40,16 +40,16 @@ use stomp_proto::{HeartBeat, Io, Version};
 /// Runs the given number of operations, and returns the units of work that they covered.
 type Round = Box<dyn FnMut(usize) -> usize>;
 
-/// Sets a job up for a size.
+/// Prepares a job of the given size.
 type SetUp = fn(usize) -> Round;
 
 const JOBS: [(&str, SetUp); 14] = [
-    ("read/small", |read| reading(&corpus::SMALL.repeat(STREAM), read)),
+    ("read/small", |read| reading(&corpus::SMALL.repeat(FRAMES_PER_STREAM), read)),
     ("read/large-counted", |read| reading(&corpus::large_counted(), read)),
     ("read/large-to-nul", |read| reading(&corpus::large_to_nul(), read)),
-    ("ack/1.2", |open| acknowledging(Version::V1_2, open)),
-    ("ack/1.1", |open| acknowledging(Version::V1_1, open)),
-    ("ack/1.0", |open| acknowledging(Version::V1_0, open)),
+    ("ack/1.2", |unacknowledged| acknowledging(Version::V1_2, unacknowledged)),
+    ("ack/1.1", |unacknowledged| acknowledging(Version::V1_1, unacknowledged)),
+    ("ack/1.0", |unacknowledged| acknowledging(Version::V1_0, unacknowledged)),
     ("settle", settling),
     ("receipts/in-order", |pending| confirming(pending, Order::Issued)),
     ("receipts/used-scattered", |pending| confirming(pending, Order::UsedScattered)),
@@ -60,8 +60,8 @@ const JOBS: [(&str, SetUp); 14] = [
     ("copy", copying),
 ];
 
-/// Small frames in a stream that is longer than the longest read.
-const STREAM: usize = 3328;
+/// The number of small frames in a stream. Together they are longer than the longest read.
+const FRAMES_PER_STREAM: usize = 3328;
 
 /// A prime, so that stepping by it visits every slot.
 const STRIDE: usize = 611_953;
@@ -99,7 +99,7 @@ fn run(job: &str, set_up: SetUp, size: usize, count: usize, rounds: usize) {
     );
 }
 
-/// Frames to owned ones, in reads of some length. Units: bytes.
+/// Decodes a stream into owned frames, in reads of `read` bytes. Units: bytes.
 fn reading(stream: &[u8], read: usize) -> Round {
     let stream = stream.to_vec();
     let mut decoder = Decoder::new(DecoderConfig::default());
@@ -113,27 +113,27 @@ fn reading(stream: &[u8], read: usize) -> Round {
                     frames += usize::from(matches!(black_box(&item), Item::Frame(_)));
                 }
             }
-            assert!(frames == 1 || frames == STREAM, "{frames} frames");
+            assert!(frames == 1 || frames == FRAMES_PER_STREAM, "{frames} frames");
         }
         count * stream.len()
     })
 }
 
 /// Acknowledges messages in scattered order, and delivers a new one for each. Units: ACKs.
-fn acknowledging(version: Version, open: usize) -> Round {
+fn acknowledging(version: Version, unacknowledged: usize) -> Round {
     let (mut server, subscription) = subscribed_in(version, AckMode::ClientIndividual);
-    deliver(&mut server, subscription, open as u64);
-    // The number of the delivery in each place.
-    let mut places: Vec<_> = (1..=open).collect();
-    let mut last = open;
-    let mut place = 0;
+    deliver(&mut server, subscription, unacknowledged as u64);
+    // The tag of the delivery in each of the server's slots.
+    let mut tags: Vec<_> = (1..=unacknowledged).collect();
+    let mut last = unacknowledged;
+    let mut slot = 0;
     Box::new(move |count| {
         for _ in 0..count {
-            place = (place + STRIDE) % open;
-            let tag = places[place];
+            slot = (slot + STRIDE) % unacknowledged;
+            let tag = tags[slot];
             let id = match version {
-                Version::V1_2 => format!("id:a{tag}-{place}"),
-                _ => format!("subscription:0\nmessage-id:{tag}-{place}"),
+                Version::V1_2 => format!("id:a{tag}-{slot}"),
+                _ => format!("subscription:0\nmessage-id:{tag}-{slot}"),
             };
             server.receive(format!("ACK\n{id}\n\n\0").as_bytes());
             match server.poll_event(Duration::ZERO) {
@@ -142,22 +142,22 @@ fn acknowledging(version: Version, open: usize) -> Round {
             }
             deliver(&mut server, subscription, 1);
             last += 1;
-            places[place] = last;
+            tags[slot] = last;
         }
-        assert_eq!(server.unacknowledged(), open);
+        assert_eq!(server.unacknowledged(), unacknowledged);
         count
     })
 }
 
-/// That many deliveries, and one ACK of all. Units: deliveries.
-fn settling(open: usize) -> Round {
+/// Delivers a batch of messages, and settles them with one cumulative ACK. Units: deliveries.
+fn settling(unacknowledged: usize) -> Round {
     let (mut server, subscription) = subscribed(AckMode::Client);
     Box::new(move |count| {
         for _ in 0..count {
-            settle_batch(&mut server, subscription, open);
+            settle_batch(&mut server, subscription, unacknowledged);
         }
         assert_eq!(server.unacknowledged(), 0);
-        count * open
+        count * unacknowledged
     })
 }
 
@@ -198,8 +198,8 @@ fn confirming(pending: usize, order: Order) -> Round {
     Box::new(round)
 }
 
-/// Sessions that only beat, in one loop: the next that is due beats, and hears its peer. Units: turns
-/// of a session, one beat in and one out.
+/// Runs idle sessions in one loop. In each turn, the session with the earliest deadline sends one
+/// heart-beat and receives one. Units: turns.
 fn idling(connections: usize) -> Round {
     let mut sessions: Vec<Broker> =
         (0..connections).map(|_| subscribed(AckMode::Client).0).collect();
@@ -211,7 +211,7 @@ fn idling(connections: usize) -> Round {
             let (id, now) = queue.pop_front().expect("a session");
             let session = &mut sessions[id];
             let Io::Wait { deadline: Some(due), .. } = session.poll_io(now) else {
-                panic!("beats were agreed on")
+                panic!("heart-beats were negotiated")
             };
             assert!(matches!(session.poll_io(due), Io::Wait { write: true, .. }));
             assert!(session.poll_event(due).is_none());
@@ -219,13 +219,13 @@ fn idling(connections: usize) -> Round {
             let len = outbox.remaining();
             outbox.advance(len);
             beats += len;
-            // The other end is not in step.
+            // The peer's heart-beats are not synchronized with the session's own.
             let later = due + Duration::from_secs(1);
             session.receive(b"\n");
             assert!(session.poll_event(later).is_none());
             queue.push_back((id, later));
         }
-        assert_eq!(beats, count, "a beat each");
+        assert_eq!(beats, count, "each turn sends one heart-beat");
         count
     };
     // Lets the sessions free the buffers of the handshake.
@@ -233,8 +233,8 @@ fn idling(connections: usize) -> Round {
     Box::new(turns)
 }
 
-/// A SEND with a body of that many bytes into one session, a MESSAGE out of another, written. Units:
-/// frames.
+/// Receives a SEND with `body` bytes on one session, and writes it as a MESSAGE from another.
+/// Units: frames.
 fn relaying(body: usize) -> Round {
     let send = send(body);
     let (mut from, _) = subscribed(AckMode::Auto);
@@ -249,7 +249,7 @@ fn relaying(body: usize) -> Round {
     })
 }
 
-/// The reference for `relaying`: the same bytes copied in and out. Units: frames.
+/// Copies the same bytes in and out, as a baseline for `relaying`. Units: frames.
 fn copying(body: usize) -> Round {
     let send = send(body);
     let (mut inbox, mut out) = (Vec::new(), Vec::new());

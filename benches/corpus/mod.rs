@@ -69,7 +69,7 @@ pub(crate) fn large_counted() -> Vec<u8> {
     large(&format!("content-length:{LARGE_LEN}\n"))
 }
 
-/// A MESSAGE with a body of 1 MiB up to its NUL.
+/// A MESSAGE with a body of 1 MiB and no `content-length`.
 pub(crate) fn large_to_nul() -> Vec<u8> {
     large("")
 }
@@ -79,7 +79,7 @@ fn large(last_header: &str) -> Vec<u8> {
     [head.as_bytes(), &b"x".repeat(LARGE_LEN), b"\0"].concat()
 }
 
-/// The headers of a SEND that has 194 bytes with [`BODY`].
+/// The headers of a SEND. With [`BODY`], the frame has 194 bytes.
 pub(crate) const HEADERS: [(&str, &str); 4] = [
     ("destination", "/queue/orders.eu-west-1.created"),
     ("content-type", "application/json"),
@@ -90,13 +90,13 @@ pub(crate) const HEADERS: [(&str, &str); 4] = [
 pub(crate) const BODY: &[u8] =
     br#"{"order":4711,"customer":"c-0815","total":29.9,"currency":"EUR"}"#;
 
-/// That SEND as a frame.
+/// Builds a SEND from [`HEADERS`] and [`BODY`].
 pub(crate) fn send() -> Frame {
     let start = Frame::builder(Command::Send).body(BODY);
     black_box(&HEADERS).iter().fold(start, |frame, (name, value)| frame.header(name, value)).build()
 }
 
-/// Writes that SEND from its parts, which the compiler does not know.
+/// Writes the same SEND without building a frame. Its parts are hidden from the optimizer.
 pub(crate) fn write_send(out: &mut impl Buffer) -> Result<(), EncodeError> {
     let mut frame = FrameWriter::new(out, Command::Send, Version::V1_2, black_box(BODY))?;
     for (name, value) in black_box(&HEADERS) {

@@ -15,9 +15,9 @@ use crate::corpus;
 
 pub(crate) type Broker = Server<Duration, u64>;
 
-const BEATS: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
+const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
 
-/// A connected server session with one subscription, whose output was written.
+/// Returns a connected server session with one subscription and an empty outbox.
 pub(crate) fn subscribed(mode: AckMode) -> (Broker, SubscriptionId) {
     subscribed_in(Version::V1_2, mode)
 }
@@ -34,8 +34,8 @@ pub(crate) fn subscribed_in(version: Version, mode: AckMode) -> (Broker, Subscri
         panic!("no CONNECT");
     };
     server
-        .accept(responder, &ConnectResponse::new("session-1").heart_beat(BEATS))
-        .expect("a good answer");
+        .accept(responder, &ConnectResponse::new("session-1").heart_beat(HEART_BEAT))
+        .expect("a valid response");
     server.receive(format!("SUBSCRIBE\nid:0\ndestination:/q\nack:{mode}\n\n\0").as_bytes());
     let Some(Event::Subscribe { frame, responder }) = server.poll_event(Duration::ZERO) else {
         panic!("no SUBSCRIBE");
@@ -45,16 +45,16 @@ pub(crate) fn subscribed_in(version: Version, mode: AckMode) -> (Broker, Subscri
     (server, frame.subscription())
 }
 
-/// A connected client session with one subscription, whose output was written.
+/// Returns a connected client session with one subscription and an empty outbox.
 pub(crate) fn subscriber() -> Client<Duration> {
-    let mut client = connected(BEATS);
+    let mut client = connected(HEART_BEAT);
     let request = SubscribeRequest::new("/queue/orders").id("sub-0").ack_mode(AckMode::Client);
     client.subscribe(&request).expect("a valid request");
     drain(&mut client);
     client
 }
 
-/// A connected client session with these heart-beat intervals, whose output was written.
+/// Returns a connected client session with these heart-beat intervals and an empty outbox.
 pub(crate) fn connected(beats: HeartBeat) -> Client<Duration> {
     let config = ClientConfig::new("broker").heart_beat(beats);
     let mut client = Client::new(config, Duration::ZERO).expect("a valid configuration");
@@ -82,7 +82,7 @@ pub(crate) fn confirm(client: &mut Client<Duration>, receipt: ReceiptId, buffer:
     assert!(matches!(event, Some(client::Event::Receipt(id)) if id == receipt), "{event:?}");
 }
 
-/// Builds the message of [`corpus::SMALL`] from parts that the compiler cannot see.
+/// Builds the message of [`corpus::SMALL`] from parts that are hidden from the optimizer.
 fn message() -> Delivery {
     let [(_, destination), others @ ..] = black_box(&corpus::SMALL_HEADERS);
     let mut builder = Delivery::builder(destination).body(black_box(corpus::BODY));

@@ -20,7 +20,8 @@ fn main() {
     if arguments.iter().any(|argument| argument.starts_with('-')) {
         return;
     }
-    let number = |at, default| arguments.get(at).map_or(default, |it: &String| it.parse().unwrap());
+    let number =
+        |at, default| arguments.get(at).map_or(default, |text: &String| text.parse().unwrap());
     for job in JOBS {
         if arguments.first().is_none_or(|name| name == job) {
             run(job, number(1, 10), number(2, 1), number(3, 1));
@@ -57,9 +58,9 @@ struct Bench {
 impl Bench {
     async fn new(job: &str, size: usize) -> Self {
         let connect = Config::new("stomp://localhost".parse().unwrap()).connect_with(|_| async {
-            let (ours, theirs) = tokio::io::duplex(1 << 20);
-            tokio::spawn(serve(theirs));
-            Ok(ours)
+            let (client_end, broker_end) = tokio::io::duplex(1 << 20);
+            tokio::spawn(serve(broker_end));
+            Ok(client_end)
         });
         let client = connect.await.unwrap();
         let mut all = Vec::new();
@@ -86,7 +87,7 @@ impl Bench {
                     client.send(last.to_string()).no_receipt().await.unwrap();
                     all.last_mut().unwrap().next().await.unwrap();
                 }
-                // A message that has no SUBSCRIBE.
+                // A reply on a temporary queue, which RabbitMQ delivers without a SUBSCRIBE.
                 "subscriptions/reply" => {
                     client.send(REPLIES).no_receipt().await.unwrap();
                     replies.next().await.unwrap();

@@ -30,7 +30,7 @@ fn frame(command: Command, name: &str, value: &str) -> Item {
 }
 
 #[tokio::test]
-async fn client_follows_connected_in_reads_of_any_size() {
+async fn client_adopts_the_version_of_connected_in_reads_of_any_size() {
     for (line, version, value) in [
         ("", Version::V1_0, "a\\cb"),
         ("version: 1.0\n", Version::V1_0, "a\\cb"),
@@ -50,7 +50,7 @@ async fn client_follows_connected_in_reads_of_any_size() {
 }
 
 #[tokio::test]
-async fn server_applies_its_connected_to_buffered_and_outgoing_frames() {
+async fn server_applies_its_version_to_buffered_and_outgoing_frames() {
     for (version, wire) in [("1.0", "a:b"), ("1.1", "a\\cb"), ("1.2", "a\\cb")] {
         let input = format!("CONNECT\n\n\0SEND\nk:{wire}\n\n\0");
         let mut framed = connection(Codec::server(), &input);
@@ -87,7 +87,9 @@ async fn server_accepts_only_a_small_connect_before_the_handshake() {
                 assert_eq!(error.kind, DecodeErrorKind::HeadTooLong { limit: 16 << 10 });
             }
             (Command::Connect | Command::Stomp, error) => panic!("{error}"),
-            (_, error) => assert!(matches!(error, CodecError::NotNegotiated(it) if it == command)),
+            (_, error) => {
+                assert!(matches!(error, CodecError::NotNegotiated(found) if found == command));
+            }
         }
     }
 }
@@ -102,7 +104,7 @@ async fn client_cannot_change_the_servers_version() {
 #[tokio::test]
 async fn unknown_version_is_an_error() {
     let item = connection(Codec::client(), "CONNECTED\nversion:2.0\n\n\0").next().await;
-    assert!(matches!(item, Some(Err(CodecError::UnsupportedVersion(it))) if it == "2.0"));
+    assert!(matches!(item, Some(Err(CodecError::UnsupportedVersion(version))) if version == "2.0"));
 }
 
 #[tokio::test]
@@ -129,7 +131,9 @@ async fn eof_inside_a_frame_is_reported_after_the_complete_frames() {
         let mut framed = connection(Codec::client().with_version(Version::V1_2), &input);
         framed.next().await.unwrap().unwrap();
         let error = framed.next().await.unwrap().unwrap_err();
-        assert!(matches!(error, CodecError::Decode(it) if it.kind == DecodeErrorKind::Truncated));
+        assert!(
+            matches!(error, CodecError::Decode(cause) if cause.kind == DecodeErrorKind::Truncated)
+        );
         assert_eq!(io::Error::from(error).kind(), io::ErrorKind::UnexpectedEof);
     }
 }
@@ -155,14 +159,14 @@ fn codec(role: Role) -> Codec {
 
 /// Returns a frame with headers that `version` can represent.
 fn random_frame(rng: &mut Rng, command: Command, version: Version) -> Frame {
-    let (in_names, in_values) = match version {
+    let (name_alphabet, value_alphabet) = match version {
         Version::V1_0 => ("aé\\", "aé\\:"),
         Version::V1_1 => ("aé\\:\n ", "aé\\:\n "),
         Version::V1_2 => ("aé\\:\n\r ", "aé\\:\n\r "),
     };
     let mut frame = Frame::builder(command);
     for _ in 0..rng.usize(1..5) {
-        let [name, value] = [(in_names, 1), (in_values, 0)].map(|(alphabet, min_len)| {
+        let [name, value] = [(name_alphabet, 1), (value_alphabet, 0)].map(|(alphabet, min_len)| {
             let alphabet: Vec<_> = alphabet.chars().collect();
             let len = rng.usize(min_len..40);
             (0..len).map(|_| alphabet[rng.usize(..alphabet.len())]).collect::<String>()
@@ -268,8 +272,8 @@ async fn damaged_traffic_has_the_same_result_in_reads_of_any_size() {
     assert!((30..SEEDS.end - 30).contains(&failures), "{failures} of the streams were invalid");
 }
 
-/// A `Client` tolerates a NUL in a value of MESSAGE. A proxy must not, because its next hop could
-/// end the frame there.
+/// A `Client` tolerates a NUL in a header value of MESSAGE. A proxy must not, because its next hop
+/// could end the frame there.
 #[tokio::test]
 async fn nul_anywhere_in_the_headers_is_refused() {
     for seed in 0..10 {

@@ -185,7 +185,7 @@ async fn the_worker_survives_broker_restarts() {
         let mut events = client.events();
         for job in ["one", "two", "three"] {
             client.send("/queue/jobs").body(job).await.unwrap();
-            // A job whose ACK was cut off comes again, and so does its result.
+            // A job whose ACK was lost is redelivered, so its result can arrive twice.
             while results.next().await.unwrap().body() != &job.to_ascii_uppercase() {}
             running.abort();
             running.await.unwrap_err();
@@ -193,7 +193,7 @@ async fn the_worker_survives_broker_restarts() {
             while !is_lost(events.recv().await.unwrap()) {}
             running = tokio::spawn(proxy(TcpListener::bind(address).await.unwrap(), broker));
         }
-        assert_eq!(worker.try_wait().unwrap(), None, "it still works");
+        assert_eq!(worker.try_wait().unwrap(), None, "the worker has exited");
         worker.kill().await.unwrap();
     })
     .await;

@@ -4,7 +4,7 @@ use futures_util::StreamExt;
 use stomp_tokio::AckMode::{Auto, Client as Cumulative, ClientIndividual};
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, one_session};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_one_session, fill, number};
 use crate::network::Condition;
 
 pub(crate) async fn ack_removes_one_message(f: &Fixture) -> Verdict {
@@ -12,7 +12,7 @@ pub(crate) async fn ack_removes_one_message(f: &Fixture) -> Verdict {
     for job in f.take(&mut jobs, 10).await?.iter().step_by(2) {
         job.ack().await.unwrap();
     }
-    f.leaves(&client, [1, 3, 5, 7, 9]).await
+    f.disconnect_and_expect(&client, [1, 3, 5, 7, 9]).await
 }
 
 pub(crate) async fn repeated_ack_is_harmless(f: &Fixture) -> Verdict {
@@ -23,15 +23,15 @@ pub(crate) async fn repeated_ack_is_harmless(f: &Fixture) -> Verdict {
             let result = taken[index].ack().await;
             ensure(result.is_ok(), "an ACK failed", result)?;
         }
-        f.leaves(&client, []).await?;
-        one_session(&client)?;
+        f.disconnect_and_expect(&client, []).await?;
+        ensure_one_session(&client)?;
     }
     Ok(())
 }
 
 /// RabbitMQ's own cumulative ACK would also cover the other subscription's messages.
 pub(crate) async fn cumulative_ack_covers_earlier(f: &Fixture) -> Verdict {
-    for way in ["ack", "commit", "hold_acks"] {
+    for method in ["ack", "commit", "hold_acks"] {
         let client = f.client().await;
         let mut others = client.subscribe(&f.results).ack_mode(ClientIndividual).await.unwrap();
         fill(&client, &f.results, 0..3).await;
@@ -40,17 +40,18 @@ pub(crate) async fn cumulative_ack_covers_earlier(f: &Fixture) -> Verdict {
         fill(&client, &f.queue, 0..10).await;
         // The ACK covers messages that were dropped, too.
         let job = f.take(&mut jobs, 10).await?.swap_remove(6);
-        if way == "ack" {
+        if method == "ack" {
             job.ack().await.unwrap();
         } else {
             let transaction = client.begin().await.unwrap();
-            let transaction = if way == "commit" { transaction } else { transaction.hold_acks() };
+            let transaction =
+                if method == "commit" { transaction } else { transaction.hold_acks() };
             transaction.ack(&job).await.unwrap();
             transaction.commit().await.unwrap();
         }
         others_taken[0].ack().await.unwrap();
-        f.leaves(&client, 7..10).await?;
-        one_session(&client)?;
+        f.disconnect_and_expect(&client, 7..10).await?;
+        ensure_one_session(&client)?;
         f.audit(&f.results).await.holds(1..3).await?;
     }
     Ok(())
@@ -64,12 +65,16 @@ pub(crate) async fn lost_session_redelivers(f: &Fixture) -> Verdict {
     let again = f.next(&mut jobs).await?;
     let result = first.ack().await;
     ensure(first.is_stale() && result.is_err(), "the old copy is not stale", result)?;
-    ensure(again.header("redelivered").as_deref() == Some("true"), "not marked", &again)?;
+    ensure(
+        again.header("redelivered").as_deref() == Some("true"),
+        "the redelivered header is missing",
+        &again,
+    )?;
     again.ack().await.unwrap();
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
-pub(crate) async fn late_ack_is_truthful(f: &Fixture) -> Verdict {
+pub(crate) async fn late_ack_takes_effect_or_fails(f: &Fixture) -> Verdict {
     for is_dropped in [false, true] {
         let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
         let taken = f.take(&mut jobs, 2).await?;
@@ -81,8 +86,8 @@ pub(crate) async fn late_ack_is_truthful(f: &Fixture) -> Verdict {
         }
         let (is_stale, result) = (taken[1].is_stale(), taken[1].ack().await);
         ensure(result.is_err() == is_stale, "`is_stale` disagrees with `ack`", result)?;
-        f.leaves(&client, is_stale.then_some(1)).await?;
-        one_session(&client)?;
+        f.disconnect_and_expect(&client, is_stale.then_some(1)).await?;
+        ensure_one_session(&client)?;
     }
     Ok(())
 }
@@ -91,13 +96,13 @@ pub(crate) async fn nack_redelivers(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
     f.next(&mut jobs).await?.nack().await.unwrap();
     f.next(&mut jobs).await?.ack().await.unwrap();
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn nack_can_discard(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
     f.take(&mut jobs, 2).await?[0].nack_with(&[("requeue", "false")]).await.unwrap();
-    f.leaves(&client, [1]).await
+    f.disconnect_and_expect(&client, [1]).await
 }
 
 pub(crate) async fn drain_waits_for_acks(f: &Fixture) -> Verdict {
@@ -111,8 +116,8 @@ pub(crate) async fn drain_waits_for_acks(f: &Fixture) -> Verdict {
         let result = job.ack().await;
         ensure(result.is_ok(), "an ACK failed", result)?;
     }
-    f.leaves(&client, number(taken.last().unwrap()) + 1..20).await?;
-    one_session(&client)
+    f.disconnect_and_expect(&client, number(taken.last().unwrap()) + 1..20).await?;
+    ensure_one_session(&client)
 }
 
 pub(crate) async fn auto_drain_loses_nothing(f: &Fixture) -> Verdict {
@@ -122,7 +127,7 @@ pub(crate) async fn auto_drain_loses_nothing(f: &Fixture) -> Verdict {
     f.next(&mut jobs).await?;
     jobs.drain();
     let taken = 1 + u32::try_from(jobs.count().await).unwrap();
-    f.leaves(&client, taken..2000).await
+    f.disconnect_and_expect(&client, taken..2000).await
 }
 
 pub(crate) async fn ack_on_take_loses_nothing(f: &Fixture) -> Verdict {
@@ -137,7 +142,7 @@ pub(crate) async fn ack_on_take_loses_nothing(f: &Fixture) -> Verdict {
         } else {
             drop(jobs);
         }
-        f.leaves(&client, u32::try_from(taken).unwrap()..300).await?;
+        f.disconnect_and_expect(&client, u32::try_from(taken).unwrap()..300).await?;
     }
     Ok(())
 }
@@ -153,7 +158,7 @@ pub(crate) async fn ack_on_take_survives_reconnect(f: &Fixture) -> Verdict {
     let mut numbers: Vec<_> = f.take(&mut jobs, 200).await?.iter().map(number).collect();
     numbers.sort_unstable();
     ensure(numbers.iter().copied().eq(0..200), "wrong messages", numbers)?;
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn confirmed_ack_survives_a_lost_connection(f: &Fixture) -> Verdict {
@@ -166,5 +171,5 @@ pub(crate) async fn confirmed_ack_survives_a_lost_connection(f: &Fixture) -> Ver
         f.go_offline(&client).await;
     });
     ensure(result.is_err(), "an ACK that never arrived was confirmed", result)?;
-    f.leaves(&client, [0, 2]).await
+    f.disconnect_and_expect(&client, [0, 2]).await
 }

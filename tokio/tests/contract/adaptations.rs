@@ -1,4 +1,4 @@
-//! Guarantees that hold only because the client adapts to a trait of some server.
+//! Guarantees that hold only because the client adapts to the behaviour of a particular server.
 
 use core::future::IntoFuture;
 use core::time::Duration;
@@ -8,7 +8,9 @@ use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session, stays_empty};
+use crate::fixture::{
+    Fixture, QUIET, Verdict, ensure, ensure_no_message, ensure_one_session, fill,
+};
 use crate::network::Condition;
 use crate::server::Server;
 
@@ -19,15 +21,15 @@ pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
     client.send(&f.queue).body(body).await.unwrap();
     let message = f.next(&mut messages).await?;
     ensure(message.body() == body, "the body changed", message)?;
-    f.leaves(&client, []).await?;
-    one_session(&client)
+    f.disconnect_and_expect(&client, []).await?;
+    ensure_one_session(&client)
 }
 
 pub(crate) async fn only_the_refused_subscribe_fails(f: &Fixture) -> Verdict {
     // ActiveMQ accepts every destination, but refuses this selector.
     refuse_one_subscribe(f, f.server.forbidden(), "((").await?;
     if f.server == Server::Artemis {
-        // It has another text for each cause.
+        // Artemis has a different error message for each cause.
         refuse_one_subscribe(f, "/queue/denied-address", "a = 1").await?;
         refuse_one_subscribe(f, "/queue/denied-queue", "a = 1").await?;
         refuse_one_subscribe(f, &f.queue, "((").await?;
@@ -59,8 +61,8 @@ pub(crate) async fn prefetch_of_one_is_exact(f: &Fixture) -> Verdict {
     fill(&client, &f.queue, 0..5).await;
     f.next(&mut jobs).await?.ack().await.unwrap();
     let _unacknowledged = f.next(&mut jobs).await?;
-    stays_empty(&mut jobs).await?;
-    f.leaves(&client, 1..5).await
+    ensure_no_message(&mut jobs).await?;
+    f.disconnect_and_expect(&client, 1..5).await
 }
 
 /// ActiveMQ sends its first heart-beat after two whole intervals.
@@ -72,7 +74,7 @@ pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
     sleep(Duration::from_millis(1500)).await;
     f.network.set(Condition::Up);
     client.disconnect().await;
-    one_session(&client)
+    ensure_one_session(&client)
 }
 
 pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
@@ -88,7 +90,7 @@ pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
         f.network.set(Condition::Up);
     });
     assert!(result.is_err());
-    f.leaves(&client, [0]).await
+    f.disconnect_and_expect(&client, [0]).await
 }
 
 pub(crate) async fn many_transactions_keep_session(f: &Fixture) -> Verdict {
@@ -100,7 +102,7 @@ pub(crate) async fn many_transactions_keep_session(f: &Fixture) -> Verdict {
         transaction.ack(&job).await.unwrap();
         transaction.commit().await.map_err(|error| error.to_string())?;
     }
-    f.leaves(&client, [120]).await?;
+    f.disconnect_and_expect(&client, [120]).await?;
     f.audit(&f.results).await.holds(0..120).await?;
-    one_session(&client)
+    ensure_one_session(&client)
 }

@@ -5,11 +5,11 @@ use core::time::Duration;
 use stomp_tokio::{Client, HeartBeat};
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, Verdict, ensure, one_session};
+use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session};
 
 /// The number of messages and the size of each body.
 const BACKLOGS: [(u8, usize); 2] = [(100, 100_000), (30, 1_000_000)];
-/// A longer wait for one message is a stall.
+/// A longer wait for one message counts as a stall.
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// Any timer would wake a stalled client. One without heart-beats sends WebSocket pings instead, so
 /// this offers heart-beats that are not due before the check ends.
@@ -17,7 +17,7 @@ const HOURLY: HeartBeat = HeartBeat { outgoing: 3_600_000, incoming: 0 };
 
 pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
     // The proxy would hand over the bytes in small pieces, unlike a socket that has filled up.
-    let client = f.direct.clone().heart_beat(HOURLY).connect().await.unwrap();
+    let client = f.direct_config.clone().heart_beat(HOURLY).connect().await.unwrap();
     for (count, len) in BACKLOGS {
         fill(&client, &f.queue, count, len).await?;
         // In `auto` mode, no ACK wakes the client either.
@@ -30,8 +30,8 @@ pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
         }
         backlog.unsubscribe().await.unwrap();
     }
-    one_session(&client)?;
-    f.leaves(&client, []).await
+    ensure_one_session(&client)?;
+    f.disconnect_and_expect(&client, []).await
 }
 
 async fn fill(client: &Client, queue: &str, count: u8, len: usize) -> Verdict {

@@ -58,7 +58,7 @@ fn repeated_unsubscribe_consumes_nothing() {
             .unwrap();
         while !matches!(driver.next_event().unwrap(), Event::Receipt(_)) {}
         disconnect(driver);
-        f.leaves(&producer, 0..1000).await
+        f.disconnect_and_expect(&producer, 0..1000).await
     });
 }
 
@@ -83,6 +83,6 @@ fn slow_worker_writes_acks_during_a_backlog() {
             ensure(result.is_ok(), "an ACK failed", result)?;
         }
         disconnect(driver);
-        f.leaves(&producer, []).await
+        f.disconnect_and_expect(&producer, []).await
     });
 }

@@ -51,7 +51,7 @@ async fn worker_resumes_and_loses_no_confirmed_job() {
     join_all(cases.into_iter().map(Case::finish)).await;
 
     let cases = fail_node("kill", 0).await;
-    join_all(cases.iter().map(Case::passes_undeliverable_reply)).await;
+    join_all(cases.iter().map(Case::skips_undeliverable_reply)).await;
     join_all(cases.into_iter().map(Case::finish)).await;
 }
 
@@ -163,8 +163,8 @@ impl Case {
     async fn resumes_elsewhere(&self) {
         self.resumes().await;
         let moved = |failover: &Failover| failover.connections.load(Ordering::Relaxed);
-        assert!(moved(&self.sender_failover) >= 1, "{}: the sender was not hit", self.name());
-        assert!(moved(&self.worker_failover) >= 2, "{}: the worker was not hit", self.name());
+        assert!(moved(&self.sender_failover) >= 1, "{}: the sender did not fail over", self.name());
+        assert!(moved(&self.worker_failover) >= 2, "{}: the worker did not fail over", self.name());
         self.tally.send_modify(|tally| tally.failover_pause = tally.longest_pause);
     }
 
@@ -175,7 +175,7 @@ impl Case {
     }
 
     /// Checks that the worker sets a job aside if its requester's node is down, and continues.
-    async fn passes_undeliverable_reply(&self) {
+    async fn skips_undeliverable_reply(&self) {
         let job = take_job_number(&self.tally);
         let send = self.sender.send("/queue/jobs").header("reply-to", self.reply_to.as_str());
         send.header("persistent", "true").body(job.to_string()).await.unwrap();

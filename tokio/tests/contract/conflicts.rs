@@ -1,4 +1,4 @@
-//! Acknowledgements that meet a transaction or a blocked thread.
+//! Acknowledgements that conflict with a transaction, or whose thread is blocked.
 
 use core::time::Duration;
 use std::sync::mpsc;
@@ -7,7 +7,7 @@ use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::Error;
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_one_session, fill};
 
 pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 2).await;
@@ -17,11 +17,11 @@ pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
     ensure(result == Err(Error::Stale), "expected Stale", result)?;
     transaction.abort().await.unwrap();
     job.ack().await.unwrap();
-    f.leaves(&client, [1]).await?;
-    one_session(&client)
+    f.disconnect_and_expect(&client, [1]).await?;
+    ensure_one_session(&client)
 }
 
-pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
+pub(crate) async fn random_acks_keep_the_session(f: &Fixture) -> Verdict {
     const JOBS: usize = 6;
     let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 100 } else { 30 };
     // With seed 106, a plain ACK overrides a transaction's, and a third transaction commits.
@@ -58,32 +58,32 @@ pub(crate) async fn no_ack_ends_the_session(f: &Fixture) -> Verdict {
         let barrier = client.send(&f.results).await;
         let what = format!("seed {seed}, {mode:?}, {}", steps.join(", "));
         ensure(barrier.is_ok(), &what, barrier)?;
-        one_session(&client).map_err(|why| format!("{what}: {why}"))?;
+        ensure_one_session(&client).map_err(|reason| format!("{what}: {reason}"))?;
         client.disconnect().await;
     }
     Ok(())
 }
 
 /// With `prefetch(1)`, the second job arrives only if the broker has the ACK of the first.
-pub(crate) async fn ack_on_take_leaves_a_blocked_thread(f: &Fixture) -> Verdict {
-    fill(&f.bystander().await, &f.queue, 0..2).await;
-    let (config, queue) = (f.direct.clone(), f.queue.clone());
+pub(crate) async fn ack_on_take_works_while_the_handler_blocks(f: &Fixture) -> Verdict {
+    fill(&f.direct_client().await, &f.queue, 0..2).await;
+    let (config, queue) = (f.direct_config.clone(), f.queue.clone());
     let run = move || {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
         let client = runtime.block_on(config.connect()).unwrap();
         // These channels wake no task, which would disturb the scheduler's queues.
-        let ((pass_on, passed), (release, released)) = (mpsc::channel(), mpsc::channel());
+        let ((sender, receiver), (release, released)) = (mpsc::channel(), mpsc::channel());
         let subscriber = client.clone();
         let handler = runtime.spawn(async move {
             let mut jobs = subscriber.subscribe(queue).ack_on_take().prefetch(1).await.unwrap();
             sleep(QUIET).await;
             jobs.next().await.unwrap();
-            pass_on.send(jobs).unwrap();
+            sender.send(jobs).unwrap();
             released.recv_timeout(Duration::from_secs(30))
         });
         runtime.block_on(async {
-            passed.recv().unwrap().next().await.unwrap();
+            receiver.recv().unwrap().next().await.unwrap();
             let _: Result<(), _> = release.send(());
             client.disconnect().await;
             handler.await.unwrap()

@@ -1,12 +1,12 @@
-//! What returning untaken messages costs in a quorum queue, which counts each NACK as a delivery.
+//! Returning buffered messages to a quorum queue, which counts each NACK against its delivery limit.
 //!
 //! STOMP cannot declare a delivery limit, so the server needs the policies of
 //! `tests/interop/peers/rabbitmq.py`.
 
 use stomp_tokio::AckMode::ClientIndividual;
 
-use crate::ending::{buffer, frames_received, wait_for_frames};
-use crate::fixture::{Fixture, Verdict, ensure, fill, number, one_session};
+use crate::ending::{frames_received, subscribe_and_buffer, wait_for_frames};
+use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
 use crate::server::Server::RabbitMq;
@@ -17,7 +17,7 @@ const PREFETCH: u16 = 8;
 /// times.
 async fn queue_with_limit(f: &Fixture, limit: u32) -> Verdict<String> {
     let queue = queue_of_type(f, &format!("{}-delivery-limit-{limit}", f.queue), "quorum").await;
-    let client = f.bystander().await;
+    let client = f.direct_client().await;
     let mut jobs = client.subscribe(&queue).ack_mode(ClientIndividual).await.unwrap();
     fill(&client, &queue, 0..1).await;
     for _ in 0..=limit {
@@ -26,7 +26,7 @@ async fn queue_with_limit(f: &Fixture, limit: u32) -> Verdict<String> {
     jobs.unsubscribe().await.unwrap();
     client.disconnect().await;
     let verdict = f.audit(&queue).await.holds([]).await;
-    verdict.map_err(|why| format!("no policy sets the delivery limit {limit}: {why}"))?;
+    verdict.map_err(|reason| format!("no policy sets the delivery limit {limit}: {reason}"))?;
     Ok(queue)
 }
 
@@ -39,7 +39,7 @@ async fn unsubscribe_repeatedly(f: &Fixture, limit: u32) -> Verdict<(String, u32
     let client = f.client().await;
     fill(&client, &queue, 0..count).await;
     for _ in 0..rounds {
-        buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
+        subscribe_and_buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
     }
     client.disconnect().await;
     Ok((queue, count))
@@ -52,7 +52,7 @@ fn untaken_jobs_survive_a_limit_of_two_or_more() {
         for limit in [2, 5, 20] {
             let (queue, count) = unsubscribe_repeatedly(f, limit).await?;
             let verdict = f.audit(&queue).await.holds(0..count).await;
-            verdict.map_err(|why| format!("limit {limit}: {why}"))?;
+            verdict.map_err(|reason| format!("limit {limit}: {reason}"))?;
         }
         Ok(())
     });
@@ -78,12 +78,12 @@ fn only_a_classic_queue_gets_a_job_back_twice() {
             let client = f.client().await;
             fill(&client, &queue, 0..count).await;
             for _ in 0..2 {
-                buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
+                subscribe_and_buffer(&client, &queue, PREFETCH).await.unsubscribe().await.unwrap();
             }
             // The receipt shows that the server has read the earlier frames.
             fill(&client, &f.results, 0..1).await;
             f.audit(&queue).await.holds(0..returned).await?;
-            one_session(&client)?;
+            ensure_one_session(&client)?;
             client.disconnect().await;
             f.audit(&queue).await.holds(returned..count).await?;
         }
@@ -100,7 +100,7 @@ fn polling_worker_with_a_prefetch_of_one_gets_every_job() {
         let client = f.client().await;
         fill(&client, &queue, 0..JOBS + 1).await;
         for expected in 0..JOBS {
-            let mut jobs = buffer(&client, &queue, 1).await;
+            let mut jobs = subscribe_and_buffer(&client, &queue, 1).await;
             let job = f.next(&mut jobs).await?;
             ensure(number(&job) == expected, &format!("expected job {expected}"), &job)?;
             // The ACK lets the next job arrive, which unsubscribing has to return.
@@ -109,7 +109,7 @@ fn polling_worker_with_a_prefetch_of_one_gets_every_job() {
             wait_for_frames(&client, frames + 1).await;
             jobs.unsubscribe().await.unwrap();
         }
-        one_session(&client)?;
+        ensure_one_session(&client)?;
         client.disconnect().await;
         f.audit(&queue).await.holds([JOBS]).await
     });

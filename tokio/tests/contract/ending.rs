@@ -1,16 +1,18 @@
-//! What a subscription leaves behind when it ends.
+//! Which messages remain on the server when a subscription ends.
 
 use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::{Client, Error, Subscription};
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, one_session, stays_empty};
+use crate::fixture::{
+    Fixture, QUIET, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number,
+};
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
 use crate::server::Server::RabbitMq;
 
 /// Subscribes, and waits until the client has buffered `count` messages.
-pub(crate) async fn buffer(client: &Client, queue: &str, count: u16) -> Subscription {
+pub(crate) async fn subscribe_and_buffer(client: &Client, queue: &str, count: u16) -> Subscription {
     // One more frame is the receipt.
     let expected = frames_received(client).await + u64::from(count) + 1;
     let jobs = client.subscribe(queue).ack_mode(ClientIndividual).prefetch(count).await.unwrap();
@@ -31,14 +33,14 @@ pub(crate) async fn wait_for_frames(client: &Client, total: u64) {
 
 pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
     // ActiveMQ delivers at most 200 unacknowledged messages, whatever the prefetch.
-    let most =
+    let max_count =
         if f.client().await.state().profile == stomp_tokio::Profile::ActiveMq { 200 } else { 1000 };
     for kind in ["classic", "quorum"] {
-        for (end, count) in [("unsubscribe", most), ("drop", 10), ("drain", 10)] {
+        for (end, count) in [("unsubscribe", max_count), ("drop", 10), ("drain", 10)] {
             let queue = queue_of_type(f, &format!("{}-{kind}-{end}", f.queue), kind).await;
             let client = f.client().await;
             fill(&client, &queue, 0..count.into()).await;
-            let mut jobs = buffer(&client, &queue, count).await;
+            let mut jobs = subscribe_and_buffer(&client, &queue, count).await;
             let job = f.next(&mut jobs).await?;
             if end == "drain" {
                 jobs.drain();
@@ -52,7 +54,7 @@ pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
             // The receipt shows that the server has read the earlier frames.
             fill(&client, &f.results, 0..1).await;
             f.audit(&queue).await.holds(1..count.into()).await?;
-            one_session(&client)?;
+            ensure_one_session(&client)?;
         }
     }
     Ok(())
@@ -65,7 +67,7 @@ pub(crate) async fn acks_before_unsubscribe_take_effect(f: &Fixture) -> Verdict 
         let queue = queue_of_type(f, &format!("{}-{end}", f.queue), "quorum").await;
         let client = f.client().await;
         fill(&client, &queue, 0..200).await;
-        let mut jobs = buffer(&client, &queue, 200).await;
+        let mut jobs = subscribe_and_buffer(&client, &queue, 200).await;
         for job in f.take(&mut jobs, 200).await? {
             job.ack().await.unwrap();
         }
@@ -79,7 +81,7 @@ pub(crate) async fn acks_before_unsubscribe_take_effect(f: &Fixture) -> Verdict 
             drop(jobs);
         }
         client.disconnect().await;
-        f.audit(&queue).await.holds([]).await.map_err(|why| format!("after {end}: {why}"))?;
+        f.audit(&queue).await.holds([]).await.map_err(|reason| format!("after {end}: {reason}"))?;
     }
     Ok(())
 }
@@ -120,7 +122,7 @@ fn unsubscribing_from_a_stream_or_a_topic_keeps_the_session() {
             jobs.unsubscribe().await.unwrap();
             sleep(QUIET).await;
             fill(&client, &f.results, 0..1).await;
-            one_session(&client)?;
+            ensure_one_session(&client)?;
         }
         Ok(())
     });
@@ -135,7 +137,7 @@ pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
         let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
         f.next(&mut old).await?;
         drop(old);
-        stays_empty(&mut subscribe(&f.results).await.unwrap()).await?;
+        ensure_no_message(&mut subscribe(&f.results).await.unwrap()).await?;
     }
 
     let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
@@ -144,7 +146,7 @@ pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
     // ActiveMQ accepts every destination, but refuses this selector.
     let result = subscribe(f.server.forbidden()).header("selector", "((").await;
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
-    f.leaves(&client, 0..2000).await
+    f.disconnect_and_expect(&client, 0..2000).await
 }
 
 pub(crate) async fn default_prefetch_is_not_inherited(f: &Fixture) -> Verdict {
@@ -155,5 +157,5 @@ pub(crate) async fn default_prefetch_is_not_inherited(f: &Fixture) -> Verdict {
     let batch = f.take(&mut jobs, 100).await?;
     ensure(batch.iter().map(number).eq(0..100), "wrong messages", &batch)?;
     batch[99].ack().await.unwrap();
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }

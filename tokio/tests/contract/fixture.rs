@@ -1,4 +1,4 @@
-//! What each check starts with: a server, fresh queues, and a network that it can break.
+//! The fixture of each check: a server, fresh queues, and a network that the check can break.
 
 use core::fmt::Debug;
 use core::ops::Range;
@@ -12,10 +12,11 @@ use tokio::time::timeout;
 use crate::network::{Condition, Network, Upstream};
 use crate::server::{Endpoint, Server};
 
-/// How long to watch for something that must not happen. A slow machine cannot fail a test by it.
+/// How long to watch for something that must not happen. A slow machine cannot make such a wait fail.
 pub(crate) const QUIET: Duration = Duration::from_millis(300);
 /// Longer than the defaults, for a JVM that has just started on a busy machine.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The body of the message that marks the end of a queue.
 const MARKER: &str = "marker";
 
 /// `Err` describes how the guarantee was broken. Any other failure of a check is a panic.
@@ -31,8 +32,8 @@ pub(crate) struct Fixture {
     pub(crate) network: Network,
     pub(crate) queue: String,
     pub(crate) results: String,
-    /// Connects without the proxy.
-    pub(crate) direct: Config,
+    /// A configuration that connects without the proxy.
+    pub(crate) direct_config: Config,
     /// How long to wait for a message that must arrive.
     timeout: Duration,
 }
@@ -50,7 +51,7 @@ impl Fixture {
             network,
             queue,
             results,
-            direct: server.configure(config),
+            direct_config: server.configure(config),
             timeout,
         }
     }
@@ -58,7 +59,7 @@ impl Fixture {
     /// Returns a configuration that connects through the proxy.
     pub(crate) fn config(&self) -> Config {
         let network = self.network.clone();
-        self.direct.clone().connector(move |_| network.clone().open())
+        self.direct_config.clone().connector(move |_| network.clone().open())
     }
 
     pub(crate) async fn client(&self) -> Client {
@@ -66,8 +67,8 @@ impl Fixture {
     }
 
     /// Connects a client that network failures do not affect.
-    pub(crate) async fn bystander(&self) -> Client {
-        self.direct.clone().connect().await.unwrap()
+    pub(crate) async fn direct_client(&self) -> Client {
+        self.direct_config.clone().connect().await.unwrap()
     }
 
     /// Subscribes a new client to the queue, and sends it the jobs `0..count`.
@@ -114,7 +115,7 @@ impl Fixture {
     /// Prepares to count what a queue receives. Call it before sending, because Spring's simple
     /// broker stores nothing: there, a subscriber has to collect the messages as they pass.
     pub(crate) async fn audit<'a>(&'a self, queue: &'a str) -> Audit<'a> {
-        let (client, mut subscription) = (self.bystander().await, None);
+        let (client, mut subscription) = (self.direct_client().await, None);
         if self.server == Server::Spring {
             let subscription = subscription.insert(client.subscribe(queue).await.unwrap());
             client.send(queue).body(MARKER).await.unwrap();
@@ -124,7 +125,7 @@ impl Fixture {
     }
 
     /// Disconnects the client, and checks that exactly these jobs are left in the queue.
-    pub(crate) async fn leaves(
+    pub(crate) async fn disconnect_and_expect(
         &self,
         client: &Client,
         jobs: impl IntoIterator<Item = u32>,
@@ -165,7 +166,7 @@ impl Audit<'_> {
         while let Ok(message) = timeout(limit(numbers.len()), messages.next()).await {
             numbers.push(number(&message.unwrap()));
         }
-        one_session(&self.client).unwrap();
+        ensure_one_session(&self.client).unwrap();
         self.client.disconnect().await;
         numbers
     }
@@ -212,13 +213,13 @@ pub(crate) async fn fill(client: &Client, queue: &str, numbers: Range<u32>) {
     all_confirmed(start_sending(client, queue, numbers).await).await.unwrap();
 }
 
-pub(crate) fn one_session(client: &Client) -> Verdict {
+pub(crate) fn ensure_one_session(client: &Client) -> Verdict {
     let State { sessions, last_error, .. } = client.state();
     let error = last_error.map(|error| error.to_string());
     ensure(sessions == 1 && error.is_none(), "the session failed", error)
 }
 
-pub(crate) async fn stays_empty(subscription: &mut Subscription) -> Verdict {
+pub(crate) async fn ensure_no_message(subscription: &mut Subscription) -> Verdict {
     let next = timeout(QUIET, subscription.next()).await;
     ensure(next.is_err(), "expected no further message", next)
 }

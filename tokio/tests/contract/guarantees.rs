@@ -22,7 +22,7 @@ macro_rules! guarantees {
         }),*];
 
         $(#[test] $(#[$meta])* fn $check() {
-            let guarantee = ALL.iter().find(|it| it.text == $text).unwrap();
+            let guarantee = ALL.iter().find(|guarantee| guarantee.text == $text).unwrap();
             crate::runner::run(guarantee.support, crate::$module::$check);
         })*
     };
@@ -126,7 +126,7 @@ guarantees! {
         Spring => Skip(NO_QUEUES);
     acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
         Spring => No(NO_QUEUES);
-    acknowledging::late_ack_is_truthful: "After unsubscribing, `ack` takes effect or fails",
+    acknowledging::late_ack_takes_effect_or_fails: "After unsubscribing, `ack` takes effect or fails",
         Spring => Skip(NO_QUEUES);
     acknowledging::nack_redelivers: "`nack` redelivers the message",
         Spring => No(NO_QUEUES), ActiveMq | Artemis => No(NACK_REMOVES);
@@ -142,12 +142,12 @@ guarantees! {
     acknowledging::ack_on_take_survives_reconnect: "`ack_on_take` loses nothing in a reconnect",
         Spring => Skip(NO_QUEUES);
 
-    conflicts::ack_on_take_leaves_a_blocked_thread:
+    conflicts::ack_on_take_works_while_the_handler_blocks:
         "On a multi-thread runtime, `ack_on_take` acknowledges while the handler blocks",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     conflicts::ack_waits_for_abort: "`ack` is `Stale` until the message's transaction is aborted",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(EARLY_ACK);
-    conflicts::no_ack_ends_the_session: "No order of ACKs, commits and aborts ends the session",
+    conflicts::random_acks_keep_the_session: "No order of ACKs, commits and aborts ends the session",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
     ending::untaken_messages_return: "Other consumers get the untaken messages after unsubscribing",
@@ -161,16 +161,16 @@ guarantees! {
     ending::default_prefetch_is_not_inherited: "`ack_on_take` does not limit later subscriptions",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
-    reconnecting::retries_keep_other_jobs:
+    reconnecting::resubscribe_retries_keep_other_jobs:
         "Retrying a refused subscription shows in its `status`, and takes fewer than 20 sessions",
         RabbitMq => RacyOverWebSocket(HIDES_REFUSAL),
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     reconnecting::redelivery_loop_backs_off: "The back-off grows although each session redelivers",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
-    reconnecting::resending_does_not_multiply:
+    reconnecting::resending_stores_few_copies:
         "`AtLeastOnce` stores at most four copies beside a message that ends each session",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
-    reconnecting::prefetch_never_overflows: "With `prefetch`, reconnects cause no `Overflow`",
+    reconnecting::prefetch_prevents_overflow_after_reconnects: "With `prefetch`, reconnects cause no `Overflow`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
     transactions::commit_applies_everything: "`commit` applies sends and acknowledgements",

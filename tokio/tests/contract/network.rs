@@ -66,14 +66,14 @@ impl Network {
     }
 
     fn relay(&self, server: impl AsyncRead + AsyncWrite + Send + 'static) -> DuplexStream {
-        let (theirs, ours) = tokio::io::duplex(BUFFER_LEN);
-        let (from_client, to_client) = tokio::io::split(ours);
+        let (client_end, relay_end) = tokio::io::duplex(BUFFER_LEN);
+        let (from_client, to_client) = tokio::io::split(relay_end);
         let (from_server, to_server) = tokio::io::split(server);
         let condition = || self.condition.subscribe();
         let mut tasks = self.connections.lock().unwrap();
         tasks.spawn(copy(from_client, to_server, condition(), Condition::RequestsStall));
         tasks.spawn(copy(from_server, to_client, condition(), Condition::RepliesStall));
-        theirs
+        client_end
     }
 }
 
@@ -85,7 +85,7 @@ async fn copy(
 ) {
     let mut buffer = vec![0; BUFFER_LEN];
     while let Ok(len @ 1..) = from.read(&mut buffer).await {
-        let is_open = condition.wait_for(|it| *it != stalled).await.is_ok();
+        let is_open = condition.wait_for(|current| *current != stalled).await.is_ok();
         if !is_open || to.write_all(&buffer[..len]).await.is_err() {
             break;
         }

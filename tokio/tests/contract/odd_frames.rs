@@ -4,7 +4,7 @@ use stomp_proto::Version;
 use stomp_tokio::{AckMode, SendError};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use crate::fixture::{Fixture, ensure, fill, number, one_session, stays_empty};
+use crate::fixture::{Fixture, ensure, ensure_no_message, ensure_one_session, fill, number};
 use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, RabbitMq};
 
@@ -44,8 +44,8 @@ fn header_with_a_nul_does_not_block_its_queue() {
             }
             let expected = [(0, None), (1, None), (2, Some("plain".to_owned()))];
             ensure(found == expected, "wrong jobs", found)?;
-            one_session(&client)?;
-            f.leaves(&client, [3]).await
+            ensure_one_session(&client)?;
+            f.disconnect_and_expect(&client, [3]).await
         });
     }
 }
@@ -62,8 +62,8 @@ fn reply_is_refused_rather_than_sent_without_its_correlation_id() {
         for request in f.take(&mut requests, 3).await? {
             let result = request.reply().unwrap().body(request.body().clone()).await;
             let is_refused = matches!(result, Err(SendError::Refused(_)));
-            let is_set_aside = request.malformed_headers().count() == 1;
-            ensure(is_refused == is_set_aside, "wrong result", result)?;
+            let is_malformed = request.malformed_headers().count() == 1;
+            ensure(is_refused == is_malformed, "wrong result", result)?;
         }
         f.audit(&f.results).await.holds([2]).await
     });
@@ -94,10 +94,10 @@ fn browsing_with_acknowledgements_ends_and_leaves_the_queue_unchanged() {
                     found.push(number(&message));
                 }
                 ensure(found == [0, 1, 2, 3, 4], "wrong messages", found)?;
-                stays_empty(&mut view).await?;
+                ensure_no_message(&mut view).await?;
                 view.unsubscribe().await.unwrap();
-                one_session(&client)?;
-                f.leaves(&client, 0..5).await
+                ensure_one_session(&client)?;
+                f.disconnect_and_expect(&client, 0..5).await
             });
         }
     }
@@ -114,8 +114,8 @@ fn browser_header_of_a_producer_does_not_prevent_an_ack() {
             let job = f.next(&mut jobs).await?;
             ensure(job.header("browser").as_deref() == Some("end"), "not relayed", &job)?;
             job.ack().await.unwrap();
-            one_session(&client)?;
-            f.leaves(&client, []).await
+            ensure_one_session(&client)?;
+            f.disconnect_and_expect(&client, []).await
         });
     }
 }

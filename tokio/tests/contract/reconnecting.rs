@@ -1,4 +1,4 @@
-//! Reconnects that the client causes or repeats, and what they cost.
+//! Repeated reconnects: their back-off, and their effect on redeliveries and duplicates.
 
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
@@ -14,7 +14,8 @@ use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, number, padded};
 use crate::network::{BUFFER_LEN, Upstream};
 use crate::server::Server::RabbitMq;
 
-/// The size by which a relay recognizes the message that ends each session, also within TLS.
+/// The size of the poison message, which ends each session. The relay recognizes it by its size,
+/// which also works with TLS.
 const POISON_LEN: usize = 8000;
 
 /// The default back-off, fifty times as fast.
@@ -29,14 +30,14 @@ pub(crate) async fn queue_of_type(f: &Fixture, queue: &str, kind: &str) -> Strin
     if f.server != RabbitMq {
         return queue.to_owned();
     }
-    let client = f.bystander().await;
+    let client = f.direct_client().await;
     let subscribe = client.subscribe(queue).header("x-queue-type", kind).ack_on_take();
     subscribe.await.unwrap().unsubscribe().await.unwrap();
     client.disconnect().await;
     format!("/amq{queue}")
 }
 
-pub(crate) async fn retries_keep_other_jobs(f: &Fixture) -> Verdict {
+pub(crate) async fn resubscribe_retries_keep_other_jobs(f: &Fixture) -> Verdict {
     let queue = queue_of_type(f, &f.queue, "quorum").await;
     let config = f.config().backoff(quick_backoff()).resubscribe_timeout(Duration::from_secs(6));
     let config = config.classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
@@ -85,20 +86,20 @@ pub(crate) async fn redelivery_loop_backs_off(f: &Fixture) -> Verdict {
         let start = Instant::now();
         f.cut(&client).await;
         if start.elapsed() > Duration::from_secs(1) {
-            return f.leaves(&client, [0]).await;
+            return f.disconnect_and_expect(&client, [0]).await;
         }
     }
     Err("the delay between the sessions did not grow".into())
 }
 
-pub(crate) async fn resending_does_not_multiply(f: &Fixture) -> Verdict {
+pub(crate) async fn resending_stores_few_copies(f: &Fixture) -> Verdict {
     let network = f.network.clone();
-    let config = f.direct.clone().connector(move |_| {
+    let config = f.direct_config.clone().connector(move |_| {
         let network = network.clone();
         async move {
-            let (theirs, ours) = tokio::io::duplex(BUFFER_LEN);
-            tokio::spawn(relay_until_poison(ours, network.open().await?));
-            Ok(theirs)
+            let (client_end, relay_end) = tokio::io::duplex(BUFFER_LEN);
+            tokio::spawn(relay_until_poison(relay_end, network.open().await?));
+            Ok(client_end)
         }
     });
     let config = config.resend(Resend::AtLeastOnce).backoff(quick_backoff());
@@ -121,8 +122,8 @@ pub(crate) async fn resending_does_not_multiply(f: &Fixture) -> Verdict {
     ensure((10..30).all(|number| (1..=4).contains(&copies(number))), "wrong copies", &found)
 }
 
-/// Relays a connection. Once the client has sent a large message, the server processes what it has got,
-/// but no reply arrives.
+/// Relays a connection until the client sends a poison message. The server still processes what it
+/// has received, but its replies are lost.
 async fn relay_until_poison(client: DuplexStream, server: DuplexStream) {
     let (mut from_client, mut to_client) = tokio::io::split(client);
     let (mut from_server, mut to_server) = tokio::io::split(server);
@@ -141,7 +142,7 @@ async fn relay_until_poison(client: DuplexStream, server: DuplexStream) {
     }
 }
 
-pub(crate) async fn prefetch_never_overflows(f: &Fixture) -> Verdict {
+pub(crate) async fn prefetch_prevents_overflow_after_reconnects(f: &Fixture) -> Verdict {
     let (queue, client) = (queue_of_type(f, &f.queue, "quorum").await, f.client().await);
     for number in 0..100 {
         client.send(&queue).body(padded(number, 10_000)).await.unwrap();
@@ -149,7 +150,7 @@ pub(crate) async fn prefetch_never_overflows(f: &Fixture) -> Verdict {
     let jobs = client.subscribe(&queue).ack_mode(ClientIndividual).prefetch(70);
     let mut jobs = jobs.max_parked_len(100_000).await.unwrap();
     for sessions in 1..=3 {
-        // The client has to read on for these calls, until it has the whole prefetch.
+        // Waiting for these receipts makes the client keep reading, until it has the whole prefetch.
         while client.stats().await.unwrap().bytes_received < 700_000 && jobs.end_reason().is_none()
         {
             fill(&client, &f.results, 0..1).await;

@@ -81,8 +81,8 @@ fn run_on_endpoints(
         for (name, support, run) in runs {
             match (support, run.join()) {
                 (_, Err(_)) => failures.push(format!("{name}: the check panicked")),
-                (Support::Yes | Support::YesIf(_), Ok(Err(why))) => {
-                    failures.push(format!("{name}: {why}"));
+                (Support::Yes | Support::YesIf(_), Ok(Err(reason))) => {
+                    failures.push(format!("{name}: {reason}"));
                 }
                 (Support::No(_), Ok(Ok(()))) => {
                     failures
@@ -106,6 +106,6 @@ fn run_on(
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
         let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;
-        tokio::time::timeout(CHECK_TIMEOUT, check(&fixture)).await.expect("the check hangs")
+        tokio::time::timeout(CHECK_TIMEOUT, check(&fixture)).await.expect("the check timed out")
     })
 }

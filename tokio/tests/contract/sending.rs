@@ -7,8 +7,8 @@ use stomp_tokio::{ContentLength, Error, Resend, SendError};
 use tokio::time::sleep;
 
 use crate::fixture::{
-    Fixture, QUIET, Verdict, all_confirmed, ensure, fill, one_session, padded, start_sending,
-    stays_empty,
+    Fixture, QUIET, Verdict, all_confirmed, ensure, ensure_no_message, ensure_one_session, fill,
+    padded, start_sending,
 };
 use crate::network::{BUFFER_LEN, Condition};
 
@@ -59,11 +59,11 @@ pub(crate) async fn content_is_unchanged(f: &Fixture) -> Verdict {
         let note = message.header("x-note");
         ensure(note.as_deref() == Some(value), "the header changed", note)?;
     }
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn lost_receipt_is_unknown(f: &Fixture) -> Verdict {
-    let (reader, client) = (f.bystander().await, f.client().await);
+    let (reader, client) = (f.direct_client().await, f.client().await);
     let mut arrivals = reader.subscribe(&f.queue).await.unwrap();
     f.network.set(Condition::RepliesStall);
     let receipts = start_sending(&client, &f.queue, 0..10).await;
@@ -73,8 +73,8 @@ pub(crate) async fn lost_receipt_is_unknown(f: &Fixture) -> Verdict {
         ensure(matches!(result, Err(SendError::Unknown { .. })), "expected Unknown", result)?;
     }
     client.disconnect().await;
-    stays_empty(&mut arrivals).await?;
-    f.leaves(&reader, []).await
+    ensure_no_message(&mut arrivals).await?;
+    f.disconnect_and_expect(&reader, []).await
 }
 
 pub(crate) async fn at_least_once_resends(f: &Fixture) -> Verdict {
@@ -166,6 +166,6 @@ pub(crate) async fn disconnect_writes_queued_sends(f: &Fixture) -> Verdict {
         client.send(&f.queue).body(number.to_string()).no_receipt().await.unwrap();
     }
     client.disconnect().await;
-    one_session(&client)?;
+    ensure_one_session(&client)?;
     audit.holds(0..100).await
 }

@@ -2,7 +2,7 @@
 
 use stomp_tokio::Subscription;
 
-use crate::fixture::{Fixture, Verdict, ensure, one_session};
+use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session};
 use crate::runner::run_only;
 use crate::server::Server::{Relay, Spring};
 
@@ -10,7 +10,7 @@ use crate::server::Server::{Relay, Spring};
 const BODY: &[u8] = &[0x08, 0xac, 0x02];
 
 async fn receives(f: &Fixture, from: &mut Subscription, body: &[u8], sent_to: &str) -> Verdict {
-    let message = f.next(from).await.map_err(|why| format!("{sent_to}: {why}"))?;
+    let message = f.next(from).await.map_err(|reason| format!("{sent_to}: {reason}"))?;
     ensure(message.body() == body, &format!("{sent_to}: wrong body"), message)
 }
 
@@ -29,7 +29,7 @@ fn body_without_a_type_reaches_controllers() {
             }
         }
         client.disconnect().await;
-        one_session(&client)
+        ensure_one_session(&client)
     });
 }
 
@@ -52,7 +52,7 @@ fn body_without_a_type_reaches_subscribers_of_the_usual_prefixes() {
             receives(f, &mut messages, BODY, &sent_to).await?;
         }
         client.disconnect().await;
-        one_session(&client)
+        ensure_one_session(&client)
     });
 }
 
@@ -66,7 +66,7 @@ fn another_broker_prefix_needs_the_callers_type() {
         let send = || client.send(&destination).body(BODY);
         send().header("content-type", "application/octet-stream").await.unwrap();
         receives(f, &mut messages, BODY, &destination).await?;
-        one_session(&client)?;
+        ensure_one_session(&client)?;
 
         // Spring replaces the invalid byte with three others, but keeps `content-length`.
         send().await.unwrap();

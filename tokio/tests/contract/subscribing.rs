@@ -7,7 +7,9 @@ use stomp_tokio::AckMode::{Auto, ClientIndividual};
 use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, Verdict, ensure, fill, number, one_session, padded, stays_empty};
+use crate::fixture::{
+    Fixture, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number, padded,
+};
 use crate::server::Server;
 
 pub(crate) async fn subscription_survives_reconnect(f: &Fixture) -> Verdict {
@@ -17,8 +19,8 @@ pub(crate) async fn subscription_survives_reconnect(f: &Fixture) -> Verdict {
     for job in f.take(&mut jobs, 5).await? {
         job.ack().await.unwrap();
     }
-    stays_empty(&mut jobs).await?;
-    f.leaves(&client, []).await
+    ensure_no_message(&mut jobs).await?;
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn refused_subscribe_is_rejected(f: &Fixture) -> Verdict {
@@ -28,7 +30,7 @@ pub(crate) async fn refused_subscribe_is_rejected(f: &Fixture) -> Verdict {
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
     fill(&client, &f.queue, 0..1).await;
     f.next(&mut jobs).await?.ack().await.unwrap();
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn unsubscribe_stops_delivery(f: &Fixture) -> Verdict {
@@ -59,7 +61,7 @@ pub(crate) async fn topic_wildcard_matches(f: &Fixture) -> Verdict {
     f.take(&mut all, 2).await?;
     let message = f.next(&mut one).await?;
     ensure(number(&message) == 1, "wrong message", message)?;
-    stays_empty(&mut all).await
+    ensure_no_message(&mut all).await
 }
 
 pub(crate) async fn prefetch_is_reached(f: &Fixture) -> Verdict {
@@ -72,7 +74,7 @@ pub(crate) async fn prefetch_is_reached(f: &Fixture) -> Verdict {
                 job.ack().await.unwrap();
             }
         }
-        f.leaves(&client, []).await?;
+        f.disconnect_and_expect(&client, []).await?;
     }
     Ok(())
 }
@@ -82,10 +84,10 @@ pub(crate) async fn prefetch_is_not_exceeded(f: &Fixture) -> Verdict {
     let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(5).await.unwrap();
     fill(&client, &f.queue, 0..20).await;
     let _unacknowledged = f.take(&mut jobs, 5).await?;
-    stays_empty(&mut jobs).await?;
+    ensure_no_message(&mut jobs).await?;
     // Another consumer gets all the others while this one is still connected.
     f.audit(&f.queue).await.holds(5..20).await?;
-    f.leaves(&client, 0..5).await
+    f.disconnect_and_expect(&client, 0..5).await
 }
 
 pub(crate) async fn unread_subscription_blocks_nothing(f: &Fixture) -> Verdict {
@@ -94,7 +96,7 @@ pub(crate) async fn unread_subscription_blocks_nothing(f: &Fixture) -> Verdict {
     fill(&client, &f.results, 0..1).await;
     f.next(&mut other).await?;
     f.take(&mut unread, 200).await?;
-    f.leaves(&client, []).await
+    f.disconnect_and_expect(&client, []).await
 }
 
 pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
@@ -111,11 +113,11 @@ pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
             request.reply().unwrap().body(request.body().clone()).await.unwrap();
         }
     };
-    let ask = |body| client.request(&f.queue, body).into_future();
-    let (first, second, ()) = tokio::join!(ask("1"), ask("2"), serve);
+    let request = |body| client.request(&f.queue, body).into_future();
+    let (first, second, ()) = tokio::join!(request("1"), request("2"), serve);
     let replies = [first, second].map(|reply| reply.map(|reply| number(&reply)));
     ensure(replies == [Ok(1), Ok(2)], "wrong replies", replies)?;
-    f.leaves(&service, []).await
+    f.disconnect_and_expect(&service, []).await
 }
 
 pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
@@ -129,26 +131,26 @@ pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
         request.reply().unwrap().await.unwrap();
     }
     f.take(&mut own, 4).await?;
-    stays_empty(&mut foreign).await?;
-    f.leaves(&service, []).await
+    ensure_no_message(&mut foreign).await?;
+    f.disconnect_and_expect(&service, []).await
 }
 
 pub(crate) async fn request_fails_with_its_session(f: &Fixture) -> Verdict {
-    let (service, client) = (f.bystander().await, f.client().await);
+    let (service, client) = (f.direct_client().await, f.client().await);
     let mut requests = service.subscribe(&f.queue).await.unwrap();
     let (result, ()) = tokio::join!(client.request(&f.queue, "0").into_future(), async {
         f.next(&mut requests).await.unwrap();
         f.cut(&client).await;
     });
     ensure(matches!(result, Err(Error::ConnectionLost)), "expected ConnectionLost", result)?;
-    stays_empty(&mut requests).await?;
-    f.leaves(&service, []).await
+    ensure_no_message(&mut requests).await?;
+    f.disconnect_and_expect(&service, []).await
 }
 
 /// RabbitMQ closes a connection whose socket has been blocked for 30 s. The backlog is larger than
 /// the socket's buffers.
 pub(crate) async fn slow_job_keeps_session(f: &Fixture) -> Verdict {
-    let config = f.direct.clone().heart_beat(HeartBeat::every(Duration::from_secs(10)));
+    let config = f.direct_config.clone().heart_beat(HeartBeat::every(Duration::from_secs(10)));
     let client = config.connect().await.unwrap();
     for number in 0..400 {
         client.send(&f.queue).body(padded(number, 50_000)).await.unwrap();
@@ -160,8 +162,8 @@ pub(crate) async fn slow_job_keeps_session(f: &Fixture) -> Verdict {
         let result = f.next(&mut jobs).await?.ack().await;
         ensure(result.is_ok(), "an ACK failed", result)?;
     }
-    f.leaves(&client, []).await?;
-    one_session(&client)
+    f.disconnect_and_expect(&client, []).await?;
+    ensure_one_session(&client)
 }
 
 /// Artemis closes a connection without heart-beats after 60 idle seconds.
@@ -169,6 +171,6 @@ pub(crate) async fn idle_client_keeps_session(f: &Fixture) -> Verdict {
     let (audit, client) = (f.audit(&f.queue).await, f.client().await);
     sleep(Duration::from_secs(70)).await;
     fill(&client, &f.queue, 0..1).await;
-    one_session(&client)?;
+    ensure_one_session(&client)?;
     audit.holds([0]).await
 }

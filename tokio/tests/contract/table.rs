@@ -34,7 +34,7 @@ fn cell(support: Support, notes: &mut Vec<&str>) -> String {
         Support::Racy(note) => ("**not always**", note),
         Support::Skip(note) => ("–", note),
     };
-    let index = notes.iter().position(|it| *it == note).unwrap_or_else(|| {
+    let index = notes.iter().position(|known| *known == note).unwrap_or_else(|| {
         notes.push(note);
         notes.len() - 1
     });

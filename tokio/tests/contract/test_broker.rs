@@ -8,7 +8,7 @@ use stomp_tokio::{AckMode, ConnectError, HeartBeat, SendError};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::time::sleep;
 
-use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
+use crate::fixture::{QUIET, ensure, ensure_no_message, ensure_one_session, fill};
 use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, RabbitMq, Testing};
 
@@ -36,7 +36,7 @@ impl BadAck {
         let messages = [exchange(&mut wire, &subscribe).await, exchange(&mut wire, "").await];
         let [first, second] = messages
             .each_ref()
-            .map(|it| it.lines().find_map(|line| line.strip_prefix("ack:")).unwrap());
+            .map(|message| message.lines().find_map(|line| line.strip_prefix("ack:")).unwrap());
         let before = match self {
             Self::Repeated => format!("ACK\nid:{first}"),
             Self::Covered => format!("ACK\nid:{second}"),
@@ -51,7 +51,7 @@ impl BadAck {
     }
 }
 
-/// Writes frames and returns the next one from the server, or nothing if it closes the connection.
+/// Writes frames and returns the server's next frame, which is empty if it closes the connection.
 async fn exchange(wire: &mut BufReader<DuplexStream>, frames: &str) -> String {
     wire.write_all(frames.as_bytes()).await.unwrap();
     let mut frame = Vec::new();
@@ -86,7 +86,7 @@ fn strict_and_real_brokers_allow_many_transactions() {
             transaction.send(&f.queue).body(number.to_string()).await.unwrap();
             transaction.commit().await.unwrap();
         }
-        f.leaves(&client, 0..32).await
+        f.disconnect_and_expect(&client, 0..32).await
     });
 }
 
@@ -117,7 +117,11 @@ async fn only_the_strict_broker_matches_wildcards() {
             let client = broker.config().connect().await.unwrap();
             let mut messages = client.subscribe(format!("/topic/{pattern}")).await.unwrap();
             broker.put(&format!("/topic/{topic}"), "0");
-            assert_eq!(stays_empty(&mut messages).await.is_err(), expected, "{pattern} {topic}");
+            assert_eq!(
+                ensure_no_message(&mut messages).await.is_err(),
+                expected,
+                "{pattern} {topic}"
+            );
         }
     }
 }
@@ -152,7 +156,7 @@ async fn paused_broker_continues_where_it_stopped() {
     broker.start();
     receipt.await.unwrap();
     assert_eq!(messages.next().await.unwrap().body(), "0");
-    one_session(&client).unwrap();
+    ensure_one_session(&client).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -183,7 +187,7 @@ async fn stopped_broker_refuses_connections_and_keeps_messages() {
     assert_eq!(counts(), (1, 0));
     let result = broker.config().connect().await;
     assert!(
-        matches!(result, Err(ConnectError::Io(it)) if it.kind() == ErrorKind::ConnectionRefused)
+        matches!(result, Err(ConnectError::Io(error)) if error.kind() == ErrorKind::ConnectionRefused)
     );
     assert_eq!(broker.open().read(&mut [0]).await.unwrap(), 0);
 

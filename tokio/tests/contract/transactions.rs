@@ -4,7 +4,7 @@ use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::{Client, Error};
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, fill, one_session};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_one_session, fill};
 use crate::runner::{Support, run};
 use crate::server::Server;
 
@@ -17,7 +17,7 @@ pub(crate) async fn commit_applies_everything(f: &Fixture) -> Verdict {
         transaction.ack(&job).await.unwrap();
         transaction.commit().await.unwrap();
     }
-    f.leaves(&client, 8..10).await?;
+    f.disconnect_and_expect(&client, 8..10).await?;
     results.holds(0..8).await
 }
 
@@ -29,7 +29,7 @@ pub(crate) async fn transaction_exceeds_max_pending(f: &Fixture) -> Verdict {
     }
     fill(&client, &f.queue, 50..60).await;
     transaction.commit().await.unwrap();
-    f.leaves(&client, 0..60).await
+    f.disconnect_and_expect(&client, 0..60).await
 }
 
 pub(crate) async fn refused_send_fails_commit(f: &Fixture) -> Verdict {
@@ -37,7 +37,7 @@ pub(crate) async fn refused_send_fails_commit(f: &Fixture) -> Verdict {
     let result = commit_with_refused_send(f, &client).await;
     ensure(result.is_err(), "the commit succeeded", result)?;
     fill(&client, &f.queue, 0..1).await;
-    f.leaves(&client, [0]).await
+    f.disconnect_and_expect(&client, [0]).await
 }
 
 pub(crate) async fn failed_commit_applies_nothing(f: &Fixture) -> Verdict {
@@ -64,7 +64,7 @@ pub(crate) async fn abort_discards_sends(f: &Fixture) -> Verdict {
     // RabbitMQ never sends the receipt of an aborted SEND, so nothing may wait for it.
     timeout(QUIET * 100, client.flush()).await.unwrap().unwrap();
     client.disconnect().await;
-    one_session(&client)?;
+    ensure_one_session(&client)?;
     audit.holds([0]).await
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn abort_undoes_acks(f: &Fixture) -> Verdict {
         transaction.ack(&job).await.unwrap();
     }
     drop(transaction);
-    f.leaves(&client, 0..2).await
+    f.disconnect_and_expect(&client, 0..2).await
 }
 
 pub(crate) async fn ack_works_after_abort(f: &Fixture) -> Verdict {
@@ -84,8 +84,8 @@ pub(crate) async fn ack_works_after_abort(f: &Fixture) -> Verdict {
     transaction.ack(&job).await.unwrap();
     drop(transaction);
     job.ack().await.unwrap();
-    f.leaves(&client, [1]).await?;
-    one_session(&client)
+    f.disconnect_and_expect(&client, [1]).await?;
+    ensure_one_session(&client)
 }
 
 pub(crate) async fn abort_is_confirmed(f: &Fixture) -> Verdict {
@@ -98,9 +98,9 @@ pub(crate) async fn abort_is_confirmed(f: &Fixture) -> Verdict {
     }
     transaction.abort().await.map_err(|error| error.to_string())?;
     taken[0].ack().await.unwrap();
-    f.leaves(&client, [1]).await?;
+    f.disconnect_and_expect(&client, [1]).await?;
     f.audit(&f.results).await.holds([]).await?;
-    one_session(&client)
+    ensure_one_session(&client)
 }
 
 pub(crate) async fn commit_applies_a_nack(f: &Fixture) -> Verdict {
@@ -108,7 +108,7 @@ pub(crate) async fn commit_applies_a_nack(f: &Fixture) -> Verdict {
     let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
     transaction.nack_with(&job, &[("requeue", "false")]).await.unwrap();
     transaction.commit().await.map_err(|error| error.to_string())?;
-    f.leaves(&client, [1]).await
+    f.disconnect_and_expect(&client, [1]).await
 }
 
 pub(crate) async fn commit_works_after_drain(f: &Fixture) -> Verdict {
@@ -120,7 +120,7 @@ pub(crate) async fn commit_works_after_drain(f: &Fixture) -> Verdict {
     client.flush().await.unwrap();
     let result = transaction.commit().await;
     ensure(result.is_ok(), "the commit failed", result)?;
-    f.leaves(&client, [1]).await
+    f.disconnect_and_expect(&client, [1]).await
 }
 
 pub(crate) async fn lost_session_aborts(f: &Fixture) -> Verdict {
@@ -131,7 +131,7 @@ pub(crate) async fn lost_session_aborts(f: &Fixture) -> Verdict {
     f.cut(&client).await;
     let result = transaction.commit().await;
     ensure(result == Err(Error::ConnectionLost), "expected ConnectionLost", result)?;
-    f.leaves(&client, [0]).await
+    f.disconnect_and_expect(&client, [0]).await
 }
 
 pub(crate) async fn held_acks_apply_only_on_commit(f: &Fixture) -> Verdict {
@@ -143,7 +143,7 @@ pub(crate) async fn held_acks_apply_only_on_commit(f: &Fixture) -> Verdict {
             transaction.commit().await.unwrap();
         }
     }
-    f.leaves(&client, [0]).await
+    f.disconnect_and_expect(&client, [0]).await
 }
 
 pub(crate) async fn commit_works_after_unsubscribe(f: &Fixture) -> Verdict {
@@ -154,7 +154,7 @@ pub(crate) async fn commit_works_after_unsubscribe(f: &Fixture) -> Verdict {
     jobs.unsubscribe().await.unwrap();
     let result = transaction.commit().await;
     // Even where the commit fails, its result must match what the server holds.
-    f.leaves(&client, result.is_err().then_some(0)).await.unwrap();
+    f.disconnect_and_expect(&client, result.is_err().then_some(0)).await.unwrap();
     f.audit(&f.results).await.holds(result.is_ok().then_some(0)).await.unwrap();
     ensure(result.is_ok(), "the commit failed", result)
 }
@@ -176,7 +176,7 @@ fn commit_leaves_the_acks_of_other_transactions_alone() {
             aborted.ack(&f.next(&mut jobs).await?).await.unwrap();
             client.begin().await.unwrap().commit().await.unwrap();
             drop(aborted);
-            f.leaves(&client, [0]).await
+            f.disconnect_and_expect(&client, [0]).await
         });
     }
 }

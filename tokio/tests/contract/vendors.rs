@@ -7,7 +7,7 @@ use stomp_proto::{ClientConfig, Command, Frame, Version};
 use stomp_tokio::{AckMode, Client, Config, Driver, HeartBeat, Profile};
 use tokio::time::{Instant, sleep};
 
-use crate::fixture::{QUIET, ensure, fill, one_session, stays_empty};
+use crate::fixture::{QUIET, ensure, ensure_no_message, ensure_one_session, fill};
 use crate::runner::{Support, run, run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, Artemis, RabbitMq, Relay, Spring, StompBroker, Testing};
 
@@ -45,14 +45,14 @@ fn durable_subscription_keeps_messages_until_deleted() {
         };
         let mut feed = subscribe().await.unwrap();
         f.go_offline(&client).await;
-        fill(&f.bystander().await, &topic, 0..5).await;
+        fill(&f.direct_client().await, &topic, 0..5).await;
         f.go_online(&client).await;
         f.take(&mut feed, 5).await?;
         feed.unsubscribe_with(headers).await.unwrap();
 
         fill(&client, &topic, 5..10).await;
         let mut feed = subscribe().await.unwrap();
-        stays_empty(&mut feed).await?;
+        ensure_no_message(&mut feed).await?;
         feed.unsubscribe_with(headers).await.map_err(|error| error.to_string())
     });
 }
@@ -66,21 +66,21 @@ fn subscription_outlasts_a_locked_queue() {
         let lock = async |client: &Client| {
             client.subscribe(&topic).header("x-queue-name", &name).header("exclusive", "true").await
         };
-        let (client, rival) = (f.client().await, f.bystander().await);
+        let (client, competitor) = (f.client().await, f.direct_client().await);
         let mut news = lock(&client).await.unwrap();
         f.go_offline(&client).await;
         let _locked = loop {
-            if let Ok(subscription) = lock(&rival).await {
+            if let Ok(subscription) = lock(&competitor).await {
                 break subscription;
             }
         };
         f.go_online(&client).await;
         // Each refused SUBSCRIBE ends a session.
         client.watch().wait_for(|state| state.sessions > 3).await.unwrap();
-        rival.disconnect().await;
-        let publisher = f.bystander().await;
-        while stays_empty(&mut news).await.is_ok() {
-            // RabbitMQ can refuse a message while it deletes the rival's queue.
+        competitor.disconnect().await;
+        let publisher = f.direct_client().await;
+        while ensure_no_message(&mut news).await.is_ok() {
+            // RabbitMQ can refuse a message while it deletes the competitor's queue.
             drop(publisher.send(&topic).await);
         }
         ensure(news.end_reason().is_none(), "the subscription ended", news)
@@ -97,7 +97,7 @@ fn cumulative_ack_works_in_each_version_on_rabbitmq() {
             let mut jobs = client.subscribe(&f.queue).ack_mode(AckMode::Client).await.unwrap();
             fill(&client, &f.queue, 0..5).await;
             f.take(&mut jobs, 5).await?[2].ack().await.unwrap();
-            f.leaves(&client, 3..5).await
+            f.disconnect_and_expect(&client, 3..5).await
         });
     }
 }
@@ -118,9 +118,10 @@ fn relayed_text_message_stays_text_on_activemq() {
         }
         gateway.flush().await.unwrap();
 
-        let mut messages = f.bystander().await.subscribe(&f.queue).await.unwrap();
+        let mut messages = f.direct_client().await.subscribe(&f.queue).await.unwrap();
         let messages = f.take(&mut messages, 2).await?;
-        let lengths: Vec<_> = messages.iter().map(|it| it.header("content-length")).collect();
+        let lengths: Vec<_> =
+            messages.iter().map(|message| message.header("content-length")).collect();
         ensure(lengths == [None, Some("5".into())], "the message type changed", lengths)
     });
 }
@@ -137,7 +138,7 @@ fn spring_application_and_user_destinations_work() {
         client.send("/app/upper").body("a".repeat(60_000)).receipt(false).await.unwrap();
         assert!(f.next(&mut replies).await?.body() == &"A".repeat(60_000));
         client.disconnect().await;
-        one_session(&client)
+        ensure_one_session(&client)
     });
 }
 
@@ -156,7 +157,7 @@ fn unsubscribing_from_the_application_ends_only_a_relayed_session() {
         snapshot.unsubscribe().await.unwrap();
         drop(client.send(&f.queue).await);
         client.disconnect().await;
-        one_session(&client)
+        ensure_one_session(&client)
     });
 }
 
@@ -192,8 +193,8 @@ fn busy_client_sends_heart_beats_through_the_relay() {
             client.send("/app/position").body("here").receipt(false).await.unwrap();
             sleep(QUIET).await;
         }
-        one_session(&client)?;
+        ensure_one_session(&client)?;
         fill(&client, &f.queue, 0..1).await;
-        f.leaves(&client, [0]).await
+        f.disconnect_and_expect(&client, [0]).await
     });
 }

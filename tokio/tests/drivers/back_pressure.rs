@@ -45,7 +45,7 @@ async fn server(client_heart_beat: &str) -> (ServerDriver, DuplexStream) {
     (driver, client)
 }
 
-/// Reads 100 kB/s after `delay`, and closes after `frames` frames.
+/// Reads at 100 kB/s after `delay`, and closes the pipe when it has read `frames` frames.
 async fn read_steadily(mut broker: DuplexStream, delay: Duration, mut frames: usize) {
     sleep(delay).await;
     let mut buffer = [0; 10_000];
@@ -80,8 +80,8 @@ async fn send_all(driver: &mut ClientDriver, count: usize) -> (Duration, CloseRe
     }
 }
 
-/// Returns what a paused driver without work reports within an hour.
-async fn ending(driver: &mut ServerDriver) -> Option<CloseReason> {
+/// Keeps events paused for up to an hour. Returns the close reason, if the driver reports one.
+async fn wait_for_ending(driver: &mut ServerDriver) -> Option<CloseReason> {
     match timeout(HOUR, driver.next_activity(true, pending::<()>())).await.ok()? {
         Some(Activity::Ending(reason)) => Some(reason),
         other => panic!("{other:?}"),
@@ -89,7 +89,7 @@ async fn ending(driver: &mut ServerDriver) -> Option<CloseReason> {
 }
 
 /// Resumes events, and returns the number of SENDs and the close reason.
-async fn backlog(driver: &mut ServerDriver) -> (usize, CloseReason) {
+async fn resume_and_count_sends(driver: &mut ServerDriver) -> (usize, CloseReason) {
     let mut sends = 0;
     loop {
         match driver.next_event().await.unwrap() {
@@ -113,7 +113,7 @@ async fn steady_peer_keeps_work_at_the_low_water_mark() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stalled_peer_does_not_hide_the_end_of_the_work() {
+async fn work_finishes_and_disconnect_times_out_when_the_peer_stalls() {
     let (mut driver, _broker) = client(16 << 20).await;
     assert_eq!(send_all(&mut driver, 1000).await, (Duration::from_secs(5), CloseReason::TimedOut));
 }
@@ -163,10 +163,10 @@ async fn paused_driver_sends_heart_beats_and_bounds_its_inbox() {
         output.write_all(&SEND.repeat(20_000)).await.unwrap();
         output.shutdown().await.unwrap();
     });
-    // The client cannot send, and does not time out.
-    assert_eq!(ending(&mut driver).await, None);
+    // Back-pressure blocks the client's heart-beats, so their absence must not cause a timeout.
+    assert_eq!(wait_for_ending(&mut driver).await, None);
     assert!(driver.session().stats().max_inbox_len <= Limits::SERVER.max_inbox_len + PIPE_LEN);
-    assert_eq!(backlog(&mut driver).await, (20_000, CloseReason::Eof));
+    assert_eq!(resume_and_count_sends(&mut driver).await, (20_000, CloseReason::Eof));
     drop(driver);
     assert!(beats.await.unwrap() >= 3600);
 }
@@ -176,16 +176,16 @@ async fn paused_driver_reports_eof_once_and_then_a_failed_write() {
     let (mut driver, mut client) = server("0,0").await;
     client.write_all(&SEND.repeat(3)).await.unwrap();
     client.shutdown().await.unwrap();
-    assert_eq!(ending(&mut driver).await, Some(CloseReason::Eof));
-    assert_eq!(ending(&mut driver).await, None);
+    assert_eq!(wait_for_ending(&mut driver).await, Some(CloseReason::Eof));
+    assert_eq!(wait_for_ending(&mut driver).await, None);
     assert!(matches!(driver.next_activity(true, ready(())).await, Some(Activity::Work(()))));
 
     drop(client);
     let subscription = driver.session().open_subscription("a").unwrap();
     driver.session().deliver(subscription, &server::Delivery::builder("/q").build(), ()).unwrap();
-    assert_eq!(ending(&mut driver).await, Some(CloseReason::Lost));
+    assert_eq!(wait_for_ending(&mut driver).await, Some(CloseReason::Lost));
     assert!(timeout(HOUR, driver.next_activity(true, ready(()))).await.is_err());
-    assert_eq!(backlog(&mut driver).await, (3, CloseReason::Lost));
+    assert_eq!(resume_and_count_sends(&mut driver).await, (3, CloseReason::Lost));
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,13 +193,13 @@ async fn paused_driver_reports_a_silent_peer() {
     let (mut driver, mut client) = server("1000,0").await;
     client.write_all(&SEND.repeat(3)).await.unwrap();
     let start = Instant::now();
-    assert_eq!(ending(&mut driver).await, Some(CloseReason::PeerSilent));
+    assert_eq!(wait_for_ending(&mut driver).await, Some(CloseReason::PeerSilent));
     assert_eq!(start.elapsed(), Duration::from_millis(2500));
-    assert_eq!(backlog(&mut driver).await, (3, CloseReason::PeerSilent));
+    assert_eq!(resume_and_count_sends(&mut driver).await, (3, CloseReason::PeerSilent));
 }
 
 #[tokio::test(start_paused = true)]
-async fn endless_work_does_not_hide_the_end_of_a_paused_connection() {
+async fn paused_driver_reports_eof_despite_endless_work() {
     let (mut driver, mut client) = server("0,0").await;
     client.shutdown().await.unwrap();
     for _ in 0..10_000 {
@@ -215,7 +215,7 @@ async fn endless_work_does_not_hide_the_end_of_a_paused_connection() {
 async fn session_that_the_application_ends_finishes_while_paused() {
     let (mut driver, mut client) = server("0,0").await;
     client.write_all(SEND).await.unwrap();
-    assert_eq!(ending(&mut driver).await, None);
+    assert_eq!(wait_for_ending(&mut driver).await, None);
     driver.session().fail(None, &ErrorResponse::new("shutting down"));
     let closed = driver.next_activity(true, ready(())).await;
     assert!(matches!(closed, Some(Activity::Event(server::Event::Closed { .. }))));
@@ -226,7 +226,7 @@ async fn session_that_the_application_ends_finishes_while_paused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn parts_of_a_driver_continue_the_session() {
+async fn driver_rebuilt_from_its_parts_continues_the_session() {
     let (mut driver, mut client) = server("0,0").await;
     client.write_all(&SEND.repeat(2)).await.unwrap();
     assert!(matches!(driver.next_event().await, Some(server::Event::Send { .. })));
@@ -234,5 +234,5 @@ async fn parts_of_a_driver_continue_the_session() {
     client.write_all(SEND).await.unwrap();
     drop(client);
     let mut driver = Driver::with_transport(session, transport);
-    assert_eq!(backlog(&mut driver).await, (2, CloseReason::Eof));
+    assert_eq!(resume_and_count_sends(&mut driver).await, (2, CloseReason::Eof));
 }

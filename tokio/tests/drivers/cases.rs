@@ -1,4 +1,4 @@
-//! What every driver must do. Both ends of a case use the same kind of driver, each on a thread.
+//! The cases that every driver must pass. Both ends use the same kind of driver, each on a thread.
 
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
@@ -29,9 +29,10 @@ const LIMITS: Limits = Limits {
 
 type ClientDriver<'a, K> = dyn AnyDriver<Client<<K as Kind>::Instant>> + 'a;
 type ServerDriver<'a, K> = dyn AnyDriver<Server<<K as Kind>::Instant, ()>> + 'a;
+/// The close reason of a session, and its driver's I/O error.
 type Ending = (CloseReason, Option<ErrorKind>);
 
-pub(crate) fn awkward_streams_carry_a_session<K: Kind>() {
+pub(crate) fn session_works_on_buffering_and_one_byte_streams<K: Kind>() {
     for fault in [Fault::None, Fault::Buffering, Fault::OneByte] {
         let endings =
             run_with::<K, _>([(fault, LIMITS), (fault, LIMITS)], send_one::<K>, serve::<K>);
@@ -40,7 +41,7 @@ pub(crate) fn awkward_streams_carry_a_session<K: Kind>() {
 }
 
 /// Each end sends far more than the sockets and its outbox hold. No request may fail with `Full`.
-pub(crate) fn both_ends_flood<K: Kind>() {
+pub(crate) fn both_ends_send_more_than_the_buffers_hold<K: Kind>() {
     const COUNT: u8 = 60;
     let body = |number: u8| vec![number * 4; 50_000];
     run::<K>(
@@ -100,7 +101,10 @@ pub(crate) fn backlog_does_not_starve_work<K: Kind>() {
         let (mut events, mut in_a_row) = (0, 0);
         while events < 100 {
             match driver.next(true).unwrap() {
-                Next::Event(_) => (events, in_a_row) = (events + 1, in_a_row + 1),
+                Next::Event(_) => {
+                    events += 1;
+                    in_a_row += 1;
+                }
                 Next::Work(()) => in_a_row = 0,
             }
             assert!(in_a_row <= 16);
@@ -137,9 +141,9 @@ pub(crate) fn paused_events_survive_the_end_of_the_connection<K: Kind>() {
 }
 
 pub(crate) fn eof_and_errors_end_the_session_at_any_point<K: Kind>() {
-    // Offsets inside and between the three frames that the client, or the server, sends.
+    // Stream offsets inside and between the three frames that each end sends.
     let (requests, replies) = ([20, 44, 70, 98, 110], [20, 49, 60, 72, 85]);
-    // A server that cannot write its last RECEIPT still ends cleanly, which has its own case.
+    // A server that cannot write its last RECEIPT still ends cleanly. Another case tests that.
     for (faulty, reads, writes) in [(0, replies, &requests[..]), (1, requests, &replies[..3])] {
         let reads = reads.iter().flat_map(|&at| [Fault::Eof(at), Fault::ReadError(at)]);
         let writes = writes.iter().flat_map(|&at| [Fault::WriteError(at), Fault::FlushError(at)]);
@@ -203,7 +207,7 @@ pub(crate) fn error_frame_is_read_after_a_failed_write<K: Kind>() {
     );
 }
 
-pub(crate) fn failed_write_is_no_error_after_a_clean_disconnect<K: Kind>() {
+pub(crate) fn failed_write_is_not_an_error_after_a_clean_disconnect<K: Kind>() {
     run_with::<K, _>(
         // CONNECTED is written, but the RECEIPT of DISCONNECT is not.
         [(Fault::None, LIMITS), (Fault::WriteError(60), LIMITS)],
@@ -216,7 +220,7 @@ pub(crate) fn failed_write_is_no_error_after_a_clean_disconnect<K: Kind>() {
     );
 }
 
-pub(crate) fn waiting_eof_does_not_confirm_disconnect<K: Kind>() {
+pub(crate) fn unread_eof_does_not_confirm_disconnect<K: Kind>() {
     // The EOF may follow more messages than one read returns.
     for backlog in [0, 300] {
         let (is_connected, is_closed) = (Barrier::new(2), Barrier::new(2));
@@ -246,8 +250,8 @@ pub(crate) fn waiting_eof_does_not_confirm_disconnect<K: Kind>() {
     }
 }
 
-pub(crate) fn waiting_input_is_read_before_a_timeout<K: Kind>() {
-    let (has_asked, has_answered) = (Barrier::new(2), Barrier::new(2));
+pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
+    let (disconnect_written, receipt_written) = (Barrier::new(2), Barrier::new(2));
     run_with::<K, _>(
         [(Fault::None, Limits { disconnect_timeout: 10 * SHORT, ..LIMITS }), (Fault::None, LIMITS)],
         |driver| {
@@ -255,8 +259,8 @@ pub(crate) fn waiting_input_is_read_before_a_timeout<K: Kind>() {
             driver.session().disconnect(Instant::now().into()).unwrap();
             // The second call lets the session see the write, which restarts the timeout.
             (0..2).for_each(|_| driver.flush().unwrap());
-            has_asked.wait();
-            has_answered.wait();
+            disconnect_written.wait();
+            receipt_written.wait();
             thread::sleep(12 * SHORT);
             assert_eq!(driver.event(), Some(Event::Closed(CloseReason::Disconnected)));
         },
@@ -265,10 +269,10 @@ pub(crate) fn waiting_input_is_read_before_a_timeout<K: Kind>() {
             let Some(server::Event::Disconnect { responder, .. }) = driver.event() else {
                 panic!()
             };
-            has_asked.wait();
+            disconnect_written.wait();
             driver.session().confirm(responder);
             driver.flush().unwrap();
-            has_answered.wait();
+            receipt_written.wait();
         },
     );
 }
@@ -285,35 +289,35 @@ pub(crate) fn with_time_limit(case: fn()) {
         case();
         done.send(())
     });
-    is_done.recv_timeout(Duration::from_secs(60)).expect("the case failed or hangs");
+    is_done.recv_timeout(Duration::from_secs(60)).expect("the case failed or timed out");
 }
 
 fn run<K: Kind>(
-    at_client: impl FnOnce(&mut ClientDriver<'_, K>),
-    at_server: impl FnOnce(&mut ServerDriver<'_, K>) + Send,
+    client_side: impl FnOnce(&mut ClientDriver<'_, K>),
+    server_side: impl FnOnce(&mut ServerDriver<'_, K>) + Send,
 ) {
-    run_with::<K, ()>([const { (Fault::None, LIMITS) }; 2], at_client, at_server);
+    run_with::<K, ()>([const { (Fault::None, LIMITS) }; 2], client_side, server_side);
 }
 
 fn run_with<K: Kind, R: Send>(
     [(client_fault, client_limits), (server_fault, server_limits)]: [(Fault, Limits); 2],
-    at_client: impl FnOnce(&mut ClientDriver<'_, K>) -> R,
-    at_server: impl FnOnce(&mut ServerDriver<'_, K>) -> R + Send,
+    client_side: impl FnOnce(&mut ClientDriver<'_, K>) -> R,
+    server_side: impl FnOnce(&mut ServerDriver<'_, K>) -> R + Send,
 ) -> [R; 2] {
     let [near, far] = connect([client_fault, server_fault]);
     thread::scope(|scope| {
-        let server = scope.spawn(|| at_server(&mut K::open(server::<K>(server_limits), far)));
-        let client = at_client(&mut K::open(client::<K>(client_limits), near));
+        let server = scope.spawn(|| server_side(&mut K::open(server::<K>(server_limits), far)));
+        let client = client_side(&mut K::open(client::<K>(client_limits), near));
         [client, server.join().unwrap()]
     })
 }
 
 /// Runs a client that received `count` messages together with CONNECTED.
-fn with_backlog<K: Kind>(count: usize, at_client: fn(&mut ClientDriver<'_, K>)) {
+fn with_backlog<K: Kind>(count: usize, client_side: fn(&mut ClientDriver<'_, K>)) {
     run::<K>(
         |driver| {
             assert!(matches!(driver.event(), Some(Event::Connected(_))));
-            at_client(driver);
+            client_side(driver);
             assert_eq!(disconnect::<K>(driver), CloseReason::Disconnected);
         },
         |driver| {

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 /// The kind of every injected error. A loopback socket never reports it.
 pub(crate) const INJECTED: ErrorKind = ErrorKind::NetworkDown;
 
-/// Numbers are offsets in the stream.
+/// How a stream misbehaves. A number is the stream offset at which the fault occurs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Fault {
     None,
@@ -115,8 +115,11 @@ impl AsyncRead for Faulty<TokioSocket> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.poll_retry(|it| it.poll_read_ready(cx), |it| it.read(buffer.initialize_unfilled()))
-            .map_ok(|len| buffer.advance(len))
+        self.poll_retry(
+            |socket| socket.poll_read_ready(cx),
+            |stream| stream.read(buffer.initialize_unfilled()),
+        )
+        .map_ok(|len| buffer.advance(len))
     }
 }
 
@@ -126,11 +129,11 @@ impl AsyncWrite for Faulty<TokioSocket> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll_retry(|it| it.poll_write_ready(cx), |it| it.write(bytes))
+        self.poll_retry(|socket| socket.poll_write_ready(cx), |stream| stream.write(bytes))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.poll_retry(|it| it.poll_write_ready(cx), Write::flush)
+        self.poll_retry(|socket| socket.poll_write_ready(cx), Write::flush)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -26,6 +26,7 @@ pub(crate) struct End {
     pub(crate) fault: Fault,
 }
 
+/// A kind of driver, together with its transport.
 pub(crate) trait Kind {
     type Instant: stomp_proto::Instant + From<Instant>;
 
@@ -167,14 +168,14 @@ impl Kind for BlockingTls {
                 tls.complete_io(&mut socket)?;
                 Ok(Faulty::new(StreamOwned::new(tls, socket), end.fault))
             };
-            blocking::Driver::with_stream(session, end.socket, open, |it| {
-                it.inner.conn.send_close_notify();
+            blocking::Driver::with_stream(session, end.socket, open, |stream| {
+                stream.inner.conn.send_close_notify();
             })
         } else {
             let tls = ServerConnection::new(Arc::clone(&TLS.1)).unwrap();
             let open = |socket| Ok(Faulty::new(StreamOwned::new(tls, socket), end.fault));
-            blocking::Driver::with_stream(session, end.socket, open, |it| {
-                it.inner.conn.send_close_notify();
+            blocking::Driver::with_stream(session, end.socket, open, |stream| {
+                stream.inner.conn.send_close_notify();
             })
         };
         driver.unwrap()
@@ -218,7 +219,8 @@ impl<const CANCELS: bool> Kind for TokioStream<CANCELS> {
     }
 }
 
-/// With `IS_GENERIC`, it uses the constructor for any library, splits frames and cancels futures.
+/// With `IS_GENERIC`, it uses the library-independent `WebSocket::new`, splits frames into several
+/// messages, and cancels pending futures.
 pub(crate) struct TokioWebSocket<const IS_GENERIC: bool>;
 
 impl<const IS_GENERIC: bool> Kind for TokioWebSocket<IS_GENERIC> {
@@ -233,7 +235,9 @@ impl<const IS_GENERIC: bool> Kind for TokioWebSocket<IS_GENERIC> {
             if !IS_GENERIC {
                 return WebSocket::tungstenite(socket);
             }
-            let payload = |it: Message| (it.is_text() || it.is_binary()).then(|| it.into_data());
+            let payload = |message: Message| {
+                (message.is_text() || message.is_binary()).then(|| message.into_data())
+            };
             let mut transport = WebSocket::new(socket, payload);
             transport.set_max_message_len(10_000);
             transport

@@ -15,17 +15,17 @@ macro_rules! test_drivers {
     ($($module:ident: $kind:ty),*) => {$(
         mod $module {
             test_drivers!(@cases $kind:
-                awkward_streams_carry_a_session,
-                both_ends_flood,
+                session_works_on_buffering_and_one_byte_streams,
+                both_ends_send_more_than_the_buffers_hold,
                 flush_succeeds_after_a_burst,
                 slow_handler_does_not_delay_output,
                 backlog_does_not_starve_work,
                 paused_events_survive_the_end_of_the_connection,
                 eof_and_errors_end_the_session_at_any_point,
                 error_frame_is_read_after_a_failed_write,
-                failed_write_is_no_error_after_a_clean_disconnect,
-                waiting_eof_does_not_confirm_disconnect,
-                waiting_input_is_read_before_a_timeout,
+                failed_write_is_not_an_error_after_a_clean_disconnect,
+                unread_eof_does_not_confirm_disconnect,
+                unread_input_is_processed_before_a_timeout,
                 silent_peer_times_out
             );
         }

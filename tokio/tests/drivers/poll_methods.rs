@@ -29,7 +29,7 @@ async fn connect(server_heart_beat: &str) -> (TestDriver, DuplexStream) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn poll_flush_waits_for_the_peer_and_takes_no_event() {
+async fn poll_flush_waits_for_the_peer_and_keeps_events() {
     let (mut driver, mut far) = connect("0,0").await;
     far.write_all(b"RECEIPT\nreceipt-id:x\n\n\0").await.unwrap();
     driver.session().send(&SendRequest::new("/q").body(vec![b'x'; 5000])).unwrap();

@@ -14,7 +14,7 @@ use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, Outbox};
 const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n\n\0";
 
 #[derive(Default)]
-struct Script {
+struct ScriptedTransport {
     reads: VecDeque<io::Result<Received>>,
     /// The results of the next writes. Later ones accept everything.
     write_results: VecDeque<io::Result<usize>>,
@@ -24,7 +24,7 @@ struct Script {
     is_closed: bool,
 }
 
-impl Transport for Script {
+impl Transport for ScriptedTransport {
     fn poll_read(&mut self, _: &mut Context<'_>, _: &mut BytesMut) -> Poll<io::Result<Received>> {
         self.reads.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
@@ -32,7 +32,7 @@ impl Transport for Script {
     fn poll_write(&mut self, _: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
         outbox.poll_write_with(|slices| {
             Poll::Ready(self.write_results.pop_front().unwrap_or_else(|| {
-                self.writes.push(slices.iter().flat_map(|it| it.to_vec()).collect());
+                self.writes.push(slices.iter().flat_map(|slice| slice.to_vec()).collect());
                 Ok(self.writes.last().unwrap().len())
             }))
         })
@@ -48,7 +48,7 @@ impl Transport for Script {
     }
 }
 
-type TestDriver = Driver<Client<Duration>, Script>;
+type TestDriver = Driver<Client<Duration>, ScriptedTransport>;
 
 fn cx() -> Context<'static> {
     Context::from_waker(Waker::noop())
@@ -64,7 +64,8 @@ fn closed(reason: CloseReason) -> Poll<Option<Event>> {
 
 fn connected(server_heart_beat: &str) -> TestDriver {
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(1)));
-    let mut driver = Driver::new(Client::new(config, Duration::ZERO).unwrap(), Script::default());
+    let mut driver =
+        Driver::new(Client::new(config, Duration::ZERO).unwrap(), ScriptedTransport::default());
     let frame = format!("CONNECTED\nversion:1.2\nheart-beat:{server_heart_beat}\n\n\0");
     driver.session().receive(frame.as_bytes());
     assert!(matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Connected(_)))));
@@ -152,7 +153,7 @@ fn flush_fails_if_the_session_discarded_frames() {
         driver.session().receive(b"ERROR\n\n\0");
         assert!(matches!(driver.session().poll_event(Duration::ZERO), Some(Event::Closed(_))));
         let result = driver.poll_flush(&mut cx(), Duration::ZERO);
-        assert_eq!(result.map_err(|it| it.kind()), Poll::Ready(expected));
+        assert_eq!(result.map_err(|error| error.kind()), Poll::Ready(expected));
         assert!(driver.transport().writes.is_empty());
     }
 }
@@ -164,7 +165,7 @@ fn flush_fails_when_the_peer_times_out() {
     driver.session().send(&SendRequest::new("/q")).unwrap();
     assert!(driver.poll_flush(&mut cx(), Duration::ZERO).is_pending());
     let result = driver.poll_flush(&mut cx(), Duration::from_millis(2500));
-    assert_eq!(result.map_err(|it| it.kind()), Poll::Ready(Err(ErrorKind::TimedOut)));
+    assert_eq!(result.map_err(|error| error.kind()), Poll::Ready(Err(ErrorKind::TimedOut)));
 }
 
 #[test]
@@ -191,7 +192,8 @@ fn endless_pings_do_not_block_the_task() {
 #[test]
 fn link_counts_bytes_only_when_they_are_flushed() {
     let mut client = Client::new(ClientConfig::new("/"), Duration::ZERO).unwrap();
-    let mut link = Link::new(Script { blocks_flush: true, ..Script::default() });
+    let mut link =
+        Link::new(ScriptedTransport { blocks_flush: true, ..ScriptedTransport::default() });
     assert_eq!(link.step(&mut cx(), &mut client, Duration::ZERO), Step::Progress);
     assert_eq!(link.flushed(), 0);
     link.transport_mut().blocks_flush = false;
@@ -214,7 +216,8 @@ fn backlog_postpones_reading_only_until_a_deadline() {
 #[test]
 fn work_can_confirm_a_request_after_the_client_has_half_closed() {
     let now = Duration::ZERO;
-    let script = Script { reads: [Ok(Received::Eof)].into(), ..Script::default() };
+    let script =
+        ScriptedTransport { reads: [Ok(Received::Eof)].into(), ..ScriptedTransport::default() };
     let mut driver = Driver::new(Server::<_, ()>::new(ServerConfig::new(), now), script);
     driver.session().receive(b"CONNECT\n\n\0SEND\ndestination:/q\nreceipt:1\n\n\0");
     let mut stored = None;
@@ -246,7 +249,7 @@ fn backlog_after_a_failed_write_does_not_use_up_the_close_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn spent_cooperative_budget_does_not_hide_a_heart_beat() {
+async fn heart_beat_is_read_when_the_cooperative_budget_is_exhausted() {
     use futures_util::FutureExt;
     use tokio::io::AsyncWriteExt;
 

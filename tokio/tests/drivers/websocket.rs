@@ -1,4 +1,4 @@
-//! What is particular to WebSocket transports: hidden progress, pongs and message types.
+//! Behaviour specific to WebSocket: large messages that the library buffers, pongs, and message types.
 
 use std::future::ready;
 use std::time::Duration;
@@ -65,7 +65,7 @@ async fn large_frames_in_transit_hold_back_work_and_delay_disconnect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strict_write_timeout_ends_a_stall_but_not_a_large_frame_that_moves() {
+async fn strict_write_timeout_ends_a_stalled_write_but_not_a_slow_one() {
     let (mut near, far) = sockets().await;
     let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(1));
     let server = Server::<_, ()>::new(config, Instant::now());
@@ -76,12 +76,12 @@ async fn strict_write_timeout_ends_a_stall_but_not_a_large_frame_that_moves() {
     };
     driver.session().accept(responder, &ConnectResponse::new("s")).unwrap();
     let subscription = driver.session().open_subscription("a").unwrap();
-    let post = Delivery::builder("/t").body(vec![b'x'; LARGE]).build();
+    let delivery = Delivery::builder("/t").body(vec![b'x'; LARGE]).build();
 
     let (start, _subscriber) = (Instant::now(), tokio::spawn(read_steadily(near, 3 * LARGE)));
     let event = loop {
         match driver.next_event_or(ready(())).await.unwrap() {
-            Next::Work(()) => drop(driver.session().deliver(subscription, &post, ()).unwrap()),
+            Next::Work(()) => drop(driver.session().deliver(subscription, &delivery, ()).unwrap()),
             Next::Event(event) => break event,
         }
     };
@@ -108,7 +108,7 @@ async fn unread_pongs_pause_reading_until_the_peer_reads_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn conversions_fit_a_message_type_without_from() {
+async fn with_conversions_supports_a_message_type_without_from() {
     struct Opaque(Message);
 
     let (near, mut far) = sockets().await;
@@ -139,8 +139,8 @@ async fn fail_during_a_large_frame(socket: Socket, len: usize, delay: Duration) 
     };
     server.accept(responder, &ConnectResponse::new("s")).unwrap();
     let subscription = server.open_subscription("a").unwrap();
-    let post = Delivery::builder("/t").body(vec![b'x'; len]).build();
-    server.deliver(subscription, &post, ()).unwrap();
+    let delivery = Delivery::builder("/t").body(vec![b'x'; len]).build();
+    server.deliver(subscription, &delivery, ()).unwrap();
     let mut driver = Driver::with_transport(server, WebSocket::tungstenite(socket));
     assert!(timeout(delay, driver.next_event()).await.is_err());
 
@@ -164,7 +164,7 @@ async fn large_frame_in_transit_and_the_error_after_it_outlast_the_close_timeout
 
 #[tokio::test(start_paused = true)]
 async fn stalled_frame_delays_closing_by_its_size_up_to_a_limit() {
-    // The time counts from the write, and is 5 s for each 64 KiB, but at most 60 s.
+    // The timeout starts at the write. It is 5 s for each 64 KiB, but at most 60 s.
     for (len, delay, expected) in
         [(50_000, 1, 5), (256 << 10, 1, 19), (LARGE, 1, 59), (LARGE, 90, 5)]
     {

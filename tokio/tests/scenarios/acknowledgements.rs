@@ -8,7 +8,8 @@ use tokio::time::sleep;
 
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, secs, settle, start, start_as,
+    within_a_second,
 };
 
 /// Starts a session whose CONNECTED has this `server` header.
@@ -24,7 +25,7 @@ pub(crate) async fn three_jobs(
     connection: &mut Connection,
     mode: AckMode,
 ) -> (Subscription, [Message; 3]) {
-    let mut jobs = connection.grant(client.subscribe("/a").ack_mode(mode)).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/a").ack_mode(mode)).await;
     for id in ["a", "b", "c"] {
         connection.deliver("1", id).await;
     }
@@ -33,7 +34,7 @@ pub(crate) async fn three_jobs(
 }
 
 /// Confirms frames until none arrives, and lists the command and the `id` of each.
-pub(crate) async fn written(connection: &mut Connection) -> String {
+pub(crate) async fn confirm_all(connection: &mut Connection) -> String {
     let mut frames = Vec::new();
     loop {
         let frame = connection.confirm().await;
@@ -53,7 +54,7 @@ async fn repeated_or_covered_ack_writes_nothing() {
             assert_eq!((job.ack().await, job.is_stale()), (Ok(()), false));
         }
         assert_eq!(a.nack().await, Err(Error::Stale));
-        assert_eq!(written(&mut connection).await, frames);
+        assert_eq!(confirm_all(&mut connection).await, frames);
     }
 }
 
@@ -69,13 +70,13 @@ async fn nack_covers_earlier_messages_except_on_activemq() {
         assert_eq!([b.nack().await, b.nack().await], [Ok(()), Ok(())]);
         assert_eq!(b.ack().await, Err(Error::Stale));
         assert_eq!((a.is_stale(), a.ack().await), (result.is_err(), result));
-        assert_eq!(written(&mut connection).await, frames);
+        assert_eq!(confirm_all(&mut connection).await, frames);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
-    for (way, frames) in [
+    for (method, frames) in [
         ("ack", "ACK:a ACK:b ACK:c"),
         ("commit", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
         ("hold_acks", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
@@ -88,20 +89,20 @@ async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
         drop(a);
         let work = async {
             assert!(matches!(b.nack_with(&[("id", "a")]).await, Err(Error::Refused(_))));
-            if way == "ack" {
+            if method == "ack" {
                 b.ack().await?;
             } else {
                 let begun = client.begin().await?;
-                let transaction = if way == "hold_acks" { begun.hold_acks() } else { begun };
+                let transaction = if method == "hold_acks" { begun.hold_acks() } else { begun };
                 transaction.ack(&b).await?;
-                if way != "abort" {
+                if method != "abort" {
                     transaction.commit().await?;
                 }
             }
             c.ack().await?;
             b.ack().await
         };
-        assert_eq!(tokio::join!(work, written(&mut connection)), (Ok(()), frames.into()));
+        assert_eq!(tokio::join!(work, confirm_all(&mut connection)), (Ok(()), frames.into()));
     }
 }
 
@@ -111,15 +112,15 @@ async fn refused_nack_leaves_the_message_unsettled() {
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
     assert!(matches!(a.nack_with(&[("id", "b")]).await, Err(Error::Refused(_))));
     a.ack().await.unwrap();
-    assert_eq!(written(&mut connection).await, "ACK:a");
+    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
 }
 
 #[tokio::test(start_paused = true)]
-async fn ack_fails_however_the_subscription_has_ended() {
+async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
     for end in ["drop", "unsubscribe", "overflow"] {
         let (client, mut connection) = start_with("RabbitMQ/4").await;
         let jobs = client.subscribe("/a").ack_mode(AckMode::Client).capacity(1).max_parked_len(0);
-        let mut jobs = connection.grant(jobs).await;
+        let mut jobs = connection.confirm_subscribe(jobs).await;
         for id in ["a", "b", "c"] {
             connection.deliver("1", id).await;
         }
@@ -127,10 +128,10 @@ async fn ack_fails_however_the_subscription_has_ended() {
         match end {
             "drop" => drop(jobs),
             "unsubscribe" => tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap(),
-            _ => tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap(),
+            _ => tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0.unwrap(),
         }
         assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
-        assert!(!written(&mut connection).await.contains("ACK"), "{end}");
+        assert!(!confirm_all(&mut connection).await.contains("ACK"), "{end}");
     }
 }
 
@@ -140,9 +141,9 @@ async fn late_ack_is_written_unless_the_server_is_known_to_refuse_it() {
         let (client, mut connection) = start_with(server).await;
         let (jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         drop(jobs);
-        assert_eq!(written(&mut connection).await, "UNSUBSCRIBE:1");
+        assert_eq!(confirm_all(&mut connection).await, "UNSUBSCRIBE:1");
         assert_eq!((a.is_stale(), a.ack().await), (false, Ok(())), "{server}");
-        assert_eq!(written(&mut connection).await, "ACK:a");
+        assert_eq!(confirm_all(&mut connection).await, "ACK:a");
     }
 }
 
@@ -156,13 +157,13 @@ async fn drained_subscription_unsubscribes_when_its_last_message_is_settled_or_d
         jobs.drain();
         drop(jobs);
         b.ack().await.unwrap();
-        assert_eq!((&*written(&mut connection).await, c.is_stale()), ("ACK:b", false));
+        assert_eq!((&*confirm_all(&mut connection).await, c.is_stale()), ("ACK:b", false));
         if is_settled {
             c.ack().await.unwrap();
-            assert_eq!(written(&mut connection).await, "ACK:c UNSUBSCRIBE:1");
+            assert_eq!(confirm_all(&mut connection).await, "ACK:c UNSUBSCRIBE:1");
         } else {
             drop(c);
-            assert_eq!(written(&mut connection).await, "UNSUBSCRIBE:1");
+            assert_eq!(confirm_all(&mut connection).await, "UNSUBSCRIBE:1");
         }
         assert_eq!((a.is_stale(), a.ack().await), (false, Ok(())));
     }
@@ -174,7 +175,7 @@ async fn drained_subscription_is_not_resubscribed() {
     let (mut jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
     jobs.drain();
     drop((jobs, connection));
-    assert_eq!(written(&mut peer.accept().await).await, "");
+    assert_eq!(confirm_all(&mut peer.accept().await).await, "");
     assert_eq!((a.is_stale(), a.ack().await), (true, Err(Error::ConnectionLost)));
 }
 
@@ -187,11 +188,11 @@ async fn unsubscribe_does_not_overtake_an_ack_that_waits_for_the_outbox() {
     assert_eq!(a.ack().now_or_never(), None);
     drop((a, jobs));
     settle().await;
-    assert_eq!(written(&mut connection).await, "SEND ACK:a UNSUBSCRIBE:1");
+    assert_eq!(confirm_all(&mut connection).await, "SEND ACK:a UNSUBSCRIBE:1");
 }
 
 #[tokio::test(start_paused = true)]
-async fn ack_on_take_leaves_every_other_message_with_the_broker() {
+async fn ack_on_take_leaves_untaken_messages_with_the_broker() {
     let broker = Broker::strict();
     (0..500).for_each(|_| broker.put("/queue/a", "job"));
     let client = broker.config().connect().await.unwrap();
@@ -208,24 +209,25 @@ async fn ack_on_take_leaves_every_other_message_with_the_broker() {
 #[tokio::test(start_paused = true)]
 async fn ack_on_take_discards_the_buffer_of_a_lost_session() {
     let (client, mut peer, mut connection) = start(config()).await;
-    let mut jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     let taken = jobs.next().await.unwrap();
-    assert_eq!(written(&mut connection).await, "ACK:a");
+    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
     drop(connection);
     let mut connection = peer.accept().await;
     connection.deliver("1", "redelivered").await;
     assert!(!taken.is_stale());
     assert_eq!(jobs.next().await.unwrap().body(), "redelivered");
-    assert_eq!(written(&mut connection).await, "SUBSCRIBE:1 ACK:redelivered");
+    assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:1 ACK:redelivered");
 }
 
 #[tokio::test(start_paused = true)]
 async fn disconnect_makes_messages_stale_and_ends_ack_on_take_at_once() {
     let (client, _peer, mut connection) = start(config()).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
-    let mut events = connection.grant(client.subscribe("/b").ack_on_take().prefetch(2)).await;
+    let mut events =
+        connection.confirm_subscribe(client.subscribe("/b").ack_on_take().prefetch(2)).await;
     for id in ["taken", "buffered", "also buffered"] {
         connection.deliver("2", id).await;
     }
@@ -235,7 +237,7 @@ async fn disconnect_makes_messages_stale_and_ends_ack_on_take_at_once() {
     assert!(events.next().await.is_none());
     assert_eq!((a.is_stale(), a.ack().await), (true, Err(Error::Closed)));
     assert_eq!((events.end_reason(), &*warnings()), (Some(EndReason::Closed), ""));
-    assert_eq!(written(&mut connection).await, "ACK:taken DISCONNECT");
+    assert_eq!(confirm_all(&mut connection).await, "ACK:taken DISCONNECT");
 }
 
 #[tokio::test(start_paused = true)]
@@ -244,10 +246,10 @@ async fn ack_on_take_overflows_if_the_broker_ignores_the_prefetch_and_reads_no_a
         let limits = Limits { max_outbox_len: 100, ..Limits::CLIENT };
         let (client, _peer, mut connection) = start(config().limits(limits)).await;
         let events = client.subscribe("/a").ack_on_take().max_parked_len(10_000);
-        let mut events = connection.grant(events).await;
+        let mut events = connection.confirm_subscribe(events).await;
         for number in 0..1000 {
             connection.deliver("1", &number.to_string()).await;
-            soon(events.next()).await;
+            within_a_second(events.next()).await;
             if reads_acks {
                 assert!(connection.frame().await.starts_with("ACK"));
             }
@@ -264,7 +266,7 @@ async fn reusing_its_id_ends_a_dropped_subscription_at_once() {
     jobs.drain();
     drop(jobs);
     let (jobs, frames) =
-        tokio::join!(soon(client.subscribe("/a").id("1")), written(&mut connection));
+        tokio::join!(within_a_second(client.subscribe("/a").id("1")), confirm_all(&mut connection));
     assert_eq!((jobs.is_ok(), &*frames, a.is_stale()), (true, "UNSUBSCRIBE:1 SUBSCRIBE:1", true));
 }
 
@@ -282,7 +284,7 @@ async fn dropped_messages_that_use_up_the_prefetch_are_logged_once() {
             // A cumulative ACK has covered the dropped message.
             for _ in 0..if mode == AckMode::Client { 3 } else { 2 } {
                 assert_eq!(warnings(), "");
-                drop(soon(jobs.next()).await);
+                drop(within_a_second(jobs.next()).await);
             }
             assert_eq!(warnings().matches("used up the prefetch").count(), expected);
             broker.cut();
@@ -303,14 +305,16 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
         let mut jobs = client.subscribe("/queue/a").ack_mode(mode).await.unwrap();
         let messages: Vec<_> = jobs.by_ref().take(JOBS).collect().await;
         let (mut jobs, mut open, mut acked) = (Some(jobs), Vec::new(), Vec::new());
-        let holds_all = random.bool();
+        let always_holds_acks = random.bool();
         for _ in 0..25 {
             let (job, at) = (random.usize(..JOBS), random.usize(..open.len().max(1)));
             match random.u8(..24) {
                 0 => jobs = None,
                 1 => jobs.iter_mut().for_each(Subscription::drain),
                 2..6 => acked.extend(messages[job].ack().await.map(|()| job)),
-                6..8 if !holds_all => open.push((client.begin().await.unwrap(), Vec::new())),
+                6..8 if !always_holds_acks => {
+                    open.push((client.begin().await.unwrap(), Vec::new()))
+                }
                 6..10 => open.push((client.begin().await.unwrap().hold_acks(), Vec::new())),
                 _ if open.is_empty() => {}
                 10..12 => drop(open.remove(at)),
@@ -331,7 +335,7 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
         let left = (0..JOBS).filter(|job| !acked.iter().any(|ack| covers(*ack, *job)));
         let (waiting, left) = (broker.waiting("/queue/a"), left.count());
         // Brokers differ on whether a cumulative ACK covers what another open transaction has acknowledged.
-        let may_keep_more = mode == AckMode::Client && !holds_all;
+        let may_keep_more = mode == AckMode::Client && !always_holds_acks;
         assert!(waiting == left || (may_keep_more && waiting > left), "seed {seed}");
     }
 }
@@ -339,6 +343,7 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
 #[tokio::test(start_paused = true)]
 async fn default_prefetch_of_ack_on_take_is_not_inherited_on_rabbitmq() {
     for (server, calls, counts) in [
+        // Each word is one `subscribe` call, followed by the `prefetch-count` that each must send.
         (RABBITMQ, "plain take plain plain", "- 64 0 0"),
         (RABBITMQ, "limit plain take plain", "5 - 64 5"),
         (RABBITMQ, "take header plain", "64 7 7"),
@@ -356,7 +361,8 @@ async fn default_prefetch_of_ack_on_take_is_not_inherited_on_rabbitmq() {
                 "header" => subscribe.header("prefetch-count", "7"),
                 _ => subscribe,
             };
-            let (subscription, frame) = tokio::join!(soon(subscribe), connection.confirm());
+            let (subscription, frame) =
+                tokio::join!(within_a_second(subscribe), connection.confirm());
             assert_eq!(header(&frame, "prefetch-count").unwrap_or("-"), count, "{calls}");
             kept.push(subscription);
         }
@@ -389,7 +395,7 @@ async fn ack_after_an_abort_is_stale_if_another_commit_made_activemq_forget_it()
         commit("after").await;
         client.flush().await.unwrap();
         assert_eq!((a.is_stale(), a.ack().await), (result.is_err(), result.clone()), "{commit_at}");
-        assert_eq!(written(&mut connection).await.ends_with("ACK:a"), result.is_ok());
+        assert_eq!(confirm_all(&mut connection).await.ends_with("ACK:a"), result.is_ok());
     }
 }
 
@@ -402,7 +408,7 @@ async fn transaction_that_a_cumulative_ack_overrides_is_aborted_before_another_c
     b.ack().await.unwrap();
     client.begin().await.unwrap().commit().await.unwrap();
     assert_eq!(overridden.commit().await, Err(Error::Stale));
-    assert_eq!(written(&mut connection).await, "BEGIN ACK:a ACK:b ABORT BEGIN COMMIT");
+    assert_eq!(confirm_all(&mut connection).await, "BEGIN ACK:a ACK:b ABORT BEGIN COMMIT");
 }
 
 #[tokio::test(start_paused = true)]
@@ -410,12 +416,12 @@ async fn disconnect_ends_a_subscription_and_fails_a_repeated_ack() {
     let client = Broker::strict().config().connect().await.unwrap();
     let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual).await.unwrap();
     client.send("/queue/a").await.unwrap();
-    let job = soon(jobs.next()).await.unwrap();
+    let job = within_a_second(jobs.next()).await.unwrap();
     assert_eq!(job.destination(), "/queue/a");
     job.ack().await.unwrap();
     let stats = client.stats().await.unwrap();
     assert_eq!((stats.frames_received, stats.frames_queued), (4, 4));
     client.disconnect().await;
     assert_eq!(job.ack().await, Err(Error::Closed));
-    assert!(soon(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.next()).await.is_none());
 }

@@ -1,11 +1,11 @@
-//! A full subscription stops the reading, and no other call.
+//! A full subscription pauses reading from the socket, but does not block other calls.
 
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
-use crate::peer::{Peer, config, give_up, secs, settle, soon, start, start_as};
+use crate::peer::{Peer, assert_pending, config, secs, settle, start, start_as, within_a_second};
 
 const JOBS: usize = 500;
 
@@ -13,7 +13,7 @@ fn job(number: usize) -> String {
     format!("{number:1000}")
 }
 
-async fn backlog() -> (Broker, Client) {
+async fn connect_with_backlog() -> (Broker, Client) {
     let broker = Broker::new();
     (0..JOBS).for_each(|number| broker.put("/queue/jobs", job(number)));
     let client = broker.config().heart_beat(HeartBeat::every(secs(10))).connect().await.unwrap();
@@ -21,30 +21,30 @@ async fn backlog() -> (Broker, Client) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_that_sends_results_gets_through_a_backlog_in_each_mode() {
+async fn worker_that_sends_results_finishes_a_backlog_in_each_mode() {
     for mode in [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual] {
-        let (_broker, client) = backlog().await;
+        let (_broker, client) = connect_with_backlog().await;
         let mut jobs = client.subscribe("/queue/jobs").ack_mode(mode).await.unwrap();
         for number in 0..JOBS {
-            let message = soon(jobs.next()).await.unwrap();
+            let message = within_a_second(jobs.next()).await.unwrap();
             assert_eq!(message.body(), &job(number));
-            soon(client.send("/queue/results")).await.unwrap();
-            soon(message.ack()).await.unwrap();
+            within_a_second(client.send("/queue/results")).await.unwrap();
+            within_a_second(message.ack()).await.unwrap();
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn slow_acknowledging_reader_stays_within_capacity_and_keeps_its_session() {
-    let (_broker, client) = backlog().await;
+    let (_broker, client) = connect_with_backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
-    give_up(other.next()).await;
+    assert_pending(other.next()).await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
     let mut jobs = jobs.capacity(2).max_parked_len(0).await.unwrap();
     sleep(secs(3600)).await;
     assert_eq!(client.stats().await.unwrap().frames_received, 3 + 2);
     for _ in 0..JOBS {
-        soon(jobs.next()).await.unwrap().ack().await.unwrap();
+        within_a_second(jobs.next()).await.unwrap().ack().await.unwrap();
         sleep(secs(1)).await;
     }
     assert_eq!((jobs.end_reason(), client.state().sessions), (None, 1));
@@ -52,13 +52,13 @@ async fn slow_acknowledging_reader_stays_within_capacity_and_keeps_its_session()
 
 #[tokio::test(start_paused = true)]
 async fn overflow_returns_the_buffered_messages_and_the_reason() {
-    let (broker, client) = backlog().await;
+    let (broker, client) = connect_with_backlog().await;
     let mut jobs = client.subscribe("/queue/jobs").capacity(2).max_parked_len(3000).await.unwrap();
-    soon(client.send("/queue/other")).await.unwrap();
+    within_a_second(client.send("/queue/other")).await.unwrap();
     for number in 0..2 + 3 {
         assert_eq!(jobs.next().await.unwrap().body(), &job(number));
     }
-    assert!(soon(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.next()).await.is_none());
     assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 3000 }));
     settle().await;
     assert_eq!((broker.consumers("/queue/jobs"), client.state().sessions), (0, 1));
@@ -67,7 +67,7 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
 #[tokio::test(start_paused = true)]
 async fn stopped_reader_does_not_block_another_subscription() {
     for (limit, waited, has_ended) in [(usize::MAX, 0, false), (50_000, 5, true)] {
-        let (broker, client) = backlog().await;
+        let (broker, client) = connect_with_backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
         let jobs = client.subscribe("/queue/jobs").max_parked_len(limit).await.unwrap();
         settle().await;
@@ -82,13 +82,13 @@ async fn stopped_reader_does_not_block_another_subscription() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_reader_loses_nothing_because_another_reader_waits() {
-    let (_broker, client) = backlog().await;
+async fn slow_reader_loses_nothing_while_another_reader_waits() {
+    let (_broker, client) = connect_with_backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
     tokio::spawn(async move { other.next().await });
     let mut jobs = client.subscribe("/queue/jobs").max_parked_len(50_000).await.unwrap();
     for number in 0..JOBS {
-        assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
+        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
         sleep(secs(4)).await;
     }
 }
@@ -96,15 +96,15 @@ async fn a_slow_reader_loses_nothing_because_another_reader_waits() {
 #[tokio::test(start_paused = true)]
 async fn full_subscription_delays_neither_timeouts_nor_reconnects() {
     let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
-    let mut full = connection.grant(client.subscribe("/queue/a").capacity(1)).await;
+    let mut full = connection.confirm_subscribe(client.subscribe("/queue/a").capacity(1)).await;
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     assert_eq!(client.send("/queue/b").await, Err(SendError::TimedOut));
     connection.deliver("1", "c").await;
     drop(connection);
-    let _connection = soon(peer.accept()).await;
+    let _connection = within_a_second(peer.accept()).await;
     for body in ["a", "b", "c"] {
-        assert_eq!(soon(full.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(full.next()).await.unwrap().body(), body);
     }
 }
 
@@ -113,7 +113,7 @@ async fn silent_broker_times_out_while_reading_is_paused() {
     let (config, mut peer) = Peer::behind(config().heart_beat(HeartBeat::every(secs(1))));
     let client = config.connect_in_background();
     let mut connection = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
-    let _full = connection.grant(client.subscribe("/queue/a").capacity(1)).await;
+    let _full = connection.confirm_subscribe(client.subscribe("/queue/a").capacity(1)).await;
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     peer.accept().await;
@@ -122,7 +122,7 @@ async fn silent_broker_times_out_while_reading_is_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn prefetch_leaves_the_backlog_with_the_broker() {
-    let (broker, client) = backlog().await;
+    let (broker, client) = connect_with_backlog().await;
     let mut jobs =
         client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(3).await.unwrap();
     jobs.next().await.unwrap().ack().await.unwrap();
@@ -132,7 +132,7 @@ async fn prefetch_leaves_the_backlog_with_the_broker() {
 
 #[tokio::test(start_paused = true)]
 async fn client_reads_the_whole_prefetch_in_each_session() {
-    let (broker, client) = backlog().await;
+    let (broker, client) = connect_with_backlog().await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(200);
     let _jobs = jobs.await.unwrap();
     for _ in 0..2 {
@@ -145,14 +145,14 @@ async fn client_reads_the_whole_prefetch_in_each_session() {
 #[tokio::test(start_paused = true)]
 async fn explicit_stop_reading_keeps_the_subscription_of_a_paused_reader() {
     for limit in [0, 50_000] {
-        let (_broker, client) = backlog().await;
+        let (_broker, client) = connect_with_backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
         tokio::spawn(async move { other.next().await });
         let jobs = client.subscribe("/queue/jobs").overflow(Overflow::StopReading);
         let mut jobs = jobs.max_parked_len(limit).await.unwrap();
         sleep(secs(600)).await;
         for number in 0..JOBS {
-            assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
+            assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
         }
     }
 }
@@ -160,12 +160,13 @@ async fn explicit_stop_reading_keeps_the_subscription_of_a_paused_reader() {
 #[tokio::test(start_paused = true)]
 async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flush() {
     let (client, mut peer, mut connection) = start(config()).await;
-    let full = connection.grant(client.subscribe("/a").capacity(1).max_parked_len(0)).await;
-    let _other = connection.grant(client.subscribe("/b")).await;
+    let full =
+        connection.confirm_subscribe(client.subscribe("/a").capacity(1).max_parked_len(0)).await;
+    let _other = connection.confirm_subscribe(client.subscribe("/b")).await;
     drop(connection);
     let mut connection = peer.accept().await;
     connection.confirm().await;
-    soon(client.flush()).await.unwrap();
+    within_a_second(client.flush()).await.unwrap();
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     settle().await;
@@ -175,21 +176,21 @@ async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flu
 #[tokio::test(start_paused = true)]
 async fn disconnect_does_not_wait_for_a_full_subscription_or_an_absent_broker() {
     for is_absent in [false, true] {
-        let (broker, client) = backlog().await;
+        let (broker, client) = connect_with_backlog().await;
         let _full = client.subscribe("/queue/jobs").capacity(1).await.unwrap();
         if is_absent {
             broker.stop();
             broker.cut();
         }
         settle().await;
-        soon(client.disconnect()).await;
+        within_a_second(client.disconnect()).await;
         assert_eq!(client.state().last_error.is_some(), is_absent);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn reading_the_prefetch_after_a_reconnect_does_not_overflow() {
-    let (broker, client) = backlog().await;
+    let (broker, client) = connect_with_backlog().await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(64);
     let jobs = jobs.max_parked_len(0).await.unwrap();
     settle().await;
@@ -200,12 +201,12 @@ async fn reading_the_prefetch_after_a_reconnect_does_not_overflow() {
 
 /// Each session delivers 100 jobs of about 1 kB to a reader that takes none of them.
 #[tokio::test(start_paused = true)]
-async fn stale_messages_are_given_up_only_to_avoid_an_overflow() {
+async fn stale_messages_are_discarded_only_to_avoid_an_overflow() {
     for waiting in ["nobody", "reader", "call"] {
         for overflow in [None, Some(Overflow::StopReading), Some(Overflow::Buffer)] {
             for limit in [0, 50_000, 1 << 20] {
                 let case = format!("{waiting} waits, {overflow:?}, {limit}");
-                let (broker, client) = backlog().await;
+                let (broker, client) = connect_with_backlog().await;
                 let mut other = client.subscribe("/queue/other").await.unwrap();
                 let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
                 if let Some(overflow) = overflow {
@@ -220,12 +221,12 @@ async fn stale_messages_are_given_up_only_to_avoid_an_overflow() {
                 broker.cut();
                 sleep(secs(60)).await;
                 if waiting == "call" {
-                    soon(client.send("/queue/results")).await.unwrap();
+                    within_a_second(client.send("/queue/results")).await.unwrap();
                 }
 
                 let (mut stale, mut done) = (0, 0);
                 while done < JOBS {
-                    let job = soon(jobs.next()).await.expect(&case);
+                    let job = within_a_second(jobs.next()).await.expect(&case);
                     if job.ack().await.is_ok() { done += 1 } else { stale += 1 }
                 }
                 let can_pause = waiting == "nobody" || (waiting == "reader" && overflow.is_some());
@@ -245,16 +246,19 @@ async fn stale_messages_are_given_up_only_to_avoid_an_overflow() {
 
 #[tokio::test(start_paused = true)]
 async fn current_messages_overflow_an_explicit_capacity_or_an_ignored_prefetch() {
-    for is_respected in [true, false] {
-        let (broker, client) = backlog().await;
+    for broker_respects_prefetch in [true, false] {
+        let (broker, client) = connect_with_backlog().await;
         let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(100);
-        let jobs =
-            if is_respected { jobs.capacity(10) } else { jobs.header("prefetch-count", "0") };
+        let jobs = if broker_respects_prefetch {
+            jobs.capacity(10)
+        } else {
+            jobs.header("prefetch-count", "0")
+        };
         let jobs = jobs.max_parked_len(20_000).await.unwrap();
         settle().await;
         broker.cut();
         sleep(secs(1)).await;
-        soon(client.send("/queue/results")).await.unwrap();
+        within_a_second(client.send("/queue/results")).await.unwrap();
         assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 20_000 }));
     }
 }
@@ -265,7 +269,7 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
         let (client, _peer, mut connection) = start(config()).await;
         let mut all = Vec::new();
         for _ in 0..3 {
-            all.push(connection.grant(client.subscribe("/a").capacity(1)).await);
+            all.push(connection.confirm_subscribe(client.subscribe("/a").capacity(1)).await);
         }
         let receipt = client.send("/b").start().await;
         for id in ["1", "2", "3"] {
@@ -289,25 +293,25 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
 async fn heart_beats_continue_while_reading_is_paused() {
     let config = config().heart_beat(HeartBeat { outgoing: 200, incoming: 0 });
     let (client, _peer, mut connection) = start_as(config, "heart-beat:0,200\n").await;
-    let mut full = connection.grant(client.subscribe("/queue/a").capacity(2)).await;
+    let mut full = connection.confirm_subscribe(client.subscribe("/queue/a").capacity(2)).await;
     for number in 0..10 {
         connection.deliver("1", &number.to_string()).await;
     }
-    assert!(connection.unread().await.starts_with("\n\n\n"));
+    assert!(connection.read_available().await.starts_with("\n\n\n"));
     for number in 0..10 {
-        assert_eq!(soon(full.next()).await.unwrap().body(), &number.to_string());
+        assert_eq!(within_a_second(full.next()).await.unwrap().body(), &number.to_string());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn buffering_subscription_blocks_no_call() {
-    let (_broker, client) = backlog().await;
+    let (_broker, client) = connect_with_backlog().await;
     let jobs = client.subscribe("/queue/jobs").capacity(1).overflow(Overflow::Buffer);
     let mut jobs = jobs.await.unwrap();
     for number in JOBS..JOBS + 200 {
-        soon(client.send("/queue/jobs").body(job(number))).await.unwrap();
+        within_a_second(client.send("/queue/jobs").body(job(number))).await.unwrap();
     }
     for number in 0..JOBS + 200 {
-        assert_eq!(soon(jobs.next()).await.unwrap().body(), &job(number));
+        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
     }
 }

@@ -1,4 +1,4 @@
-//! CONNECT, the attempts, and what the application learns about them.
+//! Connection attempts, back-off, and the state and events that report them.
 
 use core::error::Error as _;
 use core::future::ready;
@@ -16,7 +16,7 @@ use stomp_tokio::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Peer, config, header, secs, settle, soon, start};
+use crate::peer::{Peer, config, header, secs, settle, start, within_a_second};
 
 #[tokio::test(start_paused = true)]
 async fn each_address_is_tried_and_max_attempts_counts_the_attempts() {
@@ -46,9 +46,9 @@ async fn back_off_grows_after_empty_sessions_and_resets_after_a_receipt() {
         connection = peer.accept().await;
         assert!(start.elapsed().as_millis() >= 50 << doublings);
     }
-    tokio::join!(soon(client.send("/a")), connection.confirm()).0.unwrap();
+    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
     connection.write("ERROR\nmessage:no\n\n\0").await;
-    soon(peer.accept()).await;
+    within_a_second(peer.accept()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -69,7 +69,7 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
     let (config, mut peer) =
         Peer::behind(Config::recommended("stomp://al:hush@a".parse().unwrap()));
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
-    let error = tokio::join!(soon(config.connect()), answer).0.unwrap_err();
+    let error = tokio::join!(within_a_second(config.connect()), answer).0.unwrap_err();
     assert!(matches!(error, ConnectError::Refused(_)), "{error}");
     assert!(error.to_string().contains("Access refused") && error.source().is_some(), "{error}");
     assert!(!format!("{error} {error:?}").contains("hush"));
@@ -92,7 +92,7 @@ async fn state_reports_status_time_and_last_error() {
     sleep(secs(3)).await;
     assert_eq!(client.state().status, Status::Connecting);
     let connection = peer.accept().await;
-    let state = soon(watch.wait_for(State::is_connected)).await.unwrap().clone();
+    let state = within_a_second(watch.wait_for(State::is_connected)).await.unwrap().clone();
     assert_eq!(
         (state.since, state.sessions, state.last_error.is_none()),
         (Instant::now(), 1, true)
@@ -104,7 +104,7 @@ async fn state_reports_status_time_and_last_error() {
     assert_eq!((state.status, state.since.elapsed()), (Status::Connecting, secs(7)));
     assert!(state.last_error.unwrap().to_string().ends_with("connection refused"));
     drop(client);
-    soon(watch.wait_for(|state| state.status == Status::Closed)).await.unwrap();
+    within_a_second(watch.wait_for(|state| state.status == Status::Closed)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,7 +122,7 @@ async fn connect_headers_are_computed_for_each_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_settings_of_the_protocol_take_effect() {
+async fn protocol_settings_take_effect() {
     let (_client, _, connection) = start(config().header("k", "a\\b").escape_connect()).await;
     assert_eq!(header(&connection.connect, "k"), Some("a\\\\b"));
 
@@ -135,9 +135,9 @@ async fn the_settings_of_the_protocol_take_effect() {
     assert!(matches!(tokio::join!(strict.connect(), answer).0, Err(ConnectError::Refused(_))));
 
     let timing = HeartBeatTiming { timeout_intervals: 20, ..HeartBeatTiming::default() };
-    let (patient, mut peer) =
+    let (tolerant, mut peer) =
         Peer::behind(config().heart_beat(HeartBeat::every(secs(1))).heart_beat_timing(timing));
-    let client = patient.connect_in_background();
+    let client = tolerant.connect_in_background();
     let _silent = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
     sleep(secs(19)).await;
     assert!(client.state().is_connected());
@@ -146,14 +146,12 @@ async fn the_settings_of_the_protocol_take_effect() {
 
 #[tokio::test(start_paused = true)]
 async fn the_largest_value_of_a_setting_means_no_limit() {
-    let (broker, most) = (Broker::new(), Duration::MAX);
-    let config =
-        broker.config().connect_timeout(most).receipt_timeout(most).max_pending(usize::MAX);
-    let backoff = Backoff { first: most, longest: most, max_attempts: Some(u32::MAX) };
-    let client =
-        config.backoff(backoff).heart_beat(HeartBeat::every(most)).connect().await.unwrap();
+    let (broker, max) = (Broker::new(), Duration::MAX);
+    let config = broker.config().connect_timeout(max).receipt_timeout(max).max_pending(usize::MAX);
+    let backoff = Backoff { first: max, longest: max, max_attempts: Some(u32::MAX) };
+    let client = config.backoff(backoff).heart_beat(HeartBeat::every(max)).connect().await.unwrap();
     let mut jobs = client.subscribe("/a").capacity(usize::MAX).await.unwrap();
-    client.send("/a").expires(most).await.unwrap();
+    client.send("/a").expires(max).await.unwrap();
     assert!(jobs.next().await.is_some());
     broker.cut();
     settle().await;
@@ -164,11 +162,12 @@ async fn the_largest_value_of_a_setting_means_no_limit() {
 async fn max_attempts_lasts_about_as_long_with_several_addresses() {
     for (addresses, max) in [(1, 9), (3, 9), (2, 6), (5, 5)] {
         let backoff = Backoff { max_attempts: Some(max), ..Backoff::default() };
-        let config = (1..addresses).fold(config(), |it, _| it.or("stomp://b".parse().unwrap()));
+        let config =
+            (1..addresses).fold(config(), |config, _| config.or("stomp://b".parse().unwrap()));
         let (client, ..) = start(config.backoff(backoff)).await;
         let start = Instant::now();
         client.watch().wait_for(|state| state.status == Status::Closed).await.unwrap();
-        // The delays add up to 100 ms times 2^max, less up to half.
+        // The delays add up to 100 ms times 2^max. Jitter removes up to half of that.
         assert!(
             (45 << max..101 << max).contains(&start.elapsed().as_millis()),
             "{addresses} {max}"
@@ -182,7 +181,7 @@ async fn rejected_messages_do_not_lengthen_the_back_off() {
     broker.refuse("/queue/forbidden");
     let client = broker.config().connect().await.unwrap();
     for _ in 0..12 {
-        let result = soon(client.send("/queue/forbidden")).await;
+        let result = within_a_second(client.send("/queue/forbidden")).await;
         assert!(matches!(result, Err(SendError::Rejected { .. })));
     }
 }
@@ -196,7 +195,7 @@ async fn silent_broker_fails_connect_at_the_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn credentials_are_asked_for_at_each_attempt() {
+async fn credentials_are_computed_for_each_attempt() {
     let count = AtomicU32::new(0);
     let config = config().credentials(move || {
         let number = count.fetch_add(1, Ordering::Relaxed);
@@ -215,12 +214,21 @@ async fn giving_up_is_reported_and_fails_waiting_calls() {
     let (client, peer, connection) = start(config().backoff(backoff)).await;
     let (mut events, mut more_events) = (client.events(), client.events());
     drop((peer, connection));
-    assert!(matches!(soon(more_events.recv()).await, Ok(ConnectionEvent::Disconnected { .. })));
-    assert_eq!(soon(client.send("/a")).await, Err(SendError::Closed));
-    assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::Disconnected { .. })));
+    assert!(matches!(
+        within_a_second(more_events.recv()).await,
+        Ok(ConnectionEvent::Disconnected { .. })
+    ));
+    assert_eq!(within_a_second(client.send("/a")).await, Err(SendError::Closed));
+    assert!(matches!(
+        within_a_second(events.recv()).await,
+        Ok(ConnectionEvent::Disconnected { .. })
+    ));
     for _ in 0..2 {
-        assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::ConnectFailed { .. })));
+        assert!(matches!(
+            within_a_second(events.recv()).await,
+            Ok(ConnectionEvent::ConnectFailed { .. })
+        ));
     }
-    assert!(matches!(soon(events.recv()).await, Ok(ConnectionEvent::Closed)));
-    assert!(soon(client.begin()).await.is_err());
+    assert!(matches!(within_a_second(events.recv()).await, Ok(ConnectionEvent::Closed)));
+    assert!(within_a_second(client.begin()).await.is_err());
 }

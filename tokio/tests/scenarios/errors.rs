@@ -5,24 +5,27 @@ use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
 use tokio::time::{sleep, timeout};
 
 use crate::peer::{
-    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, settle, soon, start, start_as,
+    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, settle, start, start_as,
+    within_a_second,
 };
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
 
 #[derive(Debug)]
-struct Recorded {
+struct RecordedError {
     class: &'static str,
     profile: Profile,
     situation: &'static str,
     frame: String,
 }
 
-impl Recorded {
-    /// Returns the responses to CONNECT, or all the others. Outages are repeated for an unidentified server.
+impl RecordedError {
+    /// Returns the errors that respond to CONNECT if `at_connect`, and otherwise the rest. Each outage
+    /// also appears with the generic profile.
     fn all(at_connect: bool) -> Vec<Self> {
         let mut all = Vec::new();
-        for line in include_str!("../data/errors.tsv").lines().filter(|it| !it.starts_with('#')) {
+        for line in include_str!("../data/errors.tsv").lines().filter(|line| !line.starts_with('#'))
+        {
             let fields: Vec<_> = line.split('\t').collect();
             let [class, server, situation, frame] = fields.try_into().unwrap();
             let profiles = [
@@ -32,7 +35,8 @@ impl Recorded {
                 Profile::Spring,
                 Profile::StompBroker,
             ];
-            let profile = profiles.into_iter().find(|it| format!("{it:?}") == server).unwrap();
+            let profile =
+                profiles.into_iter().find(|profile| format!("{profile:?}") == server).unwrap();
             let frame = frame.replace('␊', "\n").replace('␉', "\t") + "\0";
             if class == "outage" {
                 all.push(Self {
@@ -44,7 +48,7 @@ impl Recorded {
             }
             all.push(Self { class, profile, situation, frame });
         }
-        all.retain(|it| it.situation.starts_with("CONNECT") == at_connect);
+        all.retain(|error| error.situation.starts_with("CONNECT") == at_connect);
         assert!(all.len() > 3);
         all
     }
@@ -63,13 +67,13 @@ impl Recorded {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
-    for error in Recorded::all(false) {
+    for error in RecordedError::all(false) {
         for (resend, unless_refused) in [(Resend::Never, UNKNOWN), (Resend::AtLeastOnce, Ok(()))] {
             let (client, mut peer, mut connection) = start(error.config().resend(resend)).await;
             let receipt = client.send("/queue/unquoted").start().await;
             error.replay(&mut connection).await;
             peer.accept().await.confirm().await;
-            let result = soon(receipt).await;
+            let result = within_a_second(receipt).await;
             if matches!(error.class, "refusal" | "temporary") {
                 assert!(matches!(result, Err(SendError::Rejected { .. })), "{result:?} {error:?}");
             } else {
@@ -81,9 +85,9 @@ async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_permanent_refusal_ends_a_resubscription() {
-    for error in Recorded::all(false) {
+    for error in RecordedError::all(false) {
         let (client, mut peer, mut connection) = start(error.config()).await;
-        let jobs = connection.grant(client.subscribe("/queue/unquoted")).await;
+        let jobs = connection.confirm_subscribe(client.subscribe("/queue/unquoted")).await;
         drop(connection);
         for _ in 0..if error.class == "refusal" { 1 } else { 3 } {
             let mut connection = peer.accept().await;
@@ -97,7 +101,7 @@ async fn only_a_permanent_refusal_ends_a_resubscription() {
 
 #[tokio::test(start_paused = true)]
 async fn wait_for_broker_outlasts_outages_and_temporary_refusals() {
-    for error in Recorded::all(true) {
+    for error in RecordedError::all(true) {
         let (config, mut peer) = Peer::behind(config().wait_for_broker(true));
         let (result, _) =
             tokio::join!(timeout(secs(5), config.connect()), peer.answer(&error.frame));
@@ -108,7 +112,7 @@ async fn wait_for_broker_outlasts_outages_and_temporary_refusals() {
 #[tokio::test(start_paused = true)]
 async fn a_subscribe_that_causes_an_unrecognized_error_twice_is_rejected() {
     let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
-    let (result, ()) = tokio::join!(soon(client.subscribe("/a")), async {
+    let (result, ()) = tokio::join!(within_a_second(client.subscribe("/a")), async {
         for _ in 0..2 {
             assert!(connection.frame().await.starts_with("SUBSCRIBE"));
             connection.write("ERROR\nmessage:Processing error\n\n\0").await;
@@ -123,7 +127,7 @@ async fn send_answered_by(config: Config, error: &str) -> Result<(), SendError> 
     let receipt = client.send("/a").start().await;
     connection.frame().await;
     connection.write(error).await;
-    soon(receipt).await
+    within_a_second(receipt).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,7 +146,7 @@ async fn the_applications_classifier_precedes_the_built_in_rules() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_error_without_message_is_reported_by_its_first_line() {
+async fn error_without_a_message_header_is_reported_by_its_first_line() {
     let error = send_answered_by(config(), "ERROR\n\nACL deny\r\ndetails\0").await.unwrap_err();
     assert_eq!(error.to_string(), "broker refused the message: \"ACL deny\"");
     assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into() });
@@ -165,7 +169,7 @@ async fn artemis_rejects_only_the_refused_subscribe() {
         let config = config().resend(Resend::AtLeastOnce);
         let (client, mut peer, mut connection) = start_as(config, ARTEMIS).await;
         let send = client.send("a").start().await;
-        let subscribes = ["a", "b", "c"].map(|name| soon(client.subscribe(name)));
+        let subscribes = ["a", "b", "c"].map(|name| within_a_second(client.subscribe(name)));
         let (results, _connection) = tokio::join!(join_all(subscribes), async {
             assert!(connection.frame().await.starts_with("SEND"));
             for _ in 0..refused {
@@ -184,7 +188,7 @@ async fn artemis_rejects_only_the_refused_subscribe() {
                 result => assert!(result.is_ok() && index != refused, "{text}: {result:?}"),
             }
         }
-        assert_eq!(soon(send).await, Ok(()));
+        assert_eq!(within_a_second(send).await, Ok(()));
     }
 }
 
@@ -194,18 +198,24 @@ async fn send_that_artemis_denies_does_not_fail_a_pending_subscribe() {
     for has_receipt in [true, false] {
         let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
         let send = client.send("secret").receipt(has_receipt).start().await;
-        let (subscribed, _connection) = tokio::join!(soon(client.subscribe("a")), async {
-            let frame = connection.frame().await;
-            assert!(connection.frame().await.starts_with("SUBSCRIBE"));
-            let line = header(&frame, "receipt").map(|id| format!("receipt-id:{id}\n"));
-            let line = line.unwrap_or_default();
-            connection.write(&format!("ERROR\nmessage:{ARTEMIS_DENIES_ADDRESS}\n{line}\n\0")).await;
-            let mut connection = peer.accept_as(ARTEMIS).await;
-            connection.confirm().await;
-            connection
-        });
+        let (subscribed, _connection) =
+            tokio::join!(within_a_second(client.subscribe("a")), async {
+                let frame = connection.frame().await;
+                assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+                let line = header(&frame, "receipt").map(|id| format!("receipt-id:{id}\n"));
+                let line = line.unwrap_or_default();
+                connection
+                    .write(&format!("ERROR\nmessage:{ARTEMIS_DENIES_ADDRESS}\n{line}\n\0"))
+                    .await;
+                let mut connection = peer.accept_as(ARTEMIS).await;
+                connection.confirm().await;
+                connection
+            });
         assert!(subscribed.is_ok(), "{subscribed:?}");
-        assert_eq!(matches!(soon(send).await, Err(SendError::Rejected { .. })), has_receipt);
+        assert_eq!(
+            matches!(within_a_second(send).await, Err(SendError::Rejected { .. })),
+            has_receipt
+        );
     }
 }
 
@@ -216,7 +226,7 @@ async fn the_headers_that_artemis_repeats_do_not_affect_the_outcome() {
     client.send("secret").header("note", "'a'").no_receipt().await.unwrap();
     connection.frame().await;
     connection.write("ERROR\nmessage:AMQ339011 note='a'\n\n\0").await;
-    assert_eq!(soon(receipt).await, UNKNOWN);
+    assert_eq!(within_a_second(receipt).await, UNKNOWN);
 
     for phrase in ["shutting down", "already connected", "failed to connect", "it's shut down"] {
         let error = format!("ERROR\nmessage:AMQ339011 note={phrase}\nreceipt-id:1\n\n\0");
@@ -234,7 +244,7 @@ async fn a_resubscription_that_artemis_refuses_is_retried_unless_its_selector_is
         ("Invalid selector \"a = = 1\"", false),
     ] {
         let (client, mut peer, mut connection) = start_as(config(), ARTEMIS).await;
-        let jobs = connection.grant(client.subscribe("a")).await;
+        let jobs = connection.confirm_subscribe(client.subscribe("a")).await;
         drop(connection);
         let mut connection = peer.accept_as(ARTEMIS).await;
         connection.frame().await;
@@ -254,20 +264,20 @@ async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
     connection.frame().await;
     connection.write("ERROR\nmessage:no\n\nsuch place\0").await;
     let (message, explanation) = ("no".to_owned(), "such place".to_owned());
-    assert_eq!(soon(receipt).await, Err(SendError::Rejected { message, explanation }));
+    assert_eq!(within_a_second(receipt).await, Err(SendError::Rejected { message, explanation }));
 
     let mut connection = peer.accept().await;
     let (one, other) = (client.send("/a").start().await, client.send("/b").start().await);
-    let (subscribed, ()) = tokio::join!(soon(client.subscribe("/nowhere")), async {
+    let (subscribed, ()) = tokio::join!(within_a_second(client.subscribe("/nowhere")), async {
         for _ in 0..3 {
             connection.frame().await;
         }
         connection.write("ERROR\nmessage:no\n\n\0").await;
     });
-    assert_eq!((soon(one).await, soon(other).await), (UNKNOWN, UNKNOWN));
+    assert_eq!((within_a_second(one).await, within_a_second(other).await), (UNKNOWN, UNKNOWN));
     assert_eq!(subscribed.unwrap_err(), Error::Rejected { message: "no".to_owned() });
 
     let mut connection = peer.accept().await;
-    let (result, frame) = tokio::join!(soon(client.send("/c")), connection.confirm());
+    let (result, frame) = tokio::join!(within_a_second(client.send("/c")), connection.confirm());
     assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/c")), "nothing is resent");
 }

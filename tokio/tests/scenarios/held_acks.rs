@@ -5,13 +5,15 @@ use core::pin::pin;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::{AckMode, Client, Error, Message, Transaction};
 
-use crate::acknowledgements::{three_jobs, written};
-use crate::peer::{ARTEMIS, Connection, config, give_up, header, secs, soon, start_as};
+use crate::acknowledgements::{confirm_all, three_jobs};
+use crate::peer::{
+    ARTEMIS, Connection, assert_pending, config, header, secs, start_as, within_a_second,
+};
 
 const MODE: AckMode = AckMode::ClientIndividual;
 
-/// Returns a transaction that has one result and holds the ACKs of the jobs, and the result's SEND.
-async fn work(
+/// Begins a transaction that sends one result and holds the ACKs of `jobs`. Returns it with the SEND.
+async fn begin_with_result(
     client: &Client,
     connection: &mut Connection,
     jobs: &[&Message],
@@ -31,7 +33,7 @@ async fn answer(connection: &mut Connection, request: &str, command: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acks_follow_every_receipt_and_commit_waits_for_theirs() {
+async fn acks_are_written_after_all_receipts_and_commit_waits_until_they_are_confirmed() {
     for mode in [MODE, AckMode::Client] {
         for (max_outbox_len, is_commit_first) in
             [(1, false), (1, true), (4096, false), (4096, true)]
@@ -39,9 +41,9 @@ async fn acks_follow_every_receipt_and_commit_waits_for_theirs() {
             let limits = Limits { max_outbox_len, max_pending_receipts: 1, ..Limits::CLIENT };
             let (client, _peer, mut connection) = start_as(config().limits(limits), ARTEMIS).await;
             let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, mode).await;
-            let (transaction, send) = work(&client, &mut connection, &[&a, &b]).await;
+            let (transaction, send) = begin_with_result(&client, &mut connection, &[&a, &b]).await;
             let mut commit = pin!(transaction.commit());
-            give_up(&mut commit).await;
+            assert_pending(&mut commit).await;
             let mut requests = [send, connection.frame().await];
             requests.rotate_left(is_commit_first.into());
             for request in requests {
@@ -49,13 +51,13 @@ async fn acks_follow_every_receipt_and_commit_waits_for_theirs() {
                 answer(&mut connection, &request, "RECEIPT").await;
             }
             assert_eq!(connection.frame().await, "ACK\nid:a\n\n");
-            give_up(&mut commit).await;
+            assert_pending(&mut commit).await;
             assert!(connection.confirm().await.starts_with("ACK\nid:b\nreceipt:"));
-            assert_eq!(soon(commit).await, Ok(()));
+            assert_eq!(within_a_second(commit).await, Ok(()));
             for job in [a, b, c] {
                 job.ack().await.unwrap();
             }
-            assert_eq!(written(&mut connection).await, "ACK:c");
+            assert_eq!(confirm_all(&mut connection).await, "ACK:c");
         }
     }
 }
@@ -72,7 +74,7 @@ async fn no_ack_is_written_unless_the_commit_and_its_message_are_confirmed() {
         let config = config().receipt_timeout(secs(9));
         let (client, _peer, mut connection) = start_as(config, ARTEMIS).await;
         let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
-        let (transaction, send) = work(&client, &mut connection, &[&a]).await;
+        let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
         let (result, ()) = tokio::join!(transaction.commit(), async {
             let requests = [send, connection.frame().await];
             for (request, command) in requests.iter().zip(answers) {
@@ -81,7 +83,7 @@ async fn no_ack_is_written_unless_the_commit_and_its_message_are_confirmed() {
                 }
             }
         });
-        assert_eq!((result, &*connection.unread().await), (Err(error), ""), "{answers:?}");
+        assert_eq!((result, &*connection.read_available().await), (Err(error), ""), "{answers:?}");
     }
 }
 
@@ -96,19 +98,19 @@ async fn a_call_during_the_commit_never_causes_a_second_or_late_acknowledgement(
     ] {
         let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
         let (jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
-        let (transaction, send) = work(&client, &mut connection, &[&a]).await;
+        let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
         let mut commit = pin!(transaction.commit());
-        give_up(&mut commit).await;
+        assert_pending(&mut commit).await;
         connection.confirm().await;
         match call {
             "nack" => assert_eq!(a.nack().await, Err(Error::Stale)),
             "later ack" => b.ack().await.unwrap(),
-            "unsubscribe" => give_up(jobs.unsubscribe()).await,
+            "unsubscribe" => assert_pending(jobs.unsubscribe()).await,
             "drop" => drop(jobs),
-            _ => give_up(client.disconnect()).await,
+            _ => assert_pending(client.disconnect()).await,
         }
         answer(&mut connection, &send, "RECEIPT").await;
-        let outcome = tokio::join!(commit, written(&mut connection));
+        let outcome = tokio::join!(commit, confirm_all(&mut connection));
         assert_eq!(outcome, (result, frames.to_owned()), "{call}");
     }
 }
@@ -117,12 +119,12 @@ async fn a_call_during_the_commit_never_causes_a_second_or_late_acknowledgement(
 async fn a_dropped_commit_leaves_the_job_unacknowledged() {
     let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
-    let (transaction, send) = work(&client, &mut connection, &[&a]).await;
-    give_up(transaction.commit()).await;
+    let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
+    assert_pending(transaction.commit()).await;
     answer(&mut connection, &send, "RECEIPT").await;
-    assert_eq!(written(&mut connection).await, "COMMIT");
+    assert_eq!(confirm_all(&mut connection).await, "COMMIT");
     a.ack().await.unwrap();
-    assert_eq!(written(&mut connection).await, "ACK:a");
+    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,9 +137,9 @@ async fn only_the_acks_that_were_held_follow_the_commit_with_or_without_receipts
         let transaction = transaction.hold_acks();
         transaction.nack(&b).await.unwrap();
         transaction.ack(&c).await.unwrap();
-        let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+        let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
         assert_eq!(outcome, (Ok(()), "BEGIN ACK:a COMMIT NACK:b ACK:c".into()));
         assert_eq!([a.ack().await, b.nack().await, c.ack().await], [Ok(()), Ok(()), Ok(())]);
-        assert_eq!(written(&mut connection).await, "");
+        assert_eq!(confirm_all(&mut connection).await, "");
     }
 }

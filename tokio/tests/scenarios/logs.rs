@@ -71,7 +71,7 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
     let config = Config::new("stomp://alice:hush@broker.test/v".parse().unwrap());
     let (client, _peer, mut connection) =
         start_as(config.header("key", "hush"), "key:hush\n").await;
-    let _jobs = connection.grant(client.subscribe("/a").header("key", "hush")).await;
+    let _jobs = connection.confirm_subscribe(client.subscribe("/a").header("key", "hush")).await;
     let send = client.send("/a").header("Authorization", "hush").header("note", "a").body("1\n2");
     send.no_receipt().await.unwrap();
     connection.write("MESSAGE\nsubscription:1\nmessage-id:a\\nb\nid:\0hush\n\n\x1b\0").await;
@@ -108,7 +108,7 @@ async fn an_error_that_may_quote_a_secret_is_logged_without_its_text() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_is_logged_once_and_cut_short_from_whenever_logging_starts() {
+async fn frames_queued_after_logging_starts_are_logged_once_and_truncated() {
     let (client, _peer, mut connection) = start(config().receipts(false)).await;
     client.send("/partly-written").body(vec![b'x'; 20_000]).await.unwrap();
     frames();

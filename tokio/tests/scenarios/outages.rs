@@ -1,4 +1,4 @@
-//! Every call gets its answer while there is no connection, or while the broker hangs.
+//! Every call completes, even if there is no connection or the broker hangs.
 
 use core::future::IntoFuture;
 use core::time::Duration;
@@ -11,7 +11,7 @@ use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendE
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{config, give_up, header, secs, settle, soon, start};
+use crate::peer::{assert_pending, config, header, secs, settle, start, within_a_second};
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
@@ -20,19 +20,20 @@ fn runtime() -> Runtime {
 #[tokio::test(start_paused = true)]
 async fn calls_bound_to_a_lost_session_fail_at_once() {
     let (client, peer, mut connection) = start(config()).await;
-    let mut jobs = connection.grant(client.subscribe("/queue/a").ack_mode(AckMode::Client)).await;
+    let mut jobs =
+        connection.confirm_subscribe(client.subscribe("/queue/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "a").await;
     let (job, transaction) = (jobs.next().await.unwrap(), client.begin().await.unwrap());
     assert!(!job.is_stale());
     drop((peer, connection));
     settle().await;
     assert!(job.is_stale());
-    assert_eq!(soon(job.ack()).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(transaction.send("/queue/a")).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(transaction.commit()).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(jobs.unsubscribe()).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(client.stats()).await.unwrap().frames_received, 3);
-    soon(client.disconnect()).await;
+    assert_eq!(within_a_second(job.ack()).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(transaction.send("/queue/a")).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(transaction.commit()).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(jobs.unsubscribe()).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(client.stats()).await.unwrap().frames_received, 3);
+    within_a_second(client.disconnect()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -40,13 +41,13 @@ async fn calls_time_out_during_an_outage_and_are_never_sent() {
     let (client, mut peer, _) = start(config().receipt_timeout(secs(2)).max_pending(1)).await;
     settle().await;
     let start = Instant::now();
-    let (first, held, subscribed, begun) = tokio::join!(
+    let (first, deferred, subscribed, begun) = tokio::join!(
         client.send("/a").into_future(),
         client.send("/a").into_future(),
         client.subscribe("/a").into_future(),
         client.begin()
     );
-    assert_eq!((first, held), (Err(SendError::TimedOut), Err(SendError::TimedOut)));
+    assert_eq!((first, deferred), (Err(SendError::TimedOut), Err(SendError::TimedOut)));
     assert_eq!((subscribed.unwrap_err(), begun.unwrap_err()), (Error::TimedOut, Error::TimedOut));
     assert_eq!(start.elapsed(), secs(2));
     assert_eq!(peer.accept().await.frame().await, "");
@@ -57,9 +58,9 @@ async fn a_dropped_send_is_sent_unless_it_has_expired_or_was_beyond_max_pending(
     let (client, mut peer, _) = start(config().max_pending(2)).await;
     settle().await;
     assert_eq!(client.send("/awaited").expires(secs(1)).await, Err(SendError::Expired));
-    give_up(client.send("/expired").expires(secs(4))).await;
-    give_up(client.send("/sent")).await;
-    give_up(client.send("/held")).await;
+    assert_pending(client.send("/expired").expires(secs(4))).await;
+    assert_pending(client.send("/sent")).await;
+    assert_pending(client.send("/deferred")).await;
     sleep(secs(2)).await;
     let mut connection = peer.accept().await;
     assert_eq!(header(&connection.confirm().await, "destination"), Some("/sent"));
@@ -70,13 +71,13 @@ async fn a_dropped_send_is_sent_unless_it_has_expired_or_was_beyond_max_pending(
 async fn a_written_message_is_never_reported_as_unsent() {
     let (client, peer, connection) = start(config().resend(Resend::AtLeastOnce)).await;
     let mut expiring = client.send("/a").expires(secs(1)).start().await;
-    let lasting = client.send("/a").start().await;
+    let without_expiry = client.send("/a").start().await;
     sleep(secs(2)).await;
-    give_up(&mut expiring).await;
+    assert_pending(&mut expiring).await;
     drop((peer, connection));
-    assert_eq!(soon(expiring).await, Err(SendError::Unknown { received: false }));
-    let (unwritten, ()) = tokio::join!(soon(client.send("/a")), client.disconnect());
-    assert_eq!(lasting.await, Err(SendError::Unknown { received: false }));
+    assert_eq!(within_a_second(expiring).await, Err(SendError::Unknown { received: false }));
+    let (unwritten, ()) = tokio::join!(within_a_second(client.send("/a")), client.disconnect());
+    assert_eq!(without_expiry.await, Err(SendError::Unknown { received: false }));
     assert_eq!(unwritten, Err(SendError::Closed));
 }
 
@@ -98,7 +99,7 @@ fn calls_cancelled_during_an_outage_leak_no_memory() {
                     )
                 };
                 settle().await;
-                give_up(calls).await;
+                assert_pending(calls).await;
             }
             settle().await;
         });
@@ -110,7 +111,7 @@ fn calls_cancelled_during_an_outage_leak_no_memory() {
 fn runtime_shutdown_completes_pending_calls() {
     let (client, _connection, mut jobs, receipt) = runtime().block_on(async {
         let (client, _, mut connection) = start(config()).await;
-        let jobs = connection.grant(client.subscribe("/a")).await;
+        let jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
         let receipt = client.send("/a").start().await;
         (client, connection, jobs, receipt)
     });
@@ -170,7 +171,7 @@ async fn state_reports_whether_disconnect_was_confirmed() {
 async fn disconnect_without_a_session_is_not_confirmed() {
     let (client, ..) = start(config()).await;
     settle().await;
-    soon(client.disconnect()).await;
+    within_a_second(client.disconnect()).await;
     assert!(!client.state().is_disconnect_confirmed);
 }
 
@@ -183,14 +184,16 @@ async fn the_client_reconnects_when_missing_receipts_reach_their_limit() {
         assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
     }
     let serve = async { peer.accept().await.confirm().await };
-    assert_eq!(tokio::join!(soon(client.send("/a")), serve).0, Ok(()));
+    assert_eq!(tokio::join!(within_a_second(client.send("/a")), serve).0, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions() {
-    for (also, resets) in [("", false), ("lasts", true), ("confirms", true), ("rejects", true)] {
+    for (activity, resets) in
+        [("", false), ("long session", true), ("confirmed send", true), ("rejected send", true)]
+    {
         let (client, mut peer, mut connection) = start(config()).await;
-        let mut jobs = connection.grant(client.subscribe("/a")).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
         let mut delays = Vec::new();
         for _ in 0..12 {
             drop(connection);
@@ -200,12 +203,14 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
             connection.confirm().await;
             connection.deliver("1", "again").await;
             jobs.next().await.unwrap();
-            match also {
-                "lasts" => sleep(secs(5)).await,
-                "confirms" => {
-                    tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap();
+            match activity {
+                "long session" => sleep(secs(5)).await,
+                "confirmed send" => {
+                    tokio::join!(within_a_second(client.send("/b")), connection.confirm())
+                        .0
+                        .unwrap();
                 }
-                "rejects" => {
+                "rejected send" => {
                     let receipt = client.send("/b").start().await;
                     connection.write("ERROR\nmessage:no\n\n\0").await;
                     assert!(matches!(receipt.await, Err(SendError::Rejected { .. })));
@@ -215,8 +220,11 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
         }
         // The first session has confirmed the application's SUBSCRIBE.
         let short = delays.iter().take_while(|delay| **delay <= 101).count();
-        assert!(if resets { short == 12 } else { (4..=5).contains(&short) }, "{also}: {delays:?}");
-        assert_eq!(delays.pop() > Some(10_000), !resets, "{also}");
+        assert!(
+            if resets { short == 12 } else { (4..=5).contains(&short) },
+            "{activity}: {delays:?}"
+        );
+        assert_eq!(delays.pop() > Some(10_000), !resets, "{activity}");
     }
 }
 
@@ -226,9 +234,9 @@ async fn written_message_is_unknown_and_an_unwritten_one_is_sent_in_the_next_ses
     let written = client.send("/written").start().await;
     assert!(connection.frame().await.starts_with("SEND\n"));
     drop(connection);
-    assert_eq!(soon(written).await, Err(SendError::Unknown { received: false }));
+    assert_eq!(within_a_second(written).await, Err(SendError::Unknown { received: false }));
     let serve = async { peer.accept().await.confirm().await };
-    let (result, frame) = tokio::join!(soon(client.send("/unwritten")), serve);
+    let (result, frame) = tokio::join!(within_a_second(client.send("/unwritten")), serve);
     assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/unwritten")));
 }
 

@@ -1,4 +1,4 @@
-//! A broker whose part the test plays, frame by frame.
+//! A scripted broker: the test reads the client's frames and writes the replies itself.
 
 use core::future::{IntoFuture, ready};
 use core::time::Duration;
@@ -12,11 +12,13 @@ pub(crate) const RABBITMQ: &str = "server:RabbitMQ/4.2.5\n";
 pub(crate) const ACTIVEMQ: &str = "server:ActiveMQ/5.17.2\n";
 pub(crate) const ARTEMIS: &str = "server:ActiveMQ-Artemis/2.44.0\n";
 
-/// When it is dropped, connections are refused.
+/// Accepts the client's connections. After it is dropped, they are refused.
 pub(crate) struct Peer(mpsc::UnboundedReceiver<DuplexStream>);
 
+/// The broker's end of one connection.
 pub(crate) struct Connection {
     stream: BufReader<DuplexStream>,
+    /// The client's CONNECT frame.
     pub(crate) connect: String,
 }
 
@@ -24,18 +26,18 @@ pub(crate) const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
 }
 
-/// Lets all tasks do what they can.
+/// Runs the other tasks until they are idle, which is when the paused clock advances.
 pub(crate) async fn settle() {
     sleep(Duration::from_millis(5)).await;
 }
 
-/// Fails the test if a call does not end within a second.
-pub(crate) async fn soon<T>(call: impl IntoFuture<Output = T>) -> T {
+/// Awaits a call, and fails the test if that takes more than a second.
+pub(crate) async fn within_a_second<T>(call: impl IntoFuture<Output = T>) -> T {
     timeout(secs(1), call.into_future()).await.unwrap()
 }
 
-/// Fails the test if a call ends within a second. Then the call is dropped.
-pub(crate) async fn give_up(call: impl IntoFuture) {
+/// Asserts that a call is still pending after a second, and drops it.
+pub(crate) async fn assert_pending(call: impl IntoFuture) {
     assert!(timeout(secs(1), call.into_future()).await.is_err());
 }
 
@@ -59,12 +61,13 @@ pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
 }
 
 impl Peer {
+    /// Returns a configuration that connects to a new peer, and that peer.
     pub(crate) fn behind(config: Config) -> (Config, Self) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let config = config.connector(move |_| {
-            let (ours, theirs) = tokio::io::duplex(4096);
+            let (broker_end, client_end) = tokio::io::duplex(4096);
             let refused = |_| std::io::ErrorKind::ConnectionRefused.into();
-            ready(sender.send(ours).map(|()| theirs).map_err(refused))
+            ready(sender.send(broker_end).map(|()| client_end).map_err(refused))
         });
         (config, Self(receiver))
     }
@@ -73,6 +76,7 @@ impl Peer {
         timeout(secs(60), self.0.recv()).await.unwrap().unwrap()
     }
 
+    /// Accepts a connection, reads CONNECT, and writes `answer`.
     pub(crate) async fn answer(&mut self, answer: &str) -> Connection {
         let stream = BufReader::new(self.stream().await);
         let mut connection = Connection { stream, connect: String::new() };
@@ -104,7 +108,7 @@ impl Connection {
         self.stream.shutdown().await.unwrap();
     }
 
-    /// The next frame without its NUL; empty if none comes within a second.
+    /// Returns the next frame without its NUL, or an empty string if none arrives within a second.
     pub(crate) async fn frame(&mut self) -> String {
         let mut frame = Vec::new();
         drop(timeout(secs(1), self.stream.read_until(0, &mut frame)).await);
@@ -112,13 +116,13 @@ impl Connection {
     }
 
     /// Returns all bytes that arrive within a second, including heart-beats.
-    pub(crate) async fn unread(&mut self) -> String {
+    pub(crate) async fn read_available(&mut self) -> String {
         let mut bytes = Vec::new();
         drop(timeout(secs(1), self.stream.read_to_end(&mut bytes)).await);
         String::from_utf8(bytes).unwrap()
     }
 
-    /// The next frame, which gets its receipt.
+    /// Returns the next frame, and sends its RECEIPT if it asks for one.
     pub(crate) async fn confirm(&mut self) -> String {
         let frame = self.frame().await;
         if let Some(receipt) = header(&frame, "receipt") {
@@ -127,10 +131,12 @@ impl Connection {
         frame
     }
 
-    pub(crate) async fn grant(&mut self, subscribe: Subscribe<'_>) -> Subscription {
-        tokio::join!(soon(subscribe), self.confirm()).0.unwrap()
+    /// Subscribes, and confirms the SUBSCRIBE.
+    pub(crate) async fn confirm_subscribe(&mut self, subscribe: Subscribe<'_>) -> Subscription {
+        tokio::join!(within_a_second(subscribe), self.confirm()).0.unwrap()
     }
 
+    /// Sends a MESSAGE for the subscription `id`. The body is also its message id and ack id.
     pub(crate) async fn deliver(&mut self, id: &str, body: &str) {
         let head =
             format!("subscription:{id}\nmessage-id:{body}\nack:{body}\ndestination:/queue/a");

@@ -5,20 +5,22 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Config, HeartBeat, Profile};
 use tokio::time::sleep;
 
-use crate::acknowledgements::{three_jobs, written};
+use crate::acknowledgements::{confirm_all, three_jobs};
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, secs, settle, start, start_as,
+    within_a_second,
 };
 
-const HIDDEN_RABBITMQ: &str = "session:session-IK_vy9PkViGvLnLxBwLA-A\n";
+/// RabbitMQ without a `server` header, which the client recognizes by its session id.
+const UNNAMED_RABBITMQ: &str = "session:session-IK_vy9PkViGvLnLxBwLA-A\n";
 
 #[tokio::test(start_paused = true)]
 async fn each_connected_frame_is_reported_and_selects_the_profile() {
     let (client, mut peer, mut connection) = start(config()).await;
     for (headers, profile) in [
         (RABBITMQ, Profile::RabbitMq),
-        (HIDDEN_RABBITMQ, Profile::RabbitMq),
+        (UNNAMED_RABBITMQ, Profile::RabbitMq),
         ("session:session-1\n", Profile::Generic),
         (ACTIVEMQ, Profile::ActiveMq),
         (ARTEMIS, Profile::Artemis),
@@ -38,14 +40,14 @@ async fn each_connected_frame_is_reported_and_selects_the_profile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rabbitmq_gets_no_subscribe_for_replies_even_without_its_name() {
+async fn rabbitmq_gets_no_subscribe_for_replies_even_without_a_server_header() {
     for (config, headers, command) in [
-        (config(), HIDDEN_RABBITMQ, "SEND"),
+        (config(), UNNAMED_RABBITMQ, "SEND"),
         (config().profile(Profile::RabbitMq), "", "SEND"),
         (config().profile(Profile::Generic), RABBITMQ, "SUBSCRIBE"),
     ] {
         let (client, _peer, mut connection) = start_as(config, headers).await;
-        give_up(client.request("/queue/a", "")).await;
+        assert_pending(client.request("/queue/a", "")).await;
         assert!(connection.frame().await.starts_with(command));
     }
 }
@@ -53,16 +55,16 @@ async fn rabbitmq_gets_no_subscribe_for_replies_even_without_its_name() {
 #[tokio::test(start_paused = true)]
 async fn spring_needs_neither_receipts_nor_ack_headers() {
     let (client, mut peer, connection) = start(config().profile(Profile::Spring)).await;
-    let mut jobs = soon(client.subscribe("/a").ack_mode(AckMode::Client)).await.unwrap();
+    let mut jobs = within_a_second(client.subscribe("/a").ack_mode(AckMode::Client)).await.unwrap();
     drop(connection);
     let mut connection = peer.accept().await;
     connection.write("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n\n\0").await;
-    soon(jobs.next()).await.unwrap().ack().await.unwrap();
-    soon(client.send("/app/a")).await.unwrap();
+    within_a_second(jobs.next()).await.unwrap().ack().await.unwrap();
+    within_a_second(client.send("/app/a")).await.unwrap();
     let transaction = client.begin().await.unwrap();
     transaction.send("/a").await.unwrap();
-    soon(transaction.commit()).await.unwrap();
-    soon(jobs.unsubscribe()).await.unwrap();
+    within_a_second(transaction.commit()).await.unwrap();
+    within_a_second(jobs.unsubscribe()).await.unwrap();
     for command in ["SUBSCRIBE", "SEND", "BEGIN", "SEND", "COMMIT", "UNSUBSCRIBE"] {
         let frame = connection.frame().await;
         assert!(frame.starts_with(command) && header(&frame, "receipt").is_none(), "{frame}");
@@ -73,13 +75,13 @@ async fn spring_needs_neither_receipts_nor_ack_headers() {
 async fn a_call_overrides_the_receipt_setting_which_overrides_the_profile() {
     let spring = config().profile(Profile::Spring);
     let (client, _peer, _connection) = start(spring.clone()).await;
-    give_up(client.send("/a").receipt(true)).await;
-    give_up(client.subscribe("/a").receipt(true)).await;
+    assert_pending(client.send("/a").receipt(true)).await;
+    assert_pending(client.subscribe("/a").receipt(true)).await;
 
     let (client, _peer, _connection) = start(spring.receipts(true)).await;
-    give_up(client.send("/a")).await;
-    soon(client.send("/a").receipt(false)).await.unwrap();
-    soon(client.subscribe("/a").receipt(false)).await.unwrap();
+    assert_pending(client.send("/a")).await;
+    within_a_second(client.send("/a").receipt(false)).await.unwrap();
+    within_a_second(client.subscribe("/a").receipt(false)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,7 +93,7 @@ async fn a_busy_client_still_sends_heart_beats_to_spring() {
             client.send("/app/a").no_receipt().await.unwrap();
             sleep(secs(1)).await;
         }
-        assert_eq!(connection.unread().await.matches("\0\n").count(), beats);
+        assert_eq!(connection.read_available().await.matches("\0\n").count(), beats);
     }
 }
 
@@ -100,7 +102,7 @@ async fn only_artemis_gets_heart_beats_that_were_not_negotiated() {
     for (server, beats) in [(ARTEMIS, "\n\n\n"), (ACTIVEMQ, ""), ("", "")] {
         let (_client, _peer, mut connection) = start_as(config(), server).await;
         sleep(secs(65)).await;
-        assert_eq!(connection.unread().await, beats);
+        assert_eq!(connection.read_available().await, beats);
     }
 }
 
@@ -109,7 +111,7 @@ async fn prefetch_is_translated_for_the_server_of_each_session() {
     let names = ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
     for (mode, window) in [(AckMode::Client, Some("9217")), (AckMode::Auto, None)] {
         let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
-        let subscribe = soon(client.subscribe("/a").prefetch(10).ack_mode(mode));
+        let subscribe = within_a_second(client.subscribe("/a").prefetch(10).ack_mode(mode));
         let (_jobs, frame) = tokio::join!(subscribe, connection.confirm());
         assert_eq!(names.map(|name| header(&frame, name)), [Some("10"), Some("10"), None]);
         drop(connection);
@@ -124,8 +126,8 @@ async fn activemq_deletes_a_durable_subscription_after_a_plain_unsubscribe() {
     let durable = [("activemq.subscriptionName", "mine")];
     for (server, names) in [(ACTIVEMQ, &[None, Some("mine")][..]), (ARTEMIS, &[Some("mine")])] {
         let (client, _peer, mut connection) = start_as(config(), server).await;
-        let feed = connection.grant(client.subscribe("/topic/a")).await;
-        let (result, ()) = tokio::join!(soon(feed.unsubscribe_with(&durable)), async {
+        let feed = connection.confirm_subscribe(client.subscribe("/topic/a")).await;
+        let (result, ()) = tokio::join!(within_a_second(feed.unsubscribe_with(&durable)), async {
             for name in names {
                 let frame = connection.confirm().await;
                 assert!(frame.starts_with("UNSUBSCRIBE"), "{frame}");
@@ -137,7 +139,7 @@ async fn activemq_deletes_a_durable_subscription_after_a_plain_unsubscribe() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
+async fn content_type_is_added_to_a_binary_body_only_for_spring() {
     let binary = &[0x89, b'P', 0xff][..];
     for (profile, body, own_type, expected) in [
         (Profile::Spring, binary, None, Some("application/octet-stream")),
@@ -159,7 +161,7 @@ async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
         plain.await.unwrap();
         transacted.await.unwrap();
         transaction.commit().await.unwrap();
-        give_up(request).await;
+        assert_pending(request).await;
         let mut sends = broker.received();
         sends.retain(|frame| frame.body() == body);
         assert_eq!(sends.len(), 3);
@@ -172,7 +174,7 @@ async fn only_spring_gets_a_type_for_a_binary_body_that_has_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn spring_gets_a_type_only_for_the_usual_broker_prefixes() {
+async fn content_type_is_added_only_for_the_usual_broker_prefixes_of_spring() {
     let for_brokers = [
         "/topic/a",
         "/topic/a.b",
@@ -211,7 +213,7 @@ async fn spring_gets_a_type_only_for_the_usual_broker_prefixes() {
             let transaction = client.begin().await.unwrap();
             transaction.send(destination).body(body).await.unwrap();
             transaction.commit().await.unwrap();
-            give_up(client.request(destination, body)).await;
+            assert_pending(client.request(destination, body)).await;
 
             let mut sends = broker.received();
             sends.retain(|frame| frame.body() == body);
@@ -225,12 +227,15 @@ async fn spring_gets_a_type_only_for_the_usual_broker_prefixes() {
 
 #[tokio::test(start_paused = true)]
 async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
-    let beating = config().heart_beat(HeartBeat::every(secs(10)));
+    let with_heart_beats = config().heart_beat(HeartBeat::every(secs(10)));
     let cases: [(Config, &[_]); 4] = [
-        (beating.clone(), &[(ACTIVEMQ, 30), (RABBITMQ, 20), (ARTEMIS, 20), (ACTIVEMQ, 30)]),
-        (beating.clone().profile(Profile::ActiveMq), &[("", 30)]),
-        (beating.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 20)]),
-        (beating.heart_beat_timing(HeartBeatTiming::default()), &[(ACTIVEMQ, 20)]),
+        (
+            with_heart_beats.clone(),
+            &[(ACTIVEMQ, 30), (RABBITMQ, 20), (ARTEMIS, 20), (ACTIVEMQ, 30)],
+        ),
+        (with_heart_beats.clone().profile(Profile::ActiveMq), &[("", 30)]),
+        (with_heart_beats.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 20)]),
+        (with_heart_beats.heart_beat_timing(HeartBeatTiming::default()), &[(ACTIVEMQ, 20)]),
     ];
     for (config, sessions) in cases {
         let (client, mut peer, connection) = start(config).await;
@@ -246,7 +251,7 @@ async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_artemis_gets_finished_transaction_ids_again() {
+async fn transaction_ids_are_reused_only_for_artemis() {
     for (config, server, ids) in [
         (config(), ARTEMIS, "1 2 2 2 2"),
         (config().profile(Profile::Artemis), "", "1 2 2 2 2"),
@@ -259,7 +264,7 @@ async fn only_artemis_gets_finished_transaction_ids_again() {
         client.begin().await.unwrap().abort().await.unwrap();
         drop(client.begin().await.unwrap());
         let _last = client.begin().await.unwrap();
-        let output = connection.unread().await;
+        let output = connection.read_available().await;
         let begins = output.split('\0').filter(|frame| frame.starts_with("BEGIN"));
         let found: Vec<_> = begins.filter_map(|frame| header(frame, "transaction")).collect();
         assert_eq!(found.join(" "), ids, "{server}");
@@ -267,9 +272,9 @@ async fn only_artemis_gets_finished_transaction_ids_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn artemis_without_its_name_gets_a_window_if_the_profile_is_set() {
+async fn artemis_profile_sets_the_window_size_without_a_server_header() {
     let (client, _peer, mut connection) = start(config().profile(Profile::Artemis)).await;
-    give_up(client.subscribe("/a").ack_mode(AckMode::Client).prefetch(1)).await;
+    assert_pending(client.subscribe("/a").ack_mode(AckMode::Client).prefetch(1)).await;
     let frame = connection.frame().await;
     let names = ["activemq.prefetchSize", "consumer-window-size"];
     assert_eq!(names.map(|name| header(&frame, name)), [None, Some("1")]);
@@ -290,7 +295,7 @@ async fn transactions_that_fill_the_heap_of_activemq_cause_one_warning() {
         transaction.ack(&b).await.unwrap();
         drop(connection);
         let mut connection = peer.accept_as(server).await;
-        written(&mut connection).await;
+        confirm_all(&mut connection).await;
         connection.deliver("1", "a").await;
         client.begin().await.unwrap().ack(&jobs.next().await.unwrap()).await.unwrap();
         assert_eq!(warnings().matches("heap is full").count(), count, "{server} {mode:?}");

@@ -43,9 +43,9 @@ impl Relay {
                 if is_dead {
                     pending::<()>().await;
                 }
-                let (theirs, ours) = tokio::io::duplex(1 << 20);
-                tokio::spawn(relay.run(ours));
-                io::Result::Ok(theirs)
+                let (client_end, relay_end) = tokio::io::duplex(1 << 20);
+                tokio::spawn(relay.run(relay_end));
+                io::Result::Ok(client_end)
             }
         })
     }

@@ -4,7 +4,7 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{Error, SendError};
 use tokio::time::Instant;
 
-use crate::peer::{Peer, config, header, secs, settle, soon, start};
+use crate::peer::{Peer, config, header, secs, settle, start, within_a_second};
 
 const RABBITMQ: &str = "CONNECTED\nversion:1.2\nserver:RabbitMQ/4.2.5\n\n\0";
 
@@ -17,8 +17,8 @@ async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dro
         let start = Instant::now();
         let late = client.request("/service", "late").timeout(secs(3)).await;
         assert_eq!((late.unwrap_err(), start.elapsed()), (Error::TimedOut, secs(3)));
-        let ask = |body| soon(client.request("/service", body));
-        let (a, b, ()) = tokio::join!(ask("a"), ask("b"), async {
+        let request = |body| within_a_second(client.request("/service", body));
+        let (a, b, ()) = tokio::join!(request("a"), request("b"), async {
             let [late, a, b] = [service.next().await, service.next().await, service.next().await];
             for request in [late, b, a].map(Option::unwrap) {
                 request.reply().unwrap().body(request.body().to_ascii_uppercase()).await.unwrap();
@@ -36,16 +36,16 @@ async fn a_request_that_can_get_no_reply_fails_at_once() {
     broker.refuse("/refused");
     let rejected = Error::Rejected { message: "access_refused".to_owned() };
     let client = broker.config().connect().await.unwrap();
-    let owned = soon(client.request("/a", "").header("reply-to", "/b")).await;
-    assert!(matches!(owned, Err(Error::Refused(_))));
-    let (lost, ()) = tokio::join!(soon(client.request("/a", "")), async {
+    let reserved_header = within_a_second(client.request("/a", "").header("reply-to", "/b")).await;
+    assert!(matches!(reserved_header, Err(Error::Refused(_))));
+    let (lost, ()) = tokio::join!(within_a_second(client.request("/a", "")), async {
         settle().await;
         broker.cut();
     });
     assert_eq!(lost.unwrap_err(), Error::ConnectionLost);
-    assert_eq!(soon(client.request("/refused", "")).await.unwrap_err(), rejected);
+    assert_eq!(within_a_second(client.request("/refused", "")).await.unwrap_err(), rejected);
     let client = broker.config().reply_queue("/refused").connect().await.unwrap();
-    assert_eq!(soon(client.request("/a", "")).await.unwrap_err(), rejected);
+    assert_eq!(within_a_second(client.request("/a", "")).await.unwrap_err(), rejected);
 }
 
 #[tokio::test(start_paused = true)]
@@ -53,10 +53,11 @@ async fn rabbitmq_gets_no_subscribe_for_the_reply_queue() {
     let (config, mut peer) = Peer::behind(config());
     let client = config.connect_in_background();
     for _ in 0..2 {
-        let (reply, ()) = tokio::join!(soon(client.request("/a", "ping")), async {
+        let (reply, ()) = tokio::join!(within_a_second(client.request("/a", "ping")), async {
             let mut connection = peer.answer(RABBITMQ).await;
             let frame = connection.confirm().await;
-            let [queue, id] = ["reply-to", "correlation-id"].map(|it| header(&frame, it).unwrap());
+            let [queue, id] =
+                ["reply-to", "correlation-id"].map(|name| header(&frame, name).unwrap());
             connection.deliver(&format!("{queue}\ncorrelation-id:{id}"), "pong").await;
         });
         assert_eq!(reply.unwrap().body(), "pong");
@@ -65,29 +66,29 @@ async fn rabbitmq_gets_no_subscribe_for_the_reply_queue() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replies_to_a_temporary_queue_arrive_also_if_they_come_before_subscribe() {
+async fn replies_to_a_temporary_queue_are_buffered_until_subscribe() {
     let (config, mut peer) = Peer::behind(config());
     let client = config.connect_in_background();
     let mut connection = peer.answer(RABBITMQ).await;
-    connection.deliver("/temp-queue/mine", "pushed out").await;
+    connection.deliver("/temp-queue/mine", "evicted").await;
     for _ in 0..5 {
         connection.deliver("/temp-queue/other", &"x".repeat(100_000)).await;
     }
     connection.deliver("/temp-queue/mine", "early").await;
     settle().await;
-    let mut replies = soon(client.subscribe("/temp-queue/mine")).await.unwrap();
+    let mut replies = within_a_second(client.subscribe("/temp-queue/mine")).await.unwrap();
     connection.deliver("/temp-queue/mine", "late").await;
     for body in ["early", "late"] {
-        assert_eq!(soon(replies.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(replies.next()).await.unwrap().body(), body);
     }
     drop(replies);
     assert_eq!(connection.frame().await, "");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reply_is_refused_if_a_header_that_it_needs_was_set_aside() {
+async fn reply_is_refused_if_a_header_that_it_needs_is_malformed() {
     let (client, _peer, mut connection) = start(config().receipts(false)).await;
-    let mut requests = connection.grant(client.subscribe("/a")).await;
+    let mut requests = connection.confirm_subscribe(client.subscribe("/a")).await;
     for (valid, line, lost) in [
         ("reply-to:/r", &b"correlation-id:\x9a\xf1"[..], Some("correlation-id")),
         ("reply-to:/r", b"correlation-id:a\0b", Some("correlation-id")),
@@ -98,7 +99,7 @@ async fn a_reply_is_refused_if_a_header_that_it_needs_was_set_aside() {
     ] {
         let head = format!("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n{valid}\n");
         connection.write_bytes(&[head.as_bytes(), line, b"\n\n\0"].concat()).await;
-        let request = soon(requests.next()).await.unwrap();
+        let request = within_a_second(requests.next()).await.unwrap();
         assert_eq!(request.malformed_headers().collect::<Vec<_>>(), [line]);
         let reply = || request.reply().unwrap();
         for result in [reply().await, reply().start().await.await] {

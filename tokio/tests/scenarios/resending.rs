@@ -29,7 +29,8 @@ fn copies(relay: &Relay) -> BTreeMap<usize, usize> {
 
 #[tokio::test(start_paused = true)]
 async fn no_send_times_out_on_a_healthy_broker_after_cuts() {
-    // The receipts that each cut session delivers. A third cut costs most in the widest window.
+    // Each number is the count of receipts before one cut. A third cut is slowest to recover from
+    // when the resend window is at its widest.
     let patterns: [&[usize]; 6] =
         [&[0], &[0, 0], &[100, 100], &[0, 0, 0], &[0, 0, 300], &[0, 0, 800]];
     for millis in [1, 50, 200] {
@@ -79,7 +80,7 @@ async fn messages_beside_a_poison_message_are_stored_at_most_four_times() {
 
 /// Confirms the messages that the client writes without waiting, and returns their number.
 async fn confirm_window(connection: &mut Connection) -> usize {
-    let written = connection.unread().await;
+    let written = connection.read_available().await;
     let receipts: Vec<_> =
         written.split_terminator('\0').map(|frame| header(frame, "receipt").unwrap()).collect();
     for receipt in &receipts {
@@ -95,14 +96,14 @@ async fn window_widens_with_confirmations_and_starts_at_one_in_each_session() {
         drop(client.send("/a").start().await);
     }
     for _ in 0..2 {
-        assert_eq!(connection.unread().await.matches("SEND").count(), 100);
+        assert_eq!(connection.read_available().await.matches("SEND").count(), 100);
         drop(connection);
         connection = peer.accept().await;
     }
     for width in [1, 1, 1, 1, 2, 2, 3, 3, 4] {
         assert_eq!(confirm_window(&mut connection).await, width);
     }
-    assert_eq!(connection.unread().await.matches("SEND").count(), 5);
+    assert_eq!(connection.read_available().await.matches("SEND").count(), 5);
     drop(connection);
     connection = peer.accept().await;
     // These five have now been written in three lost sessions, so each goes alone.

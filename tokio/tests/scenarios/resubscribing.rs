@@ -6,18 +6,23 @@ use stomp_tokio::{Config, EndReason, Subscription, SubscriptionStatus};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::acknowledgements::written;
+use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
-use crate::peer::{RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as};
+use crate::peer::{
+    RABBITMQ, assert_pending, config, header, secs, settle, start, start_as, within_a_second,
+};
 
 const LOCKED: &str = "ERROR\nmessage:resource_locked\n\nRESOURCE_LOCKED - locked queue 'mine'\0";
 
 /// Subscribes to `/topic/locked` and `/topic/free`, cuts the connection, and refuses the former for a while.
 /// Each accepted SUBSCRIBE gets one message. The task returns the number of refusals.
-async fn lock(config: Config, seconds: u64) -> (Subscription, Subscription, JoinHandle<u32>) {
+async fn refuse_resubscribe_for(
+    config: Config,
+    seconds: u64,
+) -> (Subscription, Subscription, JoinHandle<u32>) {
     let (client, mut peer, mut connection) = start_as(config, RABBITMQ).await;
-    let locked = connection.grant(client.subscribe("/topic/locked")).await;
-    let free = connection.grant(client.subscribe("/topic/free")).await;
+    let locked = connection.confirm_subscribe(client.subscribe("/topic/locked")).await;
+    let free = connection.confirm_subscribe(client.subscribe("/topic/free")).await;
     let broker = tokio::spawn(async move {
         let (start, mut refusals) = (Instant::now(), 0);
         let mut connection = peer.accept_as(RABBITMQ).await;
@@ -39,7 +44,7 @@ async fn lock(config: Config, seconds: u64) -> (Subscription, Subscription, Join
 
 #[tokio::test(start_paused = true)]
 async fn a_temporary_refusal_is_retried_with_back_off_while_other_subscriptions_work() {
-    let (mut locked, mut free, broker) = lock(config(), 100).await;
+    let (mut locked, mut free, broker) = refuse_resubscribe_for(config(), 100).await;
     assert!(timeout(secs(2), free.next()).await.unwrap().is_some());
     assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
     let refusals = broker.await.unwrap();
@@ -49,7 +54,8 @@ async fn a_temporary_refusal_is_retried_with_back_off_while_other_subscriptions_
 
 #[tokio::test(start_paused = true)]
 async fn retries_stop_at_the_resubscribe_timeout() {
-    let (locked, free, _broker) = lock(config().resubscribe_timeout(secs(60)), 1000).await;
+    let (locked, free, _broker) =
+        refuse_resubscribe_for(config().resubscribe_timeout(secs(60)), 1000).await;
     sleep(secs(59)).await;
     assert_eq!(locked.end_reason(), None);
     sleep(secs(35)).await;
@@ -60,13 +66,14 @@ async fn retries_stop_at_the_resubscribe_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn retries_outlast_the_receipt_timeout() {
-    let (mut locked, _free, _broker) = lock(config().receipt_timeout(secs(1)), 100).await;
+    let (mut locked, _free, _broker) =
+        refuse_resubscribe_for(config().receipt_timeout(secs(1)), 100).await;
     assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
 }
 
 #[tokio::test(start_paused = true)]
 async fn dropping_the_subscription_stops_its_retries() {
-    let (locked, _free, broker) = lock(config(), 200).await;
+    let (locked, _free, broker) = refuse_resubscribe_for(config(), 200).await;
     sleep(secs(2)).await;
     drop(locked);
     assert!(broker.await.unwrap() <= 6);
@@ -78,7 +85,7 @@ async fn subscribe_headers_are_computed_for_each_session() {
     let count = AtomicU32::new(0);
     let offset = move || vec![("offset".into(), count.fetch_add(1, Ordering::Relaxed).to_string())];
     let subscribe = client.subscribe("/a").header("offset", "fixed").headers_from(offset);
-    let (_stream, frame) = tokio::join!(soon(subscribe), connection.confirm());
+    let (_stream, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
     assert_eq!(header(&frame, "offset"), Some("0"));
     drop(connection);
     assert_eq!(header(&peer.accept().await.frame().await, "offset"), Some("1"));
@@ -88,25 +95,26 @@ async fn subscribe_headers_are_computed_for_each_session() {
 async fn request_does_not_overtake_the_subscribe_of_a_refused_reply_queue() {
     let (client, mut peer, mut connection) =
         start_as(config().reply_queue("/topic/mine"), RABBITMQ).await;
-    let (reply, ()) = tokio::join!(soon(client.request("/queue/a", "")), async {
+    let (reply, ()) = tokio::join!(within_a_second(client.request("/queue/a", "")), async {
         connection.frame().await;
         connection.write(LOCKED).await;
     });
-    let ((), frames) = tokio::join!(give_up(client.request("/queue/a", "")), async {
-        written(&mut peer.accept_as(RABBITMQ).await).await
+    let ((), frames) = tokio::join!(assert_pending(client.request("/queue/a", "")), async {
+        confirm_all(&mut peer.accept_as(RABBITMQ).await).await
     });
     assert!(frames.starts_with("SUBSCRIBE") && frames.ends_with("SEND"), "{frames}");
     assert!(reply.is_err());
 }
 
 /// Subscribes to `/0`, `/1` and so on, and cuts the connection. The broker then answers the
-/// SUBSCRIBE of each with `error` until its second in `locks`. Returns the subscriptions after ten
+/// SUBSCRIBE for `/n` with `error` for `locks[n]` seconds. Returns the subscriptions after ten
 /// minutes, with the number of sessions.
-async fn outlast(locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
+async fn run_with_refusals(locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
     let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
     let mut subscriptions = Vec::new();
     for number in 0..locks.len() {
-        subscriptions.push(connection.grant(client.subscribe(format!("/{number}"))).await);
+        subscriptions
+            .push(connection.confirm_subscribe(client.subscribe(format!("/{number}"))).await);
     }
     drop(connection);
     let (start, mut connection) = (Instant::now(), peer.accept_as(RABBITMQ).await);
@@ -130,7 +138,7 @@ async fn outlast(locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
 #[tokio::test(start_paused = true)]
 async fn refused_subscriptions_share_about_fifteen_retries() {
     for (locks, sessions) in [(&[1000, 0][..], 17), (&[1000; 2], 18), (&[1000; 3], 19)] {
-        let (subscriptions, count) = outlast(locks, LOCKED).await;
+        let (subscriptions, count) = run_with_refusals(locks, LOCKED).await;
         assert!((15..=sessions).contains(&count), "{locks:?}: {count} sessions");
         for (subscription, lock) in subscriptions.iter().zip(locks) {
             assert_eq!(subscription.end_reason().is_some(), *lock > 0, "{locks:?}");
@@ -139,11 +147,11 @@ async fn refused_subscriptions_share_about_fifteen_retries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn subscription_that_stays_refused_does_not_keep_others_from_their_retry() {
+async fn subscription_that_stays_refused_does_not_block_the_retries_of_others() {
     // After an unrecognized ERROR, every pending SUBSCRIBE counts as refused.
     for error in [LOCKED, "ERROR\nmessage:no\n\n\0"] {
         for locks in [[1000, 0, 0], [1000, 50, 0], [50, 1000, 100], [100, 50, 1000], [9; 3]] {
-            let (subscriptions, _) = outlast(&locks, error).await;
+            let (subscriptions, _) = run_with_refusals(&locks, error).await;
             for (subscription, lock) in subscriptions.iter().zip(locks) {
                 let is_active = subscription.status() == SubscriptionStatus::Active;
                 assert_eq!(is_active, lock < 1000, "{locks:?}, {error}: {subscription:?}");
@@ -155,7 +163,7 @@ async fn subscription_that_stays_refused_does_not_keep_others_from_their_retry()
 #[tokio::test(start_paused = true)]
 async fn status_follows_the_subscription_through_a_refusal() {
     let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
-    let mut jobs = connection.grant(client.subscribe("/a")).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
     assert_eq!(jobs.status(), SubscriptionStatus::Active);
     drop(connection);
     let mut connection = peer.accept_as(RABBITMQ).await;
@@ -184,7 +192,7 @@ async fn status_follows_the_subscription_through_a_refusal() {
 async fn refused_subscribe_logs_the_first_line_of_the_explanation() {
     let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
     warnings();
-    let (result, ()) = tokio::join!(soon(client.subscribe("/queue/a")), async {
+    let (result, ()) = tokio::join!(within_a_second(client.subscribe("/queue/a")), async {
         connection.frame().await;
         connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\nsecret\0").await;
     });

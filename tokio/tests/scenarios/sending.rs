@@ -10,7 +10,7 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{ContentLength, Error, Resend, SendError};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{config, give_up, header, secs, settle, soon, start};
+use crate::peer::{assert_pending, config, header, secs, settle, start, within_a_second};
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
 
@@ -31,7 +31,7 @@ async fn messages_that_are_awaited_together_keep_their_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_that_are_sent_again_keep_their_order() {
+async fn resent_messages_keep_their_order() {
     let limits = Limits { max_outbox_len: 5000, ..Limits::CLIENT };
     let (client, mut peer, mut connection) =
         start(config().resend(Resend::AtLeastOnce).limits(limits)).await;
@@ -62,28 +62,28 @@ async fn graceful_shutdown_is_not_a_rejection() {
         connection.frame().await;
         connection.write("ERROR\nmessage:broker is shutting down\n\n\0").await;
         peer.accept().await.confirm().await;
-        assert_eq!(soon(receipt).await, result);
+        assert_eq!(within_a_second(receipt).await, result);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_error_can_be_about_a_frame_without_receipt_until_a_later_one_is_confirmed() {
+async fn error_is_ambiguous_while_an_earlier_frame_without_a_receipt_is_unconfirmed() {
     for is_confirmed in [false, true] {
         let (client, _peer, mut connection) = start(config()).await;
         client.send("/a").no_receipt().await.unwrap();
         connection.frame().await;
         if is_confirmed {
-            tokio::join!(soon(client.send("/b")), connection.confirm()).0.unwrap();
+            tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0.unwrap();
         }
         let receipt = client.send("/c").start().await;
         connection.frame().await;
         connection.write("ERROR\nmessage:no\n\n\0").await;
-        assert_eq!(soon(receipt).await == UNKNOWN, !is_confirmed);
+        assert_eq!(within_a_second(receipt).await == UNKNOWN, !is_confirmed);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_error_is_read_although_the_write_has_failed() {
+async fn error_frame_is_read_after_a_failed_write() {
     let (client, _peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
     let receipt = client.send("/a").body(vec![b'x'; 1 << 20]).start().await;
     settle().await;
@@ -91,14 +91,14 @@ async fn the_error_is_read_although_the_write_has_failed() {
         .write("ERROR\nmessage:too large\nreceipt-id:1\n\nat most 1 KiB\nat Broker.java\0")
         .await;
     drop(connection);
-    let error = soon(receipt).await.unwrap_err().to_string();
+    let error = within_a_second(receipt).await.unwrap_err().to_string();
     assert_eq!(error, r#"broker refused the message: "too large": "at most 1 KiB""#);
     let last = client.state().last_error.unwrap().to_string();
     assert!(last.starts_with("broker.test:61613: ") && last.contains("at most 1 KiB"), "{last}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_ends_each_session_is_given_up_and_the_next_one_is_sent() {
+async fn message_that_ends_each_session_fails_and_the_next_one_is_sent() {
     let (client, mut peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
     let (poison, next) = (client.send("/poison").start().await, client.send("/next").start().await);
     while header(&connection.frame().await, "destination") == Some("/poison") {
@@ -108,20 +108,20 @@ async fn a_message_that_ends_each_session_is_given_up_and_the_next_one_is_sent()
     }
     drop(connection);
     peer.accept().await.confirm().await;
-    assert_eq!((soon(poison).await, soon(next).await), (UNKNOWN, Ok(())));
+    assert_eq!((within_a_second(poison).await, within_a_second(next).await), (UNKNOWN, Ok(())));
 }
 
 #[tokio::test(start_paused = true)]
 async fn start_waits_only_at_max_pending_and_flush_waits_for_the_receipts() {
     let (client, _peer, mut connection) = start(config().max_pending(2)).await;
-    let first = soon(client.send("/1").start()).await;
-    drop(soon(client.send("/2").start()).await);
-    give_up(client.send("/3").start()).await;
+    let first = within_a_second(client.send("/1").start()).await;
+    drop(within_a_second(client.send("/2").start()).await);
+    assert_pending(client.send("/3").start()).await;
     connection.confirm().await;
-    soon(first).await.unwrap();
-    give_up(client.flush()).await;
+    within_a_second(first).await.unwrap();
+    assert_pending(client.flush()).await;
     assert_eq!(header(&connection.confirm().await, "destination"), Some("/2"));
-    soon(client.flush()).await.unwrap();
+    within_a_second(client.flush()).await.unwrap();
     assert_eq!(connection.frame().await, "");
 }
 
@@ -130,12 +130,12 @@ async fn flush_waits_until_a_message_without_receipt_is_written_and_reports_its_
     let (client, _peer, mut connection) = start(config()).await;
     let large = || client.send("/a").body(vec![b'x'; 10_000]).no_receipt();
     large().await.unwrap();
-    give_up(client.flush()).await;
-    tokio::join!(soon(client.flush()), connection.frame()).0.unwrap();
+    assert_pending(client.flush()).await;
+    tokio::join!(within_a_second(client.flush()), connection.frame()).0.unwrap();
     large().await.unwrap();
     drop(connection);
-    assert_eq!(soon(client.flush()).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(client.flush()).await, Ok(()));
+    assert_eq!(within_a_second(client.flush()).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(client.flush()).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -180,7 +180,7 @@ async fn message_expires_while_the_broker_is_not_reading() {
     send("/large", 1).body(vec![b'x'; 5000]).await.unwrap();
     assert_eq!(send("/expired", 5).await, Err(SendError::Expired));
     assert_eq!(send("/expired", 5).receipt(true).await, Err(SendError::Expired));
-    give_up(send("/in-time", 5)).await;
+    assert_pending(send("/in-time", 5)).await;
     for destination in [Some("/large"), Some("/in-time"), None] {
         assert_eq!(header(&connection.frame().await, "destination"), destination);
     }
@@ -208,10 +208,10 @@ async fn disconnect_waits_for_pending_receipts_within_its_timeout() {
 #[tokio::test(start_paused = true)]
 async fn cancelled_send_does_not_delay_disconnect() {
     let (client, _peer, mut connection) = start(config()).await;
-    tokio::join!(soon(client.send("/a")), connection.confirm()).0.unwrap();
-    give_up(client.send("/a")).await;
+    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
+    assert_pending(client.send("/a")).await;
     connection.frame().await;
-    let ((), frame) = tokio::join!(soon(client.disconnect()), connection.confirm());
+    let ((), frame) = tokio::join!(within_a_second(client.disconnect()), connection.confirm());
     assert!(frame.starts_with("DISCONNECT"));
 }
 
@@ -221,13 +221,13 @@ async fn messages_of_two_lost_sessions_are_resent_one_at_a_time() {
     let send = |destination| client.send(destination).start();
     let old = [send("/1").await, send("/2").await, send("/3").await];
     for _ in 0..2 {
-        assert_eq!(connection.unread().await.matches("SEND").count(), 3);
+        assert_eq!(connection.read_available().await.matches("SEND").count(), 3);
         drop(connection);
         connection = peer.accept().await;
     }
     let (new, ()) = tokio::join!(join_all(["/4", "/5"].map(send)), async {
         for expected in [&["/1"][..], &["/2"], &["/3"], &["/4", "/5"]] {
-            let written = connection.unread().await;
+            let written = connection.read_available().await;
             let frames: Vec<_> = written.split_terminator('\0').collect();
             let destinations = frames.iter().map(|frame| header(frame, "destination").unwrap());
             assert_eq!(destinations.collect::<Vec<_>>(), expected);
@@ -236,7 +236,7 @@ async fn messages_of_two_lost_sessions_are_resent_one_at_a_time() {
             }
         }
     });
-    soon(try_join_all(old.into_iter().chain(new))).await.unwrap();
+    within_a_second(try_join_all(old.into_iter().chain(new))).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -270,15 +270,15 @@ async fn concurrent_sends_beyond_max_pending_all_arrive() {
     }));
     let mut bodies = BTreeSet::new();
     while bodies.len() < 500 {
-        bodies.insert(soon(jobs.next()).await.unwrap().body().clone());
+        bodies.insert(within_a_second(jobs.next()).await.unwrap().body().clone());
     }
-    soon(senders).await.unwrap();
+    within_a_second(senders).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn receipt_header_of_the_application_is_refused() {
     let (client, _peer, mut connection) = start(config()).await;
-    let result = soon(client.send("/a").header("receipt", "mine")).await;
+    let result = within_a_second(client.send("/a").header("receipt", "mine")).await;
     assert!(matches!(result, Err(SendError::Refused(_))), "{result:?}");
     assert_eq!(connection.frame().await, "");
 }
@@ -288,7 +288,7 @@ async fn receipt_timeout_fails_only_its_message() {
     let (client, _peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
     assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
     connection.frame().await;
-    assert_eq!(tokio::join!(soon(client.send("/b")), connection.confirm()).0, Ok(()));
+    assert_eq!(tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -299,6 +299,6 @@ async fn dropping_the_last_handle_writes_what_was_sent_and_disconnects() {
     assert!(connection.frame().await.ends_with("\n\nlast"));
     assert!(connection.confirm().await.starts_with("DISCONNECT\nreceipt:"));
     let start = Instant::now();
-    assert_eq!(connection.unread().await, "");
+    assert_eq!(connection.read_available().await, "");
     assert_eq!(start.elapsed(), secs(0), "the stream has ended");
 }

@@ -63,7 +63,7 @@ impl Sink<Message> for Socket {
     }
 }
 
-/// Wraps a socket as one of tungstenite or as one of any other library.
+/// Wraps a socket with the tungstenite constructor or the library-independent one, at random.
 fn transport(rng: &mut Rng, incoming: VecDeque<Message>) -> WebSocket<Socket, Message> {
     let socket =
         Socket { rng: rng.fork(), incoming, is_ready: false, unflushed: vec![], sent: vec![] };
@@ -73,7 +73,7 @@ fn transport(rng: &mut Rng, incoming: VecDeque<Message>) -> WebSocket<Socket, Me
     WebSocket::new(socket, |message| (!message.is_ping()).then(|| message.into_data()))
 }
 
-/// Returns text with characters of every length, or bytes that only resemble it.
+/// Returns UTF-8 with characters of every length, or bytes that resemble UTF-8 but may be invalid.
 fn random_body(rng: &mut Rng) -> Vec<u8> {
     let max_len = rng.choice([4, 40, 1000]).unwrap();
     let len = rng.usize(..max_len);
@@ -123,8 +123,8 @@ fn outgoing_frames_are_split_within_the_limit_and_between_characters() {
         while transport.poll_flush(&mut cx).map(Result::unwrap).is_pending() {}
 
         let mut messages = transport.into_inner().sent.into_iter();
-        let mut twin = client_sending(&bodies);
-        while let Some(frame) = twin.outbox().next_frame() {
+        let mut reference = client_sending(&bodies);
+        while let Some(frame) = reference.outbox().next_frame() {
             let mut rest = &frame.bytes[..];
             while !rest.is_empty() {
                 let message = messages.next().expect("the rest of the frame");

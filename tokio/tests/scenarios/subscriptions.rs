@@ -9,16 +9,17 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, EndReason, Error, Overflow, Profile};
 use tokio::time::{Instant, sleep};
 
-use crate::acknowledgements::written;
+use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, RABBITMQ, config, give_up, header, secs, settle, soon, start, start_as,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, secs, settle, start, start_as,
+    within_a_second,
 };
 
 #[tokio::test(start_paused = true)]
 async fn cancelled_or_timed_out_subscribe_is_undone() {
     let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
-    give_up(client.subscribe("/a")).await;
+    assert_pending(client.subscribe("/a")).await;
     assert_eq!(client.subscribe("/a").await.unwrap_err(), Error::TimedOut);
     for id in 1..=2 {
         assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
@@ -31,8 +32,8 @@ async fn cancelled_or_timed_out_subscribe_is_undone() {
 #[tokio::test(start_paused = true)]
 async fn subscription_dropped_before_connected_is_not_resubscribed() {
     let (client, mut peer, mut connection) = start(config()).await;
-    let early = connection.grant(client.subscribe("/a")).await;
-    let late = connection.grant(client.subscribe("/b")).await;
+    let early = connection.confirm_subscribe(client.subscribe("/a")).await;
+    let late = connection.confirm_subscribe(client.subscribe("/b")).await;
     drop(connection);
     settle().await;
     drop(early);
@@ -45,31 +46,32 @@ async fn subscription_dropped_before_connected_is_not_resubscribed() {
 #[tokio::test(start_paused = true)]
 async fn refused_resubscribe_ends_only_that_subscription() {
     let (client, mut peer, mut connection) = start(config()).await;
-    let mut gone = connection.grant(client.subscribe("/gone")).await;
-    let mut good = connection.grant(client.subscribe("/good")).await;
+    let mut gone = connection.confirm_subscribe(client.subscribe("/gone")).await;
+    let mut good = connection.confirm_subscribe(client.subscribe("/good")).await;
     drop(connection);
-    // A broker that stops has not refused it.
+    // An ERROR about a shutdown does not count as a refusal.
     for error in ["broker is shutting down", "not_found"] {
         let mut connection = peer.accept().await;
         assert_eq!(header(&connection.frame().await, "destination"), Some("/gone"));
         connection.write(&format!("ERROR\nmessage:{error}\n\nwhy\0")).await;
     }
-    assert!(soon(gone.next()).await.is_none());
+    assert!(within_a_second(gone.next()).await.is_none());
     let (message, explanation) = ("not_found".to_owned(), "why".to_owned());
     assert_eq!(gone.end_reason(), Some(EndReason::Rejected { message, explanation }));
     let mut connection = peer.accept().await;
     assert_eq!(header(&connection.confirm().await, "destination"), Some("/good"));
     connection.deliver("2", "a").await;
-    assert_eq!(soon(good.next()).await.unwrap().body(), "a");
+    assert_eq!(within_a_second(good.next()).await.unwrap().body(), "a");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_the_next_version_cannot_carry_ends() {
+async fn subscription_ends_if_the_next_session_cannot_encode_its_headers() {
     let (client, mut peer, mut connection) = start(config()).await;
-    let mut jobs = connection.grant(client.subscribe("/a").header("selector", "a\nb")).await;
+    let mut jobs =
+        connection.confirm_subscribe(client.subscribe("/a").header("selector", "a\nb")).await;
     drop(connection);
     let _connection = peer.answer("CONNECTED\n\n\0").await;
-    assert!(soon(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.next()).await.is_none());
     assert_eq!(jobs.end_reason(), Some(EndReason::NotRenewed));
 }
 
@@ -78,57 +80,58 @@ async fn of_several_subscribes_only_the_refused_one_fails() {
     let broker = Broker::new();
     broker.refuse("/b");
     let client = broker.config().connect().await.unwrap();
-    let subscribe = |destination| soon(client.subscribe(destination));
+    let subscribe = |destination| within_a_second(client.subscribe(destination));
     let (a, b, c) = tokio::join!(subscribe("/a"), subscribe("/b"), subscribe("/c"));
     assert_eq!(b.unwrap_err(), Error::Rejected { message: "access_refused".to_owned() });
     assert!(a.is_ok() && c.is_ok());
-    assert_eq!(["/a", "/b", "/c"].map(|it| broker.consumers(it)), [1, 0, 1]);
+    assert_eq!(["/a", "/b", "/c"].map(|queue| broker.consumers(queue)), [1, 0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn rabbitmq_error_after_unsubscribe_is_not_fatal() {
     let (client, _peer, mut connection) = start(config()).await;
-    drop(connection.grant(client.subscribe("/a")).await);
+    drop(connection.confirm_subscribe(client.subscribe("/a")).await);
     let receipt = client.send("/b").start().await;
     connection.frame().await;
     connection.write("ERROR\nmessage:Subscription not found\n\n\0").await;
     connection.confirm().await;
-    assert_eq!(soon(receipt).await, Ok(()));
+    assert_eq!(within_a_second(receipt).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn id_prefetch_and_the_headers_of_unsubscribe_reach_the_broker() {
     let (client, _peer, mut connection) = start(config()).await;
     let subscribe = client.subscribe("/topic/a").id("2").prefetch(7);
-    let (durable, frame) = tokio::join!(soon(subscribe), connection.confirm());
+    let (durable, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
     let values = ["id", "prefetch-count", "activemq.prefetchSize"].map(|name| header(&frame, name));
     assert_eq!(values, ["2", "7", "7"].map(Some));
     assert!(matches!(client.subscribe("/b").id("2").await, Err(Error::Refused(_))));
-    let (_other, frame) = tokio::join!(soon(client.subscribe("/b")), connection.confirm());
+    let (_other, frame) =
+        tokio::join!(within_a_second(client.subscribe("/b")), connection.confirm());
     assert_eq!(header(&frame, "id"), Some("3"));
     let unsubscribe = durable.unwrap().unsubscribe_with(&[("durable", "true")]);
-    let (ended, frame) = tokio::join!(soon(unsubscribe), connection.confirm());
+    let (ended, frame) = tokio::join!(within_a_second(unsubscribe), connection.confirm());
     assert!(ended.is_ok() && frame.starts_with("UNSUBSCRIBE\nid:2\ndurable:true\n"), "{frame}");
     assert_eq!(connection.frame().await, "");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_comes_back_after_nack_but_not_with_requeue_false() {
+async fn nack_redelivers_a_message_unless_requeue_is_false() {
     let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     let mut jobs = client.subscribe("/topic/a").ack_mode(AckMode::Client).await.unwrap();
     let mut copies = client.subscribe("/topic/a").await.unwrap();
     broker.put("/topic/a", "poison");
-    soon(jobs.next()).await.unwrap().nack().await.unwrap();
-    soon(jobs.next()).await.unwrap().nack_with(&[("requeue", "false")]).await.unwrap();
-    give_up(jobs.next()).await;
-    assert_eq!(soon(copies.next()).await.unwrap().body(), "poison");
+    within_a_second(jobs.next()).await.unwrap().nack().await.unwrap();
+    within_a_second(jobs.next()).await.unwrap().nack_with(&[("requeue", "false")]).await.unwrap();
+    assert_pending(jobs.next()).await;
+    assert_eq!(within_a_second(copies.next()).await.unwrap().body(), "poison");
 }
 
 #[tokio::test(start_paused = true)]
 async fn drain_in_auto_mode_returns_the_messages_in_flight() {
     let (client, _peer, mut connection) = start(config()).await;
-    let mut jobs = connection.grant(client.subscribe("/a").capacity(1)).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/a").capacity(1)).await;
     connection.deliver("1", "before").await;
     jobs.drain();
     jobs.drain();
@@ -136,21 +139,22 @@ async fn drain_in_auto_mode_returns_the_messages_in_flight() {
     connection.deliver("1", "in flight").await;
     assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
     for body in ["before", "in flight"] {
-        assert_eq!(soon(jobs.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), body);
     }
-    assert!(soon(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.next()).await.is_none());
     assert_eq!(jobs.end_reason(), Some(EndReason::Drained));
 }
 
 #[tokio::test(start_paused = true)]
 async fn drain_in_client_mode_writes_acks_before_unsubscribe() {
     let (client, _peer, mut connection) = start(config()).await;
-    let mut jobs = connection.grant(client.subscribe("/a").ack_mode(AckMode::Client)).await;
+    let mut jobs =
+        connection.confirm_subscribe(client.subscribe("/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "before").await;
     settle().await;
     jobs.drain();
     connection.deliver("1", "after").await;
-    while let Some(job) = soon(jobs.next()).await {
+    while let Some(job) = within_a_second(jobs.next()).await {
         job.ack().await.unwrap();
     }
     drop(jobs);
@@ -162,7 +166,7 @@ async fn drain_in_client_mode_writes_acks_before_unsubscribe() {
 async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once() {
     warnings();
     let (client, _peer, mut connection) = start(config()).await;
-    let (jobs, ()) = tokio::join!(soon(client.subscribe("/a")), async {
+    let (jobs, ()) = tokio::join!(within_a_second(client.subscribe("/a")), async {
         connection.frame().await;
         connection.deliver("1", "a").await;
     });
@@ -178,7 +182,9 @@ async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once(
 }
 
 const STOMP_BROKER: &str = "server:stomp-broker/0.1\n";
+/// The frames with which the client returns the untaken messages `b` and `c`.
 const RETURNED: &str = "ACK:a BEGIN NACK:b NACK:c UNSUBSCRIBE:1 COMMIT";
+/// The frames if it does not return them.
 const KEPT: &str = "ACK:a UNSUBSCRIBE:1";
 
 #[tokio::test(start_paused = true)]
@@ -199,7 +205,8 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
                 let limits = Limits { max_outbox_len, ..Limits::CLIENT };
                 let (client, _peer, mut connection) =
                     start_as(config().limits(limits), server).await;
-                let mut jobs = connection.grant(client.subscribe("/a").ack_mode(mode)).await;
+                let mut jobs =
+                    connection.confirm_subscribe(client.subscribe("/a").ack_mode(mode)).await;
                 connection.deliver("1", "a").await;
                 connection.deliver("1", "b").await;
                 let job = jobs.next().await.unwrap();
@@ -220,7 +227,7 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
                         _ => drop(jobs),
                     }
                 };
-                let ((), written) = tokio::join!(work, written(&mut connection));
+                let ((), written) = tokio::join!(work, confirm_all(&mut connection));
                 assert_eq!(written, frames, "{server} {mode:?}, {end}, {max_outbox_len}");
             }
         }
@@ -237,17 +244,17 @@ async fn returning_messages_stays_within_the_limit_of_open_transactions() {
     ] {
         for is_dropped in [true, false] {
             let (client, _peer, mut connection) = start_as(config(), server).await;
-            let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+            let jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
             connection.deliver("1", "a").await;
             let mut transactions = Vec::new();
             for _ in 0..open {
                 transactions.push(client.begin().await.unwrap());
             }
             transactions.truncate(open - aborted);
-            written(&mut connection).await;
+            confirm_all(&mut connection).await;
             let work =
                 async { if is_dropped { drop(jobs) } else { jobs.unsubscribe().await.unwrap() } };
-            let ((), written) = tokio::join!(work, written(&mut connection));
+            let ((), written) = tokio::join!(work, confirm_all(&mut connection));
             let frames =
                 if is_returned { "BEGIN NACK:a UNSUBSCRIBE:1 COMMIT" } else { "UNSUBSCRIBE:1" };
             assert_eq!(written, frames, "{server} {open} {aborted} {is_dropped}");
@@ -256,10 +263,11 @@ async fn returning_messages_stays_within_the_limit_of_open_transactions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn last_allowed_begin_does_not_overtake_an_interrupted_return() {
+async fn last_allowed_begin_waits_until_untaken_messages_are_returned() {
     let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };
     let (client, _peer, mut connection) = start_as(config().limits(limits), STOMP_BROKER).await;
-    let jobs = connection.grant(client.subscribe("/a").ack_on_take().prefetch(500)).await;
+    let jobs =
+        connection.confirm_subscribe(client.subscribe("/a").ack_on_take().prefetch(500)).await;
     let mut transactions = Vec::new();
     for _ in 0..15 {
         transactions.push(client.begin().await.unwrap());
@@ -267,14 +275,14 @@ async fn last_allowed_begin_does_not_overtake_an_interrupted_return() {
     for number in 0..500 {
         connection.deliver("1", &number.to_string()).await;
     }
-    written(&mut connection).await;
+    confirm_all(&mut connection).await;
     drop(jobs);
     let begin = async {
         // The task yields after a write, so the outbox has capacity when the call arrives.
         tokio::task::yield_now().await;
         client.begin().await
     };
-    let (last, written) = tokio::join!(begin, written(&mut connection));
+    let (last, written) = tokio::join!(begin, confirm_all(&mut connection));
     assert!(last.is_ok());
     assert!(written.ends_with("NACK:499 UNSUBSCRIBE:1 COMMIT BEGIN"), "{written}");
 }
@@ -297,12 +305,12 @@ async fn message_is_not_returned_if_a_nack_could_do_harm() {
         (Profile::Spring, "a:b", false),
     ] {
         let (client, _peer, mut connection) = start_as(config().profile(profile), RABBITMQ).await;
-        let jobs = connection.grant(client.subscribe("/a").ack_on_take()).await;
+        let jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
         let head = "subscription:1\nmessage-id:a\nack:a\ndestination:/a";
         connection.write(&format!("MESSAGE\n{head}\n{line}\n\n\0")).await;
         settle().await;
         drop(jobs);
-        let frames = connection.unread().await;
+        let frames = connection.read_available().await;
         assert_eq!(frames.contains("NACK"), is_returned, "{line}: {frames}");
         assert_eq!(frames.contains("requeue:true"), is_returned, "{line}: {frames}");
     }
@@ -312,7 +320,7 @@ async fn message_is_not_returned_if_a_nack_could_do_harm() {
 async fn only_the_first_thousand_current_messages_are_returned() {
     let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
     let jobs = client.subscribe("/a").ack_mode(AckMode::Client).overflow(Overflow::Buffer);
-    let jobs = connection.grant(jobs).await;
+    let jobs = connection.confirm_subscribe(jobs).await;
     connection.deliver("1", "stale").await;
     drop(connection);
     let mut connection = peer.accept_as(RABBITMQ).await;
@@ -323,7 +331,7 @@ async fn only_the_first_thousand_current_messages_are_returned() {
     settle().await;
     drop(jobs);
     let nacks = (0..1000).map(|number| format!("NACK:{number}")).collect::<Vec<_>>().join(" ");
-    assert_eq!(written(&mut connection).await, format!("BEGIN {nacks} UNSUBSCRIBE:1 COMMIT"));
+    assert_eq!(confirm_all(&mut connection).await, format!("BEGIN {nacks} UNSUBSCRIBE:1 COMMIT"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -332,9 +340,12 @@ async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
         for end in ["drop", "cancelled unsubscribe", "drain", "drain with a message"] {
             let (client, _peer, mut connection) = start(config()).await;
             let subscribe = || client.subscribe("/a").id("jobs").ack_mode(mode);
-            let mut old = connection.grant(subscribe()).await;
+            let mut old = connection.confirm_subscribe(subscribe()).await;
             connection.deliver("jobs", "first").await;
-            let _held = old.next().await.filter(|_| end.ends_with("message"));
+            let message = old.next().await;
+            if !end.ends_with("message") {
+                drop(message);
+            }
             if end.starts_with("drain") {
                 old.drain();
             }
@@ -345,16 +356,16 @@ async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
             }
 
             let mut new = pin!(subscribe().into_future());
-            give_up(&mut new).await;
+            assert_pending(&mut new).await;
             let unsubscribe = connection.frame().await;
             connection.deliver("jobs", "old").await;
-            give_up(&mut new).await;
+            assert_pending(&mut new).await;
             assert_eq!(connection.frame().await, "", "{mode:?}, {end}");
             let receipt = header(&unsubscribe, "receipt").unwrap();
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
             assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
             connection.deliver("jobs", "new").await;
-            assert_eq!(soon(new).await.unwrap().next().await.unwrap().body(), "new");
+            assert_eq!(within_a_second(new).await.unwrap().next().await.unwrap().body(), "new");
         }
     }
 }
@@ -362,9 +373,9 @@ async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
 #[tokio::test(start_paused = true)]
 async fn generated_id_avoids_the_id_of_an_unconfirmed_unsubscribe() {
     let (client, _peer, mut connection) = start(config()).await;
-    drop(connection.grant(client.subscribe("/a").id("2")).await);
+    drop(connection.confirm_subscribe(client.subscribe("/a").id("2")).await);
     connection.frame().await;
-    let (_new, frame) = tokio::join!(soon(client.subscribe("/b")), connection.confirm());
+    let (_new, frame) = tokio::join!(within_a_second(client.subscribe("/b")), connection.confirm());
     assert_eq!(header(&frame, "id"), Some("3"));
 }
 
@@ -372,16 +383,16 @@ async fn generated_id_avoids_the_id_of_an_unconfirmed_unsubscribe() {
 async fn reused_id_does_not_wait_for_a_receipt_that_cannot_come() {
     let (client, _peer, mut connection) = start(config().receipts(false)).await;
     drop(client.subscribe("/a").id("a").await.unwrap());
-    let _new = soon(client.subscribe("/a").id("a")).await.unwrap();
-    assert_eq!(written(&mut connection).await, "SUBSCRIBE:a UNSUBSCRIBE:a SUBSCRIBE:a");
+    let _new = within_a_second(client.subscribe("/a").id("a")).await.unwrap();
+    assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:a UNSUBSCRIBE:a SUBSCRIBE:a");
 
     // The session ends.
     let (client, mut peer, mut connection) = start(config()).await;
-    drop(connection.grant(client.subscribe("/a").id("a")).await);
+    drop(connection.confirm_subscribe(client.subscribe("/a").id("a")).await);
     let (new, frames) = tokio::join!(client.subscribe("/a").id("a").into_future(), async {
         sleep(secs(60)).await;
         drop(connection);
-        written(&mut peer.accept().await).await
+        confirm_all(&mut peer.accept().await).await
     });
     assert_eq!((new.is_ok(), &*frames), (true, "SUBSCRIBE:a"));
 
@@ -403,12 +414,12 @@ async fn reused_id_does_not_wait_for_a_receipt_that_cannot_come() {
 async fn receipt_of_an_unsubscribe_neither_exceeds_its_limit_nor_causes_a_reconnect() {
     let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
     let (client, _peer, mut connection) = start(config().limits(limits)).await;
-    let first = connection.grant(client.subscribe("/a").id("a")).await;
-    let second = connection.grant(client.subscribe("/b").id("b")).await;
+    let first = connection.confirm_subscribe(client.subscribe("/a").id("a")).await;
+    let second = connection.confirm_subscribe(client.subscribe("/b").id("b")).await;
     drop((first, second));
-    let (sent, frames) = tokio::join!(soon(client.send("/c")), async {
+    let (sent, frames) = tokio::join!(within_a_second(client.send("/c")), async {
         settle().await;
-        written(&mut connection).await
+        confirm_all(&mut connection).await
     });
     assert_eq!((sent, &*frames), (Ok(()), "UNSUBSCRIBE:a UNSUBSCRIBE:b SEND"));
 }
@@ -426,10 +437,11 @@ async fn reused_id_gets_no_message_that_artemis_delivers_after_the_receipt() {
 async fn assert_reused_id_gets_no_late_message(server: &str) {
     let (client, mut peer, mut connection) = start_as(config(), server).await;
     let subscribe = || client.subscribe("/a").id("jobs");
-    let (mut jobs, mut old_id) = (connection.grant(subscribe()).await, "jobs".to_owned());
+    let (mut jobs, mut old_id) =
+        (connection.confirm_subscribe(subscribe()).await, "jobs".to_owned());
     for _ in 0..2 {
-        tokio::join!(soon(jobs.unsubscribe()), connection.confirm()).0.unwrap();
-        let (new, frame) = tokio::join!(soon(subscribe()), connection.confirm());
+        tokio::join!(within_a_second(jobs.unsubscribe()), connection.confirm()).0.unwrap();
+        let (new, frame) = tokio::join!(within_a_second(subscribe()), connection.confirm());
         let id = header(&frame, "id").unwrap();
         connection.deliver("jobs", "old").await;
         connection.deliver(&old_id, "old").await;
@@ -448,7 +460,7 @@ async fn assert_reused_id_gets_no_late_message(server: &str) {
 async fn dropped_subscription_unsubscribes() {
     let (client, _peer, mut connection) = start(config()).await;
     let subscribe = client.subscribe("/a").header("selector", "a > 1");
-    let (jobs, frame) = tokio::join!(soon(subscribe), connection.confirm());
+    let (jobs, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
     assert_eq!(header(&frame, "selector"), Some("a > 1"));
     drop(jobs.unwrap());
     assert_eq!(connection.frame().await, "UNSUBSCRIBE\nid:1\n\n");

@@ -6,13 +6,15 @@ use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, Error, Transaction};
 
-use crate::acknowledgements::{start_with, three_jobs, written};
-use crate::peer::{Connection, RABBITMQ, config, give_up, header, secs, soon, start, start_as};
+use crate::acknowledgements::{confirm_all, start_with, three_jobs};
+use crate::peer::{
+    Connection, RABBITMQ, assert_pending, config, header, secs, start, start_as, within_a_second,
+};
 
 const MODE: AckMode = AckMode::ClientIndividual;
 
 /// Begins a transaction with `count` messages. Returns it with the receipts that they ask for.
-async fn unconfirmed(
+async fn begin_with_sends(
     client: &Client,
     connection: &mut Connection,
     count: usize,
@@ -20,7 +22,7 @@ async fn unconfirmed(
     let (transaction, mut receipts) = (client.begin().await.unwrap(), Vec::new());
     assert!(connection.frame().await.starts_with("BEGIN"));
     for _ in 0..count {
-        soon(transaction.send("/exchange/results")).await.unwrap();
+        within_a_second(transaction.send("/exchange/results")).await.unwrap();
         receipts.push(header(&connection.frame().await, "receipt").unwrap().to_owned());
     }
     (transaction, receipts)
@@ -31,15 +33,15 @@ async fn commit_waits_for_every_receipt_in_any_order_and_beyond_the_limits() {
     for commit_at in [0, 2, 5] {
         let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
         let (client, _peer, mut connection) = start(config().max_pending(1).limits(limits)).await;
-        let (transaction, mut receipts) = unconfirmed(&client, &mut connection, 5).await;
+        let (transaction, mut receipts) = begin_with_sends(&client, &mut connection, 5).await;
         let mut commit = pin!(transaction.commit());
-        give_up(&mut commit).await;
+        assert_pending(&mut commit).await;
         receipts.insert(commit_at, header(&connection.frame().await, "receipt").unwrap().into());
         for receipt in receipts {
-            give_up(&mut commit).await;
+            assert_pending(&mut commit).await;
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0").repeat(2)).await;
         }
-        assert_eq!(soon(commit).await, Ok(()));
+        assert_eq!(within_a_second(commit).await, Ok(()));
     }
 }
 
@@ -54,7 +56,7 @@ async fn commit_fails_if_only_commit_is_confirmed() {
         ("", Error::TimedOut),
     ] {
         let (client, _peer, mut connection) = start(config().receipt_timeout(secs(9))).await;
-        let (transaction, receipts) = unconfirmed(&client, &mut connection, 2).await;
+        let (transaction, receipts) = begin_with_sends(&client, &mut connection, 2).await;
         let (result, ()) = tokio::join!(transaction.commit(), async {
             connection.confirm().await;
             connection.write(&frame.replace("SEND", &receipts[1])).await;
@@ -66,19 +68,20 @@ async fn commit_fails_if_only_commit_is_confirmed() {
 #[tokio::test(start_paused = true)]
 async fn nothing_waits_for_the_receipts_of_an_aborted_transaction() {
     let (client, _peer, mut connection) = start(config()).await;
-    drop(unconfirmed(&client, &mut connection, 2).await);
-    soon(client.flush()).await.unwrap();
-    let ((), frames) = tokio::join!(soon(client.disconnect()), written(&mut connection));
+    drop(begin_with_sends(&client, &mut connection, 2).await);
+    within_a_second(client.flush()).await.unwrap();
+    let ((), frames) =
+        tokio::join!(within_a_second(client.disconnect()), confirm_all(&mut connection));
     assert_eq!(frames, "ABORT DISCONNECT");
 }
 
 #[tokio::test(start_paused = true)]
 async fn commit_does_not_wait_for_a_message_without_a_receipt() {
     let (client, _peer, mut connection) = start(config()).await;
-    let (transaction, _) = unconfirmed(&client, &mut connection, 0).await;
+    let (transaction, _) = begin_with_sends(&client, &mut connection, 0).await;
     transaction.send("/app/a").receipt(false).await.unwrap();
     assert_eq!(header(&connection.frame().await, "receipt"), None);
-    assert_eq!(tokio::join!(soon(transaction.commit()), connection.confirm()).0, Ok(()));
+    assert_eq!(tokio::join!(within_a_second(transaction.commit()), connection.confirm()).0, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,7 +102,7 @@ async fn acks_count_only_if_their_transaction_commits() {
             }
             b.ack().await
         };
-        assert_eq!(tokio::join!(work, written(&mut connection)), (Ok(()), frames.into()));
+        assert_eq!(tokio::join!(work, confirm_all(&mut connection)), (Ok(()), frames.into()));
     }
 }
 
@@ -112,8 +115,8 @@ async fn held_acks_are_written_only_with_commit() {
     let transaction = client.begin().await.unwrap().hold_acks();
     transaction.ack(&a).await.unwrap();
     transaction.nack(&b).await.unwrap();
-    assert_eq!(written(&mut connection).await, "BEGIN ABORT BEGIN");
-    let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+    assert_eq!(confirm_all(&mut connection).await, "BEGIN ABORT BEGIN");
+    let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
     assert_eq!(outcome, (Ok(()), "ACK:a NACK:b COMMIT".into()));
 }
 
@@ -128,13 +131,13 @@ async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
         let transaction = client.begin().await.unwrap();
         transaction.ack(&b).await.unwrap();
         a.nack().await.unwrap();
-        let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+        let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
         assert_eq!(outcome, (result, frames.into()));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn commit_after_the_end_of_the_subscription_fails_only_if_its_ack_would() {
+async fn commit_after_unsubscribe_fails_only_if_a_late_ack_would_fail() {
     for (server, is_dropped, result, frames) in [
         ("ActiveMQ/5", true, Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
         ("ActiveMQ/5", false, Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
@@ -152,7 +155,7 @@ async fn commit_after_the_end_of_the_subscription_fails_only_if_its_ack_would() 
             }
             transaction.commit().await
         };
-        assert_eq!(tokio::join!(work, written(&mut connection)), (result, frames.into()));
+        assert_eq!(tokio::join!(work, confirm_all(&mut connection)), (result, frames.into()));
     }
 }
 
@@ -177,7 +180,7 @@ async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
         b.ack().await.unwrap();
-        let outcome = tokio::join!(transaction.commit(), written(&mut connection));
+        let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
         assert_eq!(outcome, (result, frames.into()));
     }
 }
@@ -191,12 +194,16 @@ async fn nack_of_a_message_in_a_transaction_precedes_a_later_cumulative_ack() {
         transaction.ack(&a).await.unwrap();
         a.nack().await.unwrap();
         b.ack().await.unwrap();
-        assert_eq!(written(&mut connection).await, "BEGIN ACK:a ABORT NACK:a ACK:b", "{server}");
+        assert_eq!(
+            confirm_all(&mut connection).await,
+            "BEGIN ACK:a ABORT NACK:a ACK:b",
+            "{server}"
+        );
 
         transaction.send("/b").await.unwrap();
         transaction.ack(&c).await.unwrap();
         assert_eq!(transaction.commit().await, Err(Error::Stale));
-        assert_eq!(written(&mut connection).await, "");
+        assert_eq!(confirm_all(&mut connection).await, "");
     }
 }
 
@@ -205,33 +212,33 @@ async fn abort_waits_for_its_receipt_and_frees_the_messages() {
     let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
     let (client, _peer, mut connection) = start(config().limits(limits)).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
-    let (transaction, _) = unconfirmed(&client, &mut connection, 1).await;
+    let (transaction, _) = begin_with_sends(&client, &mut connection, 1).await;
     transaction.ack(&a).await.unwrap();
     // This takes the only slot for a receipt, so ABORT has to wait.
     let _send = client.send("/b").start().await;
     let mut abort = pin!(transaction.abort());
     for command in ["ACK", "SEND", "ABORT"] {
-        give_up(&mut abort).await;
+        assert_pending(&mut abort).await;
         assert!(connection.confirm().await.starts_with(command));
     }
-    assert_eq!((soon(abort).await, a.ack().await), (Ok(()), Ok(())));
-    assert_eq!(written(&mut connection).await, "ACK:a");
+    assert_eq!((within_a_second(abort).await, a.ack().await), (Ok(()), Ok(())));
+    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
 }
 
 #[tokio::test(start_paused = true)]
 async fn abort_is_written_once_however_its_call_ends() {
     let (client, _peer, mut connection) = start(config().receipts(false)).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
-    soon(client.begin().await.unwrap().abort()).await.unwrap();
+    within_a_second(client.begin().await.unwrap().abort()).await.unwrap();
     let transaction = client.begin().await.unwrap();
     transaction.ack(&a).await.unwrap();
     a.nack().await.unwrap();
-    soon(transaction.abort()).await.unwrap();
-    assert_eq!(written(&mut connection).await, "BEGIN ABORT BEGIN ACK:a ABORT NACK:a");
+    within_a_second(transaction.abort()).await.unwrap();
+    assert_eq!(confirm_all(&mut connection).await, "BEGIN ABORT BEGIN ACK:a ABORT NACK:a");
 
     let (client, _peer, mut connection) = start(config()).await;
-    give_up(client.begin().await.unwrap().abort()).await;
-    assert_eq!(written(&mut connection).await, "BEGIN ABORT");
+    assert_pending(client.begin().await.unwrap().abort()).await;
+    assert_eq!(confirm_all(&mut connection).await, "BEGIN ABORT");
     let transaction = client.begin().await.unwrap();
     drop(connection);
     assert_eq!(transaction.abort().await, Err(Error::ConnectionLost));
@@ -246,9 +253,9 @@ async fn confirmed_ack_waits_for_a_receipt_even_in_a_burst_or_with_receipts_off(
             client.send("/b").await.unwrap();
         }
         let mut ack = pin!(b.ack_confirmed());
-        give_up(&mut ack).await;
-        assert!(written(&mut connection).await.ends_with("ACK:b"));
-        assert_eq!(soon(ack).await, Ok(()));
+        assert_pending(&mut ack).await;
+        assert!(confirm_all(&mut connection).await.ends_with("ACK:b"));
+        assert_eq!(within_a_second(ack).await, Ok(()));
         for acknowledged in [&a, &b] {
             assert_eq!(acknowledged.ack_confirmed().await, Err(Error::Stale));
         }
@@ -275,7 +282,7 @@ async fn only_a_committed_transaction_takes_effect() {
     transaction.send("/queue/results").header("k", "v").body("committed").await.unwrap();
     transaction.ack(&job).await.unwrap();
     transaction.commit().await.unwrap();
-    let result = soon(results.next()).await.unwrap();
+    let result = within_a_second(results.next()).await.unwrap();
     assert_eq!(result.body(), "committed");
     assert_eq!(result.header("k").as_deref(), Some("v"));
     assert_eq!(broker.unacknowledged("/queue/jobs"), 0);
@@ -287,8 +294,8 @@ async fn transaction_does_not_continue_in_the_next_session() {
     let transaction = client.begin().await.unwrap();
     drop(connection);
     let mut connection = peer.accept().await;
-    tokio::join!(soon(client.send("/a")), connection.confirm()).0.unwrap();
-    assert_eq!(soon(transaction.send("/a")).await, Err(Error::ConnectionLost));
-    assert_eq!(soon(transaction.commit()).await, Err(Error::ConnectionLost));
+    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
+    assert_eq!(within_a_second(transaction.send("/a")).await, Err(Error::ConnectionLost));
+    assert_eq!(within_a_second(transaction.commit()).await, Err(Error::ConnectionLost));
     assert_eq!(connection.frame().await, "");
 }

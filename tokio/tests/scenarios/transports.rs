@@ -1,4 +1,4 @@
-//! TLS and WebSocket, on top of a stream of the caller.
+//! TLS and WebSocket on top of a stream that the caller supplies.
 
 use std::sync::Arc;
 
@@ -14,24 +14,24 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::server::{Request, Response};
 
-use crate::peer::{Peer, header, soon};
+use crate::peer::{Peer, header, within_a_second};
 
-/// Both ends of TLS for the name `broker.test`.
+/// Returns a client configuration and a server for the name `broker.test`.
 fn tls(wants_client_certificate: bool) -> (Arc<ClientConfig>, TlsAcceptor) {
     // With the feature `tls`, rustls has two providers and selects neither.
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
     drop(tokio_rustls::rustls::crypto::ring::default_provider().install_default());
-    let made = rcgen::generate_simple_self_signed(["broker.test".to_owned()]).unwrap();
-    let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+    let identity = rcgen::generate_simple_self_signed(["broker.test".to_owned()]).unwrap();
+    let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
     let mut roots = RootCertStore::empty();
-    roots.add(made.cert.der().clone()).unwrap();
+    roots.add(identity.cert.der().clone()).unwrap();
     let verifier = if wants_client_certificate {
         WebPkiClientVerifier::builder(roots.clone().into()).build().unwrap()
     } else {
         WebPkiClientVerifier::no_client_auth()
     };
     let server = ServerConfig::builder().with_client_cert_verifier(verifier);
-    let server = server.with_single_cert(vec![made.cert.der().clone()], key.into()).unwrap();
+    let server = server.with_single_cert(vec![identity.cert.der().clone()], key.into()).unwrap();
     let client = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     (client.into(), Arc::new(server).into())
 }
@@ -58,7 +58,7 @@ pub(crate) async fn accept_websocket<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 #[tokio::test(start_paused = true)]
-async fn tls_checks_another_name_than_the_host_and_ends_with_close_notify() {
+async fn tls_verifies_the_configured_name_and_ends_with_close_notify() {
     let (trust, acceptor) = tls(false);
     let address = "stomps://tunnel.test".parse::<Address>().unwrap().with_tls_name("broker.test");
     let (config, mut peer) = Peer::behind(Config::new(address).tls(trust));
@@ -69,7 +69,7 @@ async fn tls_checks_another_name_than_the_host_and_ends_with_close_notify() {
         stream.read(&mut [0]).await
     });
     let client = config.connect().await.unwrap();
-    soon(client.send("/a").body(vec![b'x'; 200_000])).await.unwrap();
+    within_a_second(client.send("/a").body(vec![b'x'; 200_000])).await.unwrap();
     client.disconnect().await;
     assert_eq!(serve.await.unwrap().unwrap(), 0);
 }
@@ -80,7 +80,7 @@ async fn a_missing_client_certificate_is_reported_as_a_tls_alert() {
     let (config, mut peer) =
         Peer::behind(Config::recommended("stomps://broker.test".parse().unwrap()).tls(trust));
     let serve = async { drop(acceptor.accept(peer.stream().await).await) };
-    let error = tokio::join!(soon(config.connect()), serve).0.unwrap_err();
+    let error = tokio::join!(within_a_second(config.connect()), serve).0.unwrap_err();
     assert!(error.to_string().contains("CertificateRequired"), "{error}");
 }
 
@@ -102,7 +102,7 @@ async fn a_handshake_that_fails_names_its_cause() {
         ("ws://a", &endless, "max_connect_head_len"),
     ] {
         let (config, mut peer) = Peer::behind(Config::new(url.parse().unwrap()).tls(tls(false).0));
-        let (result, _) = tokio::join!(soon(config.connect()), async {
+        let (result, _) = tokio::join!(within_a_second(config.connect()), async {
             let mut stream = peer.stream().await;
             stream.read_u8().await?;
             stream.write_all(answer.as_bytes()).await
@@ -112,7 +112,7 @@ async fn a_handshake_that_fails_names_its_cause() {
     }
     let config = Config::new("ws://a".parse().unwrap()).websocket_header("Cookie", "hush\r\nx: y");
     let (config, _peer) = Peer::behind(config);
-    let error = soon(config.connect()).await.unwrap_err().to_string();
+    let error = within_a_second(config.connect()).await.unwrap_err().to_string();
     assert!(error.contains("Cookie") && !error.contains("hush"), "{error}");
 }
 
@@ -128,14 +128,17 @@ async fn the_subprotocol_decides_which_versions_connect_offers() {
     ] {
         let (config, mut peer) = Peer::behind(Config::new("ws://a".parse().unwrap()));
         let serve = async { accept_websocket(peer.stream().await, subprotocol).await };
-        let (client, served) = tokio::join!(soon(config.connect()), serve);
-        assert_eq!(served.as_ref().and_then(|it| header(&it.2, "accept-version")), offered);
+        let (client, served) = tokio::join!(within_a_second(config.connect()), serve);
+        assert_eq!(
+            served.as_ref().and_then(|(_, _, connect)| header(connect, "accept-version")),
+            offered
+        );
         assert_eq!(client.is_ok(), is_connected, "{subprotocol:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn over_wss_each_frame_is_one_message_and_the_client_closes_in_order() {
+async fn over_wss_each_frame_is_one_message_and_the_client_closes_cleanly() {
     let (trust, acceptor) = tls(false);
     let address: Address = "wss://al:hush@broker.test:15673/ws?a=b".parse().unwrap();
     let config = Config::new(address.with_virtual_host("prod")).tls(trust);
@@ -148,13 +151,13 @@ async fn over_wss_each_frame_is_one_message_and_the_client_closes_in_order() {
     assert_eq!(values, ["broker.test:15673", "k=v", "v12.stomp, v11.stomp, v10.stomp"]);
     assert_eq!((header(&connect, "host"), header(&connect, "login")), (Some("prod"), Some("al")));
 
-    let send = |body: Vec<u8>| soon(client.send("/a").body(body).no_receipt());
+    let send = |body: Vec<u8>| within_a_second(client.send("/a").body(body).no_receipt());
     tokio::try_join!(send(Vec::new()), send(vec![0xFF; 300_000])).unwrap();
     assert_eq!(socket.next().await.unwrap().unwrap(), "SEND\ndestination:/a\n\n\0".into());
-    let binary = soon(socket.next()).await.unwrap().unwrap();
+    let binary = within_a_second(socket.next()).await.unwrap().unwrap();
     assert!(binary.is_binary() && binary.into_data().ends_with(b"\xFF\0"));
     socket.send(Message::Ping("a".into())).await.unwrap();
-    assert_eq!(soon(socket.next()).await.unwrap().unwrap(), Message::Pong("a".into()));
+    assert_eq!(within_a_second(socket.next()).await.unwrap().unwrap(), Message::Pong("a".into()));
 
     drop(client);
     assert_eq!(socket.next().await.unwrap().unwrap(), "DISCONNECT\nreceipt:1\n\n\0".into());

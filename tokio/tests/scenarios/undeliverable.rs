@@ -1,4 +1,7 @@
 //! A message that ends each session without an ERROR, and a sender that repeats it after `TimedOut`.
+//!
+//! The client counts the sessions that are lost while such a message, the suspect, is pending. From
+//! five, it reports a timeout as `Unknown`, so that the sender stops repeating the message.
 
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../../examples/worker.rs"]
@@ -10,7 +13,7 @@ use core::time::Duration;
 use stomp_tokio::{Backoff, Client, Config, Error, Resend, SendError};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{Connection, Peer, config, secs, settle, soon, start};
+use crate::peer::{Connection, Peer, config, secs, settle, start, within_a_second};
 use crate::relay::{DEAD_ADDRESS, POISON, Relay};
 
 const ROUND_TRIP: Duration = Duration::from_millis(2);
@@ -20,7 +23,7 @@ const SHUTDOWN: &str = "ERROR\nmessage:broker is shutting down\n\n\0";
 
 /// Gives the README's worker jobs whose replies are undeliverable, and then a normal one. Checks that
 /// it moves each of the former to the queue for failures within `limit`, and answers the latter.
-async fn assert_worker_passes(jobs: usize, limit: Duration, configure: impl Fn(Config) -> Config) {
+async fn assert_worker_skips(jobs: usize, limit: Duration, configure: impl Fn(Config) -> Config) {
     for seed in 0..20 {
         // The jitter of the back-off comes from the thread's generator.
         fastrand::seed(seed);
@@ -38,7 +41,7 @@ async fn assert_worker_passes(jobs: usize, limit: Duration, configure: impl Fn(C
             let moved = tokio::time::timeout(limit, failed.next()).await;
             assert!(matches!(moved, Ok(Some(_))), "seed {seed}, job {job}");
         }
-        assert_eq!(soon(results.next()).await.unwrap().body(), "LAST");
+        assert_eq!(within_a_second(results.next()).await.unwrap().body(), "LAST");
         assert!(!worker.is_finished());
         worker.abort();
     }
@@ -53,19 +56,19 @@ fn dead_address(config: Config) -> Config {
 }
 
 #[tokio::test(start_paused = true)]
-async fn worker_passes_five_undeliverable_replies_in_a_minute_each() {
-    assert_worker_passes(5, secs(60), |config| config).await;
+async fn worker_skips_five_undeliverable_replies_in_a_minute_each() {
+    assert_worker_skips(5, secs(60), |config| config).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn worker_passes_undeliverable_replies_with_the_back_off_at_its_maximum() {
-    assert_worker_passes(2, secs(210), longest_backoff).await;
+async fn worker_skips_undeliverable_replies_with_the_back_off_at_its_maximum() {
+    assert_worker_skips(2, secs(210), longest_backoff).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn worker_passes_undeliverable_replies_with_a_dead_address() {
-    assert_worker_passes(2, secs(60 + 60), dead_address).await;
-    assert_worker_passes(2, secs(210 + 60), |config| dead_address(longest_backoff(config))).await;
+async fn worker_skips_undeliverable_replies_with_a_dead_address() {
+    assert_worker_skips(2, secs(60 + 60), dead_address).await;
+    assert_worker_skips(2, secs(210 + 60), |config| dead_address(longest_backoff(config))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -109,20 +112,20 @@ impl Script {
 
     /// Ends the session after writing `last_frame`, and accepts the next one.
     async fn reconnect(&mut self, last_frame: &str) {
-        self.connection.unread().await;
+        self.connection.read_available().await;
         self.connection.write(last_frame).await;
         self.connection.close().await;
         self.connection = self.peer.accept().await;
     }
 
-    /// Sends a message that loses some sessions without an ERROR and is never confirmed.
+    /// Sends a message, ends `cuts` sessions without an ERROR, and never confirms the message.
     async fn send_and_cut(&mut self, cuts: usize) -> Result<(), SendError> {
         let receipt = self.client.send("/a").start().await;
         for _ in 0..cuts {
             self.reconnect("").await;
         }
         let result = receipt.await;
-        self.connection.unread().await;
+        self.connection.read_available().await;
         result
     }
 }
@@ -155,7 +158,7 @@ async fn timeout_during_an_outage_is_unknown_from_five_lost_sessions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn count_survives_timeouts_and_restarts_after_unknown() {
+async fn lost_session_count_survives_timeouts_and_restarts_after_unknown() {
     let mut script = Script::start().await;
     for _ in 0..2 {
         for _ in 0..4 {
@@ -168,17 +171,17 @@ async fn count_survives_timeouts_and_restarts_after_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn count_restarts_when_a_message_is_confirmed() {
+async fn lost_session_count_restarts_when_a_message_is_confirmed() {
     let mut script = Script::start().await;
     assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
-    tokio::join!(soon(script.client.send("/b")), script.connection.confirm()).0.unwrap();
+    tokio::join!(within_a_second(script.client.send("/b")), script.connection.confirm()).0.unwrap();
     assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
 }
 
 #[tokio::test(start_paused = true)]
-async fn count_continues_when_only_a_subscription_is_confirmed() {
+async fn lost_session_count_continues_when_only_a_subscription_is_confirmed() {
     let mut script = Script::start().await;
-    let _jobs = script.connection.grant(script.client.subscribe("/jobs")).await;
+    let _jobs = script.connection.confirm_subscribe(script.client.subscribe("/jobs")).await;
     let receipt = script.client.send("/a").start().await;
     for _ in 0..5 {
         script.reconnect("").await;
@@ -188,7 +191,7 @@ async fn count_continues_when_only_a_subscription_is_confirmed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn count_restarts_when_a_session_ends_without_a_suspect() {
+async fn lost_session_count_restarts_when_a_session_ends_without_a_suspect() {
     let mut script = Script::start().await;
     assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
     script.reconnect("").await;
@@ -196,7 +199,7 @@ async fn count_restarts_when_a_session_ends_without_a_suspect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn count_restarts_when_a_session_ends_with_an_error() {
+async fn lost_session_count_restarts_when_a_session_ends_with_an_error() {
     let mut script = Script::start().await;
     let receipt = script.client.send("/a").start().await;
     for last_frame in ["", "", "", "", SHUTDOWN, "", "", "", ""] {

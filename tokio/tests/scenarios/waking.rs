@@ -146,7 +146,9 @@ async fn reader_is_woken_while_the_task_keeps_reading() {
 async fn reader_is_woken_when_reading_pauses() {
     for (capacity, batches) in [(1, vec![1; 5]), (2, vec![2, 2, 1]), (5, vec![5]), (6, vec![5])] {
         let (client, _peer, mut connection) = start(config()).await;
-        let reader = Reader::new(connection.grant(client.subscribe("/a").capacity(capacity)).await);
+        let reader = Reader::new(
+            connection.confirm_subscribe(client.subscribe("/a").capacity(capacity)).await,
+        );
         connection.write(&messages(1, 5)).await;
         settle().await;
         assert_eq!(reader.batches(), batches, "capacity {capacity}");
@@ -185,7 +187,7 @@ async fn reader_is_woken_by_the_turn_that_ends_the_session() {
 async fn reader_is_woken_by_the_turn_that_ends_its_subscription() {
     let (client, _peer, mut connection) = start(config()).await;
     let request = client.subscribe("/a").capacity(2).max_parked_len(0);
-    let reader = Reader::new(connection.grant(request).await);
+    let reader = Reader::new(connection.confirm_subscribe(request).await);
     // A pending call keeps the client reading.
     let _receipt = client.send("/b").start().await;
     connection.write(&messages(1, 5)).await;

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
-use crate::peer::{ACTIVEMQ, Peer, RABBITMQ, header, secs, soon};
+use crate::peer::{ACTIVEMQ, Peer, RABBITMQ, header, secs, within_a_second};
 use crate::transports::accept_websocket;
 
 type Socket = WebSocketStream<DuplexStream>;
@@ -69,7 +69,8 @@ async fn unanswered_pings_end_the_session_only_if_heart_beats_were_requested() {
     }
     assert!(client.state().is_connected());
     let mut watch = client.watch();
-    let state = soon(watch.wait_for(|state| !state.is_connected())).await.unwrap().clone();
+    let state =
+        within_a_second(watch.wait_for(|state| !state.is_connected())).await.unwrap().clone();
     assert!(state.last_error.unwrap().to_string().contains("WebSocket ping"));
     sleep(secs(3600)).await;
     assert!(tolerant.state().is_connected());
@@ -85,7 +86,7 @@ async fn a_paused_reader_does_not_time_out_on_unread_pongs() {
     }
     assert_eq!(count_pings(&mut socket).await, 20);
     tokio::spawn(socket.count());
-    assert_eq!(soon(messages.by_ref().take(sent).count()).await, sent);
+    assert_eq!(within_a_second(messages.by_ref().take(sent).count()).await, sent);
     assert!(client.state().is_connected());
 }
 
@@ -99,7 +100,7 @@ async fn a_slowly_arriving_message_counts_as_input() {
             sleep(secs(5)).await;
             socket.get_mut().write_u8(byte).await.unwrap();
         }
-        assert_eq!(soon(messages.next()).await.unwrap().body(), "body");
+        assert_eq!(within_a_second(messages.next()).await.unwrap().body(), "body");
     }
 }
 
@@ -146,7 +147,7 @@ async fn frames_are_split_between_characters_where_the_server_needs_it() {
     ] {
         let (client, socket) = start(config, headers).await;
         client.send("/a").body(body.clone()).await.unwrap();
-        let parts: Vec<_> = soon(socket.take(count).map(Result::unwrap).collect()).await;
+        let parts: Vec<_> = within_a_second(socket.take(count).map(Result::unwrap).collect()).await;
         assert!(parts.iter().all(|part| part.is_text() && part.len() <= max_len));
         let frame: String = parts.iter().map(|part| part.to_text().unwrap()).collect();
         assert!(frame.ends_with(&format!("\n\n{body}\0")));
@@ -184,7 +185,7 @@ async fn answer_upgrade(peer: &mut Peer, pieces: &[&str]) -> DuplexStream {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_status_decides_whether_to_wait_in_both_http_versions() {
+async fn http_status_decides_whether_connect_retries() {
     for version in ["1.0", "1.1"] {
         for (status, waits) in [(503, true), (429, true), (401, false), (404, false), (101, false)]
         {
@@ -220,7 +221,8 @@ async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_to
         let (config, mut peer) = Peer::behind(config);
         let head = format!("HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n");
         let pieces = [&head, body[0], body[1]];
-        let (result, _) = tokio::join!(soon(config.connect()), answer_upgrade(&mut peer, &pieces));
+        let (result, _) =
+            tokio::join!(within_a_second(config.connect()), answer_upgrade(&mut peer, &pieces));
         let error = result.unwrap_err().to_string();
         let suffix = shown.map(|line| format!(": {line:?}")).unwrap_or_default();
         assert!(error.ends_with(&format!("HTTP 403 Forbidden{suffix}")), "{error}");
@@ -281,9 +283,9 @@ async fn close_at_subscribe(
     (client.state().sessions, [locked.status(), free.status()], longest_wait)
 }
 
-/// RabbitMQ deletes a quorum queue's message after 20 deliveries, and each session is one.
+/// RabbitMQ deletes a quorum queue's message after 20 deliveries, and each session causes one.
 #[tokio::test(start_paused = true)]
-async fn resubscribe_that_rabbitmq_keeps_closing_on_is_retried_like_a_refused_one() {
+async fn resubscribe_counts_as_refused_if_rabbitmq_closes_after_it_repeatedly() {
     let (sessions, statuses, _) = close_at_subscribe(RABBITMQ, |_| true).await;
     assert!((15..20).contains(&sessions), "{sessions}");
     assert_eq!(statuses, [Ended(EndReason::NotRenewed), Active]);

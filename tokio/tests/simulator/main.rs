@@ -1,6 +1,6 @@
 //! Random users share a client over a network that fails at random, on a paused clock.
 //!
-//! Everything follows from one seed. `SEEDS=17..18` replays one run, and `SEEDS=0..10000` searches longer:
+//! The seed determines the whole run. `SEEDS=17..18` replays one run, and a wider range searches longer:
 //!
 //! ```sh
 //! SEEDS=0..10000 cargo test -p stomp-tokio --test simulator -- --nocapture
@@ -32,20 +32,18 @@ const QUEUES: [&str; 3] = ["/queue/a", "/queue/b", "/queue/c"];
 const ECHO: &str = "/queue/echo";
 const REFUSED: &str = "/queue/refused";
 /// In some runs the broker refuses this queue after the client has subscribed.
-const WITHDRAWN: &str = "/queue/withdrawn";
+const REFUSED_LATER: &str = "/queue/refused_later";
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long users work in a run.
-const WORK: Duration = Duration::from_secs(300);
+const WORK_TIME: Duration = Duration::from_secs(300);
 /// Longer than every timeout and every wait between attempts.
-const REST: Duration = Duration::from_secs(120);
-/// The memory that an idle client may hold.
-const IDLE_BYTES: i64 = 96 << 10;
+const IDLE_TIME: Duration = Duration::from_secs(120);
+const MAX_IDLE_BYTES: i64 = 96 << 10;
 
 /// The rules that a run has broken, each with its first example.
 #[derive(Clone, Default)]
-struct Faults(Arc<Mutex<BTreeMap<&'static str, String>>>);
+struct Violations(Arc<Mutex<BTreeMap<&'static str, String>>>);
 
-impl Faults {
+impl Violations {
     fn check(&self, holds: bool, rule: &'static str, example: impl Debug) {
         if !holds {
             self.0.lock().unwrap().entry(rule).or_insert_with(|| format!("{example:?}"));
@@ -57,17 +55,18 @@ struct Run {
     rng: Rng,
     broker: Broker,
     network: Network,
-    is_calm: bool,
+    /// No failure is injected in this run.
+    is_healthy: bool,
     resend: Resend,
-    faults: Faults,
+    violations: Violations,
     reports: Reports,
-    /// The task of the client holds a clone.
+    /// The client's connection task holds a clone, so the reference count shows when it has ended.
     task: Arc<()>,
 }
 
 #[derive(Debug, PartialEq)]
 struct Outcome {
-    faults: BTreeMap<&'static str, String>,
+    violations: BTreeMap<&'static str, String>,
     bodies: Vec<String>,
     connections: u32,
 }
@@ -83,35 +82,39 @@ fn simulate(seed: u64) -> Outcome {
     let mut run = Run {
         network: Network::new(broker.clone(), rng.fork()),
         broker,
-        is_calm: rng.u8(..4) == 0,
+        is_healthy: rng.u8(..4) == 0,
         resend: if rng.bool() { Resend::AtLeastOnce } else { Resend::Never },
         rng,
-        faults: Faults::default(),
+        violations: Violations::default(),
         reports: Reports::default(),
         task: Arc::new(()),
     };
     let client = runtime.block_on(run.work());
     if run.rng.bool() {
-        // Without a connection, what is freed with the client is the client's alone.
+        // Cut the connection first, so that the measurement covers only the client's own memory.
         run.network.state().is_down = true;
         run.network.cut();
-        runtime.block_on(sleep(REST));
+        runtime.block_on(sleep(IDLE_TIME));
         let change = allocation_counter::measure(|| {
             drop(client);
-            runtime.block_on(sleep(REST));
+            runtime.block_on(sleep(IDLE_TIME));
         });
         let held = -change.bytes_current;
-        run.faults.check(held < IDLE_BYTES, "no memory is left", held);
+        run.violations.check(held < MAX_IDLE_BYTES, "an idle client holds little memory", held);
     } else {
         drop(client);
-        runtime.block_on(sleep(REST));
+        runtime.block_on(sleep(IDLE_TIME));
     }
-    run.faults.check(Arc::strong_count(&run.task) == 1, "no task is left", ());
+    run.violations.check(
+        Arc::strong_count(&run.task) == 1,
+        "the connection task ends with the client",
+        (),
+    );
     let error = run.network.state().protocol_error.take();
-    run.faults.check(error.is_none(), "the broker accepts every frame", error);
+    run.violations.check(error.is_none(), "the broker accepts every frame", error);
     let bodies = runtime.block_on(run.check_messages());
-    let faults = run.faults.0.lock().unwrap().clone();
-    Outcome { faults, bodies, connections: run.network.state().connections }
+    let violations = run.violations.0.lock().unwrap().clone();
+    Outcome { violations, bodies, connections: run.network.state().connections }
 }
 
 async fn echo(client: Client) {
@@ -125,8 +128,8 @@ impl Run {
     async fn connect(&mut self) -> Client {
         let (network, task) = (self.network.clone(), Arc::clone(&self.task));
         let mut config = self.broker.config();
-        // A timer would rescue a client that has missed a wake-up.
-        if !self.is_calm || self.rng.u8(..4) == 0 {
+        // Most healthy runs have no timers, because a timer would hide a missed wake-up.
+        if !self.is_healthy || self.rng.u8(..4) == 0 {
             config = config
                 .heart_beat(HeartBeat::every(Duration::from_secs(5)))
                 .receipt_timeout(RECEIPT_TIMEOUT);
@@ -149,31 +152,40 @@ impl Run {
         // Dropping the set stops the service.
         let mut service = JoinSet::new();
         service.spawn(echo(self.broker.config().connect().await.unwrap()));
-        let mut witness = client.subscribe("/queue/witness").await.unwrap();
-        let withdrawn = client.subscribe(WITHDRAWN).await.unwrap();
+        let mut probe = client.subscribe("/queue/probe").await.unwrap();
+        let refused_later = client.subscribe(REFUSED_LATER).await.unwrap();
         if self.rng.u8(..4) == 0 {
-            self.broker.refuse(WITHDRAWN);
+            self.broker.refuse(REFUSED_LATER);
         }
-        let until = Instant::now() + WORK;
+        let until = Instant::now() + WORK_TIME;
         let mut users = Vec::new();
         for name in 0..self.rng.usize(1..5) {
-            let user =
-                User::new(name, client.clone(), self.rng.fork(), self.is_calm, self.faults.clone());
+            let user = User::new(
+                name,
+                client.clone(),
+                self.rng.fork(),
+                self.is_healthy,
+                self.violations.clone(),
+            );
             users.push(tokio::spawn(user.work(until)));
         }
-        let leaves_early = !self.is_calm && self.rng.u8(..5) == 0;
-        if leaves_early {
-            let (client, faults) = (client.clone(), self.faults.clone());
-            let wait = WORK.mul_f64(self.rng.f64());
+        let disconnects_early = !self.is_healthy && self.rng.u8(..5) == 0;
+        if disconnects_early {
+            let (client, violations) = (client.clone(), self.violations.clone());
+            let wait = WORK_TIME.mul_f64(self.rng.f64());
             tokio::spawn(async move {
                 sleep(wait).await;
                 let limit = Limits::CLIENT.max_disconnect_timeout + Duration::from_secs(2);
-                let left = timeout(limit, client.disconnect()).await;
-                faults.check(left.is_ok(), "every call ends within its time", "disconnect");
+                let result = timeout(limit, client.disconnect()).await;
+                violations.check(
+                    result.is_ok(),
+                    "every call ends within its timeout",
+                    "disconnect",
+                );
             });
         }
-        while !self.is_calm && Instant::now() < until {
-            self.disturb().await;
+        while !self.is_healthy && Instant::now() < until {
+            self.inject_failure().await;
         }
         for user in users {
             let reports = user.await.unwrap().reports;
@@ -181,31 +193,39 @@ impl Run {
             self.reports.acknowledged.extend(reports.acknowledged);
             self.reports.consumed.extend(reports.consumed);
         }
-        sleep(REST).await;
-        if leaves_early {
+        sleep(IDLE_TIME).await;
+        if disconnects_early {
             return client;
         }
 
-        let sent = timeout(REST, client.send("/queue/witness").into_future()).await;
-        let echo = timeout(REST, witness.next()).await;
+        let sent = timeout(IDLE_TIME, client.send("/queue/probe").into_future()).await;
+        let echo = timeout(IDLE_TIME, probe.next()).await;
         let works = sent == Ok(Ok(())) && matches!(echo, Ok(Some(_)));
-        self.faults.check(works, "the client works when the network does", (sent, echo));
-        drop(withdrawn);
+        self.violations.check(works, "the client works when the network does", (sent, echo));
+        drop(refused_later);
         let consumers = QUEUES.map(|queue| self.broker.consumers(queue));
-        self.faults.check(consumers == [0; 3], "no consumer is left", consumers);
+        self.violations.check(
+            consumers == [0; 3],
+            "dropped subscriptions leave no consumer",
+            consumers,
+        );
         let network::State { open_transactions, connections, .. } = *self.network.state();
-        self.faults.check(open_transactions == 0, "no transaction is left", open_transactions);
-        self.faults.check(
-            !self.is_calm || connections == 1,
+        self.violations.check(
+            open_transactions == 0,
+            "no transaction stays open",
+            open_transactions,
+        );
+        self.violations.check(
+            !self.is_healthy || connections == 1,
             "no healthy session ends",
             connections,
         );
         client
     }
 
-    async fn disturb(&mut self) {
+    async fn inject_failure(&mut self) {
         sleep(Duration::from_millis(self.rng.u64(..30_000))).await;
-        // Half of the time requests are in flight when it happens.
+        // Stall the network before half of the failures, so that they hit requests in flight.
         if self.rng.bool() {
             let stall = Duration::from_millis(self.rng.u64(..7_000));
             self.network.state().stalled_until = Instant::now() + stall;
@@ -230,7 +250,11 @@ impl Run {
                 sleep(time).await;
                 self.network.state().is_flapping = false;
                 let count = self.network.state().connections - connections;
-                self.faults.check(count <= 12, "useless sessions become rare", count);
+                self.violations.check(
+                    count <= 12,
+                    "the client backs off from sessions that end at once",
+                    count,
+                );
             }
             6 => {
                 self.broker.stop();
@@ -246,7 +270,7 @@ impl Run {
                 }
                 self.broker.start();
             }
-            // Some of these meet a session that is resubscribing.
+            // Some of these restarts hit a session that is resubscribing.
             _ => {
                 for _ in 0..100 {
                     self.broker.restart();
@@ -256,17 +280,17 @@ impl Run {
         }
     }
 
-    /// Compares what the users were told with what the broker has. Returns the bodies that it has accepted.
+    /// Compares the results of the users' calls with the broker's queues. Returns the accepted bodies.
     async fn check_messages(&self) -> Vec<String> {
         let reader = self.broker.config().connect().await.unwrap();
-        let mut kept = self.reports.acknowledged.clone();
+        let mut accounted_for = self.reports.acknowledged.clone();
         for queue in QUEUES {
             let mut rest = reader.subscribe(queue).overflow(Overflow::Buffer).await.unwrap();
-            while let Ok(Some(message)) = timeout(REST, rest.next()).await {
+            while let Ok(Some(message)) = timeout(IDLE_TIME, rest.next()).await {
                 let body = text(message.body());
                 let is_consumed = self.reports.consumed.contains(&body);
-                self.faults.check(!is_consumed, "a successful ACK consumes its message", &body);
-                kept.insert(body);
+                self.violations.check(!is_consumed, "a successful ACK consumes its message", &body);
+                accounted_for.insert(body);
             }
         }
         let bodies: Vec<_> =
@@ -274,20 +298,27 @@ impl Run {
         let (mut seen, mut last) = (BTreeSet::new(), BTreeMap::new());
         for body in &bodies {
             let Some((sender, number)) = body.split_once(' ') else { continue };
-            self.faults.check(kept.contains(body), "only an ACK consumes a message", body);
-            let is_plain = sender.starts_with("user");
+            self.violations.check(
+                accounted_for.contains(body),
+                "only an ACK consumes a message",
+                body,
+            );
+            let is_outside_transaction = sender.starts_with("user");
             if !seen.insert(body) {
-                let is_chosen = is_plain && self.resend == Resend::AtLeastOnce;
-                self.faults.check(is_chosen, "nothing is sent twice", body);
-            } else if is_plain {
+                let is_allowed = is_outside_transaction && self.resend == Resend::AtLeastOnce;
+                self.violations.check(is_allowed, "nothing is sent twice", body);
+            } else if is_outside_transaction {
                 let is_in_order = last.insert(sender, number) < Some(number);
-                self.faults.check(is_in_order, "messages of one task are in order", body);
+                self.violations.check(is_in_order, "messages of one task are in order", body);
             }
         }
         for (body, &is_accepted) in &self.reports.is_accepted {
-            let rule =
-                if is_accepted { "nothing confirmed is lost" } else { "\"not sent\" is true" };
-            self.faults.check(seen.contains(body) == is_accepted, rule, body);
+            let rule = if is_accepted {
+                "nothing confirmed is lost"
+            } else {
+                "a message reported as not sent never arrives"
+            };
+            self.violations.check(seen.contains(body) == is_accepted, rule, body);
         }
         bodies
     }
@@ -305,11 +336,11 @@ fn random_users_on_a_bad_network_break_no_rule() {
         let outcome = outcome.unwrap_or_else(|_| panic!("SEEDS={seed}..{}", seed + 1));
         messages += outcome.bodies.len();
         connections += outcome.connections;
-        for (rule, example) in outcome.faults {
+        for (rule, example) in outcome.violations {
             broken.entry(rule).or_insert((0, seed, example)).0 += 1;
         }
     }
-    let hours = (end - start) * WORK.as_secs() / 3600;
+    let hours = (end - start) * WORK_TIME.as_secs() / 3600;
     println!(
         "seeds {seeds}: {hours} hours of work, {messages} messages, {connections} connections"
     );

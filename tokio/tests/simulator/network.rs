@@ -26,7 +26,7 @@ pub(crate) struct State {
     /// Each connection is cut after CONNECTED.
     pub(crate) is_flapping: bool,
     pub(crate) stalled_until: Instant,
-    /// For each direction of the current connection: whether its bytes vanish.
+    /// Whether the current connection discards bytes towards the client, and towards the broker.
     pub(crate) drops_bytes: [bool; 2],
     pub(crate) connections: u32,
     /// The number of transactions that are open on the current connection.
@@ -71,9 +71,10 @@ impl Network {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         state.connections += 1;
-        (state.drops_bytes, state.open_transactions) = ([false; 2], 0);
-        let (theirs, ours) = tokio::io::duplex(1 << state.rng.u8(5..24));
-        let (from_client, to_client) = tokio::io::split(ours);
+        state.drops_bytes = [false; 2];
+        state.open_transactions = 0;
+        let (client_end, relay_end) = tokio::io::duplex(1 << state.rng.u8(5..24));
+        let (from_client, to_client) = tokio::io::split(relay_end);
         let (from_broker, to_broker) = tokio::io::split(self.broker.open());
         let network = self.clone();
         let task = tokio::spawn(async move {
@@ -84,7 +85,7 @@ impl Network {
             }
         });
         state.task = Some(task.abort_handle());
-        Ok(theirs)
+        Ok(client_end)
     }
 
     async fn forward(
@@ -118,7 +119,7 @@ impl Network {
                 return Ok(());
             }
         }
-        // The end of the stream vanishes too.
+        // A half-open connection does not deliver the EOF either.
         if self.state().drops_bytes[direction] {
             core::future::pending::<()>().await;
         }
@@ -130,7 +131,7 @@ impl State {
     fn inspect(&mut self, frame: &mut [u8]) {
         if frame.starts_with(b"ERROR") {
             let error = String::from_utf8_lossy(frame);
-            if !EXPECTED_ERRORS.iter().any(|it| error.contains(it)) {
+            if !EXPECTED_ERRORS.iter().any(|text| error.contains(text)) {
                 self.protocol_error.get_or_insert(error.into_owned());
             }
         }

@@ -10,9 +10,9 @@ use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::{AckMode, Client, Error, Message, SendError, Subscription, Transaction};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{ECHO, Faults, QUEUES, RECEIPT_TIMEOUT, REFUSED};
+use crate::{ECHO, QUEUES, RECEIPT_TIMEOUT, REFUSED, Violations};
 
-/// Longer than the delays of a healthy network add up to, and shorter than any timer of the client.
+/// Longer than the total delay of a healthy network, and shorter than any timer of the client.
 const NETWORK_DELAY: Duration = Duration::from_secs(4);
 
 pub(crate) struct User {
@@ -20,8 +20,8 @@ pub(crate) struct User {
     client: Client,
     rng: Rng,
     /// Nothing goes wrong in this run, so every call has to succeed.
-    is_calm: bool,
-    faults: Faults,
+    is_healthy: bool,
+    violations: Violations,
     last_number: u32,
     subscriptions: Vec<(Subscription, Mode)>,
     messages: Vec<(Message, Mode)>,
@@ -36,6 +36,7 @@ enum Mode {
     OnTake,
 }
 
+/// What the results of a user's calls claim about the broker.
 #[derive(Default)]
 pub(crate) struct Reports {
     /// Whether the broker accepted a body, for each body whose outcome the client reported.
@@ -51,15 +52,15 @@ impl User {
         name: usize,
         client: Client,
         rng: Rng,
-        is_calm: bool,
-        faults: Faults,
+        is_healthy: bool,
+        violations: Violations,
     ) -> Self {
         Self {
             name,
             client,
             rng,
-            is_calm,
-            faults,
+            is_healthy,
+            violations,
             last_number: 0,
             subscriptions: Vec::new(),
             messages: Vec::new(),
@@ -78,12 +79,13 @@ impl User {
                 8 | 9 => self.settle().await,
                 10 if self.transactions.len() < 2 => {
                     let begun = self.call(client.begin()).await.and_then(Result::ok);
-                    let begun = begun.map(|it| if self.rng.bool() { it.hold_acks() } else { it });
+                    let begun =
+                        begun.map(|begun| if self.rng.bool() { begun.hold_acks() } else { begun });
                     self.transactions.extend(begun.map(|transaction| (transaction, Vec::new())));
                 }
                 10..=12 => self.use_transaction().await,
                 13 => drop(self.call(client.stats()).await),
-                14 => drop(take(&mut self.rng, &mut self.subscriptions)),
+                14 => drop(take_random(&mut self.rng, &mut self.subscriptions)),
                 15 => self.drain().await,
                 16 => drop(self.call(client.flush()).await),
                 17 => self.request(&client).await,
@@ -102,26 +104,26 @@ impl User {
             0 => call.into_future().now_or_never(),
             1 => timeout(Duration::from_millis(self.rng.u64(..30)), call.into_future()).await.ok(),
             _ => {
-                let (limit, rule) = if self.is_calm {
-                    (NETWORK_DELAY, "no call waits for a timer or somebody else's reader")
+                let (limit, rule) = if self.is_healthy {
+                    (NETWORK_DELAY, "no call waits for a timer or for another task to read")
                 } else {
-                    (RECEIPT_TIMEOUT + Duration::from_secs(1), "every call ends within its time")
+                    (RECEIPT_TIMEOUT + Duration::from_secs(1), "every call ends within its timeout")
                 };
                 let result = timeout(limit, call.into_future()).await.ok();
-                self.faults.check(result.is_some(), rule, self.name);
+                self.violations.check(result.is_some(), rule, self.name);
                 result
             }
         };
         if let Some(Err(error)) = &result {
             // Users acknowledge messages of subscriptions that they have dropped.
-            let is_expected = !self.is_calm || *error == Error::Stale;
-            self.faults.check(is_expected, "no call fails on a healthy connection", error);
+            let is_expected = !self.is_healthy || *error == Error::Stale;
+            self.violations.check(is_expected, "no call fails on a healthy connection", error);
         }
         result
     }
 
     fn destination(&mut self) -> &'static str {
-        if !self.is_calm && self.rng.u8(..20) == 0 {
+        if !self.is_healthy && self.rng.u8(..20) == 0 {
             return REFUSED;
         }
         self.rng.choice(QUEUES).unwrap()
@@ -159,20 +161,22 @@ impl User {
         let Some(Ok(results)) = self.call(sends.map(Ok)).await else { return };
         for (body, result) in bodies.into_iter().zip(results) {
             let has_expired = lifetime.is_some() && result == Err(SendError::Expired);
-            let is_right = result.is_ok() || has_expired || !self.is_calm;
-            self.faults.check(is_right, "no call fails on a healthy connection", &result);
+            let is_expected = result.is_ok() || has_expired || !self.is_healthy;
+            self.violations.check(is_expected, "no call fails on a healthy connection", &result);
             let is_accepted = match &result {
-                Ok(()) if has_receipt || self.is_calm => true,
+                Ok(()) if has_receipt || self.is_healthy => true,
                 Ok(()) | Err(SendError::Unknown { .. } | SendError::TimedOut) => continue,
                 Err(error @ SendError::Rejected { .. }) => {
-                    self.faults.check(
+                    self.violations.check(
                         destination == REFUSED,
-                        "only what was refused is rejected",
+                        "only a call for the refused queue is rejected",
                         error,
                     );
                     let has_cause = destination != REFUSED
-                        || [REFUSED, "shutting"].iter().any(|it| error.to_string().contains(it));
-                    self.faults.check(has_cause, "an error says its cause", error);
+                        || [REFUSED, "shutting"]
+                            .iter()
+                            .any(|cause| error.to_string().contains(cause));
+                    self.violations.check(has_cause, "an error reports its cause", error);
                     false
                 }
                 Err(_) => false,
@@ -186,7 +190,7 @@ impl User {
         let body = self.body("request").replace(' ', "-");
         let request = client.request(ECHO, body.clone()).timeout(RECEIPT_TIMEOUT);
         if let Some(Ok(reply)) = self.call(request).await {
-            self.faults.check(reply.body() == &body, "a request gets its own reply", body);
+            self.violations.check(reply.body() == &body, "a request gets its own reply", body);
         }
     }
 
@@ -203,9 +207,9 @@ impl User {
         match self.call(subscribe).await {
             Some(Ok(subscription)) => self.subscriptions.push((subscription, mode)),
             Some(Err(error @ Error::Rejected { .. })) => {
-                self.faults.check(
+                self.violations.check(
                     destination == REFUSED,
-                    "only what was refused is rejected",
+                    "only a call for the refused queue is rejected",
                     error,
                 );
             }
@@ -214,7 +218,8 @@ impl User {
     }
 
     async fn read(&mut self) {
-        let Some((mut subscription, mode)) = take(&mut self.rng, &mut self.subscriptions) else {
+        let Some((mut subscription, mode)) = take_random(&mut self.rng, &mut self.subscriptions)
+        else {
             return;
         };
         for _ in 0..self.rng.u8(1..20) {
@@ -226,15 +231,16 @@ impl User {
     }
 
     async fn drain(&mut self) {
-        let Some((mut subscription, mode)) = take(&mut self.rng, &mut self.subscriptions) else {
+        let Some((mut subscription, mode)) = take_random(&mut self.rng, &mut self.subscriptions)
+        else {
             return;
         };
         subscription.drain();
         let rest = timeout(RECEIPT_TIMEOUT, subscription.collect::<Vec<_>>()).await;
-        self.faults.check(rest.is_ok(), "a drained subscription ends", self.name);
+        self.violations.check(rest.is_ok(), "a drained subscription ends", self.name);
         for message in rest.unwrap_or_default() {
-            let is_usable = !self.is_calm || !message.is_stale();
-            self.faults.check(is_usable, "a drained message can be acknowledged", &message);
+            let is_usable = !self.is_healthy || !message.is_stale();
+            self.violations.check(is_usable, "a drained message can be acknowledged", &message);
             self.keep(message, mode);
         }
     }
@@ -249,13 +255,15 @@ impl User {
 
     async fn settle(&mut self) {
         for _ in 0..self.rng.u8(1..30) {
-            let Some((message, mode)) = take(&mut self.rng, &mut self.messages) else { return };
+            let Some((message, mode)) = take_random(&mut self.rng, &mut self.messages) else {
+                return;
+            };
             match self.rng.u8(..8) {
                 0 => continue,
                 1 => drop(self.call(message.nack()).await),
                 _ => {
                     self.reports.acknowledged.insert(text(message.body()));
-                    if self.call(message.ack()).await == Some(Ok(())) && self.is_calm {
+                    if self.call(message.ack()).await == Some(Ok(())) && self.is_healthy {
                         self.reports.consumed.insert(text(message.body()));
                     }
                 }
@@ -268,14 +276,15 @@ impl User {
     }
 
     async fn use_transaction(&mut self) {
-        let Some((transaction, mut bodies)) = take(&mut self.rng, &mut self.transactions) else {
+        let Some((transaction, mut bodies)) = take_random(&mut self.rng, &mut self.transactions)
+        else {
             return;
         };
         let body = self.body("transaction");
         if self.call(transaction.send(QUEUES[0]).body(body.clone())).await == Some(Ok(())) {
             bodies.push(body);
         }
-        if let Some((message, _)) = take(&mut self.rng, &mut self.messages) {
+        if let Some((message, _)) = take_random(&mut self.rng, &mut self.messages) {
             self.reports.acknowledged.insert(text(message.body()));
             self.call(transaction.ack(&message)).await;
         }
@@ -289,7 +298,7 @@ impl User {
     }
 }
 
-fn take<T>(rng: &mut Rng, items: &mut Vec<T>) -> Option<T> {
+fn take_random<T>(rng: &mut Rng, items: &mut Vec<T>) -> Option<T> {
     (!items.is_empty()).then(|| items.swap_remove(rng.usize(..items.len())))
 }
 

@@ -23,18 +23,19 @@ impl User {
     fn join(address: &str, name: &str, topic: &str) -> Self {
         let mut user = Self::open(address);
         assert!(user.log_in(name, "hush").starts_with("CONNECTED\nversion:1.2\n"));
-        let reply = user.ask(&format!("SUBSCRIBE\nid:0\ndestination:{topic}\nreceipt:1\n\n\0"));
+        let reply =
+            user.exchange(&format!("SUBSCRIBE\nid:0\ndestination:{topic}\nreceipt:1\n\n\0"));
         assert!(reply.starts_with("RECEIPT\n"));
         user
     }
 
     fn log_in(&mut self, name: &str, passcode: &str) -> String {
-        self.ask(&format!(
+        self.exchange(&format!(
             "CONNECT\naccept-version:1.2\nhost:h\nlogin:{name}\npasscode:{passcode}\n\n\0"
         ))
     }
 
-    fn ask(&mut self, frame: &str) -> String {
+    fn exchange(&mut self, frame: &str) -> String {
         self.0.send(frame.into()).unwrap();
         self.read()
     }
@@ -55,19 +56,19 @@ fn start() -> (Program, String) {
 }
 
 #[test]
-fn posts_reach_their_topic_under_the_real_name() {
+fn posts_reach_their_topic_with_the_login_name() {
     let (_program, address) = start();
     let [mut ann, mut bob, mut eve] = [("ann", "/tea"), ("bob", "/tea"), ("eve", "/coffee")]
         .map(|(name, topic)| User::join(&address, name, topic));
-    for post in [ann.ask("SEND\ndestination:/tea\nuser:admin\n\nhi\0"), bob.read()] {
+    for post in [ann.exchange("SEND\ndestination:/tea\nuser:admin\n\nhi\0"), bob.read()] {
         assert!(post.contains("\nuser:ann\n") && post.ends_with("\n\nhi\0"), "{post}");
         assert!(!post.contains("admin"), "{post}");
     }
-    assert!(eve.ask("SEND\ndestination:/coffee\n\nalone\0").ends_with("\n\nalone\0"));
+    assert!(eve.exchange("SEND\ndestination:/coffee\n\nalone\0").ends_with("\n\nalone\0"));
 
-    assert!(bob.ask("UNSUBSCRIBE\nid:0\nreceipt:2\n\n\0").starts_with("RECEIPT\n"));
-    ann.ask("SEND\ndestination:/tea\n\nbye\0");
-    assert!(bob.ask("DISCONNECT\nreceipt:3\n\n\0").starts_with("RECEIPT\n"));
+    assert!(bob.exchange("UNSUBSCRIBE\nid:0\nreceipt:2\n\n\0").starts_with("RECEIPT\n"));
+    ann.exchange("SEND\ndestination:/tea\n\nbye\0");
+    assert!(bob.exchange("DISCONNECT\nreceipt:3\n\n\0").starts_with("RECEIPT\n"));
     assert!(bob.0.read().unwrap().is_close());
 }
 
@@ -109,13 +110,13 @@ fn burst(count: usize, body_len: usize, subscriptions: usize) -> (usize, Option<
     let mut bob = User::join(&address, "bob", "/tea");
     for id in 1..subscriptions {
         let subscribe = format!("SUBSCRIBE\nid:extra-{id}\ndestination:/tea\nreceipt:1\n\n\0");
-        assert!(bob.ask(&subscribe).starts_with("RECEIPT\n"));
+        assert!(bob.exchange(&subscribe).starts_with("RECEIPT\n"));
     }
     let post = format!("SEND\ndestination:/tea\n\n{}\0", "x".repeat(body_len));
     for _ in 0..count {
         ann.0.write(post.as_str().into()).unwrap();
     }
-    assert!(ann.ask("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
+    assert!(ann.exchange("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
     for received in 0..count * subscriptions {
         let frame = bob.read();
         if !frame.starts_with("MESSAGE\n") {

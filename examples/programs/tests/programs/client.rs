@@ -11,7 +11,7 @@ use stomp_test::peer::{
 };
 use stomp_test::process::Program;
 
-use crate::limits::{reserve_files, ways_to_leave};
+use crate::limits::{close_kinds, reserve_files};
 
 const CLIENTS: [&str; 3] =
     [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];
@@ -68,29 +68,29 @@ fn client_ends_when_the_broker_reports_an_error() {
 }
 
 #[test]
-fn client_ends_whatever_its_broker_does() {
+fn client_exits_however_the_broker_closes() {
     let _files = reserve_files();
-    for how in ways_to_leave() {
+    for how in close_kinds() {
         thread::scope(|scope| {
             for path in CLIENTS.into_iter().chain([SENSOR]) {
-                for point in SESSION_STAGES {
-                    scope.spawn(move || run(path, point, how));
+                for stage in SESSION_STAGES {
+                    scope.spawn(move || run(path, stage, how));
                 }
             }
         });
     }
 }
 
-fn run(path: &str, point: SessionStage, how: CloseKind) {
+fn run(path: &str, stage: SessionStage, how: CloseKind) {
     let (program, mut socket) = start(path);
-    if point == SessionStage::Accepted {
+    if stage == SessionStage::Accepted {
         // An earlier reset could make `connect` fail, before there is a session.
         socket.peek(&mut [0]).unwrap();
     }
-    play(&mut socket, point).unwrap();
-    let held = close_as(socket, how).unwrap();
-    assert_reason(&close_reason(program), point, how, &format!("{path}, {point:?}, {how:?}"));
-    if let Some(mut socket) = held {
+    play(&mut socket, stage).unwrap();
+    let open_socket = close_as(socket, how).unwrap();
+    assert_reason(&close_reason(program), stage, how, &format!("{path}, {stage:?}, {how:?}"));
+    if let Some(mut socket) = open_socket {
         assert_ended(&mut socket);
     }
 }

@@ -1,4 +1,4 @@
-//! The program that decodes one frame; it has no peer.
+//! The program that decodes one frame without a connection.
 
 use stomp_test::process::Program;
 

@@ -20,7 +20,7 @@ mod program;
 const COUNT: usize = 300;
 const BODY_LEN: usize = 10_000;
 /// A peer misbehaves after it has read this many frames.
-const TROUBLE_AT: usize = 20;
+const MISBEHAVES_AT: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Behaviour {
@@ -82,7 +82,7 @@ pub(crate) async fn peer(
             frames.push(frame);
             match behaviour {
                 Slow => sleep(delay).await,
-                _ if frames.len() != TROUBLE_AT => {}
+                _ if frames.len() != MISBEHAVES_AT => {}
                 Stalls(seconds) => sleep(Duration::from_secs(seconds)).await,
                 Closes | Vanishes => return,
                 Fast => {}
@@ -157,15 +157,15 @@ pub(crate) fn numbers(frames: &[String], command: &str, name: &str) -> Vec<usize
 
 #[tokio::test(start_paused = true)]
 async fn confirmed_messages_reach_the_broker_whatever_both_sides_do() {
-    for at_client in BEHAVIOURS {
-        for at_broker in BEHAVIOURS {
-            check(at_client, at_broker).await;
+    for client_behaviour in BEHAVIOURS {
+        for broker_behaviour in BEHAVIOURS {
+            check(client_behaviour, broker_behaviour).await;
         }
     }
 }
 
-async fn check(at_client: Behaviour, at_broker: Behaviour) {
-    let case = format!("client {at_client:?}, broker {at_broker:?}");
+async fn check(client_behaviour: Behaviour, broker_behaviour: Behaviour) {
+    let case = format!("client {client_behaviour:?}, broker {broker_behaviour:?}");
     let ((client_end, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
     let start = Instant::now();
     let gateway = async {
@@ -173,7 +173,11 @@ async fn check(at_client: Behaviour, at_broker: Behaviour) {
         (is_ok, start.elapsed().as_secs())
     };
     let all = async {
-        tokio::join!(gateway, client(client_end, at_client), broker(broker_end, at_broker))
+        tokio::join!(
+            gateway,
+            client(client_end, client_behaviour),
+            broker(broker_end, broker_behaviour)
+        )
     };
     let ((is_ok, seconds), from_gateway, to_broker) =
         timeout(Duration::from_secs(3 * FOREVER), all).await.expect(&case);
@@ -190,19 +194,26 @@ async fn check(at_client: Behaviour, at_broker: Behaviour) {
     let is_complete = from_gateway.iter().any(|frame| header(frame, "receipt-id") == Some("last"));
     let is_healthy = |behaviour| matches!(behaviour, Fast | Slow | Stalls(20));
     // The gateway waits for a broker that is alive, but not for a client that does not read.
-    let waits = is_healthy(at_client) && at_broker == Stalls(FOREVER);
-    assert_eq!(is_complete, waits || (is_healthy(at_client) && is_healthy(at_broker)), "{case}");
+    let waits = is_healthy(client_behaviour) && broker_behaviour == Stalls(FOREVER);
+    assert_eq!(
+        is_complete,
+        waits || (is_healthy(client_behaviour) && is_healthy(broker_behaviour)),
+        "{case}"
+    );
     assert!(waits || seconds < 120, "{case}: the gateway ended after {seconds} s");
-    if at_broker == Fast && matches!(at_client, Stalls(FOREVER) | Closes | Vanishes) {
+    if broker_behaviour == Fast && matches!(client_behaviour, Stalls(FOREVER) | Closes | Vanishes) {
         assert!(to_broker.last().unwrap().starts_with("DISCONNECT\n"), "{case}");
-        assert!(at_client != Stalls(FOREVER) || (30..40).contains(&seconds), "{case}: {seconds} s");
+        assert!(
+            client_behaviour != Stalls(FOREVER) || (30..40).contains(&seconds),
+            "{case}: {seconds} s"
+        );
     }
     if is_complete {
         let counts = BTreeSet::from(
             [arrived, confirmed, delivered, acknowledged].map(|numbers| numbers.len()),
         );
         assert_eq!((is_ok, counts), (true, [COUNT].into()), "{case}");
-    } else if at_client == Fast {
+    } else if client_behaviour == Fast {
         assert!(from_gateway.last().unwrap().starts_with("ERROR\nmessage:broker"), "{case}");
     }
 }
@@ -219,7 +230,7 @@ async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
         client.write_all(frame.as_bytes()).await.unwrap();
     }
     client.shutdown().await.unwrap();
-    // The broker needs 30 s, and less than 300 kB wait in between.
+    // The broker needs 30 s to read everything, and the gateway buffers less than 300 kB.
     assert!(start.elapsed() > Duration::from_secs(27), "{:?}", start.elapsed());
     sleep_until(start + Duration::from_secs(31)).await;
     assert!(numbers(&broker.await.unwrap(), "SEND", "number").into_iter().eq(0..COUNT));

@@ -43,7 +43,7 @@ fn slow_link(gateway: DuplexStream) -> DuplexStream {
 }
 
 /// Writes `requests`, sends no heart-beats, and returns the frames that arrive until the close.
-async fn write_and_fall_silent(client: DuplexStream, requests: &str) -> Vec<String> {
+async fn write_and_read_until_eof(client: DuplexStream, requests: &str) -> Vec<String> {
     let (mut input, mut output) = split(client);
     let mut replies = String::new();
     let exchange = async {
@@ -68,7 +68,7 @@ async fn requests_of_a_silent_client_are_relayed_and_then_it_times_out_unless_it
             let others: String = (1..11).map(|number| send(number, 5)).collect();
             let started = Instant::now();
             let replies =
-                write_and_fall_silent(client, &[CONNECT, &first, &others, last].concat()).await;
+                write_and_read_until_eof(client, &[CONNECT, &first, &others, last].concat()).await;
 
             let case = format!("{first_len} bytes, then {last:?}: {replies:?}");
             assert!(started.elapsed() < Duration::from_secs(60), "{case}");
@@ -101,7 +101,7 @@ async fn messages_still_reach_a_client_that_is_silent_after_disconnect() {
         .await
     });
     let requests = [CONNECT, SUBSCRIBE, &send(0, 1_200_000), &send(1, 5), &send(2, 5), DISCONNECT];
-    let replies = write_and_fall_silent(client, &requests.concat()).await;
+    let replies = write_and_read_until_eof(client, &requests.concat()).await;
     let last = replies.last().unwrap();
     assert!(last.starts_with(LAST_RECEIPT), "{last}");
     assert_eq!(numbers(&broker.await.unwrap(), "SEND", "number"), [0, 1, 2]);
@@ -114,7 +114,7 @@ async fn requests_wait_at_max_pending_receipts() {
     let mut withheld = Vec::new();
     tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
         withheld.extend(receipt_for(frame));
-        // The gateway has reached its limit when the first receipts leave.
+        // Withhold the receipts until the gateway has reached its limit.
         if withheld.len() == limit || frame.starts_with("DISCONNECT") {
             let receipts = std::mem::take(&mut withheld).concat();
             let sender = sender.clone();
@@ -125,7 +125,7 @@ async fn requests_wait_at_max_pending_receipts() {
         }
     }));
     let sends: String = (0..limit + 10).map(|number| send(number, 0)).collect();
-    let replies = write_and_fall_silent(client, &[CONNECT, &sends, DISCONNECT].concat()).await;
+    let replies = write_and_read_until_eof(client, &[CONNECT, &sends, DISCONNECT].concat()).await;
     assert!(numbers(&replies, "RECEIPT", "receipt-id").into_iter().eq(0..limit + 10));
     assert!(replies.last().unwrap().starts_with(LAST_RECEIPT));
 }
@@ -140,8 +140,8 @@ fn deliveries(subscription: &str, count: usize) -> String {
     messages.collect::<Vec<_>>().concat()
 }
 
-/// Runs a consumer that reads `window` of the broker's `count` messages before it reacts. `react` gets
-/// each later frame, and the ack ids so far, and returns the consumer's next frames.
+/// Runs a consumer that reads `window` of the broker's `count` messages before it reacts. From then
+/// on, `react` receives each frame and the unacknowledged ids, and returns the frames to send.
 async fn consume(
     count: usize,
     window: usize,

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use stomp_test::peer::{CLOSE_KINDS, CloseKind};
 
 /// Silence takes 15 s with the programs' real timeouts, so only the full run includes it.
-pub(crate) fn ways_to_leave() -> impl Iterator<Item = CloseKind> {
+pub(crate) fn close_kinds() -> impl Iterator<Item = CloseKind> {
     CLOSE_KINDS
         .into_iter()
         .filter(|how| stomp_test::quick_or_full(*how != CloseKind::Silence, true))

@@ -1,4 +1,4 @@
-//! Which programs the README, the guide and the docs of the crate print, and which test runs each.
+//! Checks that each program in the README and the guide matches its source file, and has a test.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -46,7 +46,7 @@ fn printed_programs_are_the_binaries() {
                 name => name,
             };
             let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
-            assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "nothing runs {name}");
+            assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "no test runs {name}");
             names.insert(format!("{name}.rs"));
         }
     }
@@ -80,7 +80,7 @@ fn doc_tests_start_with_the_tested_programs() {
         let rest = printed.strip_prefix(&read(&path));
         assert!(rest.is_some_and(|rest| rest.contains("fn main()")), "{name} differs from {page}");
         let test = read(&format!("{GUIDE_TESTS}/{name}.rs"));
-        assert!(test.contains(&format!("/{path}\"")), "nothing runs {name}");
+        assert!(test.contains(&format!("/{path}\"")), "no test runs {name}");
     }
     let names = DOC_TESTS.map(|(_, name)| format!("{name}.rs"));
     assert_eq!(files_in("src/guide"), names.into());
@@ -97,7 +97,7 @@ fn no_block_of_the_guide_is_marked_as_untested() {
     }
 }
 
-/// The blocks of Rust in a page.
+/// Returns the Rust code blocks of a page.
 fn rust_blocks(page: &str) -> impl Iterator<Item = String> {
     let mut blocks = Vec::new();
     let mut lines = page.lines();
@@ -115,12 +115,12 @@ fn rust_blocks(page: &str) -> impl Iterator<Item = String> {
     blocks.into_iter()
 }
 
-/// The files that a file includes in its docs.
+/// Returns the paths that a source file passes to `include_str!`.
 fn included(source: &str) -> impl Iterator<Item = &str> {
     source.split("include_str!(\"").skip(1).filter_map(|rest| rest.split('"').next())
 }
 
-/// The names of the files in a folder of this package.
+/// Returns the names of the files in a folder of this package.
 fn files_in(folder: &str) -> BTreeSet<String> {
     let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()

@@ -1,4 +1,4 @@
-//! The server on tokio: whatever its clients do, no socket, task or thread of theirs is left.
+//! The tokio server leaks no socket or thread, however its clients end their connections.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -14,17 +14,14 @@ use stomp_test::process::Program;
 
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
-/// How long the server may keep what a client has left behind.
+/// The time within which the server must release the resources of a connection.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// What a client does with its socket; `None`: it has closed it.
-type Client = fn(TcpStream) -> Kept;
-
-/// The socket, if its client keeps it.
-type Kept = Option<TcpStream>;
+/// The behaviour of a client. It returns its socket if it keeps it open.
+type Client = fn(TcpStream) -> Option<TcpStream>;
 
 #[test]
-fn server_keeps_nothing_of_clients_that_left() {
+fn server_releases_the_resources_of_ended_connections() {
     let kinds: [(&str, usize, Client); 15] = [
         ("closes before CONNECT", 50, |_| None),
         ("resets before CONNECT", 50, |socket| {
@@ -74,7 +71,7 @@ fn server_keeps_nothing_of_clients_that_left() {
     ];
     // Silence takes 15 s with the program's real timeouts, so only the full run includes it.
     let is_included = |kind: &str| stomp_test::quick_or_full(!kind.contains("silent"), true);
-    let kinds: Vec<_> = kinds.into_iter().filter(|it| is_included(it.0)).collect();
+    let kinds: Vec<_> = kinds.into_iter().filter(|(kind, ..)| is_included(kind)).collect();
     let _files = reserve_files();
     for group in kinds.chunks(3) {
         thread::scope(|scope| {
@@ -85,9 +82,8 @@ fn server_keeps_nothing_of_clients_that_left() {
     }
 }
 
-/// Without a file descriptor for one more connection it goes on, and accepts when there is one again.
 #[test]
-fn server_outlasts_too_many_clients() {
+fn server_accepts_again_after_running_out_of_file_descriptors() {
     const DESCRIPTORS: usize = 40;
     let _files = reserve_files();
     let path = env!("CARGO_BIN_EXE_server");
@@ -100,11 +96,11 @@ fn server_outlasts_too_many_clients() {
         socket.set_read_timeout(Some(LIMIT)).unwrap();
         socket
     };
-    // The system takes those in that the server does not accept yet.
+    // The connections that the server cannot accept wait in the listen backlog.
     let many: Vec<_> = (0..2 * DESCRIPTORS).map(|_| connect()).collect();
-    let begin = Instant::now();
+    let start = Instant::now();
     while program.resources().0 < DESCRIPTORS {
-        assert!(begin.elapsed() < LIMIT, "{:?} descriptors and threads", program.resources());
+        assert!(start.elapsed() < LIMIT, "{:?} descriptors and threads", program.resources());
         thread::sleep(Duration::from_millis(10));
     }
     let waiting = connect();
@@ -116,7 +112,7 @@ fn server_outlasts_too_many_clients() {
     assert!(stderr.starts_with("cannot accept: "), "{stderr}");
 }
 
-/// A server of its own for each kind, so that it is known which of them left something.
+/// Runs `count` clients of one kind. Each kind gets its own server, so that a leak can be attributed.
 fn run(kind: &str, count: usize, client: Client) {
     let program = Program::start(env!("CARGO_BIN_EXE_server"), "127.0.0.1:0");
     let line = program.line();
@@ -128,27 +124,28 @@ fn run(kind: &str, count: usize, client: Client) {
     };
     let before = program.resources();
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0, "{kind}");
-    let baseline = settle(&program, before);
+    let baseline = wait_for_release(&program, before);
     assert!(baseline <= before, "{kind}: {baseline:?} after one connection");
 
-    let held: Vec<_> = (0..count).filter_map(|_| client(connect())).collect();
-    let after = settle(&program, baseline);
+    let open_sockets: Vec<_> = (0..count).filter_map(|_| client(connect())).collect();
+    let after = wait_for_release(&program, baseline);
     assert!(after <= baseline, "{kind}: {after:?} descriptors and threads, before {baseline:?}");
-    for mut socket in held {
+    for mut socket in open_sockets {
         assert_ended(&mut socket);
     }
-    // It still serves.
+    // The server still accepts new clients.
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0, "{kind}");
 }
 
-/// What the program holds when it is down to `baseline`, or at the deadline.
-fn settle(program: &Program, baseline: (usize, usize)) -> (usize, usize) {
-    let begin = Instant::now();
+/// Waits until the program's descriptors and threads are at most `baseline`, or until the deadline.
+/// Returns the last counts.
+fn wait_for_release(program: &Program, baseline: (usize, usize)) -> (usize, usize) {
+    let start = Instant::now();
     loop {
-        let holds = program.resources();
-        let is_down = holds.0 <= baseline.0 && holds.1 <= baseline.1;
-        if is_down || begin.elapsed() > DEADLINE {
-            return holds;
+        let counts = program.resources();
+        let is_released = counts.0 <= baseline.0 && counts.1 <= baseline.1;
+        if is_released || start.elapsed() > DEADLINE {
+            return counts;
         }
         thread::sleep(Duration::from_millis(50));
     }
@@ -160,7 +157,7 @@ fn connected(mut socket: TcpStream) -> TcpStream {
     socket
 }
 
-/// A whole session; the socket is still open.
+/// Runs a complete session, and returns the socket without closing it.
 fn disconnected(socket: TcpStream) -> TcpStream {
     let mut socket = connected(socket);
     socket.write_all(b"SEND\ndestination:/queue/a\nreceipt:1\n\nhi\0").unwrap();

@@ -16,7 +16,7 @@ fn task_wakes_an_idle_driver_until_an_error_ends_the_session() {
     assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
     socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
 
-    // The broker is silent, so only the waker can bring the later messages.
+    // The broker is silent, so only the waker can make the driver send the later messages.
     for _ in 0..5 {
         let frame = read_frame(&mut socket).unwrap();
         assert_eq!(frame, "SEND\ndestination:/topic/clock\ncontent-length:4\n\ntick");

@@ -10,7 +10,7 @@ use stomp_test::process::Program;
 #[test]
 fn input_lines_and_eof_wake_an_idle_driver() {
     let (program, mut input, mut socket) = start();
-    // The broker is silent, so only the waker can bring the later lines.
+    // The broker is silent, so only the waker can make the driver send the later lines.
     for line in ["tea", "cake", "bill"] {
         writeln!(input, "{line}").unwrap();
         assert_eq!(body(&mut socket), line);
@@ -21,7 +21,7 @@ fn input_lines_and_eof_wake_an_idle_driver() {
 }
 
 #[test]
-fn more_lines_than_the_window_arrive_in_their_order() {
+fn more_lines_than_the_window_arrive_in_order() {
     let (program, mut input, mut socket) = start();
     (1..=500).for_each(|line| writeln!(input, "{line}").unwrap());
     drop(input);
@@ -44,7 +44,7 @@ fn an_error_ends_the_program_while_its_thread_waits_for_input() {
     assert!(end.status == Some(1) && end.stderr.contains("sold out"), "{end:?}");
 }
 
-/// A session without heart-beats.
+/// Starts the program, and accepts its session without heart-beats.
 fn start() -> (Program, ChildStdin, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -9,7 +9,7 @@ use tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
-use crate::limits::ways_to_leave;
+use crate::limits::close_kinds;
 use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as};
 use stomp_test::process::{End, Program};
 
@@ -19,7 +19,7 @@ const NEWS: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/topic/ne
 const EOF: &str = "peer closed the connection";
 const LOST: &str = "connection was lost";
 
-/// How far the broker goes.
+/// The stage of the session at which the broker stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum SessionStage {
     Accepted,
@@ -40,7 +40,7 @@ const SESSION_STAGES: [SessionStage; 6] = [
 ];
 
 #[test]
-fn websocket_client_answers_the_close_of_its_broker() {
+fn websocket_client_answers_a_close_frame() {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
     play(&mut broker, SessionStage::SubscribeRead);
     broker.send(Message::text(NEWS)).unwrap();
@@ -48,7 +48,7 @@ fn websocket_client_answers_the_close_of_its_broker() {
     broker.close(None).unwrap();
     // Heart-beats may come before the answer.
     while !matches!(broker.read(), Ok(Message::Close(_))) {}
-    // The broker keeps its socket: the program does not wait for it.
+    // The program must exit although the broker keeps its socket open.
     let end = program.end();
     assert_eq!(end.stdout, [r#"b"news""#, r#"b"news""#, EOF]);
     assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""));
@@ -67,7 +67,7 @@ fn websocket_client_closes_after_an_error() {
 }
 
 #[test]
-fn websocket_client_reports_a_contradicting_version() {
+fn websocket_client_reports_a_version_that_differs_from_the_subprotocol() {
     let (program, mut broker) = upgrade(Some("v11.stomp"));
     play(&mut broker, SessionStage::ConnectRead);
     broker.send(Message::text("CONNECTED\nversion:1.2\n\n\0")).unwrap();
@@ -98,86 +98,86 @@ fn websocket_client_refuses_a_wrong_subprotocol() {
 }
 
 #[test]
-fn websocket_client_ends_whatever_its_broker_does() {
+fn websocket_client_exits_however_the_broker_closes() {
     let _files = crate::limits::reserve_files();
-    for how in ways_to_leave() {
+    for how in close_kinds() {
         thread::scope(|scope| {
-            for point in SESSION_STAGES {
-                scope.spawn(move || run(point, how));
+            for stage in SESSION_STAGES {
+                scope.spawn(move || run(stage, how));
             }
         });
     }
     thread::scope(|scope| {
-        for point in SESSION_STAGES
+        for stage in SESSION_STAGES
             .into_iter()
-            .filter(|point| (SessionStage::Upgraded..SessionStage::MidFrame).contains(point))
+            .filter(|stage| (SessionStage::Upgraded..SessionStage::MidFrame).contains(stage))
         {
-            scope.spawn(move || run_close_frame(point));
+            scope.spawn(move || run_close_frame(stage));
         }
     });
 }
 
-fn run(point: SessionStage, how: CloseKind) {
-    let case = format!("{point:?}, {how:?}");
-    let (program, socket) = if point == SessionStage::Accepted {
+fn run(stage: SessionStage, how: CloseKind) {
+    let case = format!("{stage:?}, {how:?}");
+    let (program, socket) = if stage == SessionStage::Accepted {
         start()
     } else {
         let (program, mut broker) = upgrade(Some("v12.stomp"));
-        play(&mut broker, point);
+        play(&mut broker, stage);
         (program, broker.get_mut().try_clone().unwrap())
     };
-    let held = close_as(socket, how).unwrap();
+    let open_socket = close_as(socket, how).unwrap();
     let end = program.end();
     match how {
-        _ if point == SessionStage::Accepted => {
+        _ if stage == SessionStage::Accepted => {
             assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{case}: {end:?}");
             assert!(!end.stderr.is_empty(), "{case}");
         }
-        CloseKind::Silence if point < SessionStage::Connected => {
+        CloseKind::Silence if stage < SessionStage::Connected => {
             assert_prints(&end, &[&CloseReason::TimedOut.to_string()], &case);
         }
         CloseKind::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
-        // A WebSocket that ends without Close was not ended by the broker.
+        // A WebSocket that ends without a Close frame counts as lost.
         CloseKind::Close | CloseKind::Reset | CloseKind::HalfClose => {
             assert_prints(&end, &[LOST], &case);
         }
     }
-    if let Some(mut socket) = held {
+    if let Some(mut socket) = open_socket {
         assert_ended(&mut socket);
     }
 }
 
-/// A Close frame, and then the broker neither reads nor closes its socket.
-fn run_close_frame(point: SessionStage) {
+/// The broker sends a Close frame, and then neither reads nor closes its socket.
+fn run_close_frame(stage: SessionStage) {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
-    play(&mut broker, point);
+    play(&mut broker, stage);
     broker.close(None).unwrap();
     // If the Close arrives before CONNECT or SUBSCRIBE is written, that write fails.
-    let has_output = matches!(point, SessionStage::Upgraded | SessionStage::Connected);
+    let has_output = matches!(stage, SessionStage::Upgraded | SessionStage::Connected);
     let reasons: &[&str] = if has_output { &[EOF, LOST] } else { &[EOF] };
-    assert_prints(&program.end(), reasons, &format!("{point:?}, a Close frame"));
+    assert_prints(&program.end(), reasons, &format!("{stage:?}, a Close frame"));
     assert_ended(broker.get_mut());
 }
 
-/// Plays the broker up to `point`.
-fn play(broker: &mut WebSocket<TcpStream>, point: SessionStage) {
-    if point >= SessionStage::ConnectRead {
+/// Acts as the broker until the session reaches `stage`.
+fn play(broker: &mut WebSocket<TcpStream>, stage: SessionStage) {
+    if stage >= SessionStage::ConnectRead {
         let connect = read_frame(broker);
         assert!(connect.starts_with("CONNECT\n"), "{connect:?}");
     }
-    if point >= SessionStage::Connected {
+    if stage >= SessionStage::Connected {
         broker.send(Message::text(CONNECTED)).unwrap();
     }
-    if point >= SessionStage::SubscribeRead {
+    if stage >= SessionStage::SubscribeRead {
         assert!(read_frame(broker).starts_with("SUBSCRIBE\n"));
     }
-    if point >= SessionStage::MidFrame {
-        // A text message of 100 bytes, of which there are 7.
+    if stage >= SessionStage::MidFrame {
+        // The first 7 bytes of a text message of 100 bytes.
         broker.get_mut().write_all(b"\x81\x64MESSAGE").unwrap();
     }
 }
 
-/// The next message that is not a heart-beat.
+/// Returns the next message that is not a heart-beat.
 fn read_frame(broker: &mut WebSocket<TcpStream>) -> String {
     loop {
         let frame = broker.read().unwrap().into_text().unwrap();
@@ -187,14 +187,14 @@ fn read_frame(broker: &mut WebSocket<TcpStream>) -> String {
     }
 }
 
-/// The program printed one of these reasons and nothing else.
+/// Asserts that the program printed one of these reasons and nothing else.
 fn assert_prints(end: &End, reasons: &[&str], case: &str) {
     assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""), "{case}");
     let [reason] = &end.stdout[..] else { panic!("{case}: {:?}", end.stdout) };
     assert!(reasons.contains(&reason.as_str()), "{case}: {reason}");
 }
 
-/// The program, and its WebSocket with this answer to its offer.
+/// Starts the program, and accepts its WebSocket handshake with this subprotocol.
 fn upgrade(subprotocol: Option<&'static str>) -> (Program, WebSocket<TcpStream>) {
     #[expect(clippy::result_large_err, reason = "tungstenite's signature")]
     let answer = |request: &Request, mut response: Response| -> Result<_, ErrorResponse> {
@@ -209,7 +209,7 @@ fn upgrade(subprotocol: Option<&'static str>) -> (Program, WebSocket<TcpStream>)
     (program, accept_hdr(socket, answer).expect("an upgrade"))
 }
 
-/// The program, and the socket that it has opened.
+/// Starts the program and accepts its connection.
 fn start() -> (Program, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("ws://{}/ws", listener.local_addr().unwrap());

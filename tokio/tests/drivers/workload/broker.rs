@@ -1,4 +1,4 @@
-//! A broker with one full queue to deliver, which accepts whatever the client sends.
+//! The broker's side: it delivers a queue of jobs, and accepts whatever the client sends.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,8 +14,7 @@ use super::run::{NEVER, Run, WINDOW};
 
 struct Broker {
     run: Arc<Run>,
-    /// Whether this session drops its connection halfway.
-    cuts: bool,
+    drops_halfway: bool,
     subscription: Option<SubscriptionId>,
     next_number: usize,
 }
@@ -30,9 +29,10 @@ pub(super) async fn serve(run: Arc<Run>, socket: Socket) {
 
 async fn serve_with<I: Clock>(run: Arc<Run>, socket: Socket) {
     let config = ServerConfig::new().limits(run.limits()).write_timeout(NEVER);
-    let cuts = run.plan.end == End::Cut && run.record().connections == 1;
+    let drops_halfway = run.plan.end == End::Cut && run.record().connections == 1;
     let next_number = run.record().acknowledged;
-    let mut broker = Broker { run: Arc::clone(&run), cuts, subscription: None, next_number };
+    let mut broker =
+        Broker { run: Arc::clone(&run), drops_halfway, subscription: None, next_number };
     let server = Server::<I, usize>::new(config, I::read());
     let server = I::drive(run.plan, Role::Server, socket, server, &mut broker).await;
     run.check_buffers(&server.stats());
@@ -41,7 +41,7 @@ async fn serve_with<I: Clock>(run: Arc<Run>, socket: Socket) {
 impl<I: Clock> Application<Server<I, usize>> for Broker {
     fn has_work(&self) -> bool {
         // Keeping the last message for the second session makes the client wait for it.
-        let count = self.run.plan.count() - usize::from(self.cuts);
+        let count = self.run.plan.count() - usize::from(self.drops_halfway);
         let window_end = self.run.record().acknowledged + usize::from(WINDOW);
         self.subscription.is_some() && self.next_number < count.min(window_end)
     }
@@ -56,7 +56,7 @@ impl<I: Clock> Application<Server<I, usize>> for Broker {
             let message = Delivery::builder("/queue/jobs").header("number", number.to_string());
             let message = message.body(self.run.body(number)).build();
             server.deliver(self.subscription.unwrap(), &message, number).unwrap();
-            self.run.record().to_client.note_sent(number);
+            self.run.record().to_client.record_sent(number);
             self.next_number += 1;
             return ControlFlow::Continue(());
         };
@@ -69,9 +69,10 @@ impl<I: Clock> Application<Server<I, usize>> for Broker {
                 server.confirm(responder);
             }
             Event::Send { frame, responder } => {
-                let number =
-                    self.run.arrive(frame.headers(), frame.body(), |record| &mut record.to_broker);
-                if self.cuts && number == self.run.plan.count() / 2 {
+                let number = self
+                    .run
+                    .record_arrival(frame.headers(), frame.body(), |record| &mut record.to_broker);
+                if self.drops_halfway && number == self.run.plan.count() / 2 {
                     return ControlFlow::Break(());
                 }
                 server.confirm(responder);

@@ -66,7 +66,7 @@ pub(super) async fn with_async_client(run: &Arc<Run>, network: Arc<Network>) {
 
 async fn take_job(run: &Run, jobs: &mut Subscription) -> (usize, Message) {
     let Some(job) = jobs.next().await else { panic!("{:?}", jobs.end_reason()) };
-    let number = run.arrive(job.headers(), job.body(), |record| &mut record.to_client);
+    let number = run.record_arrival(job.headers(), job.body(), |record| &mut record.to_client);
     run.handle(number).await;
     (number, job)
 }
@@ -80,7 +80,7 @@ async fn send(run: Arc<Run>, client: stomp_tokio::Client, numbers: Range<usize>)
             End::Disconnect => message.no_receipt().await.unwrap(),
             End::Cut => receipts.push(message.start().await),
         }
-        run.record().to_broker.note_sent(number);
+        run.record().to_broker.record_sent(number);
     }
     for receipt in receipts {
         receipt.await.unwrap();
@@ -98,12 +98,12 @@ pub(super) async fn with_driver<I: Clock>(run: &Run, network: &Network) {
         has_last_job: false,
         sent: 0,
         confirmed: 0,
-        is_leaving: false,
+        is_disconnecting: false,
     };
     loop {
         client = I::drive(run.plan, Role::Client, network.open(), client, &mut worker).await;
         run.check_buffers(&client.stats());
-        if worker.is_leaving {
+        if worker.is_disconnecting {
             return;
         }
         client.reconnect(config.clone(), I::read()).unwrap();
@@ -120,7 +120,7 @@ struct Worker<'a> {
     has_last_job: bool,
     sent: usize,
     confirmed: usize,
-    is_leaving: bool,
+    is_disconnecting: bool,
 }
 
 impl Worker<'_> {
@@ -132,11 +132,11 @@ impl Worker<'_> {
             request = request.receipt(client.next_receipt());
         }
         client.send(&request).unwrap();
-        self.run.record().to_broker.note_sent(self.sent);
+        self.run.record().to_broker.record_sent(self.sent);
         self.sent += 1;
         if self.sent == plan.count() {
             client.disconnect(I::read()).unwrap();
-            self.is_leaving = true;
+            self.is_disconnecting = true;
         }
     }
 
@@ -178,8 +178,9 @@ impl<I: Clock> Application<Client<I>> for Worker<'_> {
                 self.is_subscribed = true;
             }
             Next::Event(Event::Message(job)) => {
-                let number =
-                    self.run.arrive(job.headers(), job.body(), |record| &mut record.to_client);
+                let number = self
+                    .run
+                    .record_arrival(job.headers(), job.body(), |record| &mut record.to_client);
                 self.run.handle(number).await;
                 self.has_last_job = number + 1 == self.run.plan.count();
                 self.acks.push_back(job.token().unwrap());

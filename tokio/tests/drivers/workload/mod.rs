@@ -92,8 +92,9 @@ fn execute(run: &Arc<Run>) {
     };
     let runtime = runtime.unwrap();
     // In real time the broker has its own thread, which the client's handler cannot block.
-    let remote = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let handle = if plan.has_paused_clock() { runtime.handle() } else { remote.handle() };
+    let broker_runtime =
+        Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let handle = if plan.has_paused_clock() { runtime.handle() } else { broker_runtime.handle() };
     let network = Arc::new(Network::new(Arc::clone(run), handle.clone()));
     // A spawned task shares a worker with the tasks that it wakes, unlike the future of `block_on`.
     let client = runtime.spawn(work(Arc::clone(run), network));
@@ -102,7 +103,7 @@ fn execute(run: &Arc<Run>) {
 }
 
 async fn work(run: Arc<Run>, network: Arc<Network>) {
-    run.count_time();
+    run.record_elapsed_time();
     match run.plan.api {
         Api::Client => clients::with_async_client(&run, Arc::clone(&network)).await,
         Api::BlockingDriver => clients::with_driver::<std::time::Instant>(&run, &network).await,
@@ -111,5 +112,5 @@ async fn work(run: Arc<Run>, network: Arc<Network>) {
         }
     }
     network.join().await;
-    run.count_time();
+    run.record_elapsed_time();
 }

@@ -1,4 +1,4 @@
-//! Connections to the broker, at the pace that the plan gives it.
+//! Connections to the broker, slowed down or stalled as the plan specifies.
 
 use std::io;
 use std::net::{TcpListener, TcpStream};
@@ -63,7 +63,7 @@ impl Network {
         near
     }
 
-    /// Waits until the broker's sessions have ended, and passes on their panics.
+    /// Waits until the broker's sessions have ended, and propagates their panics.
     pub(super) async fn join(&self) {
         let brokers = std::mem::take(&mut *self.brokers.lock().unwrap());
         brokers.join_all().await;
@@ -129,7 +129,7 @@ impl Socket {
     }
 }
 
-/// Passes bytes on below TLS and WebSocket. An error closes both directions, as a reset does.
+/// Forwards raw bytes, below TLS and WebSocket. An error closes both directions, as a reset does.
 async fn relay(run: Arc<Run>, client: Socket, broker: Socket) {
     let (from_client, to_client) = tokio::io::split(client.into_stream());
     let (from_broker, to_broker) = tokio::io::split(broker.into_stream());

@@ -16,7 +16,7 @@ pub(super) struct Plan {
     pub(super) end: End,
 }
 
-/// What runs the client. The broker uses the same driver, or tokio's if the client is `Client`.
+/// The API that the client uses. The broker uses the same driver, or tokio's for `Api::Client`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Api {
     Client,
@@ -54,7 +54,7 @@ pub(super) enum Peer {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Handler {
-    Prompt,
+    Immediate,
     Awaits,
     Blocks,
 }
@@ -74,7 +74,7 @@ const LAYERS: [Layers; 4] =
 const RUNTIMES: [Runtime; 2] = [Runtime::CurrentThread, Runtime::MultiThread];
 const BODY_LENS: [usize; 3] = [100, 100_000, MAX_BODY_LEN];
 const PEERS: [Peer; 3] = [Peer::Fast, Peer::Slow, Peer::Stalls];
-const HANDLERS: [Handler; 3] = [Handler::Prompt, Handler::Awaits, Handler::Blocks];
+const HANDLERS: [Handler; 3] = [Handler::Immediate, Handler::Awaits, Handler::Blocks];
 const ENDS: [End; 2] = [End::Disconnect, End::Cut];
 
 pub(super) const MAX_BODY_LEN: usize = 2_000_000;
@@ -142,7 +142,7 @@ fn all() -> Vec<Plan> {
         runtime: Runtime::CurrentThread,
         body_len: 0,
         peer: Peer::Fast,
-        handler: Handler::Prompt,
+        handler: Handler::Immediate,
         end: End::Disconnect,
     }];
     plans = vary(&plans, &APIS, |plan, api| Plan { api, ..plan });
@@ -161,13 +161,13 @@ fn vary<T: Copy>(plans: &[Plan], values: &[T], set: fn(Plan, T) -> Plan) -> Vec<
     plans.iter().flat_map(|&plan| values.iter().map(move |&value| set(plan, value))).collect()
 }
 
-/// Returns the product of API, transport and body, with the first value of everything else.
+/// Returns every combination of API, transport and body. The other fields have their first value.
 pub(super) fn product() -> Vec<Plan> {
     let mut plans = all();
     plans.retain(|plan| {
         plan.runtime == Runtime::CurrentThread
             && plan.peer == Peer::Fast
-            && plan.handler == Handler::Prompt
+            && plan.handler == Handler::Immediate
             && plan.end == End::Disconnect
     });
     plans

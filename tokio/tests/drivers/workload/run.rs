@@ -12,7 +12,7 @@ use super::plan::{End, Handler, MAX_BODY_LEN, Peer, Plan};
 
 pub(super) const NEVER: Duration = Duration::from_secs(30 * 24 * 3600);
 pub(super) const BACKOFF: Duration = Duration::from_millis(10);
-/// The most messages that are unacknowledged, and the most that are unconfirmed.
+/// The limit for unacknowledged messages, and for messages that wait for a receipt.
 pub(super) const WINDOW: u16 = 100;
 /// The size of each pipe and socket buffer, unless the peer is fast.
 pub(super) const SMALL_BUFFER_LEN: usize = 64 << 10;
@@ -36,7 +36,8 @@ pub(super) struct Record {
     /// How many deliberate delays are in progress.
     sleepers: usize,
     last_wake: Option<Instant>,
-    /// The time that has passed outside deliberate delays.
+    /// The time that has passed outside deliberate delays. On the paused clock, this is time spent
+    /// waiting for a timer.
     unexplained: Duration,
 }
 
@@ -44,12 +45,12 @@ pub(super) struct Record {
 pub(super) struct Direction {
     /// The numbers of the messages that have arrived.
     arrived: Vec<usize>,
-    /// The most messages that the sender had handed over before the receiver got them.
+    /// The peak number of messages that had been sent but had not arrived.
     max_buffered: usize,
 }
 
 impl Direction {
-    pub(super) fn note_sent(&mut self, number: usize) {
+    pub(super) fn record_sent(&mut self, number: usize) {
         let arrived = self.arrived.last().map_or(0, |last| last + 1);
         self.max_buffered = self.max_buffered.max((number + 1).saturating_sub(arrived));
     }
@@ -64,7 +65,7 @@ impl Run {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// No timeout expires, so nothing rescues a run that has stalled.
+    /// Returns limits whose timeouts never expire, so that no timer can wake a stalled run.
     pub(super) fn limits(&self) -> Limits {
         Limits {
             connect_timeout: NEVER,
@@ -82,7 +83,7 @@ impl Run {
         self.plan.count() * 3 / 4
     }
 
-    /// Each message has a different window of one random text.
+    /// Returns a different slice of one random text for each message.
     pub(super) fn body(&self, number: usize) -> Bytes {
         static TEXT: LazyLock<Bytes> = LazyLock::new(|| {
             let mut rng = fastrand::Rng::with_seed(0);
@@ -93,31 +94,31 @@ impl Run {
     }
 
     /// Checks and records a message that has arrived, and returns its number.
-    pub(super) fn arrive(
+    pub(super) fn record_arrival(
         &self,
         headers: Headers<'_>,
         body: &Bytes,
         direction: fn(&mut Record) -> &mut Direction,
     ) -> usize {
         let number = headers.get("number").unwrap().parse().unwrap();
-        assert!(*body == self.body(number), "message {number} has another body");
+        assert!(*body == self.body(number), "message {number} has the wrong body");
         direction(&mut self.record()).arrived.push(number);
         self.progress.fetch_add(1, Relaxed);
         number
     }
 
-    /// Takes the time that the client's handler needs for a message.
+    /// Simulates the time that the client's handler needs for a message.
     pub(super) async fn handle(&self, number: usize) {
         let is_long_job = number % self.plan.count().div_ceil(20) == 0;
         match self.plan.handler {
             Handler::Awaits if is_long_job => self.sleep(3).await,
             Handler::Awaits => tokio::task::yield_now().await,
             Handler::Blocks if is_long_job => std::thread::sleep(Duration::from_millis(4)),
-            Handler::Blocks | Handler::Prompt => {}
+            Handler::Blocks | Handler::Immediate => {}
         }
     }
 
-    /// Delays on purpose. A tick is long where time costs nothing.
+    /// Waits without counting the time as unexplained. A tick is longer on the paused clock.
     pub(super) async fn sleep(&self, ticks: u32) {
         struct Sleeper<'a>(&'a Run);
         impl Drop for Sleeper<'_> {
@@ -127,7 +128,7 @@ impl Run {
                 record.last_wake = Some(Instant::now());
             }
         }
-        self.count_time();
+        self.record_elapsed_time();
         self.record().sleepers += 1;
         let _sleeper = Sleeper(self);
         let tick = Duration::from_millis(if self.plan.has_paused_clock() { 300 } else { 1 });
@@ -135,7 +136,7 @@ impl Run {
     }
 
     /// Adds the time since the last call to the unexplained time, unless a delay is in progress.
-    pub(super) fn count_time(&self) {
+    pub(super) fn record_elapsed_time(&self) {
         let (mut record, now) = (self.record(), Instant::now());
         let since = record.last_wake.replace(now).unwrap_or(now);
         if record.sleepers == 0 {
@@ -168,13 +169,13 @@ impl Run {
             assert!(record.refused_acks == 0 || plan.peer == Peer::Stalls, "an ACK was refused");
         }
 
-        // This finds the buffers that a session's counters do not see. It needs a network whose
-        // capacity is known, and one connection.
+        // This check covers the buffers that a session's statistics omit. It needs a single
+        // connection whose capacity is known.
         if plan.peer != Peer::Fast && plan.end == End::Disconnect {
             let limits = self.limits();
             // Four socket buffers, which Linux doubles, and the TLS and WebSocket libraries.
-            let on_the_way = 8 * SMALL_BUFFER_LEN + (512 << 10);
-            let max_len = limits.max_outbox_len + limits.max_inbox_len + on_the_way;
+            let network_capacity = 8 * SMALL_BUFFER_LEN + (512 << 10);
+            let max_len = limits.max_outbox_len + limits.max_inbox_len + network_capacity;
             // The outbox, the sender's WebSocket and the receiver can each hold one more frame.
             let max = max_len / plan.body_len + 3;
             let (sends, messages) = (record.to_broker.max_buffered, record.to_client.max_buffered);

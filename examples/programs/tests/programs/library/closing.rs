@@ -6,7 +6,7 @@ use stomp_proto::Version;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, advance, sleep};
 
-use super::{SECOND, connect, send, soon, subscribe};
+use super::{SECOND, connect, expect_wake, send, subscribe};
 
 #[tokio::test(start_paused = true)]
 async fn close_waits_for_the_confirmation_and_keeps_the_unread_replies() {
@@ -25,10 +25,10 @@ async fn close_waits_for_the_confirmation_and_keeps_the_unread_replies() {
         sleep(SECOND).await;
         assert!(!closer.is_finished());
         broker.write(&format!("RECEIPT\nreceipt-id:{}\n\n\0", count + 1)).await;
-        let (result, connection) = soon(closer).await.unwrap();
+        let (result, connection) = expect_wake(closer).await.unwrap();
         assert_eq!(result, Ok(()));
         let receipts = (1..=count).map(|number| Ok(Reply::Receipt(format!("r{number}"))));
-        assert_eq!(soon(connection.collect::<Vec<_>>()).await, receipts.collect::<Vec<_>>());
+        assert_eq!(expect_wake(connection.collect::<Vec<_>>()).await, receipts.collect::<Vec<_>>());
     }
 }
 
@@ -40,8 +40,8 @@ async fn close_fails_without_a_confirmation_and_the_stream_has_the_reason() {
         connection.send(Command::Disconnect.into()).await.unwrap();
         broker.write(answer).await;
         broker.0.shutdown().await.unwrap();
-        assert_eq!(soon(connection.close()).await, Err(Error::Closed));
-        assert_eq!(soon(connection.next()).await, reason);
+        assert_eq!(expect_wake(connection.close()).await, Err(Error::Closed));
+        assert_eq!(expect_wake(connection.next()).await, reason);
     }
 }
 
@@ -52,8 +52,8 @@ async fn both_halves_see_the_timeout_of_a_close() {
     let reader = tokio::spawn(async move { stream.next().await });
     sleep(SECOND).await;
     let start = Instant::now();
-    assert_eq!(soon(sink.close()).await, Err(Error::Closed));
-    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert_eq!(expect_wake(sink.close()).await, Err(Error::Closed));
+    assert_eq!(expect_wake(reader).await.unwrap(), Some(Err(Error::TimedOut)));
     assert_eq!(start.elapsed().as_secs(), 5);
 }
 
@@ -67,8 +67,8 @@ async fn reader_sees_a_timeout_that_close_finds_before_the_timer_fires() {
     // Awaiting this would let the runtime fire the timer.
     let _ = advance(4 * SECOND).now_or_never();
     let start = Instant::now();
-    assert_eq!(soon(sink.close()).await, Err(Error::Closed));
-    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert_eq!(expect_wake(sink.close()).await, Err(Error::Closed));
+    assert_eq!(expect_wake(reader).await.unwrap(), Some(Err(Error::TimedOut)));
     assert_eq!(Instant::now(), start);
 }
 
@@ -88,10 +88,10 @@ async fn close_is_refused_while_too_many_messages_are_unread() {
             }
             broker.write("RECEIPT\nreceipt-id:1\n\n\0").await;
         });
-        assert_eq!(soon(connection.close()).await, expected);
+        assert_eq!(expect_wake(connection.close()).await, expected);
         for _ in 0..count {
-            assert!(matches!(soon(connection.next()).await, Some(Ok(Reply::Message(_)))));
+            assert!(matches!(expect_wake(connection.next()).await, Some(Ok(Reply::Message(_)))));
         }
-        assert_eq!(soon(connection.close()).await, Ok(()));
+        assert_eq!(expect_wake(connection.close()).await, Ok(()));
     }
 }

@@ -10,7 +10,7 @@ use stomp_proto::Version;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, advance, sleep, timeout};
 
-use super::{SECOND, connect, send, soon, subscribe};
+use super::{SECOND, connect, expect_wake, send, subscribe};
 
 #[tokio::test(start_paused = true)]
 async fn waiting_reader_is_woken_after_the_other_task_has_sent() {
@@ -26,7 +26,7 @@ async fn waiting_reader_is_woken_after_the_other_task_has_sent() {
         // This makes the writer the last task that polls the driver.
         sink.flush().await.unwrap();
         broker.write("RECEIPT\nreceipt-id:1\n\n\0").await;
-        assert_eq!(soon(reader).await.unwrap(), Some(Ok(Reply::Receipt("sent".into()))));
+        assert_eq!(expect_wake(reader).await.unwrap(), Some(Ok(Reply::Receipt("sent".into()))));
     }
 }
 
@@ -53,9 +53,9 @@ async fn slow_peer_slows_the_writer_while_the_reader_continues() {
             broker.write(&format!("RECEIPT\nreceipt-id:{}\n\n\0", number + 1)).await;
         }
         // `split` and the outbox each hold one request.
-        assert_eq!(soon(writer).await.unwrap(), 18 * SECOND);
+        assert_eq!(expect_wake(writer).await.unwrap(), 18 * SECOND);
         let receipts = (0..20).map(|number| Ok(Reply::Receipt(format!("r{number}"))));
-        assert_eq!(soon(reader).await.unwrap(), receipts.collect::<Vec<_>>());
+        assert_eq!(expect_wake(reader).await.unwrap(), receipts.collect::<Vec<_>>());
     }
 }
 
@@ -71,7 +71,9 @@ async fn heart_beats_continue_and_messages_wait_while_the_caller_does_nothing() 
             broker.deliver("s", &number.to_string()).await;
         }
         for number in 0..30 {
-            let Some(Ok(Reply::Message(message))) = soon(connection.next()).await else { panic!() };
+            let Some(Ok(Reply::Message(message))) = expect_wake(connection.next()).await else {
+                panic!()
+            };
             assert_eq!(message.body, number.to_string().as_bytes());
         }
     }
@@ -90,7 +92,9 @@ async fn caller_that_does_not_read_slows_the_broker_down_and_loses_nothing() {
     sleep(60 * SECOND).await;
     assert!(!flood.is_finished());
     for number in 0..1000 {
-        let Some(Ok(Reply::Message(message))) = soon(connection.next()).await else { panic!() };
+        let Some(Ok(Reply::Message(message))) = expect_wake(connection.next()).await else {
+            panic!()
+        };
         assert_eq!(message.body, format!("{number:0100}").as_bytes());
     }
 }
@@ -110,8 +114,8 @@ async fn both_halves_fail_when_the_broker_is_silent() {
     let (mut sink, mut stream) = connection.split();
     let reader = tokio::spawn(async move { stream.next().await });
     let writer = tokio::spawn(async move { sink.send(send([b'x'; 4000], None).into()).await });
-    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
-    assert!(matches!(soon(writer).await.unwrap(), Err(Error::TimedOut | Error::Closed)));
+    assert_eq!(expect_wake(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert!(matches!(expect_wake(writer).await.unwrap(), Err(Error::TimedOut | Error::Closed)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +128,7 @@ async fn reader_sees_a_timeout_that_another_task_finds_before_the_timer_fires() 
     // Awaiting this would let the runtime fire the timer.
     let _ = advance(deadline - Instant::now()).now_or_never();
     sink.flush().await.unwrap();
-    assert_eq!(soon(reader).await.unwrap(), Some(Err(Error::TimedOut)));
+    assert_eq!(expect_wake(reader).await.unwrap(), Some(Err(Error::TimedOut)));
     assert_eq!(Instant::now(), deadline);
 }
 
@@ -140,7 +144,7 @@ async fn waiting_writer_fails_as_soon_as_the_reader_finds_an_error() {
     sleep(SECOND).await;
     let start = Instant::now();
     assert!(matches!(stream.next().await, Some(Err(Error::Broker { .. }))));
-    assert_eq!(soon(writer).await.unwrap(), Err(Error::Closed));
+    assert_eq!(expect_wake(writer).await.unwrap(), Err(Error::Closed));
     assert_eq!(start, Instant::now());
 }
 
@@ -164,6 +168,6 @@ async fn idle_halves_in_one_task_do_not_wake_each_other() {
 async fn dropping_the_connection_closes_the_socket() {
     let (connection, mut broker) = connect(Version::V1_2, "0,0").await;
     drop(connection);
-    assert_eq!(soon(broker.0.read(&mut [0])).await.unwrap(), 0);
+    assert_eq!(expect_wake(broker.0.read(&mut [0])).await.unwrap(), 0);
     broker.0.write_all(b"\n").await.unwrap_err();
 }

@@ -5,10 +5,10 @@ use stomp_programs::library::{Ack, AckId, Command, Connection, Error, Message, R
 use stomp_proto::Version;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 
-use super::{Broker, OPTIONS, connect, send, soon, subscribe};
+use super::{Broker, OPTIONS, connect, expect_wake, send, subscribe};
 
 async fn next_message(connection: &mut Connection<DuplexStream>) -> Message {
-    let reply = soon(connection.next()).await;
+    let reply = expect_wake(connection.next()).await;
     let Some(Ok(Reply::Message(message))) = reply else { panic!("{reply:?}") };
     message
 }
@@ -63,9 +63,9 @@ async fn every_request_gets_its_receipt_under_the_callers_id() {
             connection.send(command.with_receipt(&id)).await.unwrap();
             assert_eq!(broker.read().await, format!("{head}\nreceipt:{number}\n\n"));
             broker.write(&format!("RECEIPT\nreceipt-id:{number}\n\n\0")).await;
-            assert_eq!(soon(connection.next()).await, Some(Ok(Reply::Receipt(id))));
+            assert_eq!(expect_wake(connection.next()).await, Some(Ok(Reply::Receipt(id))));
         }
-        assert_eq!(soon(connection.next()).await, None);
+        assert_eq!(expect_wake(connection.next()).await, None);
     }
 }
 
@@ -147,10 +147,10 @@ async fn error_has_the_callers_receipt_and_empties_the_tables() {
             }
             broker.write(&format!("ERROR\n{header}message:no\n\n\0")).await;
             let error = Error::Broker { message: "no".into(), receipt };
-            assert_eq!(soon(connection.next()).await, Some(Err(error)));
+            assert_eq!(expect_wake(connection.next()).await, Some(Err(error)));
             assert_eq!(connection.send(ack(message, None).into()).await, Err(Error::UnknownId));
             assert_eq!(connection.send(send("x", None).into()).await, Err(Error::Closed));
-            assert_eq!(soon(connection.next()).await, None);
+            assert_eq!(expect_wake(connection.next()).await, None);
         }
     }
 }
@@ -161,7 +161,7 @@ async fn disconnect_gets_no_receipt_if_the_broker_only_closes() {
     connection.send(Command::Disconnect.with_receipt("bye")).await.unwrap();
     broker.read().await;
     broker.0.shutdown().await.unwrap();
-    assert_eq!(soon(connection.next()).await, None);
+    assert_eq!(expect_wake(connection.next()).await, None);
 }
 
 #[tokio::test(start_paused = true)]

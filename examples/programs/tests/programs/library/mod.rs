@@ -22,14 +22,14 @@ struct Broker(DuplexStream);
 
 impl Broker {
     async fn write(&mut self, frame: &str) {
-        soon(self.0.write_all(frame.as_bytes())).await.unwrap();
+        expect_wake(self.0.write_all(frame.as_bytes())).await.unwrap();
     }
 
     /// Reads the next frame, without its NUL.
     async fn read(&mut self) -> String {
         let mut frame = String::new();
         loop {
-            match soon(self.0.read_u8()).await.unwrap() {
+            match expect_wake(self.0.read_u8()).await.unwrap() {
                 0 => return frame,
                 b'\n' if frame.is_empty() => {}
                 byte => frame.push(byte.into()),
@@ -56,7 +56,7 @@ async fn connect(version: Version, heart_beat: &str) -> (Connection<DuplexStream
 
 /// Fails instead of hanging if a wake-up was lost. The timeout does not poll `future` again, which
 /// would hide the loss.
-async fn soon<T>(future: impl Future<Output = T>) -> T {
+async fn expect_wake<T>(future: impl Future<Output = T>) -> T {
     tokio::select! {
         biased;
         () = sleep(1000 * SECOND) => panic!("the task was not woken"),
