@@ -416,13 +416,14 @@ fn memory_does_not_grow_with_the_input() {
     let frame = format!("SEND\ndestination:/queue/a\n\n{}\0\n", "x".repeat(4_000));
     let connected = "# STOMP transcript\nconnection 1 tcp\n0 s2c CONNECTED\\n\\n\\x00\n";
     let escaped = frame.as_bytes().escape_ascii().to_string();
-    for (args, start, more) in [
+    let cases = [
         ("-", "CONNECT\n\n\0", &frame),
         ("--json /dev/stdin", "CONNECT\n\n\0", &frame),
         ("/dev/stdin", connected, &format!("1 c2s {escaped}\n2 s2c \\n\n")),
         ("-", "# STOMP transcript\nconnection 1 tcp\n", &format!("1 c2s {escaped}\n")),
         ("-", "# STOMP transcript\nconnection 1 tcp\n1 c2s \\n", &escaped),
-    ] {
+    ];
+    let check = |args: &str, start: &str, more: &str| {
         let mut child = Command::new(env::current_exe().unwrap())
             .args([NAME, "--exact", "--nocapture"])
             .env(ARGS, args)
@@ -442,7 +443,12 @@ fn memory_does_not_grow_with_the_input() {
         let peak = message.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
         let peak: u64 = peak.trim().strip_suffix(" kB").unwrap().parse().unwrap();
         assert!(peak < BOUND, "{peak} KiB for {args} and {start:?}");
-    }
+    };
+    std::thread::scope(|scope| {
+        for (args, start, more) in cases {
+            scope.spawn(move || check(args, start, more));
+        }
+    });
 }
 
 #[test]

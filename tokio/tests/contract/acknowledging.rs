@@ -122,12 +122,13 @@ pub(crate) async fn drain_waits_for_acks(f: &Fixture) -> Verdict {
 
 pub(crate) async fn auto_drain_loses_nothing(f: &Fixture) -> Verdict {
     let client = f.client().await;
-    fill(&client, &f.queue, 0..2000).await;
+    let count = f.quick_or_full(400, 2000);
+    fill(&client, &f.queue, 0..count).await;
     let mut jobs = client.subscribe(&f.queue).ack_mode(Auto).await.unwrap();
     f.next(&mut jobs).await?;
     jobs.drain();
     let taken = 1 + u32::try_from(jobs.count().await).unwrap();
-    f.disconnect_and_expect(&client, taken..2000).await
+    f.disconnect_and_expect(&client, taken..count).await
 }
 
 pub(crate) async fn ack_on_take_loses_nothing(f: &Fixture) -> Verdict {

@@ -9,6 +9,7 @@ use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session};
 
 /// The number of messages and the size of each body.
 const BACKLOGS: [(u8, usize); 2] = [(100, 100_000), (30, 1_000_000)];
+const QUICK_BACKLOGS: [(u8, usize); 2] = [(30, 100_000), (5, 1_000_000)];
 /// A longer wait for one message counts as a stall.
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// Any timer would wake a stalled client. One without heart-beats sends WebSocket pings instead, so
@@ -18,7 +19,7 @@ const HOURLY: HeartBeat = HeartBeat { outgoing: 3_600_000, incoming: 0 };
 pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
     // The proxy would hand over the bytes in small pieces, unlike a socket that has filled up.
     let client = f.direct_config.clone().heart_beat(HOURLY).connect().await.unwrap();
-    for (count, len) in BACKLOGS {
+    for (count, len) in f.quick_or_full(QUICK_BACKLOGS, BACKLOGS) {
         fill(&client, &f.queue, count, len).await?;
         // In `auto` mode, no ACK wakes the client either.
         let mut backlog = client.subscribe(&f.queue).await.unwrap();

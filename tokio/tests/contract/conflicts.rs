@@ -23,7 +23,7 @@ pub(crate) async fn ack_waits_for_abort(f: &Fixture) -> Verdict {
 
 pub(crate) async fn random_acks_keep_the_session(f: &Fixture) -> Verdict {
     const JOBS: usize = 6;
-    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 100 } else { 30 };
+    let seeds = f.quick_or_full(8, stomp_test::quick_or_full(30, 100));
     // With seed 106, a plain ACK overrides a transaction's, and a third transaction commits.
     for seed in (0..seeds).chain([106]) {
         let (mut random, client) = (fastrand::Rng::with_seed(seed), f.client().await);

@@ -33,8 +33,8 @@ pub(crate) async fn wait_for_frames(client: &Client, total: u64) {
 
 pub(crate) async fn untaken_messages_return(f: &Fixture) -> Verdict {
     // ActiveMQ delivers at most 200 unacknowledged messages, whatever the prefetch.
-    let max_count =
-        if f.client().await.state().profile == stomp_tokio::Profile::ActiveMq { 200 } else { 1000 };
+    let is_activemq = f.client().await.state().profile == stomp_tokio::Profile::ActiveMq;
+    let max_count = if is_activemq { 200 } else { f.quick_or_full(100, 1000) };
     for kind in ["classic", "quorum"] {
         for (end, count) in [("unsubscribe", max_count), ("drop", 10), ("drain", 10)] {
             let queue = queue_of_type(f, &format!("{}-{kind}-{end}", f.queue), kind).await;
@@ -130,23 +130,25 @@ fn unsubscribing_from_a_stream_or_a_topic_keeps_the_session() {
 
 pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
     let client = f.client().await;
-    fill(&client, &f.queue, 0..2000).await;
+    let count = f.quick_or_full(400, 2000);
+    let prefetch = f.quick_or_full(100, 500);
+    fill(&client, &f.queue, 0..count).await;
     let subscribe = |to: &str| client.subscribe(to).id("jobs").ack_mode(ClientIndividual);
     // Whether messages are in flight at the drop depends on timing.
     for _ in 0..3 {
-        let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
+        let mut old = subscribe(&f.queue).prefetch(prefetch).await.unwrap();
         f.next(&mut old).await?;
         drop(old);
         ensure_no_message(&mut subscribe(&f.results).await.unwrap()).await?;
     }
 
-    let mut old = subscribe(&f.queue).prefetch(500).await.unwrap();
+    let mut old = subscribe(&f.queue).prefetch(prefetch).await.unwrap();
     f.next(&mut old).await?;
     drop(old);
     // ActiveMQ accepts every destination, but refuses this selector.
     let result = subscribe(f.server.forbidden()).header("selector", "((").await;
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
-    f.disconnect_and_expect(&client, 0..2000).await
+    f.disconnect_and_expect(&client, 0..count).await
 }
 
 pub(crate) async fn default_prefetch_is_not_inherited(f: &Fixture) -> Verdict {

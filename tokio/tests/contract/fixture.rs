@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::network::{Condition, Network, Upstream};
 use crate::server::{Endpoint, Server};
 
-/// How long to watch for something that must not happen. A slow machine cannot make such a wait fail.
+/// How long to watch for something that must not happen. A slow machine causes no false failure.
 pub(crate) const QUIET: Duration = Duration::from_millis(300);
 /// Longer than the defaults, for a JVM that has just started on a busy machine.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,10 +36,13 @@ pub(crate) struct Fixture {
     pub(crate) direct_config: Config,
     /// How long to wait for a message that must arrive.
     timeout: Duration,
+    /// Whether the server runs in this process and `STOMP_TEST_FULL` is not set.
+    is_quick: bool,
 }
 
 impl Fixture {
     pub(crate) async fn new(server: Server, endpoint: Endpoint, timeout: Duration) -> Self {
+        let is_quick = stomp_test::quick_or_full(!matches!(endpoint, Endpoint::Url(_)), false);
         let (config, upstream) = endpoint.start().await;
         let limits = Limits { disconnect_timeout: HANDSHAKE_TIMEOUT, ..Limits::CLIENT };
         let config = config.connect_timeout(HANDSHAKE_TIMEOUT).limits(limits);
@@ -53,7 +56,18 @@ impl Fixture {
             results,
             direct_config: server.configure(config),
             timeout,
+            is_quick,
         }
+    }
+
+    /// Selects the size of a long check. An external server always gets the full size.
+    pub(crate) fn quick_or_full<T>(&self, quick: T, full: T) -> T {
+        if self.is_quick { quick } else { full }
+    }
+
+    /// Shortens a wait in a quick run, unless the clock is paused and waiting is free.
+    pub(crate) fn shorten(&self, wait: Duration) -> Duration {
+        if self.is_quick && self.server != Server::Testing { wait / 5 } else { wait }
     }
 
     /// Returns a configuration that connects through the proxy.
@@ -162,7 +176,8 @@ impl Audit<'_> {
             }
             numbers.push(number(&message));
         }
-        let limit = |count| if count < expected { self.fixture.timeout } else { QUIET };
+        let quiet = self.fixture.shorten(QUIET);
+        let limit = |count| if count < expected { self.fixture.timeout } else { quiet };
         while let Ok(message) = timeout(limit(numbers.len()), messages.next()).await {
             numbers.push(number(&message.unwrap()));
         }

@@ -39,7 +39,8 @@ pub(crate) async fn queue_of_type(f: &Fixture, queue: &str, kind: &str) -> Strin
 
 pub(crate) async fn resubscribe_retries_keep_other_jobs(f: &Fixture) -> Verdict {
     let queue = queue_of_type(f, &f.queue, "quorum").await;
-    let config = f.config().backoff(quick_backoff()).resubscribe_timeout(Duration::from_secs(6));
+    let config =
+        f.config().backoff(quick_backoff()).resubscribe_timeout(f.shorten(Duration::from_secs(6)));
     let config = config.classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
     let client = config.connect().await.unwrap();
     let mut jobs = client.subscribe(&queue).ack_mode(ClientIndividual).prefetch(8).await.unwrap();
@@ -85,7 +86,7 @@ pub(crate) async fn redelivery_loop_backs_off(f: &Fixture) -> Verdict {
         f.next(&mut jobs).await?;
         let start = Instant::now();
         f.cut(&client).await;
-        if start.elapsed() > Duration::from_secs(1) {
+        if start.elapsed() > f.shorten(Duration::from_secs(1)) {
             return f.disconnect_and_expect(&client, [0]).await;
         }
     }

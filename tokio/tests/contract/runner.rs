@@ -3,6 +3,8 @@
 use core::time::Duration;
 use std::thread;
 
+use futures_util::future::LocalBoxFuture;
+
 use crate::fixture::{Fixture, Verdict};
 use crate::server::{Endpoint, Server, Transport};
 
@@ -27,6 +29,17 @@ pub(crate) enum Support {
     Skip(&'static str),
 }
 
+/// A check as a trait object, so that the runner is compiled once and not for each check.
+trait Check: Sync {
+    fn start<'a>(&'a self, fixture: &'a Fixture) -> LocalBoxFuture<'a, Verdict>;
+}
+
+impl<F: AsyncFn(&Fixture) -> Verdict + Sync> Check for F {
+    fn start<'a>(&'a self, fixture: &'a Fixture) -> LocalBoxFuture<'a, Verdict> {
+        Box::pin(self(fixture))
+    }
+}
+
 /// Runs a check on every transport of each server.
 pub(crate) fn run(
     support: impl Fn(Server) -> Support,
@@ -40,7 +53,7 @@ pub(crate) fn run(
         Support::NotOverWebSocket(_) | Support::RacyOverWebSocket(_) => Support::Yes,
         support => support,
     };
-    run_on_endpoints(support, check);
+    run_on_endpoints(&support, &check);
 }
 
 /// Runs a check that is not in the table, and that must pass on these servers.
@@ -54,14 +67,11 @@ pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> 
         Transport::Memory | Transport::Tcp if servers.contains(&server) => Support::Yes,
         _ => Support::Skip(""),
     };
-    run_on_endpoints(support, check);
+    run_on_endpoints(&support, &check);
 }
 
-fn run_on_endpoints(
-    support: impl Fn(Server, Transport) -> Support,
-    check: impl AsyncFn(&Fixture) -> Verdict + Sync,
-) {
-    let (check, mut failures) = (&check, Vec::new());
+fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn Check) {
+    let mut failures = Vec::new();
     thread::scope(|scope| {
         let mut runs = Vec::new();
         for server in Server::ALL {
@@ -95,17 +105,14 @@ fn run_on_endpoints(
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-fn run_on(
-    server: Server,
-    endpoint: Endpoint,
-    support: Support,
-    check: &impl AsyncFn(&Fixture) -> Verdict,
-) -> Verdict {
+fn run_on(server: Server, endpoint: Endpoint, support: Support, check: &dyn Check) -> Verdict {
     // Do not wait long for messages that the server is known to lose.
     let seconds = if matches!(support, Support::No(_) | Support::Racy(_)) { 5 } else { 30 };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
         let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;
-        tokio::time::timeout(CHECK_TIMEOUT, check(&fixture)).await.expect("the check timed out")
+        tokio::time::timeout(CHECK_TIMEOUT, check.start(&fixture))
+            .await
+            .expect("the check timed out")
     })
 }

@@ -296,7 +296,7 @@ async fn dropped_messages_that_use_up_the_prefetch_are_logged_once() {
 #[tokio::test(start_paused = true)]
 async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message() {
     const JOBS: usize = 8;
-    let seeds = if std::env::var_os("STOMP_TEST_FULL").is_some() { 5000 } else { 200 };
+    let seeds = stomp_test::quick_or_full(100, 5000);
     for seed in 0..seeds {
         let (mut random, broker) = (fastrand::Rng::with_seed(seed), Broker::strict());
         let mode = if random.bool() { AckMode::Client } else { AckMode::ClientIndividual };
@@ -313,7 +313,7 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
                 1 => jobs.iter_mut().for_each(Subscription::drain),
                 2..6 => acked.extend(messages[job].ack().await.map(|()| job)),
                 6..8 if !always_holds_acks => {
-                    open.push((client.begin().await.unwrap(), Vec::new()))
+                    open.push((client.begin().await.unwrap(), Vec::new()));
                 }
                 6..10 => open.push((client.begin().await.unwrap().hold_acks(), Vec::new())),
                 _ if open.is_empty() => {}

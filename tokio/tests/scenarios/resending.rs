@@ -33,7 +33,9 @@ async fn no_send_times_out_on_a_healthy_broker_after_cuts() {
     // when the resend window is at its widest.
     let patterns: [&[usize]; 6] =
         [&[0], &[0, 0], &[100, 100], &[0, 0, 0], &[0, 0, 300], &[0, 0, 800]];
-    for millis in [1, 50, 200] {
+    // The longest round trip comes closest to the timeout.
+    let round_trips: &[u64] = stomp_test::quick_or_full(&[200], &[1, 50, 200]);
+    for &millis in round_trips {
         for cuts in patterns {
             let relay = Relay::new(Duration::from_millis(millis));
             let client = relay.config().resend(Resend::AtLeastOnce).connect().await.unwrap();

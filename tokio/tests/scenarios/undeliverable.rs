@@ -24,7 +24,7 @@ const SHUTDOWN: &str = "ERROR\nmessage:broker is shutting down\n\n\0";
 /// Gives the README's worker jobs whose replies are undeliverable, and then a normal one. Checks that
 /// it moves each of the former to the queue for failures within `limit`, and answers the latter.
 async fn assert_worker_skips(jobs: usize, limit: Duration, configure: impl Fn(Config) -> Config) {
-    for seed in 0..20 {
+    for seed in 0..stomp_test::quick_or_full(4, 20) {
         // The jitter of the back-off comes from the thread's generator.
         fastrand::seed(seed);
         let relay = Relay::new(ROUND_TRIP);

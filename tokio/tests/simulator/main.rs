@@ -326,7 +326,7 @@ impl Run {
 
 #[test]
 fn random_users_on_a_bad_network_break_no_rule() {
-    let default = if std::env::var_os("STOMP_TEST_FULL").is_some() { "0..100" } else { "0..20" };
+    let default = stomp_test::quick_or_full("0..10", "0..100");
     let seeds = std::env::var("SEEDS").unwrap_or(default.to_owned());
     let (start, end) = seeds.split_once("..").expect("SEEDS is a range such as 17..18");
     let (start, end): (u64, u64) = (start.parse().unwrap(), end.parse().unwrap());
@@ -352,7 +352,7 @@ fn random_users_on_a_bad_network_break_no_rule() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for seed in 0..3 {
+    for seed in 0..stomp_test::quick_or_full(1, 3) {
         assert_eq!(simulate(seed), simulate(seed), "seed {seed}");
     }
 }

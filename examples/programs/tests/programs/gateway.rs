@@ -159,7 +159,12 @@ pub(crate) fn numbers(frames: &[String], command: &str, name: &str) -> Vec<usize
 async fn confirmed_messages_reach_the_broker_whatever_both_sides_do() {
     for client_behaviour in BEHAVIOURS {
         for broker_behaviour in BEHAVIOURS {
-            check(client_behaviour, broker_behaviour).await;
+            // The quick form has every behaviour against a fast peer, and against itself.
+            let is_basic =
+                [Fast, broker_behaviour].contains(&client_behaviour) || broker_behaviour == Fast;
+            if stomp_test::quick_or_full(is_basic, true) {
+                check(client_behaviour, broker_behaviour).await;
+            }
         }
     }
 }

@@ -197,11 +197,9 @@ async fn messages_wait_at_max_unacknowledged_until_an_ack_or_disconnect() {
 
 #[tokio::test(start_paused = true)]
 async fn consumer_that_awaits_a_receipt_before_each_ack_gets_an_error_only_beyond_the_limit() {
-    for (count, expected) in [
-        (10, LAST_RECEIPT),
-        (MAX_UNACKNOWLEDGED, LAST_RECEIPT),
-        (MAX_UNACKNOWLEDGED + 1, "ERROR\n"),
-    ] {
+    let mut cases = vec![(10, LAST_RECEIPT), (MAX_UNACKNOWLEDGED + 1, "ERROR\n")];
+    cases.extend(stomp_test::quick_or_full(None, Some((MAX_UNACKNOWLEDGED, LAST_RECEIPT))));
+    for (count, expected) in cases {
         let mut jobs = 0;
         let frames = consume(count, count.min(MAX_UNACKNOWLEDGED), |frame, unacknowledged| {
             jobs += 1;

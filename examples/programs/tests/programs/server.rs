@@ -73,10 +73,13 @@ fn server_releases_the_resources_of_ended_connections() {
     let is_included = |kind: &str| stomp_test::quick_or_full(!kind.contains("silent"), true);
     let kinds: Vec<_> = kinds.into_iter().filter(|(kind, ..)| is_included(kind)).collect();
     let _files = reserve_files();
-    for group in kinds.chunks(3) {
+    // Several kinds wait for the server's close timeout. With fewer clients of each, all kinds can
+    // wait at the same time within the limit of open files.
+    let (kinds_at_once, max_count) = stomp_test::quick_or_full((kinds.len(), 5), (3, 50));
+    for group in kinds.chunks(kinds_at_once) {
         thread::scope(|scope| {
             for &(kind, count, client) in group {
-                scope.spawn(move || run(kind, count, client));
+                scope.spawn(move || run(kind, count.min(max_count), client));
             }
         });
     }

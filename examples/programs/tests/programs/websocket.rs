@@ -1,7 +1,7 @@
 //! The client over WebSocket, against a scripted broker.
 
 use std::io::Write;
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 
 use stomp_proto::CloseReason;
@@ -71,6 +71,12 @@ fn websocket_client_reports_a_version_that_differs_from_the_subprotocol() {
     let (program, mut broker) = upgrade(Some("v11.stomp"));
     play(&mut broker, SessionStage::ConnectRead);
     broker.send(Message::text("CONNECTED\nversion:1.2\n\n\0")).unwrap();
+    // If the broker stays silent, as in the full run, the program waits for its close timeout.
+    if stomp_test::quick_or_full(true, false) {
+        assert!(matches!(broker.read(), Ok(Message::Close(_))));
+        let _ = broker.flush();
+        broker.get_mut().shutdown(Shutdown::Write).unwrap();
+    }
     let end = program.end();
     assert_eq!((end.status, end.stdout.len()), (Some(0), 1), "{end:?}");
     assert!(

@@ -4,7 +4,8 @@
 //! that nothing is lost, repeated or reordered, that progress never needs a timer, and that the
 //! buffers stay within their limits.
 //!
-//! `STOMP_TEST_FULL` adds random combinations, and `SEEDS` selects them:
+//! The default run covers every pair of values. `STOMP_TEST_FULL` adds every combination of API,
+//! transport and body, and more random combinations, which `SEEDS` selects:
 //!
 //! ```sh
 //! SEEDS=0..2000 cargo test -p stomp-tokio --test drivers random_combinations
@@ -34,7 +35,7 @@ use self::run::{Run, WINDOW};
 const WATCHDOG_PERIOD: Duration = Duration::from_secs(8);
 
 #[test]
-fn every_api_transport_and_body_with_a_fast_peer() {
+fn every_api_and_transport_with_a_fast_peer() {
     run_all(plan::product());
 }
 
@@ -45,7 +46,7 @@ fn every_other_pair_of_values() {
 
 #[test]
 fn random_combinations() {
-    let default = if std::env::var_os("STOMP_TEST_FULL").is_some() { "0..100" } else { "0..5" };
+    let default = stomp_test::quick_or_full("0..2", "0..100");
     let seeds = std::env::var("SEEDS").unwrap_or(default.to_owned());
     let (start, end) = seeds.split_once("..").expect("SEEDS is a range such as 17..18");
     run_all((start.parse().unwrap()..end.parse().unwrap()).map(plan::random).collect());

@@ -112,11 +112,15 @@ impl Plan {
                 && self.handler != Handler::Awaits)
     }
 
+    fn transport_index(self) -> usize {
+        self.carrier as usize * LAYERS.len() + self.layers as usize
+    }
+
     /// Returns each pair of this plan's values.
     fn pairs(self) -> Vec<[(usize, usize); 2]> {
         let values = [
             self.api as usize,
-            self.carrier as usize * LAYERS.len() + self.layers as usize,
+            self.transport_index(),
             self.runtime as usize,
             self.body_len,
             self.peer as usize,
@@ -162,10 +166,14 @@ fn vary<T: Copy>(plans: &[Plan], values: &[T], set: fn(Plan, T) -> Plan) -> Vec<
 }
 
 /// Returns every combination of API, transport and body. The other fields have their first value.
+///
+/// The quick form has only one body for each API and transport, and rotates through the bodies.
 pub(super) fn product() -> Vec<Plan> {
     let mut plans = all();
     plans.retain(|plan| {
-        plan.runtime == Runtime::CurrentThread
+        let quick_len = BODY_LENS[(plan.api as usize + plan.transport_index()) % BODY_LENS.len()];
+        stomp_test::quick_or_full(plan.body_len == quick_len, true)
+            && plan.runtime == Runtime::CurrentThread
             && plan.peer == Peer::Fast
             && plan.handler == Handler::Immediate
             && plan.end == End::Disconnect
