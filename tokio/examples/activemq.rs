@@ -6,7 +6,8 @@ use stomp_tokio::{Config, ContentLength};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://localhost".to_owned());
     let client = Config::recommended(url.parse()?).header("client-id", "reader").connect().await?;
-    let (key, name) = ("activemq.subscriptionName", "news");
+    let key = "activemq.subscriptionName";
+    let name = "news";
     client.subscribe("/topic/news").header(key, name).await?.unsubscribe().await?;
 
     // The broker keeps this for the inactive subscription, as a JMS `TextMessage`.

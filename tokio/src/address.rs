@@ -100,7 +100,8 @@ impl Address {
 
     #[cfg(feature = "testing")]
     pub(crate) fn in_memory() -> Self {
-        let (host, virtual_host) = ("memory".to_owned(), "/".to_owned());
+        let host = "memory".to_owned();
+        let virtual_host = "/".to_owned();
         Self { host, port: 0, virtual_host, credentials: None, tls_name: None, websocket: None }
     }
 }
@@ -172,8 +173,9 @@ impl<'a> Ambiguity<'a> {
         let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
         let (before, tail) = rest.rsplit_once('@')?;
         // In a WebSocket URL, `url` reads the backslash of `DOMAIN\user` as a slash.
-        let delimiter =
-            before.chars().find(|it| "#/?".contains(*it) || (is_websocket && *it == '\\'))?;
+        let delimiter = before
+            .chars()
+            .find(|character| "#/?".contains(*character) || (is_websocket && *character == '\\'))?;
         let (authority, path) = before.split_once(delimiter)?;
         Some(Self { is_websocket, authority, delimiter, path, tail })
     }
@@ -183,7 +185,8 @@ impl<'a> Ambiguity<'a> {
         let Self { is_websocket, authority, delimiter, path, tail } = *self;
         let can_follow_host = delimiter == '/' || (delimiter == '?' && is_websocket);
         let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default();
-        let has_port = tail_host.rsplit_once(':').is_some_and(|it| it.1.parse::<u16>().is_ok());
+        let has_port =
+            tail_host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         let may_have_passcode = authority.contains(':') || path.contains(':');
         let tail_is_broker = if may_have_passcode {
             has_port || tail.starts_with('[') || (!is_websocket && tail.contains('/'))

@@ -29,7 +29,8 @@ pub struct Backoff {
 
 impl Default for Backoff {
     fn default() -> Self {
-        let (first, longest) = (Duration::from_millis(100), Duration::from_secs(30));
+        let first = Duration::from_millis(100);
+        let longest = Duration::from_secs(30);
         Self { first, longest, max_attempts: None }
     }
 }

@@ -139,7 +139,9 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ) -> Option<Next<S::Event, W>> {
         let mut work = pin!(work);
         poll_fn(|cx| {
-            self.poll_with(cx, |it, cx, now| it.poll_event_or(cx, now, |cx| work.as_mut().poll(cx)))
+            self.poll_with(cx, |driver, cx, now| {
+                driver.poll_event_or(cx, now, |cx| work.as_mut().poll(cx))
+            })
         })
         .await
     }

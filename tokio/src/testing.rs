@@ -113,7 +113,7 @@ impl Broker {
     /// Returns the number of subscriptions to exactly this destination.
     #[must_use]
     pub fn consumers(&self, destination: &str) -> usize {
-        self.lock().consumers.iter().filter(|it| it.destination == destination).count()
+        self.lock().consumers.iter().filter(|consumer| consumer.destination == destination).count()
     }
 
     /// Makes the broker answer every later SEND and SUBSCRIBE for this destination with an ERROR.

@@ -108,9 +108,12 @@ impl Message {
 
     /// Returns the error of a reply that needs this header, if the header was set aside.
     fn error_if_set_aside(&self, name: &'static str) -> Option<EncodeError> {
-        self.malformed_headers().find(|line| {
+        let is_set_aside = self.malformed_headers().any(|line| {
             line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b":"))
-        })?;
+        });
+        if !is_set_aside {
+            return None;
+        }
         let version = match self.shared.state.borrow().status {
             Status::Connected { version, .. } => version,
             // No version can represent the header.
@@ -220,8 +223,10 @@ impl Message {
 
     /// Queues the ACK without waiting. Afterwards the message behaves as in `auto` mode.
     pub(crate) fn ack_in_background(&mut self) {
-        let is_stale = self.is_stale();
-        if let Some(ticket) = self.delivery.ticket.take_if(|_| !is_stale) {
+        if self.is_stale() {
+            return;
+        }
+        if let Some(ticket) = self.delivery.ticket.take() {
             let ack = Settlement {
                 verdict: Verdict::Ack,
                 headers: Vec::new(),

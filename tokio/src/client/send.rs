@@ -153,8 +153,10 @@ impl<'a> Send<'a> {
     }
 
     fn into_operation(self) -> Operation {
-        if let Some(losses) = self.losses.filter(|_| !self.message.has_receipt) {
-            losses.arm(&self.shared.signals);
+        if !self.message.has_receipt {
+            if let Some(losses) = self.losses {
+                losses.arm(&self.shared.signals);
+            }
         }
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
         Operation::send(self.message, expires)

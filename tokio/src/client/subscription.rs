@@ -216,7 +216,8 @@ impl<'a> Subscribe<'a> {
             options.has_default_prefetch = true;
         }
         let prefetch = if options.ack_mode == AckMode::Auto { None } else { options.prefetch };
-        let (claim, signals) = (Claim::new(shared), Arc::clone(&shared.signals));
+        let claim = Claim::new(shared);
+        let signals = Arc::clone(&shared.signals);
         let unacked = Unacked::new(options.destination.clone(), prefetch, signals);
         let messages = Arc::new(MessageQueue::new(bounds, acks_on_take, unacked));
         let (call, answer) = shared.prepare(claim.key, Operation::Subscribe(Arc::new(options)));
@@ -276,9 +277,10 @@ impl Subscription {
     /// the subscription is dropped and every message taken from it is settled or dropped. Messages
     /// that arrive meanwhile [go back to the broker](crate::guide#stopping) then.
     pub fn drain(&mut self) {
-        if core::mem::replace(&mut self.is_draining, true) {
+        if self.is_draining {
             return;
         }
+        self.is_draining = true;
         self.messages.unacked.enter(Phase::Draining);
         let Claim { shared, key } = &self.claim;
         let operation = Operation::Unsubscribe { subscription: *key, headers: Vec::new() };

@@ -158,7 +158,8 @@ impl Transaction {
         verdict: Verdict,
         headers: &[(&str, &str)],
     ) -> Result<(), Error> {
-        let (transaction, is_held) = (self.claim.key, self.holds_acks);
+        let transaction = self.claim.key;
+        let is_held = self.holds_acks;
         let operation =
             |settlement| Operation::SettleInTransaction { settlement, transaction, is_held };
         message.settle(&self.claim.shared, verdict, headers, operation).await

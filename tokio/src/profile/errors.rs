@@ -129,7 +129,7 @@ pub(super) fn recognize(error: &Frame) -> Option<ErrorClass> {
 /// Like [`recognize`], for the response to CONNECT.
 pub(super) fn recognize_at_connect(error: &Frame) -> Option<ErrorClass> {
     // RabbitMQ sends this while it stops. It refuses a login with "Bad CONNECT".
-    let has_crashed = error.header("message").is_some_and(|it| it == "Processing error");
+    let has_crashed = error.header("message").is_some_and(|message| message == "Processing error");
     if has_crashed { Some(Outage) } else { recognize(error) }
 }
 

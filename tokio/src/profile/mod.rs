@@ -139,7 +139,8 @@ impl Peer {
 
     /// Returns the traits of the product that holds the queues, which can be behind a relay.
     pub(crate) fn broker(&self) -> &'static Traits {
-        let (endpoint, detected) = (self.endpoint(), self.detected.unwrap_or(&GENERIC));
+        let endpoint = self.endpoint();
+        let detected = self.detected.unwrap_or(&GENERIC);
         if endpoint.is_relay || endpoint.profile == detected.profile { detected } else { endpoint }
     }
 

@@ -71,7 +71,8 @@ pub(super) fn in_burst<T>(
     if HOLDS_LOCK.get() {
         return None;
     }
-    let (engine, now) = (engine.upgrade()?, Instant::now());
+    let engine = engine.upgrade()?;
+    let now = Instant::now();
     let engine = &mut *lock(&engine);
     if !engine.burst.admits(now) || engine.has_instructions() || engine.state.is_leaving() {
         return None;
@@ -86,14 +87,16 @@ pub(super) fn in_burst<T>(
 impl Burst {
     /// Counts a call, and returns whether it may skip waiting for the connection task.
     fn admits(&mut self, now: Instant) -> bool {
-        let follows = now - core::mem::replace(&mut self.last_call, now) < BURST_INTERVAL;
+        let follows = now - self.last_call < BURST_INTERVAL;
+        self.last_call = now;
         self.calls_in_a_row = if follows { self.calls_in_a_row.saturating_add(1) } else { 1 };
         self.calls_since_wait += 1;
         let admits = self.calls_in_a_row > CALLS_BEFORE_BURST
             && self.calls_since_wait < MAX_BATCH
             && now - self.last_wait < BURST_INTERVAL;
         if !admits {
-            (self.last_wait, self.calls_since_wait) = (now, 0);
+            self.last_wait = now;
+            self.calls_since_wait = 0;
         }
         admits
     }

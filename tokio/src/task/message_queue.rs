@@ -135,7 +135,8 @@ impl ReceivedMessage {
     /// Returns the approximate size in bytes of a compact copy of the message.
     pub(crate) fn len(&self) -> usize {
         let headers = self.frame.headers().iter();
-        let head: usize = headers.map(|it| it.name().len() + it.raw_value().len() + 2).sum();
+        let head: usize =
+            headers.map(|header| header.name().len() + header.raw_value().len() + 2).sum();
         size_of::<Self>() + head + self.frame.body().len()
     }
 
@@ -168,7 +169,8 @@ impl MessageQueue {
             status: SubscriptionStatus::Resubscribing,
             has_warned: false,
         };
-        let (unacked, state) = (Arc::new(unacked), Mutex::new(state));
+        let unacked = Arc::new(unacked);
+        let state = Mutex::new(state);
         Self { unacked, acks_on_take, bounds, capacity, state }
     }
 
@@ -198,10 +200,12 @@ impl MessageQueue {
             let max_parked_len = self.bounds.max_parked_len;
             let len = state.parked_len + self.waiting_acks_len(&state);
             if len > max_parked_len {
-                if !self.give_up_stale(&mut state, len - max_parked_len) {
+                let fits = self.give_up_stale(&mut state, len - max_parked_len);
+                if !fits {
                     return Put::Overflow(EndReason::Overflow { max_parked_len });
                 }
-                warns = !core::mem::replace(&mut state.has_warned, true);
+                warns = !state.has_warned;
+                state.has_warned = true;
             }
         }
         let has_capacity = state.deliveries.len() < self.capacity;
@@ -235,7 +239,8 @@ impl MessageQueue {
         let session = state.deliveries.back().and_then(ReceivedMessage::session);
         let is_stale = |old: &&ReceivedMessage| old.session().is_some() && old.session() < session;
         let old = state.deliveries.iter().take_while(is_stale);
-        let (mut count, mut freed) = (0, 0);
+        let mut count = 0;
+        let mut freed = 0;
         // Each message that leaves makes space for the first parked one.
         for (_, parked) in old.zip(state.deliveries.iter().skip(self.capacity)) {
             count += 1;
@@ -370,7 +375,7 @@ impl MessageQueue {
         }
         let mut reader = Reader(Some(self));
         let delivery = core::future::poll_fn(|context| self.poll_take(context)).await;
-        reader.0.take();
+        reader.0 = None;
         delivery
     }
 

@@ -89,8 +89,10 @@ pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
 
 fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
     let (instructions, receiver) = mpsc::unbounded_channel();
-    let (reporter, signals) = (Reporter::new(first), Arc::new(Signals::new()));
-    let (events, state) = (reporter.events.clone(), reporter.state.subscribe());
+    let reporter = Reporter::new(first);
+    let signals = Arc::new(Signals::new());
+    let events = reporter.events.clone();
+    let state = reporter.state.subscribe();
     let client_state = ClientState::new(config, reporter, Arc::clone(&signals));
     let engine = Arc::new(Mutex::new(Engine::new(client_state, receiver)));
     let shared = Shared {
@@ -109,7 +111,8 @@ fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
 async fn run(mut pump: Pump, config: Config) {
     let addresses = u32::try_from(config.addresses.len()).unwrap_or(u32::MAX);
     // The consecutive failed attempts, and the back-off delays since a session last made progress.
-    let (mut failed, mut waits) = (0_u32, 0_u32);
+    let mut failed = 0_u32;
+    let mut waits = 0_u32;
     let mut short_sessions = 0;
     let mut had_session = false;
     for address in config.addresses.iter().cycle() {
@@ -136,14 +139,18 @@ async fn run(mut pump: Pump, config: Config) {
                 let keeps_waiting =
                     config.waits_for_broker && !gives_up && is_transient(&error, &config.peer);
                 let reporter = &mut pump.lock().state.reporter;
-                if let Some(first) = reporter.first.take_if(|_| has_tried_all && !keeps_waiting) {
-                    return drop(first.send(Err(error)));
+                if has_tried_all && !keeps_waiting {
+                    if let Some(first) = reporter.first.take() {
+                        let _ = first.send(Err(error));
+                        return;
+                    }
                 }
                 reporter.attempt_failed(failed, error);
             }
         }
         if gives_up {
-            return warn!(attempts = failed, "giving up");
+            warn!(attempts = failed, "giving up");
+            return;
         }
         if has_tried_all && config.backoff.waits_after(failed, addresses) {
             waits = waits.saturating_add(1);
@@ -225,7 +232,7 @@ async fn run_connection(
     };
     let close = timeout(CLOSE_TIMEOUT, poll_fn(|context| transport.poll_close(context)));
     if pump.is_leaving() {
-        drop(close.await);
+        let _ = close.await;
     } else {
         pump.during(close).await;
     }
@@ -262,8 +269,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             while let Ok((mut socket, _)) = listener.accept().await {
-                drop(BufReader::new(&mut socket).read_until(0, &mut Vec::new()).await);
-                drop(socket.write_all(response.as_bytes()).await);
+                let _ = BufReader::new(&mut socket).read_until(0, &mut Vec::new()).await;
+                let _ = socket.write_all(response.as_bytes()).await;
             }
         });
         address
@@ -271,8 +278,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_next_ip_address_is_tried_unless_the_login_was_refused() {
-        let (healthy, refusal) =
-            ("CONNECTED\nversion:1.2\n\n\0", "ERROR\nmessage:Bad CONNECT\n\n\0");
+        let healthy = "CONNECTED\nversion:1.2\n\n\0";
+        let refusal = "ERROR\nmessage:Bad CONNECT\n\n\0";
         for (first, second, has_session, untried) in [
             ("", healthy, true, 0),
             ("HTTP/1.1 502 Bad Gateway\r\n\r\n", healthy, true, 0),

@@ -78,7 +78,7 @@ pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Reques
             }
         };
         match (request.kind, cause) {
-            (_, Cause::Certainly(it) | Cause::Probably(it)) if it == index => {
+            (_, Cause::Certainly(blamed) | Cause::Probably(blamed)) if blamed == index => {
                 RequestOutcome::Rejected
             }
             (RequestKind::SessionBound, _) => RequestOutcome::Unknown,
@@ -99,13 +99,16 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     if class == ErrorClass::Outage {
         return Cause::NoRequest;
     }
-    let written = || requests.iter().enumerate().filter(|(_, it)| it.sent != Sent::NotWritten);
+    let written =
+        || requests.iter().enumerate().filter(|(_, request)| request.sent != Sent::NotWritten);
     let only = |matches: &dyn Fn(&Pending<'_>) -> bool| {
         let mut found = written().filter(|(_, request)| matches(request));
-        found.next().filter(|_| found.next().is_none()).map(|(index, _)| index)
+        let (index, _) = found.next()?;
+        found.next().is_none().then_some(index)
     };
     if let Some(receipt) = error.header("receipt-id") {
-        return only(&|it| it.receipt == receipt).map_or(Cause::NoRequest, Cause::Certainly);
+        return only(&|request| request.receipt == receipt)
+            .map_or(Cause::NoRequest, Cause::Certainly);
     }
     // Artemis answers subscriptions in order, so it has refused the oldest unconfirmed one.
     if refuses_subscribe(error) {
@@ -116,9 +119,10 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         };
     }
     let quoted = quoted_name(error);
-    let is_quoted = |it: &Pending<'_>| {
+    let is_quoted = |request: &Pending<'_>| {
         quoted.as_deref().is_some_and(|name| {
-            it.destination == name || it.destination.split('/').skip(2).any(|part| part == name)
+            request.destination == name
+                || request.destination.split('/').skip(2).any(|part| part == name)
         })
     };
     if let Some(index) = only(&is_quoted) {
@@ -127,8 +131,9 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     if class == ErrorClass::Unrecognized {
         // An outage is unlikely to hit the same SUBSCRIBE twice, and a wrongly rejected SUBSCRIBE
         // has no lasting effect on the broker.
-        let repeated = only(&|it| it.kind == RequestKind::Subscribe && it.suspicions > 0);
-        return repeated.filter(|index| *index == 0).map_or(Cause::Unclear, Cause::Probably);
+        let repeated =
+            only(&|request| request.kind == RequestKind::Subscribe && request.suspicions > 0);
+        return if repeated == Some(0) { Cause::Probably(0) } else { Cause::Unclear };
     }
     if ending.has_other_frames {
         return Cause::AnyRequest;
@@ -137,12 +142,16 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         return Cause::Certainly(index);
     }
     // A broker answers SUBSCRIBE before it reads the next frame, whereas the receipt of a SEND can be late.
-    let is_subscribe =
-        |it: &Pending<'_>| it.kind == RequestKind::Subscribe && it.sent == Sent::Written;
+    let is_subscribe = |request: &Pending<'_>| {
+        request.kind == RequestKind::Subscribe && request.sent == Sent::Written
+    };
     if ending.confirms_subscribe && requests.first().is_some_and(is_subscribe) {
         return Cause::Certainly(0);
     }
-    only(&is_subscribe).filter(|_| quoted.is_none()).map_or(Cause::AnyRequest, Cause::Probably)
+    match only(&is_subscribe) {
+        Some(index) if quoted.is_none() => Cause::Probably(index),
+        _ => Cause::AnyRequest,
+    }
 }
 
 #[cfg(test)]
@@ -216,7 +225,8 @@ mod tests {
             let has = |word| circumstances.contains(word);
             let error = body.map(|body| {
                 let error = Frame::builder(Command::Error).body(body);
-                if has("names-b") { error.header("receipt-id", "b") } else { error }.build()
+                let error = if has("names-b") { error.header("receipt-id", "b") } else { error };
+                error.build()
             });
             let mut peer = Peer::default();
             if has("identified") {

@@ -73,7 +73,8 @@ impl Pump {
             if self.is_leaving() {
                 return None;
             }
-            if let Poll::Ready(output) = poll_fn(|it| Poll::Ready(future.as_mut().poll(it))).await {
+            let polled = poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await;
+            if let Poll::Ready(output) = polled {
                 return Some(output);
             }
             self.wait(None).await;
@@ -103,9 +104,16 @@ impl Pump {
             self.count_turn().await;
             // Writing holds the lock, which would interrupt a burst of calls on another thread. So
             // yield for as long as that burst keeps adding frames.
-            let mut batch = 0;
-            while has_threads && core::mem::replace(&mut batch, self.open_batch()) < batch {
-                yield_now().await;
+            if has_threads {
+                let mut previous = 0;
+                loop {
+                    let batch = self.open_batch();
+                    if batch <= previous {
+                        break;
+                    }
+                    previous = batch;
+                    yield_now().await;
+                }
             }
         }
     }
@@ -177,8 +185,9 @@ impl Wire<'_> {
     /// Takes instructions and events, then reads and writes.
     fn turn(&mut self, context: &mut Context<'_>, readers: &mut Vec<ReadyReader>) -> AfterTurn {
         let is_disconnecting =
-            |state: &ClientState| state.live.as_ref().is_some_and(|it| it.is_disconnect_queued);
-        let (mut engine, now) = (lock(&self.engine), Instant::now());
+            |state: &ClientState| state.live.as_ref().is_some_and(|live| live.is_disconnect_queued);
+        let mut engine = lock(&self.engine);
+        let now = Instant::now();
         let was_disconnecting = is_disconnecting(&engine.state);
         engine.turn(now, readers);
         let state = &mut engine.state;
@@ -206,8 +215,9 @@ impl Wire<'_> {
         } else {
             TransportState::Writable
         };
-        match (step, state.written(flushed, transport)) {
-            (Step::Wait { deadline }, false) => AfterTurn::Wait(deadline),
+        let has_changed = state.written(flushed, transport);
+        match step {
+            Step::Wait { deadline } if !has_changed => AfterTurn::Wait(deadline),
             _ => AfterTurn::Continue,
         }
     }

@@ -40,7 +40,7 @@ impl Replies {
     ) -> Result<(), UsageError> {
         let id = format!("{}{key}", self.prefix);
         for (name, value) in [("reply-to", self.queue.clone()), ("correlation-id", id)] {
-            if message.headers.iter().any(|header| header.0 == name) {
+            if message.headers.iter().any(|(other, _)| other == name) {
                 return Err(UsageError::OwnedHeader(SharedStr::from(name)));
             }
             message.headers.push((name.to_owned(), value));
@@ -60,7 +60,8 @@ impl Replies {
         let id = delivery.frame.header("correlation-id");
         let key = id.and_then(|id| id.strip_prefix(&self.prefix)?.parse().ok());
         let Some(key) = key else {
-            return warn!("dropped a reply without a correlation-id of this client");
+            warn!("dropped a reply without a correlation-id of this client");
+            return;
         };
         self.answer(key, Ok(delivery));
     }
@@ -68,14 +69,14 @@ impl Replies {
     /// Passes a reply or an error to the request with this key, if it is still waiting.
     pub(super) fn answer(&mut self, key: Key, result: Result<ReceivedMessage, Error>) {
         if let Some(reply) = self.waiting.remove(&key) {
-            drop(reply.send(result));
+            let _ = reply.send(result);
         }
     }
 
     pub(super) fn fail(&mut self, error: &Error, mut fails: impl FnMut(Key) -> bool) {
         for (key, reply) in core::mem::take(&mut self.waiting) {
             if fails(key) {
-                drop(reply.send(Err(error.clone())));
+                let _ = reply.send(Err(error.clone()));
             } else {
                 self.add(key, reply);
             }

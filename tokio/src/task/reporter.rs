@@ -40,7 +40,8 @@ impl Reporter {
             connected_frame: None,
             is_disconnect_confirmed: false,
         };
-        let (state, events) = (watch::Sender::new(state), broadcast::Sender::new(EVENTS));
+        let state = watch::Sender::new(state);
+        let events = broadcast::Sender::new(EVENTS);
         Self { state, events, first, address: String::new(), is_disconnect_confirmed: false }
     }
 
@@ -52,38 +53,43 @@ impl Reporter {
     ) {
         // A compact copy does not keep the read buffer alive.
         let frame = connected.as_frame().to_compact();
-        let (address, version) = (self.address.clone(), connected.version());
+        let address = self.address.clone();
+        let version = connected.version();
         debug!(broker = address, %version, "connected");
         self.state.send_modify(|state| {
             state.status = Status::Connected { address: address.clone(), version };
-            (state.since, state.sessions) = (Instant::now(), sessions);
-            (state.profile, state.connected_frame) = (profile, Some(frame));
+            state.since = Instant::now();
+            state.sessions = sessions;
+            state.profile = profile;
+            state.connected_frame = Some(frame);
         });
-        drop(self.events.send(ConnectionEvent::Connected { address, version }));
+        let _ = self.events.send(ConnectionEvent::Connected { address, version });
         if let Some(first) = self.first.take() {
-            drop(first.send(Ok(())));
+            let _ = first.send(Ok(()));
         }
     }
 
     pub(super) fn attempt_failed(&self, attempt: u32, error: ConnectError) {
-        let (address, error) = (self.address.clone(), Arc::new(error));
+        let address = self.address.clone();
+        let error = Arc::new(error);
         warn!(broker = address, %error, attempt, "cannot connect");
         let failure = Failure::Connect { address, error: Arc::clone(&error) };
         self.state.send_modify(|state| state.last_error = Some(failure));
-        drop(self.events.send(ConnectionEvent::ConnectFailed { attempt, error }));
+        let _ = self.events.send(ConnectionEvent::ConnectFailed { attempt, error });
     }
 
     pub(super) fn session_failed(&self, reason: &CloseReason, io: Option<io::Error>) {
         let address = self.address.clone();
         // After an ERROR, a broken pipe is its effect and not the cause.
-        let io = io.filter(|_| *reason == CloseReason::Lost);
+        let io = if *reason == CloseReason::Lost { io } else { None };
         let failure = Failure::Session { address, reason: reason.clone(), io: io.map(Arc::new) };
         info!(%failure, "session ended");
         self.state.send_modify(|state| {
-            (state.status, state.since) = (Status::Connecting, Instant::now());
+            state.status = Status::Connecting;
+            state.since = Instant::now();
             state.last_error = Some(failure);
         });
-        drop(self.events.send(ConnectionEvent::Disconnected { reason: reason.to_string() }));
+        let _ = self.events.send(ConnectionEvent::Disconnected { reason: reason.to_string() });
     }
 }
 
@@ -95,6 +101,6 @@ impl Drop for Reporter {
             state.since = Instant::now();
             state.is_disconnect_confirmed = self.is_disconnect_confirmed;
         });
-        drop(self.events.send(ConnectionEvent::Closed));
+        let _ = self.events.send(ConnectionEvent::Closed);
     }
 }

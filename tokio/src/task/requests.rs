@@ -99,7 +99,8 @@ impl Requests<'_> {
             self.subscriptions.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
-        let (mut id, mut headers) = (self.subscriptions.id_for(key)?, own_headers(options));
+        let mut id = self.subscriptions.id_for(key)?;
+        let mut headers = own_headers(options);
         if broker.delivers_after_unsubscribe && self.subscriptions.unsubscribes.has_ended(&id) {
             id = format!("{id}~{key}");
         }
@@ -111,9 +112,11 @@ impl Requests<'_> {
                 add_if_missing(&mut headers, name, value);
             }
         }
-        if let (Some(name), true) = (inherited, self.prefetch.is_replaced) {
-            let chosen = self.prefetch.chosen.as_deref().unwrap_or("0");
-            add_if_missing(&mut headers, name, chosen.to_owned());
+        if self.prefetch.is_replaced {
+            if let Some(name) = inherited {
+                let chosen = self.prefetch.chosen.as_deref().unwrap_or("0");
+                add_if_missing(&mut headers, name, chosen.to_owned());
+            }
         }
 
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
@@ -151,7 +154,9 @@ impl Requests<'_> {
 
     fn unsubscribe(&mut self, key: Key, headers: &OwnedHeaders) -> Result<Queued, CallError> {
         let entry = self.subscriptions.get(key).ok_or(CallError::LOST)?;
-        let (route, id, has_receipt) = (entry.route, entry.id.clone(), entry.options.has_receipt);
+        let route = entry.route;
+        let id = entry.id.clone();
+        let has_receipt = entry.options.has_receipt;
         let durable = self.peer.broker().inactive_durable_header;
         let needs_two_frames = headers.iter().any(|(name, _)| Some(name.as_str()) == durable);
         let receipt = match route {

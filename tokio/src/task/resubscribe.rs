@@ -100,7 +100,8 @@ impl Resubscribes {
         }
         self.turns.push_back(key);
         self.next_retry = None;
-        now - *self.refused_since.entry(key).or_insert(now) < self.timeout
+        let since = *self.refused_since.entry(key).or_insert(now);
+        now - since < self.timeout
     }
 
     /// Forgets the refusals of a subscription that was confirmed or has ended. If it was being

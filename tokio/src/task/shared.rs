@@ -45,7 +45,7 @@ impl Shared {
     /// Sends an instruction. If the connection task has ended, the instruction is dropped, which
     /// its caller sees as `Closed`.
     pub(crate) fn instruct(&self, instruction: Instruction) {
-        drop(self.instructions.send(instruction));
+        let _ = self.instructions.send(instruction);
     }
 
     pub(crate) fn next_key(&self) -> Key {
@@ -98,7 +98,9 @@ impl Shared {
         let (guard, answer) = {
             let call = Call::internal(self.next_key(), operation);
             if call.operation.returns_when_queued() {
-                if let Some(result) = in_burst(&self.engine, |it, now| it.try_execute(&call, now)) {
+                if let Some(result) =
+                    in_burst(&self.engine, |state, now| state.try_execute(&call, now))
+                {
                     return Ok(result?);
                 }
             }

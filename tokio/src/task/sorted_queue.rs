@@ -29,12 +29,15 @@ impl<K: Ord + Copy, V> SortedQueue<K, V> {
     }
 
     pub(super) fn get(&self, key: K) -> Option<&V> {
-        self.slots.get(self.search(key).ok()?)?.1.as_ref()
+        let index = self.search(key).ok()?;
+        let (_, value) = self.slots.get(index)?;
+        value.as_ref()
     }
 
     pub(super) fn get_mut(&mut self, key: K) -> Option<&mut V> {
         let index = self.search(key).ok()?;
-        self.slots.get_mut(index)?.1.as_mut()
+        let (_, value) = self.slots.get_mut(index)?;
+        value.as_mut()
     }
 
     /// Returns the entries in the order of their keys.
@@ -50,7 +53,7 @@ impl<K: Ord + Copy, V> SortedQueue<K, V> {
     pub(super) fn insert(&mut self, key: K, value: V) {
         match self.search(key) {
             Ok(index) => {
-                let old = self.slots.get_mut(index).and_then(|slot| slot.1.replace(value));
+                let old = self.slots.get_mut(index).and_then(|(_, slot)| slot.replace(value));
                 self.len -= usize::from(old.is_some());
             }
             Err(index) if index == self.slots.len() => self.slots.push_back((key, Some(value))),
@@ -61,7 +64,8 @@ impl<K: Ord + Copy, V> SortedQueue<K, V> {
 
     pub(super) fn remove(&mut self, key: K) -> Option<V> {
         let index = self.search(key).ok()?;
-        let value = self.slots.get_mut(index)?.1.take()?;
+        let (_, slot) = self.slots.get_mut(index)?;
+        let value = slot.take()?;
         self.len -= 1;
         while matches!(self.slots.front(), Some((_, None))) {
             self.slots.pop_front();
@@ -95,12 +99,14 @@ mod tests {
     fn behaves_like_a_btree_map() {
         for seed in 0..50 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let (mut queue, mut model) = (SortedQueue::default(), BTreeMap::new());
+            let mut queue = SortedQueue::default();
+            let mut model = BTreeMap::new();
             let keys = 0..rng.u32(1..200);
             for step in 0..1000 {
                 let key = rng.u32(keys.clone());
                 // The map grows and shrinks in turn.
-                if rng.u8(..10) < if step / 250 % 2 == 0 { 8 } else { 1 } {
+                let inserts_in_ten = if step / 250 % 2 == 0 { 8 } else { 1 };
+                if rng.u8(..10) < inserts_in_ten {
                     queue.insert(key, step);
                     model.insert(key, step);
                 } else {
@@ -110,7 +116,10 @@ mod tests {
                 assert_eq!(queue.get(key), model.get(&key), "seed {seed}");
                 assert_eq!(queue.get_mut(key), model.get_mut(&key), "seed {seed}");
                 assert_eq!(queue.len(), model.len(), "seed {seed}");
-                assert!(queue.iter().eq(model.iter().map(|(k, v)| (*k, v))), "seed {seed}");
+                assert!(
+                    queue.iter().eq(model.iter().map(|(key, value)| (*key, value))),
+                    "seed {seed}"
+                );
             }
             assert!(queue.into_values().eq(model.into_values()), "seed {seed}");
         }
@@ -119,8 +128,12 @@ mod tests {
     #[test]
     fn memory_is_released_while_the_first_entry_stays() {
         let mut queue = SortedQueue::default();
-        (0..10_000).for_each(|key| queue.insert(key, ()));
-        (1..10_000).for_each(|key| assert_eq!(queue.remove(key), Some(())));
+        for key in 0..10_000 {
+            queue.insert(key, ());
+        }
+        for key in 1..10_000 {
+            assert_eq!(queue.remove(key), Some(()));
+        }
         assert!(queue.slots.capacity() <= MIN_CAPACITY, "{}", queue.slots.capacity());
     }
 }

@@ -164,7 +164,8 @@ impl Subscriptions {
         if self.by_id.get(destination).is_some_and(|other| *other != key) {
             return Err(UsageError::DuplicateSubscription.into());
         }
-        self.entries.get_mut(&key).ok_or(CallError::LOST)?.route = Route::TempQueue;
+        let entry = self.entries.get_mut(&key).ok_or(CallError::LOST)?;
+        entry.route = Route::TempQueue;
         self.by_id.insert(destination.to_owned(), key);
         for reply in core::mem::take(&mut self.early_replies) {
             if reply.frame.header("subscription").as_deref() == Some(destination) {
@@ -189,9 +190,10 @@ impl Subscriptions {
         entry.untaken.extend(entry.messages.remove(|delivery| delivery.ticket.is_some()));
         entry.untaken.unsubscribe(protocol, request)?;
         entry.messages.unacked.enter(Phase::Unsubscribed);
-        if let Route::Live(handle) = core::mem::replace(&mut entry.route, Route::Ending) {
+        if let Route::Live(handle) = entry.route {
             self.by_handle.remove(&handle);
         }
+        entry.route = Route::Ending;
         Ok(())
     }
 
@@ -201,7 +203,8 @@ impl Subscriptions {
         entry.is_dropped = true;
         entry.messages.end(EndReason::Closed);
         entry.untaken.extend(entry.messages.remove(|_| true));
-        if !entry.messages.unacked.linger(key) {
+        let is_delayed = entry.messages.unacked.linger(key);
+        if !is_delayed {
             self.end(key, EndReason::Closed);
         }
     }

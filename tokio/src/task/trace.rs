@@ -27,7 +27,10 @@ pub(super) fn received(event: &Event, is_connected: bool) {
         Event::Receipt(id) => &receipt(&id.to_string()),
         Event::UnknownReceipt(id) => &receipt(id),
         Event::Closed(CloseReason::Error { frame, .. }) => frame,
-        Event::Closed(reason) => return trace!(target: TARGET, "closed: {reason}"),
+        Event::Closed(reason) => {
+            trace!(target: TARGET, "closed: {reason}");
+            return;
+        }
         Event::ReceiptOverdue(_) => return,
     };
     trace!(target: TARGET, "received {}", Redacted { frame, is_connected });
@@ -99,7 +102,8 @@ impl fmt::Display for Redacted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.frame.command())?;
         for header in self.frame.headers().iter() {
-            let (name, value) = (header.name(), header.value());
+            let name = header.name();
+            let value = header.value();
             write!(f, " {}:", name.escape_debug())?;
             write_value(f, value.as_bytes(), self.shows_header(&name, &value))?;
         }

@@ -150,7 +150,8 @@ impl Transactions {
         settlement: &Settlement,
         is_held: bool,
     ) -> Result<Queued, CallError> {
-        let (transaction, verdict) = (self.get(key)?, settlement.verdict);
+        let transaction = self.get(key)?;
+        let verdict = settlement.verdict;
         let status = settlement.ticket.status(Some(key));
         if status == TicketStatus::Settled(verdict)
             || status == TicketStatus::InTransaction(key, verdict)
@@ -177,7 +178,7 @@ impl Transactions {
         }
         transaction.written_acks = transaction.acks.len();
         // `commit` writes what does not fit into the outbox now.
-        drop(transaction.write_held(protocol));
+        let _ = transaction.write_held(protocol);
         Ok(Queued::Frame)
     }
 
@@ -265,7 +266,7 @@ impl Transactions {
         let (key, number) = parse_receipt(receipt)?;
         let transaction = self.by_key.get_mut(&key)?;
         transaction.unconfirmed.remove(&number);
-        transaction.early_receipt.filter(|_| transaction.unconfirmed.is_empty())
+        if transaction.unconfirmed.is_empty() { transaction.early_receipt } else { None }
     }
 
     /// Returns whether a confirmed commit still has acknowledgements to write.
@@ -274,7 +275,11 @@ impl Transactions {
     }
 
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
-        self.by_key.get(&key).into_iter().flat_map(|it| &it.destinations).map(String::as_str)
+        self.by_key
+            .get(&key)
+            .into_iter()
+            .flat_map(|transaction| &transaction.destinations)
+            .map(String::as_str)
     }
 
     fn get(&mut self, key: Key) -> Result<&mut TransactionState, CallError> {

@@ -137,7 +137,8 @@ impl Unacked {
         let mut table = self.lock();
         table.last_number += 1;
         table.outstanding += 1;
-        let (number, token) = (table.last_number, token.to_compact());
+        let number = table.last_number;
+        let token = token.to_compact();
         table.rows.insert(number);
         if table.scope.is_emulated {
             table.tokens.insert(number, token.clone());
@@ -211,8 +212,7 @@ impl Table {
         if !self.is_cumulative(verdict) {
             return self.rows.take(&number);
         }
-        self.rows.first().filter(|first| **first <= number)?;
-        self.rows.pop_first()
+        if *self.rows.first()? <= number { self.rows.pop_first() } else { None }
     }
 }
 
@@ -242,18 +242,18 @@ impl Ticket {
         if let Some(&(transaction, verdict)) = table.reserved.get(&self.number) {
             return TicketStatus::InTransaction(transaction, verdict);
         }
-        let will_cover = |it: &Enlisted| {
-            Some(it.transaction) == transaction
-                && it.reserved.is_none()
-                && table.is_cumulative(it.verdict)
+        let will_cover = |ack: &Enlisted| {
+            Some(ack.transaction) == transaction
+                && ack.reserved.is_none()
+                && table.is_cumulative(ack.verdict)
         };
         let last = if table.scope.ack_is_cumulative { u64::MAX } else { self.number };
         table
             .enlisted
             .range(self.number..=last)
-            .find(|(number, it)| **number == self.number || will_cover(it))
-            .map_or(TicketStatus::Unsettled, |(_, it)| {
-                TicketStatus::InTransaction(it.transaction, it.verdict)
+            .find(|(number, ack)| **number == self.number || will_cover(ack))
+            .map_or(TicketStatus::Unsettled, |(_, ack)| {
+                TicketStatus::InTransaction(ack.transaction, ack.verdict)
             })
     }
 
@@ -294,10 +294,17 @@ impl Ticket {
         mut write: impl FnMut(&AckToken) -> Result<(), E>,
     ) -> Result<(), E> {
         let table = &mut *self.unacked.lock();
-        while let Some(first) = table.tokens.first_entry().filter(|it| *it.key() < self.number) {
+        while let Some(first) = table.tokens.first_entry() {
+            let row = *first.key();
+            if row >= self.number {
+                break;
+            }
             write(first.get())?;
-            let row = table.rows.take(&first.remove_entry().0);
-            table.nacked.extend(row.filter(|_| verdict == Verdict::Nack));
+            first.remove();
+            let was_unsettled = table.rows.remove(&row);
+            if was_unsettled && verdict == Verdict::Nack {
+                table.nacked.insert(row);
+            }
             table.count_settled();
         }
         Ok(())
@@ -319,12 +326,18 @@ impl Ticket {
             }
         }
         let is_nack = verdict == Verdict::Nack;
-        if let Some(rows) = table.enlisted.remove(&self.number).and_then(|it| it.reserved) {
-            let rows = rows.into_iter().filter(|row| table.reserved.remove(row).is_some());
-            table.nacked.extend(rows.filter(|_| is_nack));
+        if let Some(rows) = table.enlisted.remove(&self.number).and_then(|ack| ack.reserved) {
+            for row in rows {
+                let was_reserved = table.reserved.remove(&row).is_some();
+                if was_reserved && is_nack {
+                    table.nacked.insert(row);
+                }
+            }
         } else {
             while let Some(row) = table.pop_covered(self.number, verdict) {
-                table.nacked.extend(is_nack.then_some(row));
+                if is_nack {
+                    table.nacked.insert(row);
+                }
             }
         }
         self.unacked.report_if_settled(table);
@@ -338,9 +351,15 @@ impl Ticket {
         let is_resolved_now = is_resolved_now || table.scope.is_emulated;
         let later = table.tokens.split_off(&(self.number + 1));
         let tokens = core::mem::replace(&mut table.tokens, later);
-        let covered = core::iter::from_fn(|| table.pop_covered(self.number, verdict));
-        let reserved: Option<Vec<_>> = is_resolved_now.then(|| covered.collect());
-        table.reserved.extend(reserved.iter().flatten().map(|row| (*row, (transaction, verdict))));
+        let mut reserved = None;
+        if is_resolved_now {
+            let mut rows = Vec::new();
+            while let Some(row) = table.pop_covered(self.number, verdict) {
+                table.reserved.insert(row, (transaction, verdict));
+                rows.push(row);
+            }
+            reserved = Some(rows);
+        }
         let enlisted = Enlisted { transaction, verdict, reserved, tokens };
         let previous = table.enlisted.insert(self.number, enlisted);
         debug_assert!(previous.is_none(), "a message is in two transactions");
@@ -356,8 +375,14 @@ impl Ticket {
         };
         for row in enlisted.reserved.into_iter().flatten() {
             // A message that was dropped or settled meanwhile is no longer reserved.
-            if table.reserved.remove(&row).is_some() {
-                if is_forgotten { &mut table.forgotten } else { &mut table.rows }.insert(row);
+            let was_reserved = table.reserved.remove(&row).is_some();
+            if !was_reserved {
+                continue;
+            }
+            if is_forgotten {
+                table.forgotten.insert(row);
+            } else {
+                table.rows.insert(row);
             }
         }
         table.tokens.extend(enlisted.tokens);
@@ -372,7 +397,8 @@ impl Drop for Ticket {
         table.nacked.remove(&self.number);
         table.forgotten.remove(&self.number);
         table.reserved.remove(&self.number);
-        if !table.rows.remove(&self.number) || !table.rows.is_empty() {
+        let was_unsettled = table.rows.remove(&self.number);
+        if !was_unsettled || !table.rows.is_empty() {
             return;
         }
         self.unacked.report_if_settled(&mut table);

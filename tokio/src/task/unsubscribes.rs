@@ -174,7 +174,8 @@ impl Unsubscribes {
     /// transactions. Stops if the outbox fills up again.
     pub(super) fn finish_returns(&mut self, protocol: &mut ProtoClient) {
         while self.unqueued.iter().any(|unsubscribe| unsubscribe.untaken.transaction.is_some()) {
-            if !self.queue_next(protocol, no_objection) {
+            let has_queued = self.queue_next(protocol, no_objection);
+            if !has_queued {
                 return;
             }
         }
@@ -224,7 +225,8 @@ impl Unsubscribes {
     }
 
     pub(super) fn record_ended(&mut self, id: &str) {
-        if self.ended.insert(id.to_owned()) {
+        let is_new = self.ended.insert(id.to_owned());
+        if is_new {
             self.ended_order.push_back(id.to_owned());
         }
         if self.ended.len() > MAX_ENDED {

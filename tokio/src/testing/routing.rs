@@ -11,7 +11,8 @@ pub(super) fn reply_queue(owner: u64, destination: &str) -> Option<String> {
 
 /// Returns the connection that owns a queue named by [`reply_queue`].
 pub(super) fn owner(queue: &str) -> Option<u64> {
-    queue.strip_prefix(REPLY)?.split_once('/')?.0.parse().ok()
+    let (owner, _) = queue.strip_prefix(REPLY)?.split_once('/')?;
+    owner.parse().ok()
 }
 
 /// Returns whether a subscription to `pattern` receives the messages of `topic`.

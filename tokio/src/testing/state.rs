@@ -136,8 +136,11 @@ impl BrokerState {
         if self.run_state == RunState::Paused && !connection.is_closing {
             return Poll::Pending;
         }
-        while let Some(event) = self.session(id).and_then(|it| it.poll_event(Instant::now())) {
-            if self.handle(id, event).is_none() {
+        while let Some(event) =
+            self.session(id).and_then(|session| session.poll_event(Instant::now()))
+        {
+            let is_open = self.handle(id, event).is_some();
+            if !is_open {
                 return Poll::Ready(None);
             }
         }
@@ -203,18 +206,19 @@ impl BrokerState {
 
     /// Returns the broker-wide name of a destination that is private to the connection.
     fn private_queue(&self, id: ConnectionId, destination: &str) -> Option<String> {
-        routing::reply_queue(id, destination).filter(|_| self.is_strict)
+        if self.is_strict { routing::reply_queue(id, destination) } else { None }
     }
 
     fn subscribe(&mut self, id: ConnectionId, frame: &SubscribeFrame) -> Result<(), ErrorResponse> {
-        let (id, destination) = ((id, frame.subscription()), frame.destination().into_owned());
+        let id = (id, frame.subscription());
+        let destination = frame.destination().into_owned();
         self.check_access(&destination)?;
         let queue = if destination.starts_with(routing::TOPIC) {
             format!("{id:?}")
         } else {
             self.private_queue(id.0, &destination).unwrap_or_else(|| destination.clone())
         };
-        let prefetch = frame.headers().get("prefetch-count").and_then(|it| it.parse().ok());
+        let prefetch = frame.headers().get("prefetch-count").and_then(|count| count.parse().ok());
         let credit = prefetch.filter(|count| *count > 0).unwrap_or(usize::MAX);
         self.consumers.push_back(Consumer { id, destination, queue, credit });
         Ok(())
@@ -273,7 +277,7 @@ impl BrokerState {
             }
             return;
         }
-        let owner = routing::owner(destination).filter(|_| self.is_strict);
+        let owner = if self.is_strict { routing::owner(destination) } else { None };
         if owner.is_none_or(|owner| self.connections.contains_key(&owner)) {
             self.queues.entry(destination.to_owned()).or_default().waiting.push_back(message);
         }
@@ -281,7 +285,8 @@ impl BrokerState {
 
     fn settle(&mut self, id: ConnectionId, unacked: Vec<UnackedDelivery<Unacked>>, requeue: bool) {
         for UnackedDelivery { subscription, value, .. } in unacked.into_iter().rev() {
-            if let Some(consumer) = self.consumers.iter_mut().find(|it| it.id == (id, subscription))
+            if let Some(consumer) =
+                self.consumers.iter_mut().find(|consumer| consumer.id == (id, subscription))
             {
                 consumer.credit += 1;
             }
@@ -301,7 +306,8 @@ impl BrokerState {
     pub(super) fn dispatch(&mut self) {
         let mut skipped = 0;
         while self.run_state == RunState::Running && skipped < self.consumers.len() {
-            skipped = if self.deliver_to_first().is_some() { 0 } else { skipped + 1 };
+            let has_delivered = self.deliver_to_first().is_some();
+            skipped = if has_delivered { 0 } else { skipped + 1 };
             self.consumers.rotate_left(1);
         }
     }
@@ -318,6 +324,7 @@ impl BrokerState {
             queue.unacknowledged += 1;
         }
         connection.waker.wake_by_ref();
-        queue.waiting.pop_front().map(drop)
+        queue.waiting.pop_front();
+        Some(())
     }
 }

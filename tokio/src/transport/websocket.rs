@@ -158,7 +158,9 @@ impl<W> WebSocket<W, Message> {
                 Message::Close(_) => Ok(Received::Eof),
                 _ => Ok(Received::Data),
             },
-            ..Self::new(socket, |it| (it.is_text() || it.is_binary()).then(|| it.into_data()))
+            ..Self::new(socket, |message| {
+                (message.is_text() || message.is_binary()).then(|| message.into_data())
+            })
         }
     }
 }
@@ -176,7 +178,8 @@ impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
             ready!(Pin::new(&mut self.socket).poll_ready(cx)).map_err(to_io)?;
             let max = self.max_message_len.min(self.rest.len());
             // UTF-8 continuation bytes have the form 10xxxxxx, and a character has at most three.
-            let is_boundary = |at: &usize| self.rest.get(*at).is_none_or(|it| it & 0xc0 != 0x80);
+            let is_boundary =
+                |at: &usize| self.rest.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
             let len = (1..=max).rev().take(4).find(is_boundary).unwrap_or(max);
             let message = self.to_message.convert(self.rest.split_to(len));
             Pin::new(&mut self.socket).start_send(message).map_err(to_io)?;
@@ -260,7 +263,7 @@ pub(crate) fn to_io(error: impl Into<BoxError>) -> io::Error {
         }
     };
     let outer: &(dyn core::error::Error + 'static) = &*error;
-    let cause = core::iter::successors(Some(outer), |it| it.source())
-        .find_map(|it| it.downcast_ref::<io::Error>());
+    let cause = core::iter::successors(Some(outer), |error| error.source())
+        .find_map(|error| error.downcast_ref::<io::Error>());
     io::Error::new(cause.map_or(ErrorKind::InvalidData, io::Error::kind), error)
 }

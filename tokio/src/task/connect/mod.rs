@@ -96,10 +96,11 @@ impl Connection {
         peer: &Peer,
     ) {
         let agreed = protocol.heart_beat();
-        let idle_timeout = peer.broker().idle_timeout.filter(|_| agreed.outgoing.is_none());
-        if idle_timeout.is_some_and(|timeout| self.heart_beats.is_due(cx, timeout / 3)) {
-            // Queueing a heart-beat fails only when the session is ending.
-            let _: Result<(), _> = protocol.send_heart_beat();
+        if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing) {
+            if self.heart_beats.is_due(cx, timeout / 3) {
+                // Queueing a heart-beat fails only when the session is ending.
+                let _: Result<(), _> = protocol.send_heart_beat();
+            }
         }
         #[cfg(feature = "websocket")]
         if let Framing::WebSocket(socket) = &mut self.framing {

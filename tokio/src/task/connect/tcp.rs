@@ -116,7 +116,7 @@ mod tests {
             ("[::1]:2 127.0.0.1:2", Err(io::ErrorKind::ConnectionRefused), 0),
         ] {
             let start = tokio::time::Instant::now();
-            let addresses = addresses.split(' ').map(|it| it.parse().unwrap()).collect();
+            let addresses = addresses.split(' ').map(|address| address.parse().unwrap()).collect();
             let result = race(addresses, connect).await.map_err(|error| error.kind());
             assert_eq!((result, start.elapsed().as_millis()), (winner, ms));
         }

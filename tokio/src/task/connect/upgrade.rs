@@ -78,9 +78,8 @@ fn request(
     let offer = (header::SEC_WEBSOCKET_PROTOCOL.to_string(), offer(config.versions));
     for (name, value) in [&offer].into_iter().chain(headers) {
         // The error omits the value, because it can be a credential.
-        let (Ok(name), Ok(value), true) =
-            (name.parse::<HeaderName>(), value.parse(), value.is_ascii())
-        else {
+        let value = if value.is_ascii() { value.parse().ok() } else { None };
+        let (Ok(name), Some(value)) = (name.parse::<HeaderName>(), value) else {
             let text = format!("HTTP header {name:?} has an invalid name or value");
             return Err(io::Error::new(ErrorKind::InvalidInput, text));
         };
@@ -91,8 +90,11 @@ fn request(
 
 /// Returns the version that the broker has chosen; `None` if CONNECT has to negotiate it.
 fn check(response: &Response, key: &str, config: &Config) -> io::Result<Option<Version>> {
-    let value = |name| response.headers().get(name).map_or("", |it| it.to_str().unwrap_or("?"));
-    let has = |name, token| value(name).split(',').any(|it| it.trim().eq_ignore_ascii_case(token));
+    let value =
+        |name| response.headers().get(name).map_or("", |value| value.to_str().unwrap_or("?"));
+    let has = |name, token| {
+        value(name).split(',').any(|listed| listed.trim().eq_ignore_ascii_case(token))
+    };
     if !has(header::UPGRADE, "websocket")
         || !has(header::CONNECTION, "upgrade")
         || value(header::SEC_WEBSOCKET_ACCEPT) != derive_accept_key(key.as_bytes())
@@ -157,8 +159,9 @@ fn refusal(response: &Response, explanation: Option<String>) -> io::Error {
         408 | 429 | 500.. => ErrorKind::ConnectionRefused,
         _ => ErrorKind::InvalidData,
     };
-    let location = response.headers().get(header::LOCATION).filter(|_| status.is_redirection());
-    let hint = match location.map(|it| String::from_utf8_lossy(it.as_bytes())) {
+    let location =
+        if status.is_redirection() { response.headers().get(header::LOCATION) } else { None };
+    let hint = match location.map(|url| String::from_utf8_lossy(url.as_bytes())) {
         // The query is left out, because it can repeat a token from our URL.
         Some(url) => {
             format!("; it redirects to {:?}", url.split(['?', '#']).next().unwrap_or_default())

@@ -60,14 +60,12 @@ impl MonitoredWebSocket {
         let socket = Observed { socket, has_read: false, is_blocked: false, has_unblocked: false };
         let stream =
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
-        let (interval, timing) = (
-            Duration::from_millis(config.heart_beat.incoming.into()),
-            config.peer.heart_beat_timing(),
-        );
+        let interval = Duration::from_millis(config.heart_beat.incoming.into());
+        let timing = config.peer.heart_beat_timing();
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
             max_message_len: config.websocket_max_message_len,
-            requested_interval: Some(interval).filter(|interval| !interval.is_zero()),
+            requested_interval: if interval.is_zero() { None } else { Some(interval) },
             pong_timeout: interval
                 .saturating_mul(timing.timeout_intervals.max(1))
                 .saturating_add(timing.timeout_grace),
@@ -87,7 +85,7 @@ impl MonitoredWebSocket {
 
     /// Sends pings in place of the heart-beats that were not negotiated.
     pub(super) fn ping_if_due(&mut self, cx: &mut Context<'_>, agreed: HeartBeatIntervals) {
-        let declined = self.requested_interval.filter(|_| agreed.incoming.is_none());
+        let declined = if agreed.incoming.is_none() { self.requested_interval } else { None };
         let period = match (declined, agreed.outgoing) {
             (Some(interval), _) => interval.min(MAX_PING_INTERVAL),
             (None, None) => MAX_PING_INTERVAL,
@@ -127,7 +125,8 @@ impl Transport for MonitoredWebSocket {
         let read = self.inner.poll_read(cx, inbox);
         let socket = self.inner.get_mut().get_mut();
         let has_read = mem::take(&mut socket.has_read);
-        if mem::take(&mut socket.has_unblocked) || has_read {
+        let has_unblocked = mem::take(&mut socket.has_unblocked);
+        if has_unblocked || has_read {
             self.pong_deadline = None;
         }
         match (read, &mut self.pong_deadline) {

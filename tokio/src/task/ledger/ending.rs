@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 
-use super::{Ledger, PendingFrame, expected, expiry};
+use super::{Entry, Ledger, Marks, PendingFrame, expected, expiry};
 use crate::error::CallError;
 use crate::profile::Peer;
 use crate::task::call::{Call, Key, Operation};
 use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
+use crate::task::sorted_queue::SortedQueue;
 use crate::task::transactions::{Transactions, parse_receipt};
 
 impl Ledger {
@@ -22,12 +23,14 @@ impl Ledger {
         peer: &Peer,
         transactions: &Transactions,
     ) -> Vec<(Call, CallError)> {
-        let sent: BTreeMap<_, _> = unconfirmed.map(|it| (it.receipt, it.sent)).collect();
+        let sent: BTreeMap<_, _> =
+            unconfirmed.map(|request| (request.receipt, request.sent)).collect();
         // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
         // request was written.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
         let outcomes = self.outcomes(error, sent, peer, transactions);
-        (self.pending, self.marks) = Default::default();
+        self.pending = SortedQueue::default();
+        self.marks = Marks::default();
         self.window.end_session();
 
         let lost = self.ready().filter(|call| call.operation.ends_with_session());
@@ -44,14 +47,17 @@ impl Ledger {
                 // One such loss is probably the network's, but a second one counts as a refusal.
                 let may_be_refused =
                     error.is_none() && entry.call.is_resubscribe() && peer.can_hide_refusal();
-                if may_be_refused && !self.lost_resubscribes.insert(key) {
-                    outcome = RequestOutcome::RetryAsSuspect;
+                if may_be_refused {
+                    let is_first_loss = self.lost_resubscribes.insert(key);
+                    if !is_first_loss {
+                        outcome = RequestOutcome::RetryAsSuspect;
+                    }
                 }
             }
             match outcome {
                 RequestOutcome::Rejected => {
-                    failed
-                        .push((key, expected(error).map_or(CallError::LOST, CallError::rejected)));
+                    let rejection = expected(error).map_or(CallError::LOST, CallError::rejected);
+                    failed.push((key, rejection));
                 }
                 RequestOutcome::Unknown => {
                     failed.push((key, entry.unless_written(CallError::LOST)));
@@ -79,7 +85,8 @@ impl Ledger {
             self.suspicious_losses = 0;
         }
         let resubscribes = self.ready().filter(|call| call.is_resubscribe());
-        for key in resubscribes.map(|call| call.key).collect::<Vec<_>>() {
+        let resubscribes: Vec<_> = resubscribes.map(|call| call.key).collect();
+        for key in resubscribes {
             self.remove(key);
         }
         failed.into_iter().filter_map(|(key, error)| self.fail(key, error)).collect()
@@ -94,10 +101,12 @@ impl Ledger {
         transactions: &Transactions,
     ) -> BTreeMap<Key, RequestOutcome> {
         let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
-        let (mut keys, mut requests) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut requests = Vec::new();
         for (receipt, &key) in self.pending.iter() {
             let Some(entry) = expected(self.entries.get(key)) else { continue };
-            let (sent, suspicions) = (sent(receipt), entry.suspicions);
+            let sent = sent(receipt);
+            let suspicions = entry.suspicions;
             let mut add = |kind, destination, receipt| {
                 keys.push(key);
                 requests.push(Pending { kind, destination, receipt, sent, suspicions });
@@ -112,7 +121,7 @@ impl Ledger {
                 }
                 // An ERROR about one of the transaction's messages rejects the commit.
                 &Operation::Commit { transaction } => {
-                    let is_named = parse_receipt(&named).is_some_and(|it| it.0 == transaction);
+                    let is_named = parse_receipt(&named).is_some_and(|(key, _)| key == transaction);
                     let receipt = if is_named { named.to_string() } else { receipt };
                     let mut destinations = transactions.destinations(transaction);
                     add(
@@ -130,9 +139,14 @@ impl Ledger {
         // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
         // caused the ERROR.
         let oldest = keys.first().and_then(|key| self.entries.get(*key));
-        let resubscribe = oldest.filter(|it| self.confirms_subscribe && it.call.is_resubscribe());
-        let untracked =
-            resubscribe.and_then(|it| it.frame).map_or(self.marks.untracked, |it| it.untracked);
+        let untracked = match oldest {
+            Some(Entry { call, frame: Some(frame), .. })
+                if self.confirms_subscribe && call.is_resubscribe() =>
+            {
+                frame.untracked
+            }
+            _ => self.marks.untracked,
+        };
         let ending = Ending {
             error,
             peer,

@@ -85,7 +85,8 @@ struct PendingFrame {
 impl Ledger {
     pub(super) fn new(max_pending: usize, resend: Resend) -> Self {
         let mut ledger = Self::default();
-        (ledger.free_slots, ledger.resend) = (max_pending, resend);
+        ledger.free_slots = max_pending;
+        ledger.resend = resend;
         ledger
     }
 
@@ -144,8 +145,12 @@ impl Ledger {
     pub(super) fn add(&mut self, call: Call) {
         match call.operation {
             Operation::Flush { .. } => self.flushes += 1,
-            Operation::Send { .. } if self.free_slots == 0 => drop(self.deferred.insert(call.key)),
-            _ => drop(self.ready.insert(call.key)),
+            Operation::Send { .. } if self.free_slots == 0 => {
+                self.deferred.insert(call.key);
+            }
+            _ => {
+                self.ready.insert(call.key);
+            }
         }
         self.insert(Entry::new(call));
     }
@@ -187,7 +192,8 @@ impl Ledger {
 
     /// Records a frame whose call returns `Ok` without a receipt.
     pub(super) fn promised(&mut self, end: u64) {
-        (self.marks.promised, self.marks.untracked) = (end, end);
+        self.marks.promised = end;
+        self.marks.untracked = end;
     }
 
     /// Records a frame that the client has queued by itself.
@@ -263,7 +269,9 @@ impl Ledger {
         self.window.release(call.key);
         if matches!(call.operation, Operation::Send { .. }) && !was_deferred {
             match self.deferred.pop_first() {
-                Some(next) => drop(self.ready.insert(next)),
+                Some(next) => {
+                    self.ready.insert(next);
+                }
                 None => self.free_slots += 1,
             }
         }
@@ -275,7 +283,9 @@ impl Ledger {
         match self.entries.get(key).map(|entry| &entry.call.operation) {
             Some(Operation::Send { .. }) if !self.deferred.contains(&key) => {}
             Some(Operation::Settle(_) | Operation::SettleInTransaction { .. }) | None => {}
-            Some(_) => drop(self.remove(key)),
+            Some(_) => {
+                self.remove(key);
+            }
         }
     }
 
@@ -316,15 +326,20 @@ impl Ledger {
         if self.flushes == 0 {
             return None;
         }
-        let (key, _) = self.entries.iter().find(|(_, it)| !it.call.is_resubscribe())?;
+        let (key, _) = self.entries.iter().find(|(_, entry)| !entry.call.is_resubscribe())?;
         let entry = expected(self.entries.get_mut(key))?;
         let Operation::Flush { known_losses, until } = &mut entry.call.operation else {
             return None;
         };
-        let result = if losses > *known_losses { Err(CallError::LOST) } else { Ok(()) };
-        if result.is_ok() && *until.get_or_insert(self.marks.promised) > self.marks.flushed {
-            return None;
-        }
+        let result = if losses > *known_losses {
+            Err(CallError::LOST)
+        } else {
+            let end = *until.get_or_insert(self.marks.promised);
+            if end > self.marks.flushed {
+                return None;
+            }
+            Ok(())
+        };
         Some((expected(self.remove(key))?, result))
     }
 }
@@ -339,7 +354,7 @@ impl Drop for Ledger {
                 _ => CallError::Closed,
             };
             if let Some(reply) = entry.call.reply {
-                drop(reply.send(Err(error)));
+                let _ = reply.send(Err(error));
             }
         }
     }

@@ -79,7 +79,8 @@ impl Window {
 
     /// Forgets a call that has its result.
     pub(super) fn release(&mut self, key: Key) {
-        if self.limited.remove(&key) {
+        let was_limited = self.limited.remove(&key);
+        if was_limited {
             self.isolated.remove(&key);
         }
     }

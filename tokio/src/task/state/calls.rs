@@ -18,7 +18,7 @@ use crate::task::message_queue::{Bounds, MessageQueue};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::requests::Requests;
 use crate::task::unacked::Unacked;
-use crate::task::unsubscribes::no_objection;
+use crate::task::unsubscribes::{Unsubscribe, no_objection};
 
 /// A message that can expire is queued only while the outbox holds at most this many bytes, which
 /// the next write is likely to take. Once in the outbox, a frame cannot be withdrawn.
@@ -65,7 +65,8 @@ impl ClientState {
             Instruction::Request(mut call, reply) => {
                 let Operation::Send { message, .. } = &mut call.operation else { return };
                 if let Err(error) = self.replies.add_headers(call.key, message) {
-                    return drop(reply.send(Err(Error::Refused(error.into()))));
+                    let _ = reply.send(Err(Error::Refused(error.into())));
+                    return;
                 }
                 if self.subscriptions.get(REPLY_QUEUE).is_none() {
                     self.subscribe_to_replies(now);
@@ -84,7 +85,8 @@ impl ClientState {
     }
 
     fn subscribe_to_replies(&mut self, now: Instant) {
-        let (destination, has_receipt) = (self.replies.queue.clone(), self.uses_receipts);
+        let destination = self.replies.queue.clone();
+        let has_receipt = self.uses_receipts;
         let unacked = Unacked::new(destination.clone(), None, Arc::clone(&self.signals));
         let options = SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() };
         // The message queue stays empty, because each reply goes to its request.
@@ -98,7 +100,8 @@ impl ClientState {
 
     fn accept(&mut self, call: Call, now: Instant) {
         if self.live.is_none() && call.operation.ends_with_session() {
-            return self.finish(call, Err(CallError::LOST));
+            self.finish(call, Err(CallError::LOST));
+            return;
         }
         if let Some(call) = self.try_start(call, now) {
             self.ledger.add(call);
@@ -137,7 +140,8 @@ impl ClientState {
         self.resubscribes.forget(key);
         self.replies.remove(key);
         if let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) {
-            if live.transactions.release(protocol, key).is_some() {
+            let has_queued_abort = live.transactions.release(protocol, key).is_some();
+            if has_queued_abort {
                 self.ledger.queued_untracked(queued_len(protocol));
             }
         }
@@ -154,8 +158,11 @@ impl ClientState {
                 let id = options.id.clone();
                 // An ended subscription may be needed to stay within `max_subscriptions`.
                 self.unsubscribe_ended();
-                if id.is_some_and(|id| !self.free_id(&id, now)) {
-                    break;
+                if let Some(id) = id {
+                    let is_free = self.free_id(&id, now);
+                    if !is_free {
+                        break;
+                    }
                 }
             }
             match self.try_queue(None, now) {
@@ -246,12 +253,19 @@ impl ClientState {
             self.subscriptions.release(key);
         }
         let Some(protocol) = &mut self.protocol else { return };
-        while self.subscriptions.unsubscribes.queue_next(protocol, |unsubscribe| {
-            self.ledger.ready().any(|call| match &call.operation {
-                Operation::Settle(settlement) => settlement.ticket.belongs_to(&unsubscribe.unacked),
-                _ => false,
-            })
-        }) {
+        loop {
+            let waits_for_ack = |unsubscribe: &Unsubscribe| {
+                self.ledger.ready().any(|call| match &call.operation {
+                    Operation::Settle(settlement) => {
+                        settlement.ticket.belongs_to(&unsubscribe.unacked)
+                    }
+                    _ => false,
+                })
+            };
+            let has_queued = self.subscriptions.unsubscribes.queue_next(protocol, waits_for_ack);
+            if !has_queued {
+                break;
+            }
             self.ledger.queued_untracked(queued_len(protocol));
         }
     }
@@ -262,8 +276,12 @@ impl ClientState {
         let (Some(protocol), Some(_)) = (&mut self.protocol, &self.live) else { return false };
         let unsubscribes = &mut self.subscriptions.unsubscribes;
         // All earlier calls are queued, and a later acknowledgement would wait for this SUBSCRIBE.
-        if unsubscribes.prioritize(id) && unsubscribes.queue_next(protocol, no_objection) {
-            self.ledger.queued_untracked(queued_len(protocol));
+        let is_next = unsubscribes.prioritize(id);
+        if is_next {
+            let has_queued = unsubscribes.queue_next(protocol, no_objection);
+            if has_queued {
+                self.ledger.queued_untracked(queued_len(protocol));
+            }
         }
         if self.first_receipt == FirstReceipt::Missing {
             unsubscribes.abandon_receipts();
@@ -335,7 +353,7 @@ impl Drop for CallAnswer {
     fn drop(&mut self) {
         if let Some(reply) = self.reply.take() {
             // The caller may have stopped waiting.
-            drop(reply.send(self.error.take().map_or(Ok(()), Err)));
+            let _ = reply.send(self.error.take().map_or(Ok(()), Err));
         }
     }
 }

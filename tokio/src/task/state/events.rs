@@ -24,10 +24,10 @@ impl ClientState {
             } else {
                 Reading::On
             };
-            let Some(protocol) = self.protocol.as_mut().filter(|_| self.reading == Reading::On)
-            else {
+            if self.reading != Reading::On {
                 return;
-            };
+            }
+            let Some(protocol) = &mut self.protocol else { return };
             let event = protocol.poll_event(now);
             if let Some(event) = &event {
                 trace::received(event, self.live.is_some());
@@ -48,9 +48,8 @@ impl ClientState {
                     self.confirm(receipt);
                 }
                 Some(Event::UnknownReceipt(id)) => {
-                    let commit =
-                        self.live.as_mut().and_then(|it| it.transactions.confirm_send(&id));
-                    if let Some(receipt) = commit {
+                    let Some(live) = &mut self.live else { continue };
+                    if let Some(receipt) = live.transactions.confirm_send(&id) {
                         self.confirm(receipt);
                     }
                 }
@@ -108,7 +107,8 @@ impl ClientState {
             }
             if let Operation::Commit { transaction } = call.operation {
                 if live.transactions.needs_second_round(transaction) {
-                    return self.ledger.add(call);
+                    self.ledger.add(call);
+                    return;
                 }
             }
             // The call's frame is already written, so its result need not wait for the next write.

@@ -165,14 +165,14 @@ impl ClientState {
                 protocol.reconnect(config, now)?;
                 // Prevent the sans-IO client from resubscribing, because the headers of SUBSCRIBE
                 // depend on the server and on the attempt. It removes its newest subscription fastest.
-                self.old_handles
-                    .drain(..)
-                    .rev()
-                    .try_for_each(|handle| protocol.unsubscribe(handle))?;
+                for handle in self.old_handles.drain(..).rev() {
+                    protocol.unsubscribe(handle)?;
+                }
             }
             None => self.protocol = Some(ProtoClient::new(config, now)?),
         }
-        (self.close_reason, self.transport) = (None, TransportState::Writable);
+        self.close_reason = None;
+        self.transport = TransportState::Writable;
         Ok(())
     }
 
@@ -190,7 +190,9 @@ impl ClientState {
     /// Records the result of a write. Returns whether the state of the transport has changed.
     pub(super) fn written(&mut self, flushed: u64, state: TransportState) -> bool {
         self.ledger.flushed(flushed);
-        core::mem::replace(&mut self.transport, state) != state
+        let has_changed = self.transport != state;
+        self.transport = state;
+        has_changed
     }
 
     /// Returns the earliest timer of the client: the time at which to call `advance` even without
@@ -203,14 +205,16 @@ impl ClientState {
             let is_last = live.abandons_receipts;
             since.checked_add(if is_last { self.disconnect_timeout } else { self.receipts_timeout })
         });
-        let (call, resubscribe) = (self.ledger.next_alarm(), self.resubscribes.deadline());
+        let call = self.ledger.next_alarm();
+        let resubscribe = self.resubscribes.deadline();
         [call, resubscribe, pause, warning, disconnect, self.shrink_at].into_iter().flatten().min()
     }
 
     /// Does all work that needs no I/O. Receipts that have arrived are handled before deadlines are
     /// checked.
     pub(super) fn advance(&mut self, now: Instant) {
-        if self.shrink_at.take_if(|time| *time <= now).is_some() {
+        if self.shrink_at.is_some_and(|time| time <= now) {
+            self.shrink_at = None;
             // The sans-IO client frees its own buffers when it is polled and finds nothing new.
             self.subscriptions.shrink();
             self.ledger.shrink();
@@ -231,7 +235,7 @@ impl ClientState {
         while let Some((call, result)) = self.ledger.next_flush(self.signals.losses.load(Relaxed)) {
             self.finish(call, result);
         }
-        if let Some(since) = self.leaving.filter(|_| self.close_reason.is_none()) {
+        if let (Some(since), None) = (self.leaving, &self.close_reason) {
             self.close_reason = self.disconnect(now - since, now);
         }
     }
@@ -267,7 +271,8 @@ impl ClientState {
             self.ledger.end_session(frame, protocol.unconfirmed(), &self.peer, &live.transactions);
         self.cancel_receipt_warning();
 
-        let is_permanent = frame.is_some_and(|it| self.peer.classify(it) == ErrorClass::Refusal);
+        let is_permanent =
+            frame.is_some_and(|error| self.peer.classify(error) == ErrorClass::Refusal);
         let mut has_rejection = false;
         for (call, error) in failed {
             let is_rejected = matches!(error, CallError::Rejected { .. });
@@ -275,13 +280,16 @@ impl ClientState {
             let may_retry = call.is_resubscribe() && !(is_rejected && is_permanent);
             // A refused SUBSCRIBE of the reply queue is not scheduled for later, because a request
             // could overtake it. The next request retries it instead.
-            if may_retry && call.key != REPLY_QUEUE && self.resubscribes.refused(call.key, now) {
-                if let Some((entry, frame)) = self.subscriptions.get(call.key).zip(frame) {
-                    let destination = &entry.options.destination;
-                    warn!(destination, %reason, "cannot resubscribe; trying again later");
-                    entry.messages.set_status(SubscriptionStatus::retrying(frame));
+            if may_retry && call.key != REPLY_QUEUE {
+                let tries_again = self.resubscribes.refused(call.key, now);
+                if tries_again {
+                    if let Some((entry, frame)) = self.subscriptions.get(call.key).zip(frame) {
+                        let destination = &entry.options.destination;
+                        warn!(destination, %reason, "cannot resubscribe; trying again later");
+                        entry.messages.set_status(SubscriptionStatus::retrying(frame));
+                    }
+                    continue;
                 }
-                continue;
             }
             // The caller's error has only the `message` header, which can be as vague as
             // "precondition_failed".
