@@ -61,9 +61,9 @@ impl Config {
     /// Fails once each address has failed, unless the client [waits for the
     /// broker](Config::wait_for_broker).
     pub async fn connect(self) -> Result<Client, ConnectError> {
-        let (first, connected) = oneshot::channel();
+        let (reply, connected) = oneshot::channel();
         // Dropping this future drops the only client handle, which ends the connection task.
-        let client = Client::new(task::spawn(self, Some(first)));
+        let client = Client::new(task::spawn(self, Some(reply)));
         connected.await.unwrap_or(Err(ConnectError::Disconnected))?;
         Ok(client)
     }

@@ -159,9 +159,12 @@ impl Transaction {
         headers: &[(&str, &str)],
     ) -> Result<(), Error> {
         let transaction = self.claim.key;
-        let is_held = self.holds_acks;
-        let operation =
-            |settlement| Operation::SettleInTransaction { settlement, transaction, is_held };
+        let waits_for_commit = self.holds_acks;
+        let operation = |settlement| Operation::SettleInTransaction {
+            settlement,
+            transaction,
+            waits_for_commit,
+        };
         message.settle(&self.claim.shared, verdict, headers, operation).await
     }
 }

@@ -1,7 +1,7 @@
 //! Server profiles. This is the only module that tests for a vendor's name, header or error text.
 
 mod errors;
-mod traits;
+mod quirks;
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use tokio::time::Instant;
 pub use self::errors::ErrorClass;
 pub(crate) use self::errors::{quoted_name, refuses_subscribe};
 #[cfg(feature = "testing")]
-pub(crate) use self::traits::STRICT_TEST_BROKER;
-use self::traits::{GENERIC, Prefetch, RABBITMQ, TABLE, Traits};
+pub(crate) use self::quirks::STRICT_TEST_BROKER;
+use self::quirks::{GENERIC, Prefetch, Quirks, RABBITMQ, TABLE};
 
 /// The hint that is logged when the first receipt of a client is slow to arrive.
 pub(crate) const SLOW_RECEIPT_HINT: &str = "the server has not sent a receipt yet; if it never \
     does, set `Config::profile(Profile::Spring)` for Spring, or `Config::receipts(false)`";
 
-/// The warning for a broker that [keeps the messages](Traits::keeps_transacted_messages) of transactions.
+/// The warning for a broker that [keeps the messages](Quirks::keeps_transacted_messages) of transactions.
 pub(crate) const KEPT_MESSAGES_WARNING: &str = "in `client-individual` mode ActiveMQ keeps every \
     message that a transaction acknowledges, until its heap is full; use `AckMode::Client` with \
     `hold_acks`, or call `ack` after the commit";
@@ -60,12 +60,12 @@ pub enum Profile {
 }
 
 /// Returns the row of the server that sent `connected`.
-fn detect(connected: &Frame) -> &'static Traits {
+fn detect(connected: &Frame) -> &'static Quirks {
     let Some(server) = connected.header("server") else {
         let is_rabbitmq = connected.header("session").is_some_and(|id| is_rabbitmq_session(&id));
         return if is_rabbitmq { &RABBITMQ } else { &GENERIC };
     };
-    let has_name = |row: &&Traits| row.name.is_some_and(|name| server.starts_with(name));
+    let has_name = |row: &&Quirks| row.name.is_some_and(|name| server.starts_with(name));
     TABLE.iter().find(has_name).unwrap_or(&GENERIC)
 }
 
@@ -99,9 +99,9 @@ type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 /// What the client knows about its server, from the configuration and from the latest CONNECTED.
 #[derive(Clone, Default)]
 pub(crate) struct Peer {
-    configured: Option<&'static Traits>,
+    configured: Option<&'static Quirks>,
     /// `None` until a CONNECTED has arrived, so an ERROR is then the response to CONNECT.
-    detected: Option<&'static Traits>,
+    detected: Option<&'static Quirks>,
     pub(crate) classifier: Option<Classifier>,
     /// The heart-beat timing, if the application has set it.
     pub(crate) timing: Option<HeartBeatTiming>,
@@ -132,13 +132,13 @@ impl Peer {
         self.endpoint().profile
     }
 
-    /// Returns the traits of the product that the client is connected to.
-    pub(crate) fn endpoint(&self) -> &'static Traits {
+    /// Returns the quirks of the product that the client is connected to.
+    pub(crate) fn endpoint(&self) -> &'static Quirks {
         self.configured.or(self.detected).unwrap_or(&GENERIC)
     }
 
-    /// Returns the traits of the product that holds the queues, which can be behind a relay.
-    pub(crate) fn broker(&self) -> &'static Traits {
+    /// Returns the quirks of the product that holds the queues, which can be behind a relay.
+    pub(crate) fn broker(&self) -> &'static Quirks {
         let endpoint = self.endpoint();
         let detected = self.detected.unwrap_or(&GENERIC);
         if endpoint.is_relay || endpoint.profile == detected.profile { detected } else { endpoint }

@@ -68,8 +68,8 @@ pub(crate) enum Operation {
     SettleInTransaction {
         settlement: Settlement,
         transaction: Key,
-        /// Whether the frame is held back until COMMIT.
-        is_held: bool,
+        /// Whether the frame is postponed until COMMIT.
+        waits_for_commit: bool,
     },
     Commit {
         transaction: Key,

@@ -63,7 +63,7 @@ use tracing::{debug, warn};
 use self::connect::Candidates;
 use self::engine::Engine;
 use self::pump::Pump;
-use self::reporter::{First, Reporter};
+use self::reporter::{ConnectReply, Reporter};
 pub(crate) use self::shared::{Claim, Shared};
 use self::signals::Signals;
 use self::state::{ClientState, Progress};
@@ -81,15 +81,15 @@ const SHORT_SESSION: Duration = Duration::from_secs(5);
 const MAX_SHORT_SESSIONS: u32 = 3;
 
 /// Spawns the connection task, and returns the state that it shares with the handles.
-pub(crate) fn spawn(config: Config, first: Option<First>) -> Arc<Shared> {
-    let (shared, pump) = assemble(&config, first);
+pub(crate) fn spawn(config: Config, connect_reply: Option<ConnectReply>) -> Arc<Shared> {
+    let (shared, pump) = assemble(&config, connect_reply);
     tokio::spawn(run(pump, config));
     Arc::new(shared)
 }
 
-fn assemble(config: &Config, first: Option<First>) -> (Shared, Pump) {
+fn assemble(config: &Config, connect_reply: Option<ConnectReply>) -> (Shared, Pump) {
     let (instructions, receiver) = mpsc::unbounded_channel();
-    let reporter = Reporter::new(first);
+    let reporter = Reporter::new(connect_reply);
     let signals = Arc::new(Signals::new());
     let events = reporter.events.clone();
     let state = reporter.state.subscribe();
@@ -126,7 +126,7 @@ async fn run(mut pump: Pump, config: Config) {
         let has_tried_all = had_session || failed >= addresses;
         let gives_up = has_tried_all && config.backoff.is_exhausted(failed, addresses);
         match result {
-            Ok(Progress::Certain) => {
+            Ok(Progress::Healthy) => {
                 short_sessions = 0;
                 waits = 0;
             }
@@ -140,8 +140,8 @@ async fn run(mut pump: Pump, config: Config) {
                     config.waits_for_broker && !gives_up && is_transient(&error, &config.peer);
                 let reporter = &mut pump.lock().state.reporter;
                 if has_tried_all && !keeps_waiting {
-                    if let Some(first) = reporter.first.take() {
-                        let _ = first.send(Err(error));
+                    if let Some(reply) = reporter.connect_reply.take() {
+                        let _ = reply.send(Err(error));
                         return;
                     }
                 }
@@ -224,7 +224,7 @@ async fn run_connection(
                 pump.lock().state.reporter.session_failed(&reason, io);
             }
             let has_rejection = pump.lock().state.end(&reason, Instant::now());
-            Ok(if has_lasted || has_rejection { Progress::Certain } else { progress })
+            Ok(if has_lasted || has_rejection { Progress::Healthy } else { progress })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),
         (None, CloseReason::Lost, Some(io)) => Err(ConnectError::Io(explain(address, io))),

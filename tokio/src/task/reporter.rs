@@ -17,12 +17,12 @@ use crate::profile::Profile;
 const EVENTS: usize = 64;
 
 /// Delivers the result of `Config::connect`.
-pub(crate) type First = oneshot::Sender<Result<(), ConnectError>>;
+pub(crate) type ConnectReply = oneshot::Sender<Result<(), ConnectError>>;
 
 pub(super) struct Reporter {
     pub(super) state: watch::Sender<State>,
     pub(super) events: broadcast::Sender<ConnectionEvent>,
-    pub(super) first: Option<First>,
+    pub(super) connect_reply: Option<ConnectReply>,
     /// The broker of the current attempt or session.
     pub(super) address: String,
     /// Published together with `Closed`.
@@ -30,7 +30,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(first: Option<First>) -> Self {
+    pub(super) fn new(connect_reply: Option<ConnectReply>) -> Self {
         let state = State {
             status: Status::Connecting,
             since: Instant::now(),
@@ -42,7 +42,13 @@ impl Reporter {
         };
         let state = watch::Sender::new(state);
         let events = broadcast::Sender::new(EVENTS);
-        Self { state, events, first, address: String::new(), is_disconnect_confirmed: false }
+        Self {
+            state,
+            events,
+            connect_reply,
+            address: String::new(),
+            is_disconnect_confirmed: false,
+        }
     }
 
     pub(super) fn session_started(
@@ -64,8 +70,8 @@ impl Reporter {
             state.connected_frame = Some(frame);
         });
         let _ = self.events.send(ConnectionEvent::Connected { address, version });
-        if let Some(first) = self.first.take() {
-            let _ = first.send(Ok(()));
+        if let Some(connect_reply) = self.connect_reply.take() {
+            let _ = connect_reply.send(Ok(()));
         }
     }
 

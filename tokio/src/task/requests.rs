@@ -73,14 +73,14 @@ impl Requests<'_> {
             Operation::SendInTransaction { message, transaction } => {
                 transactions.send(protocol, *transaction, message, self.peer, self.body_buffer)
             }
-            Operation::SettleInTransaction { settlement, transaction, is_held } => {
+            Operation::SettleInTransaction { settlement, transaction, waits_for_commit } => {
                 let is_kept = self.peer.broker().keeps_transacted_messages
                     && !settlement.ticket.ack_is_cumulative();
                 if is_kept && !*self.has_warned_of_kept_messages {
                     *self.has_warned_of_kept_messages = true;
                     warn!("{KEPT_MESSAGES_WARNING}");
                 }
-                transactions.settle_in(protocol, *transaction, settlement, *is_held)
+                transactions.settle_in(protocol, *transaction, settlement, *waits_for_commit)
             }
             Operation::Commit { transaction } => {
                 transactions.commit(protocol, *transaction, self.uses_receipts, self.peer)

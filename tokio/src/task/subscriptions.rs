@@ -203,7 +203,7 @@ impl Subscriptions {
         entry.is_dropped = true;
         entry.messages.end(EndReason::Closed);
         entry.untaken.extend(entry.messages.remove(|_| true));
-        let is_delayed = entry.messages.unacked.linger(key);
+        let is_delayed = entry.messages.unacked.delay_unsubscribe(key);
         if !is_delayed {
             self.end(key, EndReason::Closed);
         }

@@ -6,7 +6,8 @@
 //! COMMIT or after ABORT, so they must not count against a limit.
 //!
 //! Artemis applies an ACK at once, even after it has refused one of the transaction's SENDs. There a
-//! commit has a second round: once it is confirmed, the same call writes the held acknowledgements.
+//! commit has a second round: once it is confirmed, the same call writes the postponed
+//! acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -43,12 +44,13 @@ struct TransactionState {
     /// The receipt of COMMIT, if it has arrived before those of the SENDs.
     early_receipt: Option<ReceiptId>,
     acks: VecDeque<(Arc<Ticket>, Verdict)>,
-    /// How many of the first `acks` were not held, and how many of those the broker has forgotten.
+    /// How many of the first `acks` did not wait for COMMIT, and how many of those the broker has
+    /// forgotten.
     written_acks: usize,
     forgotten_acks: usize,
     /// The ACK and NACK frames that are not written yet. They precede COMMIT, except in a second
     /// round, where each belongs to the entry of `acks` at the same position.
-    held: VecDeque<(AckToken, Settlement)>,
+    postponed: VecDeque<(AckToken, Settlement)>,
     /// Whether the transaction was aborted because one of its messages was settled outside it. Only
     /// `commit` reports that.
     is_aborted: bool,
@@ -148,7 +150,7 @@ impl Transactions {
         protocol: &mut ProtoClient,
         key: Key,
         settlement: &Settlement,
-        is_held: bool,
+        waits_for_commit: bool,
     ) -> Result<Queued, CallError> {
         let transaction = self.get(key)?;
         let verdict = settlement.verdict;
@@ -165,24 +167,25 @@ impl Transactions {
             return Ok(Queued::Nothing);
         }
         let mut tokens = settlement.ticket.tokens().into_iter();
-        if !is_held {
+        if !waits_for_commit {
             // Only the first frame can fail the call, which has then changed nothing.
             let first = tokens.next().ok_or(CallError::Stale)?;
             write(protocol, &first, settlement, Some(transaction.handle()?), None)?;
         }
-        transaction.held.extend(tokens.map(|token| (token, settlement.clone())));
-        settlement.ticket.enlist(key, verdict, !is_held);
+        transaction.postponed.extend(tokens.map(|token| (token, settlement.clone())));
+        settlement.ticket.add_to_transaction(key, verdict, !waits_for_commit);
         transaction.acks.push_back((Arc::clone(&settlement.ticket), verdict));
-        if is_held {
+        if waits_for_commit {
             return Ok(Queued::Nothing);
         }
         transaction.written_acks = transaction.acks.len();
         // `commit` writes what does not fit into the outbox now.
-        let _ = transaction.write_held(protocol);
+        let _ = transaction.write_postponed(protocol);
         Ok(Queued::Frame)
     }
 
-    /// Queues the held acknowledgements and COMMIT. If the outbox fills up, the next call continues.
+    /// Queues the postponed acknowledgements and COMMIT. If the outbox fills up, the next call
+    /// continues.
     pub(super) fn commit(
         &mut self,
         protocol: &mut ProtoClient,
@@ -200,7 +203,7 @@ impl Transactions {
         let can_take_effect = |(ticket, _): &(Arc<Ticket>, _)| match ticket.status(Some(key)) {
             TicketStatus::InTransaction(owner, _) => owner == key,
             TicketStatus::Unsubscribed => {
-                transaction.held.is_empty() && !peer.broker().unsubscribe_voids_open_acks
+                transaction.postponed.is_empty() && !peer.broker().unsubscribe_voids_open_acks
             }
             TicketStatus::Unsettled | TicketStatus::Settled(_) | TicketStatus::Forgotten => false,
         };
@@ -208,11 +211,11 @@ impl Transactions {
             return Err(CallError::Stale);
         }
         if !peer.broker().applies_acks_at_once {
-            transaction.write_held(protocol)?;
+            transaction.write_postponed(protocol)?;
         }
         let receipt = has_receipts.then(|| protocol.next_receipt());
         transaction.end(receipt, |request| protocol.commit(request))?;
-        let applied = transaction.acks.len().saturating_sub(transaction.held.len());
+        let applied = transaction.acks.len().saturating_sub(transaction.postponed.len());
         for (ticket, verdict) in transaction.acks.drain(..applied) {
             ticket.settle(verdict);
         }
@@ -248,7 +251,7 @@ impl Transactions {
     pub(super) fn release(&mut self, protocol: &mut ProtoClient, key: Key) -> Option<()> {
         let transaction = self.by_key.remove(&key)?;
         for (index, (ticket, _)) in transaction.acks.iter().enumerate() {
-            ticket.delist(index < transaction.forgotten_acks);
+            ticket.remove_from_transaction(index < transaction.forgotten_acks);
         }
         // ABORT is refused only when the session is ending, which aborts the transaction too.
         protocol.abort(transaction.handle?).ok()
@@ -271,7 +274,7 @@ impl Transactions {
 
     /// Returns whether a confirmed commit still has acknowledgements to write.
     pub(super) fn needs_second_round(&self, key: Key) -> bool {
-        self.by_key.get(&key).is_some_and(|transaction| !transaction.held.is_empty())
+        self.by_key.get(&key).is_some_and(|transaction| !transaction.postponed.is_empty())
     }
 
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
@@ -315,16 +318,16 @@ impl TransactionState {
         Ok(())
     }
 
-    fn write_held(&mut self, protocol: &mut ProtoClient) -> Result<(), CallError> {
-        while let Some((token, settlement)) = self.held.front() {
+    fn write_postponed(&mut self, protocol: &mut ProtoClient) -> Result<(), CallError> {
+        while let Some((token, settlement)) = self.postponed.front() {
             write(protocol, token, settlement, Some(self.handle()?), None)?;
-            self.held.pop_front();
+            self.postponed.pop_front();
         }
         Ok(())
     }
 
-    /// Queues the held acknowledgements after COMMIT. Only the last one needs a receipt, because the
-    /// ERROR for an earlier one would come first.
+    /// Queues the postponed acknowledgements after COMMIT. Only the last one needs a receipt,
+    /// because the ERROR for an earlier one would come first.
     fn write_second_round(
         &mut self,
         protocol: &mut ProtoClient,
@@ -332,18 +335,18 @@ impl TransactionState {
         has_receipts: bool,
     ) -> Result<Queued, CallError> {
         let mut receipt = None;
-        while let Some((token, settlement)) = self.held.front() {
+        while let Some((token, settlement)) = self.postponed.front() {
             let Settlement { ticket, verdict, .. } = settlement;
             // `Stale` would mean that nothing was applied, but the messages are published.
             if ticket.status(Some(key)) != TicketStatus::InTransaction(key, *verdict) {
                 return Err(CallError::LOST);
             }
-            if has_receipts && self.held.len() == 1 {
+            if has_receipts && self.postponed.len() == 1 {
                 receipt = Some(protocol.next_receipt());
             }
             write(protocol, token, settlement, None, receipt)?;
             ticket.settle(*verdict);
-            self.held.pop_front();
+            self.postponed.pop_front();
             self.acks.pop_front();
         }
         Ok(receipt.into())

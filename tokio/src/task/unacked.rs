@@ -36,16 +36,16 @@ struct Table {
     last_number: u64,
     /// How many messages count against the prefetch, including dropped ones.
     outstanding: u64,
-    enlisted: BTreeMap<u64, Enlisted>,
+    held: BTreeMap<u64, HeldAck>,
     scope: Scope,
     phase: Phase,
     /// The key of the subscription, if it is dropped and its UNSUBSCRIBE is delayed.
-    lingering: Option<u64>,
+    delayed_key: Option<u64>,
     has_warned: bool,
 }
 
 /// An acknowledgement in an open transaction.
-struct Enlisted {
+struct HeldAck {
     transaction: u64,
     verdict: Verdict,
     /// The messages that the acknowledgement covers. `None` if the broker determines them only at
@@ -129,7 +129,7 @@ impl Unacked {
         table.rows.clear();
         table.reserved.clear();
         table.tokens.clear();
-        table.enlisted.clear();
+        table.held.clear();
         table.outstanding = 0;
     }
 
@@ -153,16 +153,16 @@ impl Unacked {
 
     /// Returns whether the UNSUBSCRIBE of a dropped subscription has to wait. If so, `key` is
     /// [reported](Signals::report_settled) when that ends.
-    pub(crate) fn linger(&self, key: u64) -> bool {
+    pub(crate) fn delay_unsubscribe(&self, key: u64) -> bool {
         let mut table = self.lock();
-        table.lingering = table.delays_unsubscribe().then_some(key);
-        table.lingering.is_some()
+        table.delayed_key = table.delays_unsubscribe().then_some(key);
+        table.delayed_key.is_some()
     }
 
     fn report_if_settled(&self, table: &mut Table) {
-        if let Some(key) = table.lingering {
+        if let Some(key) = table.delayed_key {
             if !table.delays_unsubscribe() {
-                table.lingering = None;
+                table.delayed_key = None;
                 self.signals.report_settled(key);
             }
         }
@@ -186,7 +186,7 @@ impl Unacked {
 impl Table {
     /// Returns whether UNSUBSCRIBE would invalidate an acknowledgement that it has to wait for.
     fn delays_unsubscribe(&self) -> bool {
-        !self.enlisted.is_empty() || (self.phase == Phase::Draining && !self.rows.is_empty())
+        !self.held.is_empty() || (self.phase == Phase::Draining && !self.rows.is_empty())
     }
 
     /// Records that the broker no longer counts one message against the prefetch.
@@ -242,14 +242,14 @@ impl Ticket {
         if let Some(&(transaction, verdict)) = table.reserved.get(&self.number) {
             return TicketStatus::InTransaction(transaction, verdict);
         }
-        let will_cover = |ack: &Enlisted| {
+        let will_cover = |ack: &HeldAck| {
             Some(ack.transaction) == transaction
                 && ack.reserved.is_none()
                 && table.is_cumulative(ack.verdict)
         };
         let last = if table.scope.ack_is_cumulative { u64::MAX } else { self.number };
         table
-            .enlisted
+            .held
             .range(self.number..=last)
             .find(|(number, ack)| **number == self.number || will_cover(ack))
             .map_or(TicketStatus::Unsettled, |(_, ack)| {
@@ -263,7 +263,7 @@ impl Ticket {
         let has_ended = match table.phase {
             _ if table.scope.outlives_subscription => false,
             Phase::Active | Phase::Draining => false,
-            Phase::Abandoned => table.enlisted.is_empty(),
+            Phase::Abandoned => table.held.is_empty(),
             Phase::Unsubscribed => true,
         };
         (has_ended && table.is_unsettled(self.number))
@@ -314,7 +314,7 @@ impl Ticket {
     pub(crate) fn settle(&self, verdict: Verdict) {
         let table = &mut *self.unacked.lock();
         debug_assert!(
-            table.is_unsettled(self.number) || table.enlisted.contains_key(&self.number),
+            table.is_unsettled(self.number) || table.held.contains_key(&self.number),
             "a message is settled twice"
         );
         table.tokens.remove(&self.number);
@@ -326,7 +326,7 @@ impl Ticket {
             }
         }
         let is_nack = verdict == Verdict::Nack;
-        if let Some(rows) = table.enlisted.remove(&self.number).and_then(|ack| ack.reserved) {
+        if let Some(rows) = table.held.remove(&self.number).and_then(|ack| ack.reserved) {
             for row in rows {
                 let was_reserved = table.reserved.remove(&row).is_some();
                 if was_reserved && is_nack {
@@ -345,9 +345,14 @@ impl Ticket {
 
     /// Records an acknowledgement in an open transaction. It reserves the messages that it covers if
     /// the broker determines them now rather than at COMMIT.
-    pub(crate) fn enlist(&self, transaction: u64, verdict: Verdict, is_resolved_now: bool) {
+    pub(crate) fn add_to_transaction(
+        &self,
+        transaction: u64,
+        verdict: Verdict,
+        is_resolved_now: bool,
+    ) {
         let mut table = self.unacked.lock();
-        debug_assert!(table.rows.contains(&self.number), "only an unsettled message is enlisted");
+        debug_assert!(table.rows.contains(&self.number), "only an unsettled message can be held");
         let is_resolved_now = is_resolved_now || table.scope.is_emulated;
         let later = table.tokens.split_off(&(self.number + 1));
         let tokens = core::mem::replace(&mut table.tokens, later);
@@ -360,20 +365,20 @@ impl Ticket {
             }
             reserved = Some(rows);
         }
-        let enlisted = Enlisted { transaction, verdict, reserved, tokens };
-        let previous = table.enlisted.insert(self.number, enlisted);
+        let ack = HeldAck { transaction, verdict, reserved, tokens };
+        let previous = table.held.insert(self.number, ack);
         debug_assert!(previous.is_none(), "a message is in two transactions");
     }
 
     /// Withdraws the message's acknowledgement when its transaction is aborted. If the broker has
     /// forgotten the messages that it covers, they cannot be settled again.
-    pub(crate) fn delist(&self, is_forgotten: bool) {
+    pub(crate) fn remove_from_transaction(&self, is_forgotten: bool) {
         let table = &mut *self.unacked.lock();
-        let Some(enlisted) = table.enlisted.remove(&self.number) else {
-            debug_assert!(false, "an open transaction has a message that is not enlisted");
+        let Some(ack) = table.held.remove(&self.number) else {
+            debug_assert!(false, "an open transaction has a message that is not held");
             return;
         };
-        for row in enlisted.reserved.into_iter().flatten() {
+        for row in ack.reserved.into_iter().flatten() {
             // A message that was dropped or settled meanwhile is no longer reserved.
             let was_reserved = table.reserved.remove(&row).is_some();
             if !was_reserved {
@@ -385,7 +390,7 @@ impl Ticket {
                 table.rows.insert(row);
             }
         }
-        table.tokens.extend(enlisted.tokens);
+        table.tokens.extend(ack.tokens);
         self.unacked.report_if_settled(table);
     }
 }
@@ -402,7 +407,7 @@ impl Drop for Ticket {
             return;
         }
         self.unacked.report_if_settled(&mut table);
-        let is_stalled = table.enlisted.is_empty()
+        let is_stalled = table.held.is_empty()
             && prefetch.is_some_and(|count| table.outstanding >= count.into());
         if table.phase == Phase::Active && is_stalled && !table.has_warned {
             table.has_warned = true;

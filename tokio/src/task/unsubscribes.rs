@@ -156,7 +156,7 @@ impl Unsubscribes {
             // The pending receipts may never arrive, and the subscription must end anyway.
             Err(RequestError::Full(limit)) if limit.kind == LimitKind::PendingReceipts => {
                 next.has_receipt = false;
-                return self.queue_next(protocol, no_objection);
+                return self.queue_next(protocol, never_waits);
             }
             Err(_) => return false,
         }
@@ -174,7 +174,7 @@ impl Unsubscribes {
     /// transactions. Stops if the outbox fills up again.
     pub(super) fn finish_returns(&mut self, protocol: &mut ProtoClient) {
         while self.unqueued.iter().any(|unsubscribe| unsubscribe.untaken.transaction.is_some()) {
-            let has_queued = self.queue_next(protocol, no_objection);
+            let has_queued = self.queue_next(protocol, never_waits);
             if !has_queued {
                 return;
             }
@@ -247,6 +247,6 @@ impl Unsubscribes {
     }
 }
 
-pub(super) fn no_objection(_: &Unsubscribe) -> bool {
+pub(super) fn never_waits(_: &Unsubscribe) -> bool {
     false
 }

@@ -97,7 +97,7 @@ impl Connection {
     ) {
         let agreed = protocol.heart_beat();
         if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing) {
-            if self.heart_beats.is_due(cx, timeout / 3) {
+            if self.heart_beats.tick(cx, timeout / 3) {
                 // Queueing a heart-beat fails only when the session is ending.
                 let _: Result<(), _> = protocol.send_heart_beat();
             }

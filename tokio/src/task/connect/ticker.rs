@@ -11,7 +11,7 @@ pub(super) struct Ticker(Option<Pin<Box<Sleep>>>);
 
 impl Ticker {
     /// Returns `true` once per `period`, and wakes the task when it should be called again.
-    pub(super) fn is_due(&mut self, cx: &mut Context<'_>, period: Duration) -> bool {
+    pub(super) fn tick(&mut self, cx: &mut Context<'_>, period: Duration) -> bool {
         let timer = self.0.get_or_insert_with(|| Box::pin(sleep(period)));
         let is_due = timer.as_mut().poll(cx).is_ready();
         if is_due {

@@ -91,7 +91,7 @@ impl MonitoredWebSocket {
             (None, None) => MAX_PING_INTERVAL,
             (None, Some(_)) => return,
         };
-        if self.pings.is_due(cx, period) {
+        if self.pings.tick(cx, period) {
             if self.ping == Ping::Idle {
                 self.ping = Ping::Due;
             }

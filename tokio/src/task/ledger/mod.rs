@@ -55,7 +55,7 @@ pub(super) struct Ledger {
 #[derive(Default)]
 struct Marks {
     /// The offset after the last frame whose call returned `Ok` without a receipt.
-    promised: u64,
+    unreceipted_end: u64,
     /// The offset after the last frame that no call waits for. An ERROR can be about such a frame.
     untracked: u64,
     /// The offset after the last frame that the broker has confirmed.
@@ -104,7 +104,7 @@ impl Ledger {
     }
 
     pub(super) fn has_unflushed(&self) -> bool {
-        self.marks.promised > self.marks.flushed
+        self.marks.unreceipted_end > self.marks.flushed
     }
 
     /// Returns whether a new call would be the next one to be queued.
@@ -191,8 +191,8 @@ impl Ledger {
     }
 
     /// Records a frame whose call returns `Ok` without a receipt.
-    pub(super) fn promised(&mut self, end: u64) {
-        self.marks.promised = end;
+    pub(super) fn queued_unreceipted(&mut self, end: u64) {
+        self.marks.unreceipted_end = end;
         self.marks.untracked = end;
     }
 
@@ -334,7 +334,7 @@ impl Ledger {
         let result = if losses > *known_losses {
             Err(CallError::LOST)
         } else {
-            let end = *until.get_or_insert(self.marks.promised);
+            let end = *until.get_or_insert(self.marks.unreceipted_end);
             if end > self.marks.flushed {
                 return None;
             }

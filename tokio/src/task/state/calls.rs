@@ -18,7 +18,7 @@ use crate::task::message_queue::{Bounds, MessageQueue};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::requests::Requests;
 use crate::task::unacked::Unacked;
-use crate::task::unsubscribes::{Unsubscribe, no_objection};
+use crate::task::unsubscribes::{Unsubscribe, never_waits};
 
 /// A message that can expire is queued only while the outbox holds at most this many bytes, which
 /// the next write is likely to take. Once in the outbox, a frame cannot be withdrawn.
@@ -205,7 +205,7 @@ impl ClientState {
             has_warned_of_kept_messages: &mut self.has_warned_of_kept_messages,
             peer: &self.peer,
             uses_receipts: self.uses_receipts,
-            session: self.count,
+            session: self.session_number,
         };
         match requests.queue(call) {
             Ok(Queued::Nothing) => Attempt::Done(Ok(())),
@@ -215,7 +215,7 @@ impl ClientState {
                 Attempt::Done(Ok(()))
             }
             Ok(Queued::Frame) => {
-                self.ledger.promised(queued_len(protocol));
+                self.ledger.queued_unreceipted(queued_len(protocol));
                 Attempt::Done(Ok(()))
             }
             Ok(Queued::Pending(receipt)) => {
@@ -278,7 +278,7 @@ impl ClientState {
         // All earlier calls are queued, and a later acknowledgement would wait for this SUBSCRIBE.
         let is_next = unsubscribes.prioritize(id);
         if is_next {
-            let has_queued = unsubscribes.queue_next(protocol, no_objection);
+            let has_queued = unsubscribes.queue_next(protocol, never_waits);
             if has_queued {
                 self.ledger.queued_untracked(queued_len(protocol));
             }

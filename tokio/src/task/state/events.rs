@@ -64,7 +64,7 @@ impl ClientState {
 
     fn connected(&mut self, connected: &Connected, now: Instant) {
         self.live = Some(Live::default());
-        self.count += 1;
+        self.session_number += 1;
         self.resubscribes.start_session(now);
         for key in self.subscriptions.keys() {
             // A subscription that was never confirmed needs no resubscribe, because its original
@@ -76,7 +76,7 @@ impl ClientState {
         // A message can follow CONNECTED in the same read, so the routes must exist by then.
         self.resubscribe(now);
         self.queue_ready(now);
-        self.reporter.session_started(connected, self.peer.profile(), self.count);
+        self.reporter.session_started(connected, self.peer.profile(), self.session_number);
     }
 
     /// Starts the resubscribes that are due. Calls are ordered by key, so these precede the
@@ -103,7 +103,7 @@ impl ClientState {
         });
         if let Some(call) = call {
             if !call.is_resubscribe() {
-                live.progress = Progress::Certain;
+                live.progress = Progress::Healthy;
             }
             if let Operation::Commit { transaction } = call.operation {
                 if live.transactions.needs_second_round(transaction) {
@@ -120,7 +120,8 @@ impl ClientState {
         if let Some(live) = &mut self.live {
             live.progress = live.progress.max(Progress::Delivery);
         }
-        let Some((key, ticket, receipt)) = self.subscriptions.route(&message, self.count) else {
+        let Some((key, ticket, receipt)) = self.subscriptions.route(&message, self.session_number)
+        else {
             return;
         };
         // A message proves that its SUBSCRIBE took effect, even if no receipt ever arrives.

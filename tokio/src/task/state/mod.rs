@@ -66,8 +66,8 @@ pub(super) struct ClientState {
     has_warned_of_kept_messages: bool,
     /// When to free the buffers, if they were used since the last time.
     shrink_at: Option<Instant>,
-    /// How many sessions have begun.
-    count: u64,
+    /// The number of the current or last session, counted from 1.
+    session_number: u64,
     /// When the application asked to disconnect.
     leaving: Option<Instant>,
     disconnect_timeout: Duration,
@@ -94,7 +94,7 @@ pub(super) enum Progress {
     /// A message has arrived. Every session may get the same one.
     Delivery,
     /// A call of the application has its result, or the session has lasted.
-    Certain,
+    Healthy,
 }
 
 /// The state of the transport after the last write.
@@ -151,7 +151,7 @@ impl ClientState {
             first_receipt: FirstReceipt::NotRequested,
             has_warned_of_kept_messages: false,
             shrink_at: None,
-            count: 0,
+            session_number: 0,
             leaving: None,
             disconnect_timeout: total,
             receipts_timeout: total.saturating_sub(for_disconnect).max(total / 2),

@@ -9,12 +9,12 @@ use super::Profile;
 
 /// The behaviour of one server.
 #[expect(clippy::struct_excessive_bools, reason = "servers differ in each of them")]
-pub(crate) struct Traits {
+pub(crate) struct Quirks {
     pub(super) profile: Profile,
     /// The start of the `server` header of CONNECTED, if the server identifies itself.
     pub(super) name: Option<&'static str>,
 
-    // Traits of the endpoint that the client connects to. See `Peer::endpoint`.
+    // Quirks of the endpoint that the client connects to. See `Peer::endpoint`.
     /// Whether it may forward frames to a broker, whose CONNECTED it then passes on.
     pub(super) is_relay: bool,
     /// Whether it answers a `receipt` header.
@@ -35,7 +35,7 @@ pub(crate) struct Traits {
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
 
-    // Traits of the broker that holds the queues. See `Peer::broker`.
+    // Quirks of the broker that holds the queues. See `Peer::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
     pub(crate) idle_timeout: Option<Duration>,
     /// For how many whole heart-beat intervals it can be silent although it is healthy.
@@ -93,10 +93,10 @@ pub(crate) const STRICT_TEST_BROKER: &str = "stomp-tokio-strict";
 
 /// A lookup takes the first row that matches, so the order matters where two rows have the same
 /// profile, or where one name starts with another.
-pub(super) const TABLE: &[Traits] =
+pub(super) const TABLE: &[Quirks] =
     &[GENERIC, RABBITMQ, ARTEMIS, ACTIVEMQ, SPRING, STOMP_BROKER, STRICT];
 
-pub(super) const GENERIC: Traits = Traits {
+pub(super) const GENERIC: Quirks = Quirks {
     profile: Profile::Generic,
     name: None,
     is_relay: false,
@@ -126,7 +126,7 @@ pub(super) const GENERIC: Traits = Traits {
     inherited_prefetch_header: None,
 };
 
-pub(super) const RABBITMQ: Traits = Traits {
+pub(super) const RABBITMQ: Quirks = Quirks {
     profile: Profile::RabbitMq,
     name: Some("RabbitMQ"),
     has_known_errors: true,
@@ -139,7 +139,7 @@ pub(super) const RABBITMQ: Traits = Traits {
     ..GENERIC
 };
 
-const ARTEMIS: Traits = Traits {
+const ARTEMIS: Quirks = Quirks {
     profile: Profile::Artemis,
     name: Some("ActiveMQ-Artemis"),
     has_known_errors: true,
@@ -153,7 +153,7 @@ const ARTEMIS: Traits = Traits {
     ..GENERIC
 };
 
-const ACTIVEMQ: Traits = Traits {
+const ACTIVEMQ: Quirks = Quirks {
     profile: Profile::ActiveMq,
     name: Some("ActiveMQ"),
     has_known_errors: true,
@@ -169,7 +169,7 @@ const ACTIVEMQ: Traits = Traits {
     ..GENERIC
 };
 
-const SPRING: Traits = Traits {
+const SPRING: Quirks = Quirks {
     profile: Profile::Spring,
     is_relay: true,
     sends_receipts: false,
@@ -180,7 +180,7 @@ const SPRING: Traits = Traits {
     ..GENERIC
 };
 
-const STOMP_BROKER: Traits = Traits {
+const STOMP_BROKER: Quirks = Quirks {
     profile: Profile::StompBroker,
     name: Some("stomp-broker"),
     keeps_unacked: true,
@@ -191,5 +191,5 @@ const STOMP_BROKER: Traits = Traits {
     ..GENERIC
 };
 
-const STRICT: Traits =
-    Traits { name: Some(STRICT_TEST_BROKER), accepts_late_acks: false, ..GENERIC };
+const STRICT: Quirks =
+    Quirks { name: Some(STRICT_TEST_BROKER), accepts_late_acks: false, ..GENERIC };
