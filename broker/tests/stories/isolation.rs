@@ -309,42 +309,6 @@ async fn handle_jobs(mut wire: Wire, mut handle: impl FnMut(&str) -> String) {
     }
 }
 
-/// A service replaces every job that it or a second consumer finishes, which keeps the queue above
-/// its limit unless the service has to wait.
-#[tokio::test]
-async fn sender_that_also_consumes_a_full_queue_does_not_starve_other_senders() {
-    let seeds = if env::var_os("STOMP_TEST_FULL").is_some() { 24 } else { 4 };
-    for seed in 0..seeds {
-        let mut rng = Rng::with_seed(seed);
-        let broker = start_in_memory(Config::default(), limits_for_100_jobs(seed)).await;
-        let mut sender = connect(&broker).await;
-        for _ in 0..90 {
-            sender.request(&job("receipt:r")).await;
-        }
-        let missing = Cell::new(28);
-        let service = handle_jobs(subscribe_to_jobs(&broker, rng.usize(5..9)).await, |_| {
-            let count = (missing.get() + 1).min(4);
-            missing.set(missing.get() + 1 - count);
-            job("from:service").repeat(count)
-        });
-        let consumer = handle_jobs(subscribe_to_jobs(&broker, rng.usize(1..4)).await, |_| {
-            missing.set(missing.get() + 1);
-            String::new()
-        });
-        let send = async {
-            let used = async || get(&broker, "/health").await["memory_bytes"].as_u64().unwrap();
-            for _ in 0..5 {
-                within(async { while used().await < 180_000 {} }).await;
-                sender.request(&job("receipt:r")).await;
-            }
-        };
-        select! {
-            _ = async { join!(service, consumer) } => {}
-            () = send => {}
-        }
-    }
-}
-
 /// Nothing but the workers' own ACKs shortens the queue, and those come after their SENDs.
 #[tokio::test]
 async fn workers_that_send_several_follow_ups_finish_beside_a_waiting_producer() {

@@ -10,7 +10,6 @@ mod stalls;
 mod tests;
 mod wait_lists;
 mod waiting;
-mod workers;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -248,6 +247,9 @@ impl Store {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             let was_full = queue.bytes() >= self.limits.max_queue_len;
             queue.push(message.clone(), &mut self.usage);
+            if was_full || self.usage.bytes() > self.limits.pool() {
+                self.allowances.note_excess(sender, *id, message.bytes());
+            }
             if let Some(owner) = queue.owner {
                 if !queue.is_in_backlogs {
                     queue.is_in_backlogs = true;
@@ -256,9 +258,6 @@ impl Store {
             }
             if queue.is_stalled() {
                 self.reclaimable.insert(*id);
-            }
-            if was_full || self.usage.bytes() > self.limits.pool() {
-                self.note_excess(sender, *id, message.bytes());
             }
             if let Some(bytes) = trims.get(id) {
                 self.trim(*id, *bytes);

@@ -130,12 +130,6 @@ impl WaitLists {
         self.get(*session)
     }
 
-    /// Whether a request that may not exceed the limit waits for a queue.
-    pub(super) fn has_ordinary_sender(&self, queue: &str) -> bool {
-        let last = self.by_queue.get(queue).and_then(BTreeSet::last);
-        matches!(last, Some((Reverse(false), ..)))
-    }
-
     /// Returns a request that lacked memory and has enough when `usage` bytes are in use.
     pub(super) fn fitting(&self, usage: usize) -> Option<&Waiter> {
         let (level, _, session) = self.by_level.last()?;

@@ -42,8 +42,7 @@ impl Store {
         self.sessions.get_mut(&id)?.result.take()
     }
 
-    /// Looks for stalled subscribers on behalf of a waiting request, and ends its wait for lagging
-    /// deliveries or for other senders' turns.
+    /// Looks for stalled subscribers on behalf of a waiting request, and stops pacing it.
     pub(in crate::backend::memory) fn check_wait(&mut self, id: SessionId, now: Instant) {
         let Some(Waiter { shortage, .. }) = self.wait_lists.get(id) else { return };
         let may_wait_for_subscriber = match shortage.cause {
@@ -58,7 +57,6 @@ impl Store {
             // Older requests come first.
             self.serve_waiting();
         }
-        self.stop_yielding(id);
         self.retry(id, |sender| sender.pacing = Pacing::Off);
         self.serve_waiting();
     }
