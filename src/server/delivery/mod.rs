@@ -175,6 +175,8 @@ impl Delivery {
     /// The body stays shared. Headers that no version can represent are dropped, and a message
     /// whose current destination no version can represent stays unchanged.
     #[must_use]
+    // For stomp-broker, which stores only the encoded message. Not part of the public API.
+    #[doc(hidden)]
     pub fn with_destination(self, destination: impl AsRef<str>) -> Self {
         self.rebuild(|builder| builder.destination(destination))
     }
