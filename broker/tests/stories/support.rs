@@ -35,7 +35,7 @@ pub(crate) struct TestBroker {
     task: JoinHandle<()>,
 }
 
-/// Starts a broker with key queues in memory, or in RabbitMQ if `STOMP_BROKER_AMQP` holds a URI.
+/// Starts a broker with its queues in memory, or in RabbitMQ if `STOMP_BROKER_AMQP` holds a URI.
 ///
 /// That must be a test server, because queues are deleted, and the tests need `--test-threads=1`.
 pub(crate) async fn start() -> TestBroker {
@@ -101,7 +101,7 @@ pub(crate) async fn delete_queues(uri: &str) {
     for queue in named.into_iter().chain(load_queues) {
         let options = QueueDeleteOptions::default();
         while let Err(error) = channel.queue_delete(queue.as_str().into(), options).await {
-            // An exclusive queue stays locked until RabbitMQ notices that key connection has ended.
+            // An exclusive queue stays locked until RabbitMQ notices that its connection has ended.
             let locked = AMQPErrorKind::Soft(AMQPSoftError::RESOURCELOCKED);
             let is_locked =
                 matches!(error.kind(), ErrorKind::ProtocolError(cause) if *cause.kind() == locked);
@@ -200,7 +200,7 @@ impl Wire {
         within(self.stream.peek(&mut [0])).await.unwrap();
     }
 
-    /// Waits for the next frame, and returns it without key NUL.
+    /// Waits for the next frame, and returns it without its NUL.
     pub(crate) async fn receive(&mut self) -> String {
         within(self.next()).await.expect("the broker ended the stream")
     }
@@ -238,14 +238,14 @@ impl Wire {
     }
 }
 
-/// A client session over TCP. It reads and writes only while one of key methods is awaited.
+/// A client session over TCP. It reads and writes only while one of its methods is awaited.
 pub(crate) struct Peer(Driver<Client<Instant>, ByteStream<TcpStream>>);
 
 impl Peer {
     pub(crate) async fn connect(address: SocketAddr, config: ClientConfig) -> Self {
         Self::try_connect(address, config)
             .await
-            .expect("connection closed before key session started")
+            .expect("connection closed before the session started")
     }
 
     /// Returns `None` if the connection or the login is refused.
@@ -299,12 +299,12 @@ impl Peer {
         }
     }
 
-    /// Runs the session for a while, and discards key events.
+    /// Runs the session for a while, and discards its events.
     pub(crate) async fn run_for(&mut self, time: Duration) {
         let _ = timeout(time, async { while self.next().await.is_some() {} }).await;
     }
 
-    /// Sends a message and waits for key receipt.
+    /// Sends a message and waits for its receipt.
     pub(crate) async fn send(&mut self, destination: &str, body: &str) {
         self.request(SendRequest::new(destination).body(body.to_owned())).await;
     }
@@ -344,7 +344,7 @@ impl Peer {
         self.session().nack(&message.token().unwrap()).unwrap();
     }
 
-    /// Waits for an ERROR. Returns key `message` header, key body, and whether it names a receipt.
+    /// Waits for an ERROR. Returns its `message` header, its body, and whether it names a receipt.
     pub(crate) async fn error(&mut self) -> (String, String, bool) {
         loop {
             if let Event::Closed(reason) = self.event().await {
@@ -356,7 +356,7 @@ impl Peer {
         }
     }
 
-    /// Sends DISCONNECT and waits for key receipt.
+    /// Sends DISCONNECT and waits for its receipt.
     pub(crate) async fn disconnect(mut self) {
         self.session().disconnect(Instant::now()).unwrap();
         loop {
