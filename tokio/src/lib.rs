@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The crate has three parts: `Driver`, the client and the test broker. Each group of modules imports
 // only from the groups above it.
