@@ -35,6 +35,9 @@ use crate::session::connection::Hooks;
 /// longer than the heart-beat interval should run in [another thread](crate::guide::threads).
 /// Dropping the driver closes the connection.
 ///
+/// The kernel can buffer megabytes for a slow peer, and a client's `disconnect` may time out before
+/// they arrive. To lose no message, request receipts and wait for them before you disconnect.
+///
 /// # Platform-specific behaviour
 ///
 /// On Linux, Android and Apple's systems the driver starts one thread, which waits for input and ends

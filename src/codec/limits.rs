@@ -83,6 +83,9 @@ pub struct Limits {
     /// A WebSocket hides the progress of a large frame. If a server's last write had more than
     /// 64 KiB, it therefore waits this long for each 64 KiB, counted from that write and up to
     /// [`max_disconnect_timeout`](Self::max_disconnect_timeout).
+    ///
+    /// After a failed write, this is the total wait for the peer's last frames. The time that your
+    /// application takes for their events does not count.
     pub close_timeout: Duration,
 }
 

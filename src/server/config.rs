@@ -140,7 +140,8 @@ impl ServerConfig {
     /// closes a client that pauses reading on purpose. That client gets no ERROR.
     ///
     /// A WebSocket takes a whole frame at once and hides its progress. After a write of more than
-    /// 64 KiB, the client therefore gets `timeout` for each 64 KiB of that write.
+    /// 64 KiB, the client therefore gets `timeout` for each 64 KiB of that write. There is no cap:
+    /// 30 s become 32 minutes after a write of 4 MiB.
     #[doc(alias("stall_timeout", "slow_consumer"))]
     pub fn strict_write_timeout(mut self, timeout: Duration) -> Self {
         self.write_timeout = WriteTimeout::Strict(timeout.min(LONGEST_TIMEOUT));

@@ -8,6 +8,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut greetings = client.subscribe("/queue/greetings").ack_on_take().await?;
     client.send("/queue/greetings").body("hello").await?;
     println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());
+    drop(greetings);
     client.disconnect().await;
     Ok(())
 }

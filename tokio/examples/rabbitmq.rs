@@ -13,6 +13,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
     order.ack().await?;
+    drop(orders);
     client.disconnect().await;
     Ok(())
 }

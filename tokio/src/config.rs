@@ -90,6 +90,10 @@ pub enum Resend {
     /// * in place of `TimedOut`, if it has been the suspect, and the client's last five sessions all
     ///   ended without an ERROR while some message was the suspect. This count continues when you
     ///   repeat a send that timed out. It restarts when a message is confirmed or returns `Unknown`.
+    ///
+    /// With [`Config::recommended`], such a message delays the later ones by up to a minute, or by up
+    /// to 3.5 minutes if the back-off is already at its maximum. Each address that does not answer
+    /// adds up to six times the [`connect_timeout`](Config::connect_timeout).
     AtLeastOnce,
 }
 
@@ -212,7 +216,12 @@ impl Config {
     ///
     /// Each refused retry ends the session, which [redelivers](crate::guide#what-a-reconnect-costs) the
     /// messages of all subscriptions. The defaults allow about 15 retries. A longer timeout or a shorter
-    /// [`Backoff::longest`] allows more.
+    /// [`Backoff::longest`] allows more. Refused subscriptions take turns, and each further one adds a
+    /// session.
+    ///
+    /// On RabbitMQ over WebSocket, two sessions that end without an ERROR before they confirm the
+    /// subscription count as a refusal. If the last retry gets no ERROR either, the subscription ends with
+    /// [`EndReason::NotRenewed`](crate::EndReason::NotRenewed).
     pub fn resubscribe_timeout(mut self, timeout: Duration) -> Self {
         self.resubscribe_timeout = timeout;
         self
@@ -387,9 +396,36 @@ impl Config {
         self
     }
 
-    /// Sets the rustls configuration for `stomps://` and `wss://`.
+    /// Sets the rustls configuration for `stomps://` and `wss://`. Needs the feature `tls` or
+    /// `tls-no-provider`.
     ///
     /// Default: the platform's root certificates, loaded once per process, and no client certificate.
+    ///
+    /// # Trusting a private CA
+    ///
+    /// ```no_run
+    /// use stomp_tokio::Config;
+    /// use stomp_tokio::rustls::pki_types::{CertificateDer, pem::PemObject};
+    /// use stomp_tokio::rustls::{ClientConfig, RootCertStore};
+    ///
+    /// let mut roots = RootCertStore::empty();
+    /// for certificate in CertificateDer::pem_file_iter("ca.pem")? {
+    ///     roots.add(certificate?)?;
+    /// }
+    /// let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    /// let config = Config::new("stomps://broker.example".parse()?).tls(tls.into());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// `ClientConfig::builder` panics unless rustls is built with exactly one provider, or you have
+    /// called `CryptoProvider::install_default`.
+    ///
+    /// A self-signed server certificate can be its own root. But a plain `openssl req -x509` marks it
+    /// as a CA, which rustls refuses with `CaUsedAsEndEntity`. Add these options:
+    ///
+    /// ```text
+    /// -addext basicConstraints=critical,CA:FALSE -addext subjectAltName=DNS:broker.example
+    /// ```
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, config: Arc<tokio_rustls::rustls::ClientConfig>) -> Self {
         self.tls = Some(config);
@@ -400,6 +436,7 @@ impl Config {
     /// socket.
     ///
     /// The client adds TLS and WebSocket on top of the stream if the URL's scheme calls for them.
+    /// It sets no socket options, so call [`configure_tcp`](crate::transport::configure_tcp) on a TCP socket.
     pub fn connector<F, R, S>(mut self, open: F) -> Self
     where
         F: Fn(Address) -> R + Send + Sync + 'static,

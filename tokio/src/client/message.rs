@@ -175,7 +175,7 @@ impl Message {
     /// [`Message::ack`].
     ///
     /// * RabbitMQ redelivers the message at once, so one that always fails returns forever, or
-    ///   until a quorum queue's [delivery limit](crate::guide#what-a-reconnect-costs) deletes it.
+    ///   until a quorum queue's [delivery limit](crate::guide#delivery-limits) deletes it.
     ///   Discard it with [`Message::nack_with`].
     /// * ActiveMQ moves a persistent message to its dead-letter queue, and discards any other. In
     ///   `client` mode, earlier messages are not affected.

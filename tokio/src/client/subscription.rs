@@ -40,6 +40,21 @@ pub struct Subscribe<'a> {
 /// discards the buffered messages. In `auto` mode they are lost. In the other modes they [go back to
 /// the broker](crate::guide#stopping), and the unacknowledged messages that you still hold can become
 /// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
+///
+/// # Returned messages
+///
+/// RabbitMQ and `stomp-broker` keep the unacknowledged messages of an ended subscription from other
+/// consumers until the connection ends. So the client returns those that you never took, with NACKs
+/// in a transaction around UNSUBSCRIBE. These still wait for the end of the connection:
+///
+/// * messages that you took, that were in flight, or that follow the first 1,000;
+/// * those of a subscription that overflowed, that goes through Spring's relay, or that is in
+///   `client` mode on `stomp-broker`;
+/// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
+///   allows no more;
+/// * messages that a quorum queue has delivered before, because a NACK can count against its
+///   [delivery limit](crate::guide#delivery-limits). If that limit is 1, the queue deletes a
+///   returned message unless its next delivery is acknowledged.
 pub struct Subscription {
     messages: Arc<MessageQueue>,
     claim: Claim,
@@ -62,6 +77,8 @@ impl<'a> Subscribe<'a> {
     ///
     /// Give each durable subscription its own id. RabbitMQ names the queue after the topic and the
     /// id, so two applications with the same id each get half of the messages.
+    ///
+    /// Do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2 can stop delivering.
     ///
     /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
     /// receipt of its UNSUBSCRIBE. Without [receipts](Self::receipt), or if the client had generated
@@ -111,12 +128,12 @@ impl<'a> Subscribe<'a> {
     /// It is as convenient as [`AckMode::Auto`], but the broker keeps every message that you have
     /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 64
     /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
-    /// queue, up to its [delivery limit](crate::guide#what-a-reconnect-costs). A crash still loses
+    /// queue, up to its [delivery limit](crate::guide#delivery-limits). A crash still loses
     /// the message that you were processing.
     ///
     /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
-    /// block the thread, so a [blocking handler](crate::guide#blocking-handlers) should call
-    /// [`Message::ack`] instead.
+    /// block the thread. To have the ACK written first, choose another mode and call [`Message::ack`].
+    /// On any runtime, a [blocking handler](crate::guide#blocking-handlers) can stop heart-beats.
     ///
     /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
     /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`] do
@@ -195,14 +212,15 @@ impl<'a> Subscribe<'a> {
     /// the client has to keep reading for other calls. The default is 64 MiB.
     ///
     /// If more arrive, the client first discards buffered messages of earlier sessions, which are
-    /// [stale](Message::is_stale), and logs a warning. If that is not enough, it unsubscribes. The
-    /// subscription returns what it has and ends with
+    /// [stale](Message::is_stale), and logs a warning. A queue delivers them again; a topic does
+    /// not. If that is not enough, it unsubscribes. The subscription returns what it has and ends with
     /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
     /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs of
     /// [`ack_on_take`](Self::ack_on_take), if a broker ignores the prefetch and does not read them.
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
-    /// read. That protects a slow reader as long as it takes a message every 5 s.
+    /// read. That protects a slow reader as long as it takes a message every 5 s. The client never
+    /// stops reading while a call, such as `send`, waits for the broker.
     #[doc(alias = "max_buffered_bytes")]
     pub fn max_parked_len(mut self, bytes: usize) -> Self {
         self.bounds.max_parked_len = bytes;

@@ -9,6 +9,10 @@ use self::Pattern::{Body, Contains, Message};
 ///
 /// Every ERROR ends the session. Its class decides which calls fail and what is tried again. See
 /// [`Config::classify_errors`](crate::Config::classify_errors).
+///
+/// An ERROR names a request by its `receipt-id` or by quoting its destination. A refusal that names
+/// none is attributed to the only request that can be its cause, or else to the only pending
+/// SUBSCRIBE. If the server is not identified, unfamiliar text counts as a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorClass {

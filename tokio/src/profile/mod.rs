@@ -52,8 +52,9 @@ pub enum Profile {
     /// The client requests no [receipts](crate::Config::receipts), accepts a MESSAGE without an `ack` header,
     /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It adds
     /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8, if the
-    /// destination has a [usual broker prefix](crate::guide::servers#binary-bodies) such as `/topic`.
-    /// It still adapts to the broker that a relay forwards to.
+    /// whole first segment of the destination is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`,
+    /// `reply-queue` or `remote-temp-queue`. So `/topic/a` [gets it](crate::guide::servers#binary-bodies), and
+    /// `/app/a`, `/topics/a` and `/topic.a` do not. It still adapts to the broker that a relay forwards to.
     Spring,
     /// The `stomp-broker` crate, which has RabbitMQ's destinations.
     StompBroker,
@@ -76,9 +77,9 @@ fn is_rabbitmq_session(session: &str) -> bool {
     session.strip_prefix("session-").is_some_and(|id| id.len() == 22 && id.bytes().all(is_base64))
 }
 
-/// RabbitMQ's streams do not support NACK. Its quorum queues count it against a delivery limit that
-/// the client cannot see, and that can be as low as 2. So a message gets at most one, and none if
-/// the queue has delivered it before.
+/// RabbitMQ's streams do not support NACK. Up to 4.2, its quorum queues count it against a delivery
+/// limit that the client cannot see, and that can be as low as 2. So a message gets at most one, and
+/// none if the queue has delivered it before.
 fn is_safe_to_nack(message: &Frame) -> bool {
     let is_first_delivery = message.header("x-delivery-count").is_none_or(|count| count == "0");
     is_first_delivery && message.header("x-stream-offset").is_none()

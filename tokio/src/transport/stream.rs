@@ -21,9 +21,11 @@ const MAX_READ_LEN: usize = 64 << 10;
 /// Sets the socket options that suit a STOMP connection, including one under TLS or WebSocket.
 ///
 /// `TCP_NODELAY` sends small frames without delay. On Linux and Android, `TCP_NOTSENT_LOWAT` limits
-/// the unsent bytes in the kernel to 16 KiB. Without it the socket only becomes writable after the
-/// peer has read a megabyte or more, and a slow but steady reader can exceed the server's
-/// [`write_timeout`](stomp_proto::ServerConfig::write_timeout).
+/// the unsent bytes in the kernel to 16 KiB. Without it the kernel accepts megabytes, which hides
+/// the progress of a slow but steady peer:
+///
+/// * A client's `disconnect` can time out, and lose the messages that no receipt has confirmed.
+/// * A server's [`write_timeout`](stomp_proto::ServerConfig::write_timeout) can end the session.
 ///
 /// # Errors
 ///

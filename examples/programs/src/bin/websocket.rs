@@ -6,7 +6,8 @@ use std::time::Duration;
 use stomp_proto::client::{Event, SubscribeRequest};
 use stomp_proto::websocket::{Answer, offer, verify};
 use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError, VersionSet};
-use stomp_tokio::{Driver, transport::WebSocket};
+use stomp_tokio::Driver;
+use stomp_tokio::transport::{WebSocket, configure_tcp};
 use tokio::time::{Instant, timeout};
 use tokio_tungstenite::connect_async;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -20,6 +21,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut request = url.into_client_request()?;
     request.headers_mut().insert("Sec-WebSocket-Protocol", offer(VersionSet::ALL).parse()?);
     let (socket, response) = timeout(TIMEOUT, connect_async(request)).await??;
+    // Without this, a slow broker can lose unconfirmed messages at `disconnect`.
+    configure_tcp(socket.get_ref().get_ref())?;
     let answer = response.headers().get("Sec-WebSocket-Protocol");
     // Heart-beats detect a dead broker on an idle connection.
     let heart_beat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
