@@ -436,7 +436,7 @@ impl Config {
     /// socket.
     ///
     /// The client adds TLS and WebSocket on top of the stream if the URL's scheme calls for them.
-    /// It sets no socket options, so call [`configure_tcp`](crate::transport::configure_tcp) on a TCP socket.
+    /// It sets no socket options on the stream, so set `TCP_NODELAY` and keepalive yourself.
     pub fn connector<F, R, S>(mut self, open: F) -> Self
     where
         F: Fn(Address) -> R + Send + Sync + 'static,
