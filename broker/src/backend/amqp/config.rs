@@ -35,6 +35,23 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
 /// cannot set that header, and it is ignored unless it matches the route that the message took.
 ///
+/// # URIs
+///
+/// A virtual host may contain `@`, as in `amqp://mq:5673/team@prod`. Because `5673/team` could be a
+/// password, errors then omit the host, port and virtual host. Write `team%40prod` to see them. The
+/// escape is required if what follows the `@` has a port or a `/`, or starts with `[`.
+///
+/// # Requeueing
+///
+/// Messages that a client never saw return to a quorum queue by `basic.nack`. If more than 32 return
+/// to a slow queue at once, one can lose its place.
+///
+/// When a session ends, the backend normally just closes its channel, so that RabbitMQ requeues before
+/// it activates the standby of a single-active-consumer queue. It cancels the consumer first if more
+/// than 32 ACKs and NACKs for the queue have not been followed by new deliveries, as after a burst or
+/// when the queue has fewer messages than the prefetch allows. A slow quorum queue would otherwise
+/// drop them, and the backend cannot tell it from a classic queue.
+///
 /// # Examples
 ///
 /// ```

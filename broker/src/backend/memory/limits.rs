@@ -24,9 +24,10 @@ pub struct MemoryLimits {
     pub max_queue_len: usize,
     /// The maximum size of all messages together, in bytes. Default: 1 GiB.
     ///
-    /// Any queue can use the first half. Messages for active consumers are accepted up to three
-    /// quarters. Beyond that, a queue can hold only its share, `max_len / 4 / max_queues` (16 KiB
-    /// by default). A client that fills queues therefore does not block the others.
+    /// Any queue can use the first half. Workers, and requests whose turn has come, can use five
+    /// eighths. Messages for active consumers are accepted up to three quarters. Beyond that, a queue
+    /// can hold only its share, `max_len / 4 / max_queues` (16 KiB by default). A client that fills
+    /// queues therefore does not block the others. A request may take at most half.
     pub max_len: usize,
     /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
     pub max_wait: Duration,

@@ -39,6 +39,34 @@ pub use limits::MemoryLimits;
 
 /// A backend that keeps its queues in memory. All messages are lost when it is dropped.
 ///
+/// The settings named below are fields of [`MemoryLimits`].
+///
+/// # Waiting senders
+///
+/// A waiting request reserves nothing, and adds nothing to the cost of other requests. Senders to one
+/// queue take turns, and a COMMIT waits once for each full queue. Free memory goes to the oldest
+/// request. A new message that fits overtakes those that wait for more memory, and any smaller one
+/// can overtake a request that is larger than 1/8 of `max_len`.
+///
+/// A *worker* sends to a queue from which it holds unacknowledged messages. It may exceed the queue's
+/// limit by their size, rounded up to a whole request, and each ACK or NACK renews that allowance.
+/// It does not take turns with other senders, because its ACKs would have to wait too.
+///
+/// # Slow subscribers
+///
+/// When the broker's own delivery lags, senders wait. An exclusive queue drops messages only if its
+/// client is one of these:
+///
+/// * *Blocked:* it has a full outbox or an exhausted prefetch. Its backlog is kept within
+///   `max_queue_len`. Above half of `max_len`, a backlog of more than 1/32 of `max_len` is cut to the
+///   queue's share.
+/// * *Stalled:* it has consumed nothing for a second, or a quarter of `max_wait` if that is less, while
+///   senders waited. Until it has caught up, a sender that lacks memory for any destination cuts its
+///   backlog to the queue's share.
+///
+/// Unacknowledged messages cannot be dropped. Above half of `max_len`, those of an exclusive queue may
+/// therefore take only 1/16 of the memory that is free below three quarters, plus one message.
+///
 /// # Examples
 ///
 /// ```
