@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt;
 use stomp_tokio::testing::Broker;
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf};
 use tokio::runtime::Builder;
 
 use crate::peer::{config, secs, settle};
@@ -68,6 +68,43 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
         }
         assert!(other_task.is_finished());
     }
+}
+
+/// Counts the attempts to read, of which the connection task makes at least one in each turn.
+struct CountedReads(ReadHalf<DuplexStream>, Arc<AtomicUsize>);
+
+impl AsyncRead for CountedReads {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.1.fetch_add(1, Relaxed);
+        Pin::new(&mut self.0).poll_read(context, buffer)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_task_is_not_woken_for_each_small_message() {
+    let broker = Broker::strict();
+    for _ in 0..300 {
+        broker.put("/queue/jobs", "job");
+    }
+    let reads = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&reads);
+    let connect = broker.config().connect_with(move |_| {
+        let (input, output) = tokio::io::split(broker.open());
+        ready(Ok(tokio::io::join(CountedReads(input, Arc::clone(&counter)), output)))
+    });
+    let client = connect.await.unwrap();
+    let mut jobs = client.subscribe("/queue/jobs").await.unwrap();
+    settle().await;
+    reads.store(0, Relaxed);
+    for _ in 0..300 {
+        jobs.next().await.unwrap();
+        settle().await;
+    }
+    assert!(reads.load(Relaxed) < 30, "{reads:?} reads");
 }
 
 #[test]

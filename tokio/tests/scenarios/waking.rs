@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::task::Wake;
 
 use futures_util::{FutureExt, StreamExt};
-use stomp_tokio::{Client, EndReason, Subscription};
+use stomp_tokio::{Client, EndReason, Status, Subscription};
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream, WriteHalf};
 
 use crate::peer::{config, header, secs, settle, start};
@@ -178,7 +178,7 @@ async fn reader_is_woken_by_the_turn_that_ends_the_session() {
         connection.write(&(messages(1, 3) + ending)).await;
         drop(connection);
         settle().await;
-        assert!(!client.state().is_connected(), "{ending}");
+        assert_eq!(client.state().status, Status::Connecting, "{ending}");
         assert_eq!(reader.batches(), [3], "{ending}");
     }
 }
