@@ -71,7 +71,7 @@ fn a_single_confirmed_send_takes_few_allocations() {
     };
     send_many();
     let allocations = measure(send_many).count_total / 100;
-    assert!(allocations <= 11, "{allocations}");
+    assert!(allocations <= 8, "{allocations}");
 }
 
 /// Returns the allocations for each message of a long burst, rounded down. One of them is the body.
@@ -87,6 +87,8 @@ fn allocations_in_a_burst(has_receipt: bool, body_len: usize) -> u64 {
             // This allocates once for each future.
             stream::iter(0..COUNT).for_each_concurrent(usize::from(BURST), send).await;
         } else {
+            // On a busy machine, real time could end the burst.
+            tokio::time::pause();
             stream::iter(0..COUNT).for_each(send).await;
         }
     };
