@@ -1,5 +1,5 @@
 //! A waiting reader is woken once after each turn of the connection task that brings it messages,
-//! however that turn ends.
+//! however that turn ends. Only a later receipt or reply wakes it earlier.
 
 use core::future::{IntoFuture, ready};
 use core::pin::Pin;
@@ -164,7 +164,7 @@ async fn reader_is_woken_by_the_turn_that_queues_disconnect() {
     // DISCONNECT waits for the pending receipt.
     assert_eq!(client.disconnect().now_or_never(), None);
     let receipt = receipt_for(&connection.frame().await);
-    connection.write(&(messages(1, 3) + &receipt)).await;
+    connection.write(&(receipt + &messages(1, 3))).await;
     assert!(connection.frame().await.starts_with("DISCONNECT"));
     assert_eq!(reader.batches(), [3]);
 }
@@ -205,11 +205,63 @@ async fn reader_is_woken_by_a_turn_that_panics() {
     // The receipt of the first message lets the client write the second one.
     let (second, ()) = tokio::join!(client.send("/panic").into_future(), async {
         settle().await;
-        let input = messages(1, 3) + "RECEIPT\nreceipt-id:1\n\n\0";
+        let input = format!("RECEIPT\nreceipt-id:1\n\n\0{}", messages(1, 3));
         broker.write_all(input.as_bytes()).await.unwrap();
     });
     second.unwrap_err();
     assert_eq!(reader.batches().first(), Some(&3));
+}
+
+/// Subscribes, and returns a channel that gets an item for each message that a task has taken.
+async fn read_in_a_task(client: &Client) -> mpsc::Receiver<()> {
+    let mut subscription = subscribe(client).await;
+    let (sender, taken) = mpsc::channel();
+    tokio::spawn(async move {
+        while subscription.next().await.is_some() {
+            // The caller may have finished.
+            let _ = sender.send(());
+        }
+    });
+    taken
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_runs_before_the_caller_of_a_later_receipt() {
+    for (before, after) in [(0, 3), (1, 0), (20, 0)] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let taken = read_in_a_task(&client).await;
+        connection.frame().await;
+        let caller = tokio::spawn(async move {
+            client.send("/b").await.unwrap();
+            taken.try_iter().count()
+        });
+        let receipt = receipt_for(&connection.frame().await);
+        connection.write(&[messages(1, before), receipt, messages(1, after)].concat()).await;
+        assert_eq!(caller.await.unwrap(), before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_runs_before_the_caller_of_a_later_reply() {
+    for (before, after) in [(0, 3), (1, 0), (20, 0)] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let taken = read_in_a_task(&client).await;
+        connection.frame().await;
+        let caller = tokio::spawn(async move {
+            client.request("/b", "").await.unwrap();
+            taken.try_iter().count()
+        });
+        let reply_queue = connection.confirm().await;
+        let request = connection.confirm().await;
+        settle().await;
+        let reply = format!(
+            "MESSAGE\nsubscription:{}\nmessage-id:1\ndestination:/r\ncorrelation-id:{}\n\n\0",
+            header(&reply_queue, "id").unwrap(),
+            header(&request, "correlation-id").unwrap(),
+        );
+        connection.write(&[messages(1, before), reply, messages(1, after)].concat()).await;
+        assert_eq!(caller.await.unwrap(), before);
+    }
 }
 
 /// When it is woken, reports whether a call on another thread can take the client's lock.

@@ -111,9 +111,16 @@ impl ClientState {
                     return;
                 }
             }
+            self.wake_earlier_readers();
             // The call's frame is already written, so its result need not wait for the next write.
             drop(self.conclude(call, Ok(())));
         }
+    }
+
+    /// Wakes the readers before a caller is woken in the middle of a turn. On one thread, the caller
+    /// would otherwise run before the readers of messages that arrived ahead of its result.
+    fn wake_earlier_readers(&mut self) {
+        self.subscriptions.ready_readers.clear();
     }
 
     fn deliver(&mut self, message: Message, is_idle: bool) {
@@ -131,6 +138,7 @@ impl ClientState {
         }
         let delivery = ReceivedMessage { frame: message.into_frame(), ticket };
         if key == REPLY_QUEUE {
+            self.wake_earlier_readers();
             self.replies.deliver(delivery);
         } else {
             self.subscriptions.deliver(key, delivery, is_idle);
