@@ -8,13 +8,13 @@ use tokio::time::sleep;
 
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, secs, settle, start, start_as,
+    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, run_until_idle, secs, start, start_as,
     within_a_second,
 };
 
 /// Starts a session whose CONNECTED has this `server` header.
 pub(crate) async fn start_with(server: &str) -> (Client, Connection) {
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
     (config.connect_in_background(), peer.answer(&connected).await)
 }
@@ -153,7 +153,7 @@ async fn drained_subscription_unsubscribes_when_its_last_message_is_settled_or_d
         let (client, _peer, mut connection) = start(config()).await;
         let (mut jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         connection.deliver("1", "never taken").await;
-        settle().await;
+        run_until_idle().await;
         jobs.drain();
         drop(jobs);
         b.ack().await.unwrap();
@@ -187,7 +187,7 @@ async fn unsubscribe_does_not_overtake_an_ack_that_waits_for_the_outbox() {
     client.send("/b").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
     assert_eq!(a.ack().now_or_never(), None);
     drop((a, jobs));
-    settle().await;
+    run_until_idle().await;
     assert_eq!(confirm_all(&mut connection).await, "SEND ACK:a UNSUBSCRIBE:1");
 }
 
@@ -202,7 +202,7 @@ async fn ack_on_take_leaves_untaken_messages_with_the_broker() {
     assert_eq!(broker.unacknowledged("/queue/a"), 64);
     assert_eq!(jobs.take(199).count().await, 199);
     client.disconnect().await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!((broker.waiting("/queue/a"), client.state().last_error.is_none()), (300, true));
 }
 
@@ -329,7 +329,7 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
             }
         }
         client.disconnect().await;
-        settle().await;
+        run_until_idle().await;
         assert!(client.state().last_error.is_none(), "seed {seed}: {:?}", client.state());
         let covers = |ack: usize, job| ack == job || (mode == AckMode::Client && ack > job);
         let left = (0..JOBS).filter(|job| !acked.iter().any(|ack| covers(*ack, *job)));

@@ -5,7 +5,9 @@ use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
-use crate::peer::{Peer, assert_pending, config, secs, settle, start, start_as, within_a_second};
+use crate::peer::{
+    Peer, assert_pending, config, run_until_idle, secs, start, start_as, within_a_second,
+};
 
 const JOBS: usize = 500;
 
@@ -60,7 +62,7 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
     }
     assert!(within_a_second(jobs.next()).await.is_none());
     assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 3000 }));
-    settle().await;
+    run_until_idle().await;
     assert_eq!((broker.consumers("/queue/jobs"), client.state().sessions), (0, 1));
 }
 
@@ -70,7 +72,7 @@ async fn stopped_reader_does_not_block_another_subscription() {
         let (broker, client) = connect_with_backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
         let jobs = client.subscribe("/queue/jobs").max_parked_len(limit).await.unwrap();
-        settle().await;
+        run_until_idle().await;
         broker.put("/queue/other", "stop");
         let start = tokio::time::Instant::now();
         assert_eq!(
@@ -110,7 +112,7 @@ async fn full_subscription_delays_neither_timeouts_nor_reconnects() {
 
 #[tokio::test(start_paused = true)]
 async fn silent_broker_times_out_while_reading_is_paused() {
-    let (config, mut peer) = Peer::behind(config().heart_beat(HeartBeat::every(secs(1))));
+    let (config, mut peer) = Peer::attach(config().heart_beat(HeartBeat::every(secs(1))));
     let client = config.connect_in_background();
     let mut connection = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
     let _full = connection.confirm_subscribe(client.subscribe("/queue/a").capacity(1)).await;
@@ -126,7 +128,7 @@ async fn prefetch_leaves_the_backlog_with_the_broker() {
     let mut jobs =
         client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(3).await.unwrap();
     jobs.next().await.unwrap().ack().await.unwrap();
-    settle().await;
+    run_until_idle().await;
     assert_eq!(broker.waiting("/queue/jobs"), JOBS - 4);
 }
 
@@ -169,7 +171,7 @@ async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flu
     within_a_second(client.flush()).await.unwrap();
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(full.end_reason(), None);
 }
 
@@ -182,7 +184,7 @@ async fn disconnect_does_not_wait_for_a_full_subscription_or_an_absent_broker() 
             broker.stop();
             broker.cut();
         }
-        settle().await;
+        run_until_idle().await;
         within_a_second(client.disconnect()).await;
         assert_eq!(client.state().last_error.is_some(), is_absent);
     }
@@ -193,7 +195,7 @@ async fn reading_the_prefetch_after_a_reconnect_does_not_overflow() {
     let (broker, client) = connect_with_backlog().await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(64);
     let jobs = jobs.max_parked_len(0).await.unwrap();
-    settle().await;
+    run_until_idle().await;
     broker.cut();
     sleep(secs(60)).await;
     assert_eq!((jobs.end_reason(), client.state().sessions), (None, 2));
@@ -216,7 +218,7 @@ async fn stale_messages_are_discarded_only_to_avoid_an_overflow() {
                 if waiting == "reader" {
                     tokio::spawn(async move { other.next().await });
                 }
-                settle().await;
+                run_until_idle().await;
                 warnings();
                 broker.cut();
                 sleep(secs(60)).await;
@@ -255,7 +257,7 @@ async fn current_messages_overflow_an_explicit_capacity_or_an_ignored_prefetch()
             jobs.header("prefetch-count", "0")
         };
         let jobs = jobs.max_parked_len(20_000).await.unwrap();
-        settle().await;
+        run_until_idle().await;
         broker.cut();
         sleep(secs(1)).await;
         within_a_second(client.send("/queue/results")).await.unwrap();
@@ -280,11 +282,11 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
         let before = client.stats().await.unwrap().frames_received;
         connection.deliver("1", "last").await;
         for index in order {
-            settle().await;
+            run_until_idle().await;
             assert_eq!(client.stats().await.unwrap().frames_received, before);
             all.get_mut(index).unwrap().next().await.unwrap();
         }
-        settle().await;
+        run_until_idle().await;
         assert_eq!(client.stats().await.unwrap().frames_received, before + 1);
     }
 }

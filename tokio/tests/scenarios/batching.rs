@@ -14,7 +14,7 @@ use stomp_tokio::{AckMode, Client, Error, HeartBeat, SendError};
 use tokio::io::{AsyncWrite, DuplexStream, WriteHalf};
 use tokio::runtime::Builder;
 
-use crate::peer::{Peer, config, secs, settle};
+use crate::peer::{Peer, config, run_until_idle, secs};
 
 /// The bytes of each write of a client.
 #[derive(Clone, Default)]
@@ -85,7 +85,7 @@ async fn bursts_share_writes_and_their_tail_needs_no_flush() {
                 _ => drop(client.send("/topic/a").start().await),
             }
         }
-        settle().await;
+        run_until_idle().await;
         let writes = writes.take();
         assert_eq!(writes.concat().matches('\0').count(), 1000, "{call}");
         assert!(writes.len() < 60, "{call}: {} writes", writes.len());
@@ -110,7 +110,7 @@ async fn ack_outside_a_burst_is_written_before_it_returns() {
 fn tail_of_a_burst_is_written_when_the_runtime_shuts_down() {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     // The broker has to outlive the client's runtime.
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let mut connection = runtime.block_on(async {
         let (client, connection) = tokio::join!(config.connect(), peer.accept());
         burst(&client.unwrap()).await;
@@ -130,7 +130,7 @@ async fn busy_reader_does_not_stop_heart_beats_or_acks() {
         let (client, writes) = recorded(60).await;
         let jobs = client.subscribe("/queue/jobs");
         let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
-        settle().await;
+        run_until_idle().await;
         for _ in 0..5 {
             writes.take();
             for _ in 0..if acks { 2 } else { 12 } {
@@ -152,7 +152,7 @@ async fn calls_in_a_burst_fail_like_single_calls() {
     broker.put("/queue/a", "job");
     let job = jobs.next().await.unwrap();
     broker.cut();
-    settle().await;
+    run_until_idle().await;
 
     burst(&client).await;
     assert_eq!(job.ack().await, Err(Error::ConnectionLost));

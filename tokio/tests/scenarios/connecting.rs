@@ -16,7 +16,7 @@ use stomp_tokio::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Peer, config, header, secs, settle, start, within_a_second};
+use crate::peer::{Peer, config, header, run_until_idle, secs, start, within_a_second};
 
 #[tokio::test(start_paused = true)]
 async fn each_address_is_tried_and_max_attempts_counts_the_attempts() {
@@ -53,7 +53,7 @@ async fn back_off_grows_after_empty_sessions_and_resets_after_a_receipt() {
 
 #[tokio::test(start_paused = true)]
 async fn recommended_enables_waiting_heart_beats_and_a_call_timeout() {
-    let (config, mut peer) = Peer::behind(Config::recommended("stomp://a".parse().unwrap()));
+    let (config, mut peer) = Peer::attach(Config::recommended("stomp://a".parse().unwrap()));
     let (client, connection) = tokio::join!(config.clone().connect(), async {
         drop(peer.stream().await);
         peer.answer("ERROR\nmessage:broker is shutting down\n\n\0").await;
@@ -67,7 +67,7 @@ async fn recommended_enables_waiting_heart_beats_and_a_call_timeout() {
 #[tokio::test(start_paused = true)]
 async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
     let (config, mut peer) =
-        Peer::behind(Config::recommended("stomp://al:hush@a".parse().unwrap()));
+        Peer::attach(Config::recommended("stomp://al:hush@a".parse().unwrap()));
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
     let error = tokio::join!(within_a_second(config.connect()), answer).0.unwrap_err();
     assert!(matches!(error, ConnectError::Refused(_)), "{error}");
@@ -77,7 +77,7 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_broker_is_named_and_the_cause_is_the_source() {
-    let (config, _) = Peer::behind(config());
+    let (config, _) = Peer::attach(config());
     let error = config.connect().await.unwrap_err();
     assert_eq!(error.to_string(), "cannot reach the broker: broker.test:61613: connection refused");
     let cause: &io::Error = error.source().unwrap().downcast_ref().unwrap();
@@ -86,7 +86,7 @@ async fn an_unreachable_broker_is_named_and_the_cause_is_the_source() {
 
 #[tokio::test(start_paused = true)]
 async fn state_reports_status_time_and_last_error() {
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let client = config.connect_in_background();
     let mut watch = client.watch();
     sleep(secs(3)).await;
@@ -126,17 +126,17 @@ async fn protocol_settings_take_effect() {
     let (_client, _, connection) = start(config().header("k", "a\\b").escape_connect()).await;
     assert_eq!(header(&connection.connect, "k"), Some("a\\\\b"));
 
-    let (old, mut peer) = Peer::behind(config().without_host());
+    let (old, mut peer) = Peer::attach(config().without_host());
     let (client, connection) = tokio::join!(old.connect(), peer.answer("CONNECTED\n\n\0"));
     assert_eq!((client.is_ok(), header(&connection.connect, "host")), (true, None));
 
-    let (strict, mut peer) = Peer::behind(config().leniency(Leniency::STRICT));
+    let (strict, mut peer) = Peer::attach(config().leniency(Leniency::STRICT));
     let answer = peer.answer("CONNECTED\nversion:1.2\nheart-beat:x\n\n\0");
     assert!(matches!(tokio::join!(strict.connect(), answer).0, Err(ConnectError::Refused(_))));
 
     let timing = HeartBeatTiming { timeout_intervals: 20, ..HeartBeatTiming::default() };
     let (tolerant, mut peer) =
-        Peer::behind(config().heart_beat(HeartBeat::every(secs(1))).heart_beat_timing(timing));
+        Peer::attach(config().heart_beat(HeartBeat::every(secs(1))).heart_beat_timing(timing));
     let client = tolerant.connect_in_background();
     let _silent = peer.answer("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await;
     sleep(secs(19)).await;
@@ -154,7 +154,7 @@ async fn the_largest_value_of_a_setting_means_no_limit() {
     client.send("/a").expires(max).await.unwrap();
     assert!(jobs.next().await.is_some());
     broker.cut();
-    settle().await;
+    run_until_idle().await;
     assert_eq!(client.state().status, Status::Connecting);
 }
 
@@ -188,7 +188,7 @@ async fn rejected_messages_do_not_lengthen_the_back_off() {
 
 #[tokio::test(start_paused = true)]
 async fn silent_broker_fails_connect_at_the_timeout() {
-    let (config, _peer) = Peer::behind(config().connect_timeout(secs(3)));
+    let (config, _peer) = Peer::attach(config().connect_timeout(secs(3)));
     let start = Instant::now();
     assert!(matches!(config.connect().await, Err(ConnectError::TimedOut)));
     assert_eq!(start.elapsed(), secs(3));

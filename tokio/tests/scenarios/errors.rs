@@ -5,7 +5,7 @@ use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
 use tokio::time::{sleep, timeout};
 
 use crate::peer::{
-    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, settle, start, start_as,
+    ARTEMIS, Connection, Peer, RABBITMQ, config, header, run_until_idle, secs, start, start_as,
     within_a_second,
 };
 
@@ -94,7 +94,7 @@ async fn only_a_permanent_refusal_ends_a_resubscription() {
             sleep(secs(30)).await;
             error.replay(&mut connection).await;
         }
-        settle().await;
+        run_until_idle().await;
         assert_eq!(jobs.end_reason().is_some(), error.class == "refusal", "{error:?}");
     }
 }
@@ -102,7 +102,7 @@ async fn only_a_permanent_refusal_ends_a_resubscription() {
 #[tokio::test(start_paused = true)]
 async fn wait_for_broker_outlasts_outages_and_temporary_refusals() {
     for error in RecordedError::all(true) {
-        let (config, mut peer) = Peer::behind(config().wait_for_broker(true));
+        let (config, mut peer) = Peer::attach(config().wait_for_broker(true));
         let (result, _) =
             tokio::join!(timeout(secs(5), config.connect()), peer.answer(&error.frame));
         assert_eq!(result.is_ok(), error.class == "refusal", "{error:?}");

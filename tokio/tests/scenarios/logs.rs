@@ -10,7 +10,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::peer::{Peer, config, settle, start, start_as};
+use crate::peer::{Peer, config, run_until_idle, start, start_as};
 
 thread_local! {
     static WARNINGS: RefCell<String> = RefCell::default();
@@ -76,7 +76,7 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
     send.no_receipt().await.unwrap();
     connection.write("MESSAGE\nsubscription:1\nmessage-id:a\\nb\nid:\0hush\n\n\x1b\0").await;
     connection.write("ERROR\nmessage:no\nkey:hush\n\nfull\0").await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(
         frames(),
         [
@@ -94,14 +94,14 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
 #[tokio::test(start_paused = true)]
 async fn an_error_that_may_quote_a_secret_is_logged_without_its_text() {
     frames();
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let _client = config.connect_in_background();
     peer.answer("ERROR\nmessage:hush is wrong\n\nhush is wrong\0").await;
     for quote in ["CONNECT\\nkey=hush", "SUBSCRIBE key=hush", "{Passcode=hush}"] {
         let body = quote.replace("\\n", "\n");
         peer.accept().await.write(&format!("ERROR\nmessage:{quote}\n\n{body}\0")).await;
     }
-    settle().await;
+    run_until_idle().await;
     let mut errors = frames();
     errors.retain(|line| line.contains("ERROR"));
     assert_eq!(errors, ["received ERROR message:<redacted> body=<redacted>"; 4]);

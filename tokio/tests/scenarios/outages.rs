@@ -11,7 +11,7 @@ use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendE
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{assert_pending, config, header, secs, settle, start, within_a_second};
+use crate::peer::{assert_pending, config, header, run_until_idle, secs, start, within_a_second};
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
@@ -26,7 +26,7 @@ async fn calls_bound_to_a_lost_session_fail_at_once() {
     let (job, transaction) = (jobs.next().await.unwrap(), client.begin().await.unwrap());
     assert!(!job.is_stale());
     drop((peer, connection));
-    settle().await;
+    run_until_idle().await;
     assert!(job.is_stale());
     assert_eq!(within_a_second(job.ack()).await, Err(Error::ConnectionLost));
     assert_eq!(within_a_second(transaction.send("/queue/a")).await, Err(Error::ConnectionLost));
@@ -39,7 +39,7 @@ async fn calls_bound_to_a_lost_session_fail_at_once() {
 #[tokio::test(start_paused = true)]
 async fn calls_time_out_during_an_outage_and_are_never_sent() {
     let (client, mut peer, _) = start(config().receipt_timeout(secs(2)).max_pending(1)).await;
-    settle().await;
+    run_until_idle().await;
     let start = Instant::now();
     let (first, deferred, subscribed, begun) = tokio::join!(
         client.send("/a").into_future(),
@@ -56,7 +56,7 @@ async fn calls_time_out_during_an_outage_and_are_never_sent() {
 #[tokio::test(start_paused = true)]
 async fn a_dropped_send_is_sent_unless_it_has_expired_or_was_beyond_max_pending() {
     let (client, mut peer, _) = start(config().max_pending(2)).await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(client.send("/awaited").expires(secs(1)).await, Err(SendError::Expired));
     assert_pending(client.send("/expired").expires(secs(4))).await;
     assert_pending(client.send("/sent")).await;
@@ -98,10 +98,10 @@ fn calls_cancelled_during_an_outage_leak_no_memory() {
                         client.stats(),
                     )
                 };
-                settle().await;
+                run_until_idle().await;
                 assert_pending(calls).await;
             }
-            settle().await;
+            run_until_idle().await;
         });
     });
     assert!(change.bytes_current < 32 << 10, "{change:?}");
@@ -143,7 +143,7 @@ async fn state_reports_whether_disconnect_was_confirmed() {
             if had_outage {
                 drop(connection);
                 connection = peer.accept().await;
-                settle().await;
+                run_until_idle().await;
             }
             assert!(!client.state().is_disconnect_confirmed);
             tokio::join!(client.disconnect(), async {
@@ -170,7 +170,7 @@ async fn state_reports_whether_disconnect_was_confirmed() {
 #[tokio::test(start_paused = true)]
 async fn disconnect_without_a_session_is_not_confirmed() {
     let (client, ..) = start(config()).await;
-    settle().await;
+    run_until_idle().await;
     within_a_second(client.disconnect()).await;
     assert!(!client.state().is_disconnect_confirmed);
 }

@@ -27,7 +27,7 @@ pub(crate) const fn secs(secs: u64) -> Duration {
 }
 
 /// Runs the other tasks until they are idle, which is when the paused clock advances.
-pub(crate) async fn settle() {
+pub(crate) async fn run_until_idle() {
     sleep(Duration::from_millis(5)).await;
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn start(config: Config) -> (Client, Peer, Connection) {
 
 /// Starts a session whose CONNECTED has these additional header lines.
 pub(crate) async fn start_as(config: Config, headers: &str) -> (Client, Peer, Connection) {
-    let (config, mut peer) = Peer::behind(config);
+    let (config, mut peer) = Peer::attach(config);
     let (client, connection) = tokio::join!(config.connect(), peer.accept_as(headers));
     (client.unwrap(), peer, connection)
 }
@@ -62,7 +62,7 @@ pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
 
 impl Peer {
     /// Returns a configuration that connects to a new peer, and that peer.
-    pub(crate) fn behind(config: Config) -> (Config, Self) {
+    pub(crate) fn attach(config: Config) -> (Config, Self) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let config = config.connector(move |_| {
             let (broker_end, client_end) = tokio::io::duplex(4096);

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 use crate::acknowledgements::{confirm_all, three_jobs};
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, secs, settle, start, start_as,
-    within_a_second,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
+    start_as, within_a_second,
 };
 
 /// RabbitMQ without a `server` header, which the client recognizes by its session id.
@@ -30,7 +30,7 @@ async fn each_connected_frame_is_reported_and_selects_the_profile() {
     ] {
         drop(connection);
         connection = peer.accept_as(headers).await;
-        settle().await;
+        run_until_idle().await;
         let (state, (name, value)) = (client.state(), headers.trim().split_once(':').unwrap());
         assert_eq!(
             (state.profile, state.connected_header(name).as_deref()),

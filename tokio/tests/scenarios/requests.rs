@@ -4,7 +4,7 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{Error, SendError};
 use tokio::time::Instant;
 
-use crate::peer::{Peer, config, header, secs, settle, start, within_a_second};
+use crate::peer::{Peer, config, header, run_until_idle, secs, start, within_a_second};
 
 const RABBITMQ: &str = "CONNECTED\nversion:1.2\nserver:RabbitMQ/4.2.5\n\n\0";
 
@@ -26,7 +26,7 @@ async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dro
         });
         assert_eq!([a.unwrap().body(), b.unwrap().body()], ["A", "B"]);
         broker.cut();
-        settle().await;
+        run_until_idle().await;
     }
 }
 
@@ -39,7 +39,7 @@ async fn a_request_that_can_get_no_reply_fails_at_once() {
     let reserved_header = within_a_second(client.request("/a", "").header("reply-to", "/b")).await;
     assert!(matches!(reserved_header, Err(Error::Refused(_))));
     let (lost, ()) = tokio::join!(within_a_second(client.request("/a", "")), async {
-        settle().await;
+        run_until_idle().await;
         broker.cut();
     });
     assert_eq!(lost.unwrap_err(), Error::ConnectionLost);
@@ -50,7 +50,7 @@ async fn a_request_that_can_get_no_reply_fails_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn rabbitmq_gets_no_subscribe_for_the_reply_queue() {
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let client = config.connect_in_background();
     for _ in 0..2 {
         let (reply, ()) = tokio::join!(within_a_second(client.request("/a", "ping")), async {
@@ -61,13 +61,13 @@ async fn rabbitmq_gets_no_subscribe_for_the_reply_queue() {
             connection.deliver(&format!("{queue}\ncorrelation-id:{id}"), "pong").await;
         });
         assert_eq!(reply.unwrap().body(), "pong");
-        settle().await;
+        run_until_idle().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn replies_to_a_temporary_queue_are_buffered_until_subscribe() {
-    let (config, mut peer) = Peer::behind(config());
+    let (config, mut peer) = Peer::attach(config());
     let client = config.connect_in_background();
     let mut connection = peer.answer(RABBITMQ).await;
     connection.deliver("/temp-queue/mine", "evicted").await;
@@ -75,7 +75,7 @@ async fn replies_to_a_temporary_queue_are_buffered_until_subscribe() {
         connection.deliver("/temp-queue/other", &"x".repeat(100_000)).await;
     }
     connection.deliver("/temp-queue/mine", "early").await;
-    settle().await;
+    run_until_idle().await;
     let mut replies = within_a_second(client.subscribe("/temp-queue/mine")).await.unwrap();
     connection.deliver("/temp-queue/mine", "late").await;
     for body in ["early", "late"] {

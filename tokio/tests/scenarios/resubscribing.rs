@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    RABBITMQ, assert_pending, config, header, secs, settle, start, start_as, within_a_second,
+    RABBITMQ, assert_pending, config, header, run_until_idle, secs, start, start_as,
+    within_a_second,
 };
 
 const LOCKED: &str = "ERROR\nmessage:resource_locked\n\nRESOURCE_LOCKED - locked queue 'mine'\0";
@@ -172,19 +173,19 @@ async fn status_follows_the_subscription_through_a_refusal() {
 
     connection.write(LOCKED).await;
     let mut connection = peer.accept_as(RABBITMQ).await;
-    settle().await;
+    run_until_idle().await;
     assert!(client.state().is_connected());
     assert_eq!(
         jobs.status().to_string(),
         r#"retrying: broker refused the subscription: "resource_locked": "RESOURCE_LOCKED - locked queue 'mine'""#
     );
     connection.confirm().await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(jobs.status(), SubscriptionStatus::Active);
 
     jobs.drain();
     connection.confirm().await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(jobs.status(), SubscriptionStatus::Ended(EndReason::Drained));
 }
 

@@ -12,7 +12,7 @@ use stomp_tokio::testing::Broker;
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf};
 use tokio::runtime::Builder;
 
-use crate::peer::{config, secs, settle};
+use crate::peer::{config, run_until_idle, secs};
 
 /// Returns CONNECTED, and then heart-beats for [`Flood::READS`] reads. Unlike tokio's own streams,
 /// it never makes a task yield.
@@ -60,7 +60,7 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
     }
     let client = broker.config().connect().await.unwrap();
     let mut jobs = client.subscribe("/queue/jobs").capacity(2000).await.unwrap();
-    settle().await;
+    run_until_idle().await;
     for _ in 0..5 {
         let other_task = tokio::spawn(async {});
         for _ in 0..200 {
@@ -98,11 +98,11 @@ async fn paused_task_is_not_woken_for_each_small_message() {
     });
     let client = connect.await.unwrap();
     let mut jobs = client.subscribe("/queue/jobs").await.unwrap();
-    settle().await;
+    run_until_idle().await;
     reads.store(0, Relaxed);
     for _ in 0..300 {
         jobs.next().await.unwrap();
-        settle().await;
+        run_until_idle().await;
     }
     assert!(reads.load(Relaxed) < 30, "{reads:?} reads");
 }
@@ -118,7 +118,7 @@ fn callback_on_the_connection_task_can_call_the_client() {
             Vec::new()
         });
         let _jobs = request.await.unwrap();
-        settle().await;
+        run_until_idle().await;
         broker.waiting("/queue/log")
     };
     // A deadlock blocks the runtime's thread, so the timeout needs another one.

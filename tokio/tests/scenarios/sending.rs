@@ -10,7 +10,7 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{ContentLength, Error, Resend, SendError};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{assert_pending, config, header, secs, settle, start, within_a_second};
+use crate::peer::{assert_pending, config, header, run_until_idle, secs, start, within_a_second};
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
 
@@ -86,7 +86,7 @@ async fn error_is_ambiguous_while_an_earlier_frame_without_a_receipt_is_unconfir
 async fn error_frame_is_read_after_a_failed_write() {
     let (client, _peer, mut connection) = start(config().resend(Resend::AtLeastOnce)).await;
     let receipt = client.send("/a").body(vec![b'x'; 1 << 20]).start().await;
-    settle().await;
+    run_until_idle().await;
     connection
         .write("ERROR\nmessage:too large\nreceipt-id:1\n\nat most 1 KiB\nat Broker.java\0")
         .await;
@@ -162,7 +162,7 @@ async fn flush_reports_a_loss_to_each_clone_that_may_be_affected() {
     client.send("/a").body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
     other.send("/a").no_receipt().await.unwrap();
     drop(connection);
-    settle().await;
+    run_until_idle().await;
     assert_eq!(client.clone().flush().await, Err(Error::ConnectionLost));
     assert_eq!(bystander.flush().await, Ok(()));
     for clone in [other, client] {

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, secs, settle, start, start_as,
-    within_a_second,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
+    start_as, within_a_second,
 };
 
 #[tokio::test(start_paused = true)]
@@ -35,7 +35,7 @@ async fn subscription_dropped_before_connected_is_not_resubscribed() {
     let early = connection.confirm_subscribe(client.subscribe("/a")).await;
     let late = connection.confirm_subscribe(client.subscribe("/b")).await;
     drop(connection);
-    settle().await;
+    run_until_idle().await;
     drop(early);
     let mut connection = peer.answer("").await;
     drop(late);
@@ -135,7 +135,7 @@ async fn drain_in_auto_mode_returns_the_messages_in_flight() {
     connection.deliver("1", "before").await;
     jobs.drain();
     jobs.drain();
-    settle().await;
+    run_until_idle().await;
     connection.deliver("1", "in flight").await;
     assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
     for body in ["before", "in flight"] {
@@ -151,7 +151,7 @@ async fn drain_in_client_mode_writes_acks_before_unsubscribe() {
     let mut jobs =
         connection.confirm_subscribe(client.subscribe("/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "before").await;
-    settle().await;
+    run_until_idle().await;
     jobs.drain();
     connection.deliver("1", "after").await;
     while let Some(job) = within_a_second(jobs.next()).await {
@@ -212,10 +212,10 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
                 let job = jobs.next().await.unwrap();
                 if end == "drain" {
                     jobs.drain();
-                    settle().await;
+                    run_until_idle().await;
                 }
                 connection.deliver("1", "c").await;
-                settle().await;
+                run_until_idle().await;
                 job.ack().await.unwrap();
                 let work = async {
                     match end {
@@ -308,7 +308,7 @@ async fn message_is_not_returned_if_a_nack_could_do_harm() {
         let jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
         let head = "subscription:1\nmessage-id:a\nack:a\ndestination:/a";
         connection.write(&format!("MESSAGE\n{head}\n{line}\n\n\0")).await;
-        settle().await;
+        run_until_idle().await;
         drop(jobs);
         let frames = connection.read_available().await;
         assert_eq!(frames.contains("NACK"), is_returned, "{line}: {frames}");
@@ -328,7 +328,7 @@ async fn only_the_first_thousand_current_messages_are_returned() {
     for number in 0..1100 {
         connection.deliver("1", &number.to_string()).await;
     }
-    settle().await;
+    run_until_idle().await;
     drop(jobs);
     let nacks = (0..1000).map(|number| format!("NACK:{number}")).collect::<Vec<_>>().join(" ");
     assert_eq!(confirm_all(&mut connection).await, format!("BEGIN {nacks} UNSUBSCRIBE:1 COMMIT"));
@@ -418,7 +418,7 @@ async fn receipt_of_an_unsubscribe_neither_exceeds_its_limit_nor_causes_a_reconn
     let second = connection.confirm_subscribe(client.subscribe("/b").id("b")).await;
     drop((first, second));
     let (sent, frames) = tokio::join!(within_a_second(client.send("/c")), async {
-        settle().await;
+        run_until_idle().await;
         confirm_all(&mut connection).await
     });
     assert_eq!((sent, &*frames), (Ok(()), "UNSUBSCRIBE:a UNSUBSCRIBE:b SEND"));

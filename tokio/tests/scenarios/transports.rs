@@ -61,7 +61,7 @@ pub(crate) async fn accept_websocket<S: AsyncRead + AsyncWrite + Unpin>(
 async fn tls_verifies_the_configured_name_and_ends_with_close_notify() {
     let (trust, acceptor) = tls(false);
     let address = "stomps://tunnel.test".parse::<Address>().unwrap().with_tls_name("broker.test");
-    let (config, mut peer) = Peer::behind(Config::new(address).tls(trust));
+    let (config, mut peer) = Peer::attach(Config::new(address).tls(trust));
     let serve = tokio::spawn(async move {
         let mut stream = acceptor.accept(peer.stream().await).await.unwrap();
         drop(copy_bidirectional(&mut stream, &mut Broker::new().open()).await);
@@ -78,7 +78,7 @@ async fn tls_verifies_the_configured_name_and_ends_with_close_notify() {
 async fn a_missing_client_certificate_is_reported_as_a_tls_alert() {
     let (trust, acceptor) = tls(true);
     let (config, mut peer) =
-        Peer::behind(Config::recommended("stomps://broker.test".parse().unwrap()).tls(trust));
+        Peer::attach(Config::recommended("stomps://broker.test".parse().unwrap()).tls(trust));
     let serve = async { drop(acceptor.accept(peer.stream().await).await) };
     let error = tokio::join!(within_a_second(config.connect()), serve).0.unwrap_err();
     assert!(error.to_string().contains("CertificateRequired"), "{error}");
@@ -101,7 +101,7 @@ async fn a_handshake_that_fails_names_its_cause() {
         ("ws://a", wrong_key, "does not fit"),
         ("ws://a", &endless, "max_connect_head_len"),
     ] {
-        let (config, mut peer) = Peer::behind(Config::new(url.parse().unwrap()).tls(tls(false).0));
+        let (config, mut peer) = Peer::attach(Config::new(url.parse().unwrap()).tls(tls(false).0));
         let (result, _) = tokio::join!(within_a_second(config.connect()), async {
             let mut stream = peer.stream().await;
             stream.read_u8().await?;
@@ -111,7 +111,7 @@ async fn a_handshake_that_fails_names_its_cause() {
         assert!(error.contains(cause) && !error.contains("hush"), "{error}");
     }
     let config = Config::new("ws://a".parse().unwrap()).websocket_header("Cookie", "hush\r\nx: y");
-    let (config, _peer) = Peer::behind(config);
+    let (config, _peer) = Peer::attach(config);
     let error = within_a_second(config.connect()).await.unwrap_err().to_string();
     assert!(error.contains("Cookie") && !error.contains("hush"), "{error}");
 }
@@ -126,7 +126,7 @@ async fn the_subprotocol_decides_which_versions_connect_offers() {
         (Some("stomp"), Some("1.0,1.1,1.2"), true),
         (Some("mqtt"), None, false),
     ] {
-        let (config, mut peer) = Peer::behind(Config::new("ws://a".parse().unwrap()));
+        let (config, mut peer) = Peer::attach(Config::new("ws://a".parse().unwrap()));
         let serve = async { accept_websocket(peer.stream().await, subprotocol).await };
         let (client, served) = tokio::join!(within_a_second(config.connect()), serve);
         assert_eq!(
@@ -142,7 +142,7 @@ async fn over_wss_each_frame_is_one_message_and_the_client_closes_cleanly() {
     let (trust, acceptor) = tls(false);
     let address: Address = "wss://al:hush@broker.test:15673/ws?a=b".parse().unwrap();
     let config = Config::new(address.with_virtual_host("prod")).tls(trust);
-    let (config, mut peer) = Peer::behind(config.websocket_header("Cookie", "k=v"));
+    let (config, mut peer) = Peer::attach(config.websocket_header("Cookie", "k=v"));
     let client = config.connect_in_background();
     let stream = acceptor.accept(peer.stream().await).await.unwrap();
     let (mut socket, request, connect) = accept_websocket(stream, None).await.unwrap();

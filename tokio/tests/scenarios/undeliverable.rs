@@ -13,7 +13,7 @@ use core::time::Duration;
 use stomp_tokio::{Backoff, Client, Config, Error, Resend, SendError};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{Connection, Peer, config, secs, settle, start, within_a_second};
+use crate::peer::{Connection, Peer, config, run_until_idle, secs, start, within_a_second};
 use crate::relay::{DEAD_ADDRESS, POISON, Relay};
 
 const ROUND_TRIP: Duration = Duration::from_millis(2);
@@ -80,7 +80,7 @@ async fn worker_delivers_its_result_after_a_few_cuts_and_a_long_outage() {
         relay.cut_after(&vec![0; cuts]);
         relay.broker.put("/queue/jobs", "job");
         while !relay.cuts().is_empty() {
-            settle().await;
+            run_until_idle().await;
         }
         relay.broker.stop();
         sleep(secs(3600)).await;

@@ -12,7 +12,7 @@ use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::{Client, EndReason, Status, Subscription};
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream, WriteHalf};
 
-use crate::peer::{config, header, secs, settle, start};
+use crate::peer::{config, header, run_until_idle, secs, start};
 
 /// Takes all messages as soon as it is woken, like a thread that preempts the connection task.
 struct Reader {
@@ -74,7 +74,7 @@ async fn connect_over_large_pipe() -> (Client, DuplexStream) {
     let stream = Mutex::new(Some(tokio::io::join(input, PanickingWriter(output))));
     let open = move |_| ready(Ok(stream.lock().unwrap().take().unwrap()));
     let client = config().max_pending(1).connector(open).connect_in_background();
-    settle().await;
+    run_until_idle().await;
     far.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
     (client, far)
 }
@@ -106,7 +106,7 @@ async fn reader_is_woken_once_per_read() {
     let reader = Reader::new(subscribe(&client).await);
     for count in [1, 2, 50, 1] {
         connection.write(&messages(1, count)).await;
-        settle().await;
+        run_until_idle().await;
     }
     assert_eq!(reader.batches(), [1, 2, 50, 1]);
 }
@@ -123,7 +123,7 @@ async fn each_reader_of_a_read_is_woken_once() {
         let one_for_each: String = (1..=count).map(|id| messages(id, 1)).collect();
         for _ in 0..3 {
             broker.write_all(one_for_each.repeat(2).as_bytes()).await.unwrap();
-            settle().await;
+            run_until_idle().await;
         }
         for reader in readers {
             assert_eq!(reader.batches(), [2, 2, 2], "{count} readers");
@@ -138,7 +138,7 @@ async fn reader_is_woken_while_the_task_keeps_reading() {
     let reader = Reader::new(subscribe(&client).await);
     let input = [messages(1, 2), "\n".repeat(200_000), messages(1, 3)].concat();
     broker.write_all(input.as_bytes()).await.unwrap();
-    settle().await;
+    run_until_idle().await;
     assert_eq!(reader.batches(), [2, 3]);
 }
 
@@ -150,7 +150,7 @@ async fn reader_is_woken_when_reading_pauses() {
             connection.confirm_subscribe(client.subscribe("/a").capacity(capacity)).await,
         );
         connection.write(&messages(1, 5)).await;
-        settle().await;
+        run_until_idle().await;
         assert_eq!(reader.batches(), batches, "capacity {capacity}");
     }
 }
@@ -177,7 +177,7 @@ async fn reader_is_woken_by_the_turn_that_ends_the_session() {
         let reader = Reader::new(subscribe(&client).await);
         connection.write(&(messages(1, 3) + ending)).await;
         drop(connection);
-        settle().await;
+        run_until_idle().await;
         assert_eq!(client.state().status, Status::Connecting, "{ending}");
         assert_eq!(reader.batches(), [3], "{ending}");
     }
@@ -191,7 +191,7 @@ async fn reader_is_woken_by_the_turn_that_ends_its_subscription() {
     // A pending call keeps the client reading.
     let _receipt = client.send("/b").start().await;
     connection.write(&messages(1, 5)).await;
-    settle().await;
+    run_until_idle().await;
     assert_eq!(reader.batches(), [3]);
     let reason = reader.subscription.lock().unwrap().end_reason();
     assert!(matches!(reason, Some(EndReason::Overflow { .. })), "{reason:?}");
@@ -204,7 +204,7 @@ async fn reader_is_woken_by_a_turn_that_panics() {
     let _receipt = client.send("/b").start().await;
     // The receipt of the first message lets the client write the second one.
     let (second, ()) = tokio::join!(client.send("/panic").into_future(), async {
-        settle().await;
+        run_until_idle().await;
         let input = format!("RECEIPT\nreceipt-id:1\n\n\0{}", messages(1, 3));
         broker.write_all(input.as_bytes()).await.unwrap();
     });
@@ -253,7 +253,7 @@ async fn reader_runs_before_the_caller_of_a_later_reply() {
         });
         let reply_queue = connection.confirm().await;
         let request = connection.confirm().await;
-        settle().await;
+        run_until_idle().await;
         let reply = format!(
             "MESSAGE\nsubscription:{}\nmessage-id:1\ndestination:/r\ncorrelation-id:{}\n\n\0",
             header(&reply_queue, "id").unwrap(),
@@ -291,7 +291,7 @@ async fn reader_is_woken_after_the_lock_is_released() {
         let waker = Waker::from(Arc::new(LockProbe { client, results }));
         assert!(subscription.poll_next_unpin(&mut Context::from_waker(&waker)).is_pending());
         connection.write(&(messages(1, 1) + ending)).await;
-        settle().await;
+        run_until_idle().await;
         assert_eq!(was_unlocked.try_recv(), Ok(true), "{ending}");
     }
 }

@@ -29,7 +29,7 @@ fn with_heart_beats() -> Config {
 
 /// Starts the only session that the client gets. `headers` are added to CONNECTED.
 async fn start(config: Config, headers: &str) -> (Client, Socket) {
-    let (config, mut peer) = Peer::behind(config);
+    let (config, mut peer) = Peer::attach(config);
     let (client, socket) = tokio::join!(config.connect(), async {
         let mut socket = accept_async(peer.stream().await).await.unwrap();
         socket.next().await.unwrap().unwrap();
@@ -163,7 +163,7 @@ async fn http_headers_are_computed_for_each_attempt() {
             1 => ready(Err("vault is sealed".to_owned())),
             number => ready(Ok(vec![("Authorization".to_owned(), number.to_string())])),
         });
-    let (config, mut peer) = Peer::behind(config);
+    let (config, mut peer) = Peer::attach(config);
     let client = config.connect_in_background();
     for token in ["0", "2"] {
         let (_, request, _) = accept_websocket(peer.stream().await, None).await.unwrap();
@@ -189,7 +189,7 @@ async fn http_status_decides_whether_connect_retries() {
     for version in ["1.0", "1.1"] {
         for (status, waits) in [(503, true), (429, true), (401, false), (404, false), (101, false)]
         {
-            let (config, mut peer) = Peer::behind(with_heart_beats());
+            let (config, mut peer) = Peer::attach(with_heart_beats());
             let rest = format!("{version} {status} Text\r\n\r\n");
             let pieces = ["HTTP/", &rest];
             let (result, _) = tokio::join!(
@@ -218,7 +218,7 @@ async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_to
     ] {
         let config = Config::new("ws://broker.test/ws?t=1".parse().unwrap());
         let config = config.websocket_header("Authorization", "Bearer eyJhbGciOiJIUzI1");
-        let (config, mut peer) = Peer::behind(config);
+        let (config, mut peer) = Peer::attach(config);
         let head = format!("HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n");
         let pieces = [&head, body[0], body[1]];
         let (result, _) =
@@ -247,7 +247,7 @@ async fn close_at_subscribe(
     server: &'static str,
     closes: fn(u64) -> bool,
 ) -> (u64, [SubscriptionStatus; 2], Duration) {
-    let (config, mut peer) = Peer::behind(plain().receipts(true));
+    let (config, mut peer) = Peer::attach(plain().receipts(true));
     let (longest_wait, result) = watch::channel(Duration::ZERO);
     tokio::spawn(async move {
         for session in 1.. {
