@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use stomp_proto::client::{AckMode, Event, SendRequest, SubscribeRequest};
 use stomp_test::quick_or_full;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -21,9 +21,11 @@ async fn every_message_is_delivered_once_and_acknowledged() {
     let senders = CONNECTIONS / 2;
     let receivers = CONNECTIONS / 2;
     let (report, mut reports) = mpsc::channel(1024);
+    let (stop, stopped) = watch::channel(());
     let mut tasks = JoinSet::new();
     for index in 0..receivers {
-        tasks.spawn(receive(broker.client().await, index % QUEUES, report.clone()));
+        let peer = broker.client().await;
+        tasks.spawn(receive(peer, index % QUEUES, report.clone(), stopped.clone()));
     }
     drop(report);
     for index in 0..senders {
@@ -38,19 +40,31 @@ async fn every_message_is_delivered_once_and_acknowledged() {
         }
     };
     timeout(TIMEOUT, all).await.expect("some messages did not arrive");
-    tasks.shutdown().await;
+    drop(stop);
+    tasks.join_all().await;
     assert_queues_are_empty(&broker).await;
 }
 
-async fn receive(mut peer: Peer, queue: usize, report: mpsc::Sender<usize>) {
+async fn receive(
+    mut peer: Peer,
+    queue: usize,
+    report: mpsc::Sender<usize>,
+    mut stopped: watch::Receiver<()>,
+) {
     let destination = format!("/queue/load-{queue}");
     peer.subscribe(SubscribeRequest::new(&destination).ack_mode(AckMode::Client)).await;
-    while let Some(event) = peer.next().await {
+    loop {
+        let event = tokio::select! {
+            event = peer.next() => event.expect("the session ended early"),
+            _ = stopped.changed() => break,
+        };
         if let Event::Message(message) = event {
             peer.ack(&message);
             report.send(body(&message).parse().unwrap()).await.unwrap();
         }
     }
+    // The last ACK may still be in the outbox, so dropping the connection could lose it.
+    peer.disconnect().await;
 }
 
 async fn send(mut peer: Peer, sender: usize, count: usize) {
