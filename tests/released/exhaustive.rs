@@ -145,7 +145,7 @@ read_fields! {
     Status as Connected { address: String, version: Version };
     stomp_tokio::State {
         status: Status, since: tokio::time::Instant, sessions: u64, last_error: Option<Failure>,
-        profile: Profile, connected_frame: Option<Frame>
+        profile: Profile, connected_frame: Option<Frame>, is_disconnect_confirmed: bool
     };
     stomp_tokio::SubscriptionStatus as Retrying { message: String, explanation: String };
     backend::Totals {

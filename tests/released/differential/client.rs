@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::common::{Network, describe, heart_beat, limits, log_stats, number};
 use super::proto::client::{
-    AckRequest, AckToken, EndTransaction, Event, Leniency, Notice, ReceiptId, SendRequest,
-    SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
+    AckRequest, AckToken, BeginTransaction, EndTransaction, Event, Leniency, Notice, ReceiptId,
+    SendRequest, SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
 };
 use super::proto::codec::ContentLength;
 use super::proto::{AckMode, Client, ClientConfig, Command, Frame, Limits, Version};
@@ -129,11 +129,7 @@ impl App {
             8..16 => self.subscribe(script, receipt),
             16..19 => self.unsubscribe(script, receipt),
             19..29 => self.acknowledge(script, receipt),
-            29..32 => {
-                let result = self.client.begin();
-                script.log("begin", result.as_ref().map(drop));
-                self.transactions.extend(result);
-            }
+            29..32 => self.begin(script, receipt),
             32..36 => self.end_transaction(script, receipt),
             36 => script.log("send_heart_beat", self.client.send_heart_beat()),
             37 => {
@@ -229,6 +225,17 @@ impl App {
         } else {
             script.log("ack", self.client.ack(request));
         }
+    }
+
+    fn begin(&mut self, script: &mut Script, receipt: Option<ReceiptId>) {
+        let result = if let Some(receipt) = receipt {
+            let (name, value) = input::header(script);
+            self.client.begin_with(&BeginTransaction::new().header(name, value).receipt(receipt))
+        } else {
+            self.client.begin()
+        };
+        script.log("begin", result.as_ref().map(drop));
+        self.transactions.extend(result);
     }
 
     fn end_transaction(&mut self, script: &mut Script, receipt: Option<ReceiptId>) {

@@ -37,7 +37,11 @@ pub(super) fn heart_beat(script: &mut Script) -> HeartBeat {
 
 /// Describes a frame in full. `Debug` would hide credentials and shorten the body.
 pub(super) fn describe(frame: &Frame) -> String {
-    let headers: Vec<_> = frame.headers().iter().map(|it| (it.name(), it.value())).collect();
+    let headers: Vec<_> = frame
+        .headers()
+        .iter()
+        .map(|header| (header.name(), header.raw_name().escape_ascii().to_string(), header.value()))
+        .collect();
     let malformed: Vec<_> = frame.malformed_headers().collect();
     format!("{} {headers:?} {malformed:?} {}", frame.command(), frame.body().escape_ascii())
 }
