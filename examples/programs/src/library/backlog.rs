@@ -1,4 +1,4 @@
-//! The replies that the stream has not returned yet. They accumulate only while the sink closes.
+//! The replies that the stream has not returned yet. They accumulate only as the connection ends.
 
 use std::collections::VecDeque;
 

@@ -10,13 +10,14 @@ use stomp_proto::client::Event;
 use stomp_proto::{ClientConfig, HeartBeat};
 use stomp_tokio::Driver;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, coop};
 use tokio::time::Instant;
 
 use super::error::Error;
 use super::ids::Client;
 use super::messages::{Reply, Request};
-use super::shared::{Shared, State, keep_alive};
+use super::shared::{Shared, keep_alive};
+use super::state::State;
 
 /// The settings of a connection.
 #[derive(Clone, Copy)]
@@ -31,12 +32,17 @@ pub struct Options<'a> {
 
 /// A connection to a broker.
 ///
-/// A refused request leaves it usable. An error in the stream is the last item.
+/// A refused request leaves it usable. An error in the stream is the last item. A send that finds
+/// the broker silent or gone ends the connection, and fails with that error too.
 ///
-/// To shut down, close the sink. That succeeds once the broker confirms that it has received every
-/// request, and the replies until then stay in the stream. If it fails, read the stream to its end
-/// to learn why. It fails with [`Error::Busy`] if more than 16 MiB of messages are unread; you can
-/// close again after reading them.
+/// To shut down, **await your receipts first**, and then close the sink. RabbitMQ drops the
+/// receipts and refusals that are still pending when DISCONNECT arrives.
+///
+/// Closing succeeds if the broker confirms DISCONNECT and no receipt is missing, except for messages
+/// sent in an open or aborted transaction. A missing receipt also ends the stream with
+/// [`Error::Closed`]. The earlier replies stay in the stream, so after a failure, read it to its end
+/// to learn what was confirmed. Closing fails with [`Error::Busy`] if more than 16 MiB of messages
+/// are unread; you can close again after reading them.
 ///
 /// Dropping the connection closes the socket at once, which can lose requests that were flushed.
 pub struct Connection<T> {
@@ -99,7 +105,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
     type Error = Error;
 
     fn poll_ready(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        self.poll_flush(cx)
+        // Requests that are only queued never wait, so let the other tasks run now and then.
+        ready!(coop::poll_proceed(cx)).made_progress();
+        self.shared.wakers.writer.register(cx.waker());
+        self.shared.poll(State::poll_ready)
     }
 
     fn start_send(self: Pin<&mut Self>, request: Request) -> Result<(), Error> {
@@ -112,26 +121,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         self.shared.wakers.writer.register(cx.waker());
-        self.shared.poll(|state, cx| state.driver.poll_flush(cx)).map_err(Error::from)
+        self.shared.poll(State::poll_flush)
     }
 
     fn poll_close(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        let wakers = &self.shared.wakers;
-        wakers.writer.register(cx.waker());
-        self.shared.poll(|state, cx| {
-            // This fails only if DISCONNECT is already queued or the session has ended.
-            let _ = state.driver.session().disconnect(Instant::now());
-            // The answer comes after all other replies, and the caller may not be reading.
-            while !state.is_closed {
-                if state.backlog.is_full() {
-                    return Poll::Ready(Err(Error::Busy));
-                }
-                let Some(event) = ready!(state.driver.poll_event(cx)) else { break };
-                state.handle(event);
-                wakers.reader.wake();
-            }
-            let is_confirmed = state.driver.session().is_disconnect_confirmed();
-            Poll::Ready(if is_confirmed { Ok(()) } else { Err(Error::Closed) })
-        })
+        self.shared.wakers.writer.register(cx.waker());
+        self.shared.poll(State::poll_close)
     }
 }

@@ -26,7 +26,7 @@ pub enum Error {
     Protocol,
     /// The broker missed a deadline.
     TimedOut,
-    /// The connection is closed.
+    /// The connection is closed. A request whose receipt has not arrived may be lost.
     Closed,
 }
 

@@ -26,10 +26,22 @@ pub struct AckId {
 pub(super) struct Ids {
     handles: HashMap<String, SubscriptionHandle>,
     subscriptions: HashMap<SubscriptionHandle, Subscription>,
-    receipts: HashMap<ReceiptId, String>,
+    receipts: HashMap<ReceiptId, Receipt>,
     disconnect_receipt: Option<String>,
-    /// Each open transaction, with the messages that it acknowledges.
-    transactions: HashMap<String, (Transaction, Vec<AckId>)>,
+    transactions: HashMap<String, (Transaction, Uncommitted)>,
+}
+
+struct Receipt {
+    id: String,
+    /// False for a SEND whose transaction is not committed. Its receipt may never come.
+    is_required: bool,
+}
+
+/// What an open transaction has done so far.
+#[derive(Default)]
+struct Uncommitted {
+    acknowledged: Vec<AckId>,
+    send_receipts: Vec<ReceiptId>,
 }
 
 struct Subscription {
@@ -53,8 +65,10 @@ impl Ids {
             self.disconnect_receipt = Some(id);
         } else {
             let receipt = client.next_receipt();
+            let is_required =
+                !matches!(request.command, Command::Send { transaction: Some(_), .. });
             self.queue_command(client, request.command, Some(receipt))?;
-            self.receipts.insert(receipt, id);
+            self.receipts.insert(receipt, Receipt { id, is_required });
         }
         Ok(())
     }
@@ -72,17 +86,27 @@ impl Ids {
                 for (name, value) in &headers {
                     request = request.header(name, value);
                 }
-                let transaction = self.transaction(transaction.as_deref())?;
-                request = with(request, transaction, SendRequest::transaction);
+                let open = self.transaction(transaction.as_deref())?;
+                request = with(request, open, SendRequest::transaction);
                 client.send(&with(request, receipt, SendRequest::receipt))?;
+                if let Some(uncommitted) = self.uncommitted(transaction.as_deref()) {
+                    uncommitted.send_receipts.extend(receipt);
+                }
             }
             Command::Subscribe { id, destination, ack } => {
+                let command = Command::SubscribeWith { id, destination, ack, headers: Vec::new() };
+                self.queue_command(client, command, receipt)?;
+            }
+            Command::SubscribeWith { id, destination, ack, headers } => {
                 let mode = match ack {
                     Ack::Auto => AckMode::Auto,
                     Ack::Cumulative => AckMode::Client,
                     Ack::Individual => AckMode::ClientIndividual,
                 };
-                let request = SubscribeRequest::new(&destination).id(&id).ack_mode(mode);
+                let mut request = SubscribeRequest::new(&destination).id(&id).ack_mode(mode);
+                for (name, value) in &headers {
+                    request = request.header(name, value);
+                }
                 let handle =
                     client.subscribe(&with(request, receipt, SubscribeRequest::receipt))?;
                 self.handles.insert(id.clone(), handle);
@@ -102,9 +126,9 @@ impl Ids {
                 let open = self.transaction(transaction.as_deref())?;
                 request = with(request, open, AckRequest::transaction);
                 if is_positive { client.ack(request) } else { client.nack(request) }?;
-                match transaction.and_then(|id| self.transactions.get_mut(&id)) {
+                match self.uncommitted(transaction.as_deref()) {
                     // After an ABORT, the caller needs the token again.
-                    Some((_, acknowledged)) => acknowledged.push(message),
+                    Some(uncommitted) => uncommitted.acknowledged.push(message),
                     None => self.prune(message),
                 }
             }
@@ -113,20 +137,19 @@ impl Ids {
                     return Err(Error::DuplicateId);
                 }
                 let request = with(BeginTransaction::new(), receipt, BeginTransaction::receipt);
-                self.transactions.insert(id, (client.begin_with(&request)?, Vec::new()));
+                self.transactions
+                    .insert(id, (client.begin_with(&request)?, Uncommitted::default()));
             }
             Command::Commit { transaction: id } | Command::Abort { transaction: id } => {
-                let (open, acknowledged) = self.transactions.remove(&id).ok_or(Error::UnknownId)?;
+                let (open, uncommitted) = self.transactions.remove(&id).ok_or(Error::UnknownId)?;
                 let end = with(EndTransaction::new(open), receipt, EndTransaction::receipt);
                 let result = if is_positive { client.commit(end) } else { client.abort(end) };
                 if let Err(refused) = result {
-                    self.transactions.insert(id, (refused.value, acknowledged));
+                    self.transactions.insert(id, (refused.value, uncommitted));
                     return Err(refused.error.into());
                 }
                 if is_positive {
-                    for message in acknowledged {
-                        self.prune(message);
-                    }
+                    self.commit(uncommitted);
                 }
             }
             Command::Disconnect => client.disconnect(Instant::now())?,
@@ -138,6 +161,22 @@ impl Ids {
         let Some(id) = id else { return Ok(None) };
         let (transaction, _) = self.transactions.get(id).ok_or(Error::UnknownId)?;
         Ok(Some(transaction))
+    }
+
+    fn uncommitted(&mut self, transaction: Option<&str>) -> Option<&mut Uncommitted> {
+        let (_, uncommitted) = self.transactions.get_mut(transaction?)?;
+        Some(uncommitted)
+    }
+
+    fn commit(&mut self, uncommitted: Uncommitted) {
+        for message in uncommitted.acknowledged {
+            self.prune(message);
+        }
+        for receipt in uncommitted.send_receipts {
+            if let Some(pending) = self.receipts.get_mut(&receipt) {
+                pending.is_required = true;
+            }
+        }
     }
 
     fn token(&self, message: AckId) -> Option<&AckToken> {
@@ -160,7 +199,7 @@ impl Ids {
     pub(super) fn reply(&mut self, client: &Client, event: Event) -> Option<Result<Reply, Error>> {
         match event {
             Event::Message(message) => Some(Ok(Reply::Message(self.message(&message)))),
-            Event::Receipt(receipt) => Some(Ok(Reply::Receipt(self.receipts.remove(&receipt)?))),
+            Event::Receipt(receipt) => Some(Ok(Reply::Receipt(self.receipts.remove(&receipt)?.id))),
             Event::Closed(reason) => self.close(client, reason),
             Event::Connected(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => None,
         }
@@ -169,7 +208,10 @@ impl Ids {
     fn close(&mut self, client: &Client, reason: CloseReason) -> Option<Result<Reply, Error>> {
         // No id outlives its session, so this empties every table.
         let mut ids = mem::take(self);
+        let is_receipt_missing = ids.receipts.values().any(|pending| pending.is_required);
         match reason {
+            // RabbitMQ confirms DISCONNECT at once, and drops pending receipts and refusals.
+            CloseReason::Disconnected if is_receipt_missing => Some(Err(Error::Closed)),
             CloseReason::Disconnected if client.is_disconnect_confirmed() => {
                 Some(Ok(Reply::Receipt(ids.disconnect_receipt?)))
             }
@@ -177,7 +219,7 @@ impl Ids {
             CloseReason::Disconnected => None,
             CloseReason::Error { frame, receipt: Some(receipt) } => Some(Err(Error::Broker {
                 message: frame.header("message").unwrap_or_default().into_owned(),
-                receipt: ids.receipts.remove(&receipt),
+                receipt: ids.receipts.remove(&receipt).map(|refused| refused.id),
             })),
             reason => Some(Err(reason.into())),
         }

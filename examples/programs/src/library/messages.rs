@@ -21,6 +21,8 @@ pub enum Command {
     Send { destination: String, headers: Headers, body: Vec<u8>, transaction: Option<String> },
     /// Starts a subscription.
     Subscribe { id: String, destination: String, ack: Ack },
+    /// Starts a subscription with more headers, such as RabbitMQ's `prefetch-count`.
+    SubscribeWith { id: String, destination: String, ack: Ack, headers: Headers },
     /// Ends a subscription. Its messages can no longer be acknowledged.
     Unsubscribe { id: String },
     /// Reports that a message was consumed.
@@ -33,7 +35,7 @@ pub enum Command {
     Commit { transaction: String },
     /// Discards a transaction.
     Abort { transaction: String },
-    /// Ends the session. Read the stream to its end to learn the result.
+    /// Ends the session. Await your receipts first, and read the stream to its end for the result.
     Disconnect,
 }
 

@@ -11,6 +11,7 @@ mod error;
 mod ids;
 mod messages;
 mod shared;
+mod state;
 
 pub use connection::{Connection, Options};
 pub use error::Error;

@@ -2,16 +2,13 @@
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker, ready};
 
 use futures_util::task::AtomicWaker;
-use stomp_proto::client::Event;
-use stomp_tokio::Driver;
-use stomp_tokio::transport::ByteStream;
+use stomp_tokio::Activity;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::backlog::Backlog;
-use super::ids::{Client, Ids};
+use super::state::State;
 
 #[derive(Default)]
 pub(super) struct Wakers {
@@ -26,13 +23,6 @@ impl Wake for Wakers {
         self.writer.wake();
         self.background.wake();
     }
-}
-
-pub(super) struct State<T> {
-    pub(super) driver: Driver<Client, ByteStream<T>>,
-    pub(super) ids: Ids,
-    pub(super) backlog: Backlog,
-    pub(super) is_closed: bool,
 }
 
 pub(super) struct Shared<T> {
@@ -56,28 +46,20 @@ impl<T> Shared<T> {
     }
 }
 
-impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
-    pub(super) fn new(driver: Driver<Client, ByteStream<T>>) -> Self {
-        Self { driver, ids: Ids::default(), backlog: Backlog::default(), is_closed: false }
-    }
-
-    /// Adds the event's reply to the backlog, if it has one.
-    pub(super) fn handle(&mut self, event: Event) {
-        self.is_closed = matches!(event, Event::Closed(_));
-        if let Some(reply) = self.ids.reply(self.driver.session(), event) {
-            self.backlog.push(reply);
-        }
-    }
-}
-
 /// Keeps reading, writing and sending heart-beats until the connection is finished.
 pub(super) async fn keep_alive<T: AsyncRead + AsyncWrite + Unpin>(shared: Arc<Shared<T>>) {
     let poll = |cx: &mut Context<'_>| {
         shared.wakers.background.register(cx.waker());
-        shared.poll(|state, cx| state.driver.poll_activity(cx, true, |_| Poll::<()>::Pending))
+        shared.poll(|state, cx| {
+            // With events paused and no work, the only activity is `Ending`.
+            let activity = ready!(state.driver.poll_activity(cx, true, |_| Poll::<()>::Pending));
+            let Some(Activity::Ending(reason)) = activity else { return Poll::Ready(false) };
+            state.note_ending(reason.into());
+            Poll::Ready(true)
+        })
     };
-    // With events paused and no work, the only activity is `Ending`. Both halves need to see it.
-    while poll_fn(poll).await.is_some() {
+    while poll_fn(poll).await {
+        // Both halves need to see that the connection is ending.
         shared.wakers.wake_by_ref();
     }
 }

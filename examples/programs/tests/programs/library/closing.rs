@@ -1,7 +1,7 @@
-//! Closing the sink succeeds only when the broker confirms DISCONNECT, and loses no reply.
+//! Closing the sink succeeds only if DISCONNECT and all requests are confirmed. No reply is lost.
 
 use futures_util::{FutureExt, SinkExt, StreamExt};
-use stomp_programs::library::{Ack, Command, Error, Reply};
+use stomp_programs::library::{Ack, Command, Error, Reply, Request};
 use stomp_proto::Version;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, advance, sleep};
@@ -43,6 +43,90 @@ async fn close_fails_without_a_confirmation_and_the_stream_has_the_reason() {
         assert_eq!(expect_wake(connection.close()).await, Err(Error::Closed));
         assert_eq!(expect_wake(connection.next()).await, reason);
     }
+}
+
+/// Sends the requests and DISCONNECT to a broker that sends only the receipts with these numbers, and
+/// then confirms DISCONNECT. Checks the result for each way to end, whichever half sees it first.
+async fn check_ending(requests: &[Request], confirmed: &[usize], expected: Result<(), Error>) {
+    let ids: Vec<_> = requests.iter().filter_map(|request| request.receipt.clone()).collect();
+    for disconnect in
+        [None, Some(Command::Disconnect.into()), Some(Command::Disconnect.with_receipt("bye"))]
+    {
+        for is_reader_first in [false, true] {
+            let (connection, mut broker) = connect(Version::V1_2, "0,0").await;
+            let (mut sink, stream) = connection.split();
+            for request in requests.iter().chain(&disconnect) {
+                sink.send(request.clone()).await.unwrap();
+            }
+            if disconnect.is_none() {
+                assert_eq!(sink.close().now_or_never(), None);
+            }
+            while !broker.read().await.starts_with("DISCONNECT\n") {}
+            for number in confirmed.iter().chain([&(ids.len() + 1)]) {
+                broker.write(&format!("RECEIPT\nreceipt-id:{number}\n\n\0")).await;
+            }
+            if !is_reader_first {
+                assert_eq!(expect_wake(sink.close()).await, expected, "{requests:?}");
+            }
+            let replies: Vec<_> = expect_wake(stream.collect()).await;
+            assert_eq!(expect_wake(sink.close()).await, expected, "{requests:?}");
+
+            let mut items: Vec<_> = confirmed
+                .iter()
+                .map(|number| Ok(Reply::Receipt(ids[number - 1].clone())))
+                .collect();
+            if let Err(error) = &expected {
+                items.push(Err(error.clone()));
+            } else if let Some(Request { receipt: Some(id), .. }) = &disconnect {
+                items.push(Ok(Reply::Receipt(id.clone())));
+            }
+            assert_eq!(replies, items, "{requests:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_and_stream_fail_if_a_receipt_is_missing() {
+    let requests = [
+        send("x", None).with_receipt("sent"),
+        send("x", None).into(),
+        subscribe("s", Ack::Auto).with_receipt("subscribed"),
+    ];
+    check_ending(&requests, &[2, 1], Ok(())).await;
+    for confirmed in [&[][..], &[1], &[2]] {
+        check_ending(&requests, confirmed, Err(Error::Closed)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipt_of_a_send_in_a_transaction_is_required_only_after_commit() {
+    let begin = |id: &str| Request::from(Command::Begin { transaction: id.into() });
+    let commit = |id: &str| Request::from(Command::Commit { transaction: id.into() });
+    let abort = Request::from(Command::Abort { transaction: "t".into() });
+    for (rest, if_missing) in [
+        (vec![], Ok(())),
+        (vec![abort.clone()], Ok(())),
+        (vec![commit("t")], Err(Error::Closed)),
+        (vec![begin("other"), commit("other")], Ok(())),
+        (vec![abort, begin("t"), commit("t")], Ok(())),
+    ] {
+        let mut requests = vec![begin("t"), send("x", Some("t")).with_receipt("sent")];
+        requests.extend(rest);
+        check_ending(&requests, &[], if_missing).await;
+        check_ending(&requests, &[1], Ok(())).await;
+    }
+    // The exemption does not cover a SEND outside the open transaction.
+    check_ending(&[begin("t"), send("x", None).with_receipt("sent")], &[], Err(Error::Closed))
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_fails_if_the_broker_answers_disconnect_by_closing_and_a_receipt_is_missing() {
+    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+    connection.send(send("x", None).with_receipt("sent")).await.unwrap();
+    connection.send(Command::Disconnect.into()).await.unwrap();
+    broker.0.shutdown().await.unwrap();
+    assert_eq!(expect_wake(connection.collect::<Vec<_>>()).await, [Err(Error::Closed)]);
 }
 
 #[tokio::test(start_paused = true)]

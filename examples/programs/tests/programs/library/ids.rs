@@ -70,6 +70,25 @@ async fn every_request_gets_its_receipt_under_the_callers_id() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn subscription_carries_the_callers_headers_unless_one_is_reserved() {
+    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+    for (name, expected) in [("ack", Err(Error::Invalid)), ("prefetch-count", Ok(()))] {
+        let command = Command::SubscribeWith {
+            id: "s".into(),
+            destination: "/q".into(),
+            ack: Ack::Individual,
+            headers: vec![(name.into(), "2".into())],
+        };
+        assert_eq!(connection.send(command.into()).await, expected);
+    }
+    let head = "SUBSCRIBE\nid:s\ndestination:/q\nack:client-individual\nprefetch-count:2";
+    assert_eq!(broker.read().await, format!("{head}\n\n"));
+    broker.deliver("s", "m").await;
+    let message = next_message(&mut connection).await.ack_id.unwrap();
+    connection.send(ack(message, None).into()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_cumulative_ack_prunes_earlier_tokens_and_only_of_its_subscription() {
     for version in Version::ALL {
         for (mode, earlier) in [(Ack::Cumulative, Err(Error::UnknownId)), (Ack::Individual, Ok(()))]

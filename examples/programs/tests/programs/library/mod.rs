@@ -5,6 +5,7 @@ mod codec;
 mod halves;
 mod ids;
 mod program;
+mod sending;
 
 use std::time::Duration;
 

@@ -1,0 +1,117 @@
+//! The state that the tasks share, and how the writing half learns that the connection has ended.
+
+use std::task::{Context, Poll, ready};
+
+use stomp_proto::bytes::Buf;
+use stomp_proto::client::Event;
+use stomp_tokio::Driver;
+use stomp_tokio::transport::ByteStream;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
+
+use super::backlog::Backlog;
+use super::error::Error;
+use super::ids::{Client, Ids};
+
+/// Requests share a write until this many bytes are queued.
+const BATCH_LEN: usize = 16 << 10;
+
+pub(super) struct State<T> {
+    pub(super) driver: Driver<Client, ByteStream<T>>,
+    pub(super) ids: Ids,
+    pub(super) backlog: Backlog,
+    pub(super) is_closed: bool,
+    /// Why the connection is ending, and how many bytes had arrived by then.
+    ending: Option<(Error, u64)>,
+    /// The error that ends the stream, once the session has closed.
+    error: Option<Error>,
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
+    pub(super) fn new(driver: Driver<Client, ByteStream<T>>) -> Self {
+        Self {
+            driver,
+            ids: Ids::default(),
+            backlog: Backlog::default(),
+            is_closed: false,
+            ending: None,
+            error: None,
+        }
+    }
+
+    /// Adds the event's reply to the backlog, if it has one.
+    pub(super) fn handle(&mut self, event: Event) {
+        self.is_closed = matches!(event, Event::Closed(_));
+        if let Some(reply) = self.ids.reply(self.driver.session(), event) {
+            self.error = reply.as_ref().err().cloned();
+            self.backlog.push(reply);
+        }
+    }
+
+    pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        ready!(self.poll_ending(cx))?;
+        if self.is_closed || self.driver.session().outbox().remaining() >= BATCH_LEN {
+            return self.poll_flush(cx);
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        while let Err(error) = ready!(self.driver.poll_flush(cx)) {
+            if self.is_closed {
+                return Poll::Ready(Err(error.into()));
+            }
+            self.note_ending(error.into());
+            ready!(self.poll_ending(cx))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    pub(super) fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        // This fails only if DISCONNECT is already queued or the session has ended.
+        let _ = self.driver.session().disconnect(Instant::now());
+        while !self.is_closed {
+            ready!(self.poll_into_backlog(cx))?;
+        }
+        let is_confirmed = self.driver.session().is_disconnect_confirmed() && self.error.is_none();
+        Poll::Ready(if is_confirmed { Ok(()) } else { Err(Error::Closed) })
+    }
+
+    /// Handles one event for the writing half, because the caller may not be reading.
+    fn poll_into_backlog(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        if self.backlog.is_full() {
+            return Poll::Ready(Err(Error::Busy));
+        }
+        let event = ready!(self.driver.poll_event(cx)).ok_or(Error::Closed)?;
+        self.handle(event);
+        // The reader may be waiting for this reply.
+        cx.waker().wake_by_ref();
+        Poll::Ready(Ok(()))
+    }
+
+    pub(super) fn note_ending(&mut self, reason: Error) {
+        self.ending = Some((reason, self.driver.session().stats().bytes_received));
+    }
+
+    fn is_ending(&mut self) -> bool {
+        let Some((reason, received)) = &self.ending else { return false };
+        // A silent broker that sends again keeps its session, and no activity reports that.
+        let has_recovered =
+            *reason == Error::TimedOut && self.driver.session().stats().bytes_received > *received;
+        !self.is_closed && !has_recovered
+    }
+
+    /// If the connection is ending, takes its last events and fails with the stream's error.
+    fn poll_ending(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        while self.is_ending() {
+            // This also reads, so it can find that the broker has recovered.
+            if self.poll_into_backlog(cx)?.is_pending() && self.is_ending() {
+                return Poll::Pending;
+            }
+            if self.is_closed {
+                return Poll::Ready(Err(self.error.clone().unwrap_or(Error::Closed)));
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
