@@ -23,5 +23,6 @@ mod subscriptions;
 mod transactions;
 mod transports;
 mod undeliverable;
+mod upgrade;
 mod waking;
 mod websocket;

@@ -50,7 +50,7 @@ pub(super) async fn open(
     // Without a feature, `Address` refuses the schemes that need it.
     #[cfg(feature = "websocket")]
     if let Some(url) = &address.websocket {
-        let headers = config.upgrade_headers().await?;
+        let headers = config.websocket.headers().await?;
         let mut socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
         let (subprotocol, unread) =
             upgrade::upgrade(&mut socket, url, &headers, config).await.map_err(unreachable)?;

@@ -64,7 +64,7 @@ impl MonitoredWebSocket {
         let timing = config.peer.heart_beat_timing();
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
-            max_message_len: config.websocket_max_message_len,
+            max_message_len: config.websocket.max_message_len,
             requested_interval: if interval.is_zero() { None } else { Some(interval) },
             pong_timeout: interval
                 .saturating_mul(timing.timeout_intervals.max(1))

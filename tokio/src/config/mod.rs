@@ -1,5 +1,8 @@
 //! The configuration of a client.
 
+#[cfg(feature = "websocket")]
+mod websocket;
+
 use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
@@ -58,11 +61,7 @@ pub struct Config {
     #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<Arc<tokio_rustls::rustls::ClientConfig>>,
     #[cfg(feature = "websocket")]
-    websocket_headers: Vec<(String, String)>,
-    #[cfg(feature = "websocket")]
-    websocket_header_source: Option<Source<Vec<(String, String)>>>,
-    #[cfg(feature = "websocket")]
-    pub(crate) websocket_max_message_len: Option<usize>,
+    pub(crate) websocket: websocket::Settings,
 }
 
 /// Selects whether a message is resent when the connection was lost before its receipt arrived.
@@ -138,11 +137,7 @@ impl Config {
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             #[cfg(feature = "websocket")]
-            websocket_headers: Vec::new(),
-            #[cfg(feature = "websocket")]
-            websocket_header_source: None,
-            #[cfg(feature = "websocket")]
-            websocket_max_message_len: None,
+            websocket: websocket::Settings::default(),
         }
     }
 
@@ -263,41 +258,6 @@ impl Config {
         R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
     {
         self.header_source = Some(Arc::new(move || Box::pin(source())));
-        self
-    }
-
-    /// Adds a header to the HTTP request that opens a WebSocket, such as `Authorization`, `Cookie` or `Origin`.
-    /// It replaces an earlier header of that name.
-    #[cfg(feature = "websocket")]
-    pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.websocket_headers.push((name.into(), value.into()));
-        self
-    }
-
-    /// Sets a function that supplies headers for the HTTP request that opens a WebSocket.
-    ///
-    /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
-    /// the same name. An error fails the attempt with [`ConnectError::Credentials`].
-    ///
-    /// In each attempt it runs after the functions of [`credentials`](Self::credentials) and
-    /// [`headers_from`](Self::headers_from). If both need one fresh token, fetch it in `headers_from`.
-    #[cfg(feature = "websocket")]
-    pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
-    where
-        F: Fn() -> R + Send + Sync + 'static,
-        R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
-    {
-        self.websocket_header_source = Some(Arc::new(move || Box::pin(source())));
-        self
-    }
-
-    /// Splits outgoing frames into WebSocket messages of at most `len` bytes; at least 4.
-    ///
-    /// Use it if the server closes the connection with code 1009. ActiveMQ Classic cannot reassemble frames.
-    /// Default: one message per frame, unless the [`Profile`] has a limit.
-    #[cfg(feature = "websocket")]
-    pub fn websocket_max_message_len(mut self, len: usize) -> Self {
-        self.websocket_max_message_len = Some(len);
         self
     }
 
@@ -452,16 +412,6 @@ impl Config {
 
     pub(crate) fn uses_receipts(&self) -> bool {
         self.receipts.unwrap_or(self.peer.endpoint().sends_receipts)
-    }
-
-    /// Returns the HTTP headers for one WebSocket handshake.
-    #[cfg(feature = "websocket")]
-    pub(crate) async fn upgrade_headers(&self) -> Result<Vec<(String, String)>, ConnectError> {
-        let mut headers = self.websocket_headers.clone();
-        if let Some(source) = &self.websocket_header_source {
-            headers.extend(source().await.map_err(ConnectError::Credentials)?);
-        }
-        Ok(headers)
     }
 
     /// Builds the protocol configuration for one connection, with fresh credentials and headers.

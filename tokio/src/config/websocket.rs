@@ -1,0 +1,59 @@
+//! The settings of WebSocket connections.
+
+use core::future::Future;
+use std::sync::Arc;
+
+use super::{Config, Source};
+use crate::error::ConnectError;
+
+#[derive(Clone, Default)]
+pub(crate) struct Settings {
+    headers: Vec<(String, String)>,
+    header_source: Option<Source<Vec<(String, String)>>>,
+    pub(crate) max_message_len: Option<usize>,
+}
+
+impl Config {
+    /// Adds a header to the HTTP request that opens a WebSocket, such as `Authorization`, `Cookie` or `Origin`.
+    /// It replaces an earlier header of that name.
+    pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.websocket.headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Sets a function that supplies headers for the HTTP request that opens a WebSocket.
+    ///
+    /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
+    /// the same name. An error fails the attempt with [`ConnectError::Credentials`].
+    ///
+    /// In each attempt it runs after the functions of [`credentials`](Self::credentials) and
+    /// [`headers_from`](Self::headers_from). If both need one fresh token, fetch it in `headers_from`.
+    pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
+    where
+        F: Fn() -> R + Send + Sync + 'static,
+        R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
+    {
+        self.websocket.header_source = Some(Arc::new(move || Box::pin(source())));
+        self
+    }
+
+    /// Splits outgoing frames into WebSocket messages of at most `len` bytes; at least 4.
+    ///
+    /// Use it if the server closes the connection with code 1009. ActiveMQ Classic cannot reassemble frames.
+    /// Default: one message per frame, unless the [`Profile`](crate::Profile) has a limit.
+    pub fn websocket_max_message_len(mut self, len: usize) -> Self {
+        self.websocket.max_message_len = Some(len);
+        self
+    }
+}
+
+impl Settings {
+    /// Returns the HTTP headers for one WebSocket handshake.
+    pub(crate) async fn headers(&self) -> Result<Vec<(String, String)>, ConnectError> {
+        let mut headers = self.headers.clone();
+        if let Some(source) = &self.header_source {
+            headers.extend(source().await.map_err(ConnectError::Credentials)?);
+        }
+        Ok(headers)
+    }
+}
