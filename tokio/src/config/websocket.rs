@@ -11,6 +11,7 @@ pub(crate) struct Settings {
     headers: Vec<(String, String)>,
     header_source: Option<Source<Vec<(String, String)>>>,
     pub(crate) max_message_len: Option<usize>,
+    pub(crate) is_binary: bool,
 }
 
 impl Config {
@@ -43,6 +44,15 @@ impl Config {
     /// Default: one message per frame, unless the [`Profile`](crate::Profile) has a limit.
     pub fn websocket_max_message_len(mut self, len: usize) -> Self {
         self.websocket.max_message_len = Some(len);
+        self
+    }
+
+    /// Sends every frame and heart-beat as a binary WebSocket message, for a server that accepts no text.
+    ///
+    /// Default: a message is text if it is valid UTF-8. The client receives both kinds in either case.
+    /// ActiveMQ Classic ignores binary messages, so connecting to it times out with this setting.
+    pub fn websocket_binary(mut self) -> Self {
+        self.websocket.is_binary = true;
         self
     }
 }

@@ -24,9 +24,9 @@ const MAX_UNFLUSHED_PONGS: u32 = 1024;
 
 /// A [`Transport`] over an open WebSocket `W` whose messages have the type `M`.
 ///
-/// Each frame is sent as one message: text if it is valid UTF-8, and binary otherwise. Incoming
-/// frames can be split over messages in any way. The WebSocket library buffers a whole message
-/// before the session sees it, so set that library's size limit too.
+/// By default, each frame is sent as one message: text if it is valid UTF-8, and binary otherwise.
+/// Incoming frames can be split over messages in any way. The WebSocket library buffers a whole
+/// message before the session sees it, so set that library's size limit too.
 ///
 /// For the same reason, each message must arrive completely within the heart-beat timeout. On slow
 /// links, have the peer split large frames, negotiate a longer interval, or wrap this transport in
@@ -40,6 +40,7 @@ pub struct WebSocket<W, M> {
     /// Returns `Eof` or an error for a Close message, and `Data` for any other.
     check_close: fn(&M) -> io::Result<Received>,
     max_message_len: usize,
+    is_binary: bool,
     /// The unsent part of a frame that is being split.
     rest: Bytes,
     /// The number of control messages received since the last completed flush.
@@ -53,18 +54,24 @@ enum ToMessage<M> {
         binary: fn(Vec<u8>) -> M,
     },
     #[cfg(feature = "websocket")]
-    Shared(fn(Bytes) -> M),
+    Shared {
+        text_if_valid: fn(Bytes) -> M,
+        binary: fn(Bytes) -> M,
+    },
 }
 
 impl<M> ToMessage<M> {
-    fn convert(&self, bytes: Bytes) -> M {
+    fn convert(&self, bytes: Bytes, is_binary: bool) -> M {
         match self {
+            Self::Owned { binary, .. } if is_binary => binary(bytes.into()),
             Self::Owned { text, binary } => match String::from_utf8(bytes.into()) {
                 Ok(string) => text(string),
                 Err(error) => binary(error.into_bytes()),
             },
             #[cfg(feature = "websocket")]
-            Self::Shared(convert) => convert(bytes),
+            Self::Shared { binary, .. } if is_binary => binary(bytes),
+            #[cfg(feature = "websocket")]
+            Self::Shared { text_if_valid, .. } => text_if_valid(bytes),
         }
     }
 }
@@ -104,6 +111,7 @@ impl<W, M> WebSocket<W, M> {
             to_payload: payload,
             check_close: |_| Ok(Received::Data),
             max_message_len: usize::MAX,
+            is_binary: false,
             rest: Bytes::new(),
             unflushed_pongs: 0,
         }
@@ -115,6 +123,14 @@ impl<W, M> WebSocket<W, M> {
     /// of a message and reassembles frames, whereas ActiveMQ needs each frame in one message.
     pub fn set_max_message_len(&mut self, len: usize) {
         self.max_message_len = len.max(4);
+    }
+
+    /// Sets whether every frame and heart-beat is sent as a binary message, for a peer that accepts
+    /// no text. Default: `false`, which sends valid UTF-8 as text.
+    ///
+    /// Both kinds are received in either case. ActiveMQ Classic ignores binary messages.
+    pub fn set_binary(&mut self, is_binary: bool) {
+        self.is_binary = is_binary;
     }
 
     /// Returns a reference to the underlying WebSocket.
@@ -146,9 +162,12 @@ impl<W> WebSocket<W, Message> {
     {
         use tungstenite::protocol::frame::coding::CloseCode;
         Self {
-            to_message: ToMessage::Shared(|bytes| {
-                Utf8Bytes::try_from(bytes.clone()).map_or(Message::Binary(bytes), Message::Text)
-            }),
+            to_message: ToMessage::Shared {
+                text_if_valid: |bytes| {
+                    Utf8Bytes::try_from(bytes.clone()).map_or(Message::Binary(bytes), Message::Text)
+                },
+                binary: Message::Binary,
+            },
             check_close: |message| match message {
                 Message::Close(Some(close)) if close.code != CloseCode::Normal => {
                     let text =
@@ -181,7 +200,7 @@ impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
             let is_boundary =
                 |at: &usize| self.rest.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
             let len = (1..=max).rev().take(4).find(is_boundary).unwrap_or(max);
-            let message = self.to_message.convert(self.rest.split_to(len));
+            let message = self.to_message.convert(self.rest.split_to(len), self.is_binary);
             Pin::new(&mut self.socket).start_send(message).map_err(to_io)?;
         }
         Poll::Ready(Ok(()))

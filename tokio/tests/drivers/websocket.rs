@@ -129,6 +129,31 @@ async fn with_conversions_supports_a_message_type_without_from() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn set_binary_selects_the_message_type_with_each_constructor() {
+    let constructors: [fn(Socket) -> WebSocket<Socket, Message>; 2] =
+        [WebSocket::tungstenite, |socket| {
+            WebSocket::new(socket, |message| Some(message.into_data()))
+        }];
+    for wrap in constructors {
+        for is_binary in [true, false] {
+            let (near, far) = sockets().await;
+            let mut transport = wrap(near);
+            transport.set_binary(is_binary);
+            transport.set_max_message_len(16);
+            let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
+            let mut driver = Driver::with_transport(client, transport);
+            driver.flush().await.unwrap();
+            drop(driver);
+
+            let parts: Vec<_> = far.filter_map(|message| ready(message.ok())).collect().await;
+            assert!(parts.iter().all(|part| part.is_binary() == is_binary && part.len() <= 16));
+            let frame: String = parts.iter().map(|part| part.to_text().unwrap()).collect();
+            assert!(frame.starts_with("CONNECT\n") && frame.ends_with("\n\n\0"), "{frame}");
+        }
+    }
+}
+
 /// Ends a server's session `delay` after it has started to write a large frame. Returns how long
 /// the connection lasts from then on.
 async fn fail_during_a_large_frame(socket: Socket, len: usize, delay: Duration) -> Duration {

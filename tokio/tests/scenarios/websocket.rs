@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
-use crate::peer::{ACTIVEMQ, Peer, RABBITMQ, header, secs, within_a_second};
+use crate::peer::{ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, header, secs, within_a_second};
 
 type Socket = WebSocketStream<DuplexStream>;
 
@@ -149,6 +149,37 @@ async fn frames_are_split_between_characters_where_the_server_needs_it() {
         assert!(parts.iter().all(|part| part.is_text() && part.len() <= max_len));
         let frame: String = parts.iter().map(|part| part.to_text().unwrap()).collect();
         assert!(frame.ends_with(&format!("\n\n{body}\0")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn binary_setting_covers_connect_split_frames_and_heart_beats_of_every_session() {
+    let body = "€".repeat(30_000);
+    for (config, headers, max_len) in [
+        (with_heart_beats(), "heart-beat:0,10000\n", usize::MAX),
+        (with_heart_beats().profile(Profile::Spring), "heart-beat:0,10000\n", 8000),
+        // Artemis gets heart-beats although none were negotiated.
+        (plain(), ARTEMIS, 64_000),
+        (plain().websocket_max_message_len(20_000), ARTEMIS, 20_000),
+    ] {
+        for (config, is_binary) in [(config.clone(), false), (config.websocket_binary(), true)] {
+            let (config, mut peer) = Peer::attach(config);
+            let client = config.connect_in_background();
+            for _session in 0..2 {
+                let mut socket = accept_async(peer.stream().await).await.unwrap();
+                let mut messages = vec![socket.next().await.unwrap().unwrap()];
+                socket.send(format!("CONNECTED\nversion:1.2\n{headers}\n\0").into()).await.unwrap();
+                client.send("/a").body(body.clone()).await.unwrap();
+                let rest = socket.take_until(sleep(secs(25))).map(Result::unwrap);
+                messages.extend(rest.collect::<Vec<_>>().await);
+                messages.retain(|message| !message.is_ping());
+
+                assert!(messages.iter().all(|message| message.is_binary() == is_binary));
+                assert!(messages.iter().all(|message| message.len() <= max_len));
+                let sent: String = messages.iter().map(|part| part.to_text().unwrap()).collect();
+                assert!(sent.contains(&format!("\n\n{body}\0\n")), "no heart-beat after SEND");
+            }
+        }
     }
 }
 

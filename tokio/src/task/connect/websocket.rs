@@ -73,6 +73,7 @@ impl MonitoredWebSocket {
             pings: Ticker::default(),
             ping: Ping::Idle,
         };
+        this.inner.set_binary(config.websocket.is_binary);
         this.limit_messages(&config.peer);
         this
     }
