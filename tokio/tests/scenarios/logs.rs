@@ -16,6 +16,8 @@ thread_local! {
     static WARNINGS: RefCell<String> = RefCell::default();
     /// `None` unless the test has asked for frames.
     static FRAMES: RefCell<Option<Vec<String>>> = RefCell::default();
+    /// `None` unless the test has asked for all levels and targets.
+    static EVERYTHING: RefCell<Option<String>> = RefCell::default();
 }
 
 /// Returns the warnings of this thread since the last call. Call it once to start recording.
@@ -33,7 +35,33 @@ fn frames() -> Vec<String> {
     FRAMES.replace(Some(Vec::new())).unwrap_or_default()
 }
 
+/// Returns all that this thread has logged since the last call, including the `log` records of
+/// tungstenite. Call it once to start recording.
+pub(crate) fn everything() -> String {
+    warnings();
+    // This fails if another test has already installed the logger.
+    let _ = log::set_logger(&Recorder);
+    log::set_max_level(log::LevelFilter::Trace);
+    EVERYTHING.replace(Some(String::new())).unwrap_or_default()
+}
+
 struct Recorder;
+
+impl log::Log for Recorder {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        EVERYTHING.with_borrow_mut(|log| {
+            if let Some(log) = log {
+                writeln!(log, "{}: {}", record.target(), record.args()).unwrap();
+            }
+        });
+    }
+
+    fn flush(&self) {}
+}
 
 impl Subscriber for Recorder {
     fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
@@ -42,12 +70,18 @@ impl Subscriber for Recorder {
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let is_frame = metadata.target() == "stomp_tokio::frames";
-        *metadata.level() <= Level::WARN || (is_frame && FRAMES.with_borrow(Option::is_some))
+        *metadata.level() <= Level::WARN
+            || EVERYTHING.with_borrow(Option::is_some)
+            || (is_frame && FRAMES.with_borrow(Option::is_some))
     }
 
     fn event(&self, event: &Event<'_>) {
         event.record(&mut |field: &Field, value: &dyn Debug| {
-            if *event.metadata().level() == Level::TRACE {
+            if EVERYTHING.with_borrow(Option::is_some) {
+                EVERYTHING.with_borrow_mut(|log| {
+                    writeln!(log.as_mut().unwrap(), "{field}={value:?}").unwrap()
+                });
+            } else if *event.metadata().level() == Level::TRACE {
                 FRAMES.with_borrow_mut(|log| log.as_mut().unwrap().push(format!("{value:?}")));
             } else {
                 WARNINGS.with_borrow_mut(|log| writeln!(log, "{field}={value:?}").unwrap());

@@ -7,6 +7,7 @@ use stomp_tokio::Config;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::{sleep, timeout};
 
+use crate::logs;
 use crate::peer::{Peer, secs, within_a_second};
 use crate::transports::accept_websocket;
 use crate::websocket::{plain, start, with_heart_beats};
@@ -95,4 +96,40 @@ async fn connect_headers_are_computed_before_those_of_the_upgrade() {
     };
     start(plain().websocket_headers_from(source("HTTP")).headers_from(source("STOMP")), "").await;
     assert_eq!([order.recv().await, order.recv().await], [Some("STOMP"), Some("HTTP")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_capitalizes_the_names_that_some_servers_compare_exactly() {
+    let config = plain().websocket_header("ORIGIN", "o").websocket_header("X-Tenant", "t");
+    let config = config.websocket_header("host", "h").websocket_header("sec-websocket-key", "k");
+    let (config, mut peer) = Peer::attach(config);
+    let _client = config.connect_in_background();
+    let mut request = Vec::with_capacity(4096);
+    peer.stream().await.read_buf(&mut request).await.unwrap();
+    assert_eq!(
+        String::from_utf8(request).unwrap(),
+        "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: k\r\n\
+         Sec-WebSocket-Protocol: v12.stomp, v11.stomp, v10.stomp\r\nOrigin: o\r\nx-tenant: t\r\n\r\n"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
+    logs::everything();
+    let config = Config::new("ws://broker.test/ws?fixed=hush".parse().unwrap())
+        .websocket_header("Cookie", "hush");
+    assert!(!format!("{config:?}").contains("hush"));
+    let (config, mut peer) = Peer::attach(config);
+    let client = config.connect_in_background();
+    answer_upgrade(&mut peer, &["HTTP/1.1 401 No\r\n\r\n"]).await;
+    let _session = accept_websocket(peer.stream().await, None).await.unwrap();
+    sleep(secs(1)).await;
+    assert!(client.state().is_connected());
+    let log = logs::everything();
+    assert!(
+        ["HTTP 401", "CONNECTED", "tungstenite"].iter().all(|part| log.contains(part)),
+        "{log}"
+    );
+    assert!(!log.contains("hush"), "{log}");
 }

@@ -2,6 +2,7 @@
 //!
 //! It is assembled from tungstenite's parts, because tungstenite's own handshake refuses two responses that
 //! brokers give: no subprotocol, which the RFC allows, and a `stomp` subprotocol that was not offered.
+//! It also logs the request, with its tokens.
 
 use core::time::Duration;
 use std::io::{self, ErrorKind};
@@ -11,7 +12,7 @@ use stomp_proto::websocket::{Answer, offer, verify};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-use tokio_tungstenite::tungstenite::handshake::client::{Response, generate_request};
+use tokio_tungstenite::tungstenite::handshake::client::{Request, Response};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::handshake::machine::TryParse;
 use tokio_tungstenite::tungstenite::http::{HeaderName, header};
@@ -27,6 +28,16 @@ const MAX_BODY_LEN: usize = 1024;
 const MAX_EXPLANATION_LEN: usize = 200;
 /// A part of the request that has at least this many bytes can be a token.
 const MIN_TOKEN_LEN: usize = 8;
+/// Header names are sent in lower case, but some servers recognize these only in this spelling.
+const CAPITALIZED: [&str; 7] = [
+    "Host",
+    "Connection",
+    "Upgrade",
+    "Sec-WebSocket-Version",
+    "Sec-WebSocket-Key",
+    "Sec-WebSocket-Protocol",
+    "Origin",
+];
 
 /// Returns the selected version, and the bytes that arrived after the HTTP response.
 pub(super) async fn upgrade(
@@ -35,8 +46,8 @@ pub(super) async fn upgrade(
     headers: &[(String, String)],
     config: &Config,
 ) -> io::Result<(Option<Version>, Vec<u8>)> {
-    let (request, key) = request(url, headers, config)?;
-    socket.write_all(&request).await?;
+    let request = request(url, headers, config)?;
+    socket.write_all(&encode(&request)).await?;
     socket.flush().await?;
     let mut input = Vec::with_capacity(1024);
     let mut is_http_1_0 = false;
@@ -65,15 +76,11 @@ pub(super) async fn upgrade(
     if is_http_1_0 {
         return Err(invalid("a WebSocket needs HTTP/1.1, but the response is HTTP/1.0"));
     }
-    Ok((check(&response, &key, config)?, unread))
+    Ok((check(&response, &request, config)?, unread))
 }
 
-/// Returns the encoded HTTP request and its `Sec-WebSocket-Key`.
-fn request(
-    url: &str,
-    headers: &[(String, String)],
-    config: &Config,
-) -> io::Result<(Vec<u8>, String)> {
+/// Builds the HTTP request. Each of `headers` replaces an earlier one of its name.
+fn request(url: &str, headers: &[(String, String)], config: &Config) -> io::Result<Request> {
     let mut request = url.into_client_request().map_err(to_io)?;
     let offer = (header::SEC_WEBSOCKET_PROTOCOL.to_string(), offer(config.versions));
     for (name, value) in [&offer].into_iter().chain(headers) {
@@ -85,11 +92,27 @@ fn request(
         };
         request.headers_mut().insert(name, value);
     }
-    generate_request(request).map_err(to_io)
+    Ok(request)
+}
+
+fn encode(request: &Request) -> Vec<u8> {
+    let target = request.uri().path_and_query().map_or("/", |target| target.as_str());
+    let mut bytes = format!("GET {target} HTTP/1.1\r\n").into_bytes();
+    for (name, value) in request.headers() {
+        let spelling = CAPITALIZED.into_iter().find(|spelling| name == spelling);
+        bytes.extend_from_slice(spelling.unwrap_or(name.as_str()).as_bytes());
+        bytes.extend_from_slice(b": ");
+        bytes.extend_from_slice(value.as_bytes());
+        bytes.extend_from_slice(b"\r\n");
+    }
+    bytes.extend_from_slice(b"\r\n");
+    bytes
 }
 
 /// Returns the version that the broker has chosen; `None` if CONNECT has to negotiate it.
-fn check(response: &Response, key: &str, config: &Config) -> io::Result<Option<Version>> {
+fn check(response: &Response, request: &Request, config: &Config) -> io::Result<Option<Version>> {
+    let sent = |name| request.headers().get(name).map_or("", |value| value.to_str().unwrap_or(""));
+    let key = sent(header::SEC_WEBSOCKET_KEY);
     let value =
         |name| response.headers().get(name).map_or("", |value| value.to_str().unwrap_or("?"));
     let has = |name, token| {
