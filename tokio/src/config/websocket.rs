@@ -10,6 +10,7 @@ use crate::error::ConnectError;
 pub(crate) struct Settings {
     headers: Vec<(String, String)>,
     header_source: Option<Source<Vec<(String, String)>>>,
+    query_source: Option<Source<Vec<(String, String)>>>,
     pub(crate) max_message_len: Option<usize>,
     pub(crate) is_binary: bool,
 }
@@ -35,6 +36,37 @@ impl Config {
         R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
     {
         self.websocket.header_source = Some(Arc::new(move || Box::pin(source())));
+        self
+    }
+
+    /// Sets a function that supplies parameters for the query of the WebSocket URL, as names and values.
+    ///
+    /// It is called for each connection attempt, so it can refresh a token. It runs after the function of
+    /// [`websocket_headers_from`](Self::websocket_headers_from), and counts towards the
+    /// [`connect_timeout`](Self::connect_timeout). An error fails the attempt with
+    /// [`ConnectError::Credentials`].
+    ///
+    /// Return names and values unencoded: the client percent-encodes and appends them. They replace all
+    /// parameters of the same name in the URL, whose other parameters are sent unchanged. Every WebSocket
+    /// address gets them, including those of [`or`](Self::or).
+    ///
+    /// The client does not log the values, and its errors omit an HTTP refusal's text or a Close message's
+    /// reason that repeats one. A STOMP ERROR frame is reported as the server sent it.
+    ///
+    /// ```
+    /// use stomp_tokio::Config;
+    /// # async fn fetch_token() -> Result<String, String> { Ok(String::new()) }
+    /// let config = Config::new("ws://broker/ws?tenant=7".parse()?).websocket_query_from(|| async {
+    ///     Ok(vec![("access_token".to_owned(), fetch_token().await?)])
+    /// });
+    /// # Ok::<(), stomp_tokio::AddressError>(())
+    /// ```
+    pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
+    where
+        F: Fn() -> R + Send + Sync + 'static,
+        R: Future<Output = Result<Vec<(String, String)>, String>> + Send + 'static,
+    {
+        self.websocket.query_source = Some(Arc::new(move || Box::pin(source())));
         self
     }
 
@@ -65,5 +97,13 @@ impl Settings {
             headers.extend(source().await.map_err(ConnectError::Credentials)?);
         }
         Ok(headers)
+    }
+
+    /// Returns the application's query parameters for one WebSocket handshake.
+    pub(crate) async fn parameters(&self) -> Result<Vec<(String, String)>, ConnectError> {
+        match &self.query_source {
+            Some(source) => source().await.map_err(ConnectError::Credentials),
+            None => Ok(Vec::new()),
+        }
     }
 }

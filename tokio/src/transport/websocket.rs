@@ -170,9 +170,9 @@ impl<W> WebSocket<W, Message> {
             },
             check_close: |message| match message {
                 Message::Close(Some(close)) if close.code != CloseCode::Normal => {
-                    let text =
-                        format!("WebSocket was closed with {} {:?}", close.code, &*close.reason);
-                    Err(io::Error::new(ErrorKind::ConnectionAborted, text))
+                    let error =
+                        AbnormalClose { code: close.code.into(), reason: close.reason.to_string() };
+                    Err(io::Error::new(ErrorKind::ConnectionAborted, error))
                 }
                 Message::Close(_) => Ok(Received::Eof),
                 _ => Ok(Received::Data),
@@ -265,6 +265,24 @@ impl<W, M> fmt::Debug for WebSocket<W, M> {
         f.debug_struct("WebSocket").finish_non_exhaustive()
     }
 }
+
+/// A Close message with a code other than 1000.
+#[cfg(feature = "websocket")]
+#[derive(Debug)]
+pub(crate) struct AbnormalClose {
+    code: u16,
+    pub(crate) reason: String,
+}
+
+#[cfg(feature = "websocket")]
+impl fmt::Display for AbnormalClose {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "WebSocket was closed with {} {:?}", self.code, self.reason)
+    }
+}
+
+#[cfg(feature = "websocket")]
+impl core::error::Error for AbnormalClose {}
 
 /// Converts the error of a WebSocket library, keeping the kind of an underlying I/O error.
 pub(crate) fn to_io(error: impl Into<BoxError>) -> io::Error {

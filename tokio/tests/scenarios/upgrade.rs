@@ -1,11 +1,14 @@
 //! The HTTP request that opens a WebSocket, and the server's response to it.
 
-use core::future::ready;
+use core::future::{pending, ready};
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use stomp_tokio::Config;
+use futures_util::StreamExt;
+use stomp_tokio::{Config, ConnectError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_tungstenite::accept_async;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use crate::logs;
 use crate::peer::{Peer, secs, within_a_second};
@@ -94,8 +97,11 @@ async fn connect_headers_are_computed_before_those_of_the_upgrade() {
         let calls = calls.clone();
         move || ready(calls.send(name).map(|()| Vec::new()).map_err(|error| error.to_string()))
     };
-    start(plain().websocket_headers_from(source("HTTP")).headers_from(source("STOMP")), "").await;
-    assert_eq!([order.recv().await, order.recv().await], [Some("STOMP"), Some("HTTP")]);
+    let config = plain().websocket_query_from(source("query"));
+    start(config.websocket_headers_from(source("HTTP")).headers_from(source("STOMP")), "").await;
+    for name in ["STOMP", "HTTP", "query"] {
+        assert_eq!(order.try_recv(), Ok(name));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,7 +123,7 @@ async fn request_capitalizes_the_names_that_some_servers_compare_exactly() {
 #[tokio::test(start_paused = true)]
 async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
     logs::everything();
-    let config = Config::new("ws://broker.test/ws?fixed=hush".parse().unwrap())
+    let config = with_query("ws://broker.test/ws?fixed=hush", &[("token", "hush")])
         .websocket_header("Cookie", "hush");
     assert!(!format!("{config:?}").contains("hush"));
     let (config, mut peer) = Peer::attach(config);
@@ -132,4 +138,151 @@ async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
         "{log}"
     );
     assert!(!log.contains("hush"), "{log}");
+}
+
+fn with_query(url: &str, parameters: &[(&str, &str)]) -> Config {
+    let parameters: Vec<_> =
+        parameters.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    Config::new(url.parse().unwrap()).websocket_query_from(move || ready(Ok(parameters.clone())))
+}
+
+#[tokio::test(start_paused = true)]
+async fn parameters_are_encoded_and_replace_only_those_of_their_name() {
+    for (target, parameters, sent) in [
+        ("", &[("t", "1")][..], "/?t=1"),
+        ("/ws?", &[("t", "1")], "/ws?t=1"),
+        ("/ws?t=0&&a&", &[], "/ws?t=0&&a&"),
+        ("/ws?t=0&a=1&t&%74=0&t=", &[("t", "1")], "/ws?a=1&t=1"),
+        ("/ws?T=0&tt=0&a=t=0&%FF=0", &[("t", "1")], "/ws?T=0&tt=0&a=t=0&%FF=0&t=1"),
+        ("/ws?a=%2f+%7E/?&&b&a=%", &[("t", "1")], "/ws?a=%2f+%7E/?&&b&a=%&t=1"),
+        ("/ws?t=0", &[("t", "1"), ("u", ""), ("t", "2")], "/ws?t=1&u=&t=2"),
+        ("/ws?a+b=0&a%20b=0&a%2Bb=0", &[("a b", "1")], "/ws?a%2Bb=0&a%20b=1"),
+        ("/ws?a+b=0&a%20b=0&a%2Bb=0", &[("a+b", "1")], "/ws?a%20b=0&a%2Bb=1"),
+        ("/ws", &[("=&", "a +%41#/é\r\n-._~")], "/ws?%3D%26=a%20%2B%2541%23%2F%C3%A9%0D%0A-._~"),
+    ] {
+        let (config, mut peer) = Peer::attach(with_query(&format!("ws://a{target}"), parameters));
+        let _client = config.connect_in_background();
+        let (_, request, _) = accept_websocket(peer.stream().await, None).await.unwrap();
+        assert_eq!(request.uri().to_string(), sent);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_is_computed_for_each_attempt_at_a_websocket_address() {
+    let count = AtomicU32::new(0);
+    let config = Config::new("ws://a/first?t=old".parse().unwrap())
+        .or("stomp://b".parse().unwrap())
+        .or("ws://c/second?x=y".parse().unwrap())
+        .websocket_query_from(move || {
+            ready(Ok(vec![("t".to_owned(), count.fetch_add(1, Ordering::Relaxed).to_string())]))
+        });
+    let (config, mut peer) = Peer::attach(config);
+    let _client = config.connect_in_background();
+    for target in [Some("/first?t=0"), None, Some("/second?x=y&t=1"), Some("/first?t=2")] {
+        if let Some(target) = target {
+            let (_, request, _) = accept_websocket(peer.stream().await, None).await.unwrap();
+            assert_eq!(request.uri(), target);
+        } else {
+            assert!(peer.accept().await.connect.starts_with("CONNECT"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_function_that_fails_or_hangs_fails_the_attempt_before_it_connects() {
+    // Without a peer, an attempt to connect would return an I/O error.
+    let (config, _) = Peer::attach(plain().connect_timeout(secs(3)));
+    let fails = config.clone().websocket_query_from(|| ready(Err("sealed".to_owned())));
+    let error = fails.connect().await.unwrap_err();
+    assert!(matches!(&error, ConnectError::Credentials(text) if text == "sealed"), "{error}");
+
+    let start = Instant::now();
+    let error = config.websocket_query_from(pending).connect().await.unwrap_err();
+    assert!(matches!(error, ConnectError::TimedOut), "{error}");
+    assert_eq!(start.elapsed(), secs(3));
+}
+
+/// Returns the error that `connect` returns after this HTTP response.
+async fn error_after(config: Config, response: &str) -> String {
+    let (config, mut peer) = Peer::attach(config);
+    let pieces = [response];
+    let (result, _) = tokio::join!(config.connect(), answer_upgrade(&mut peer, &pieces));
+    result.unwrap_err().to_string()
+}
+
+fn unauthorized(body: &str) -> String {
+    format!("HTTP/1.1 401 No\r\nContent-Type: text/plain\r\n\r\n{body}\n")
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_is_shown_unless_it_repeats_a_parameter_in_any_encoding() {
+    for (value, body, is_shown) in [
+        ("k+/ =é", "no such tenant", true),
+        ("", "no such tenant", true),
+        (" \n", "no such tenant", true),
+        ("k+/ =é", "bad k+/ =é", false),
+        ("k+/ =é", "bad k%2B%2F%20%3D%C3%A9", false),
+        ("k+/ =é", "bad k%2b/+%3d%c3%a9", false),
+        ("k+/ =é", "bad k%252B%252F%2520%253D%25C3%25A9", false),
+        ("k+/ =é", "bad k / =é", false),
+        ("k%41", "bad k%41", false),
+        ("k1", "bad k1", false),
+        ("k1", "bad k2", true),
+        ("k1\nk2", "bad k1\nk2", false),
+        ("ab/cd/0123456789", r#"{"bad":"ab\/cd\/0123456789"}"#, false),
+        ("ab/cd/0123456789", "bad ab/cd/01...", false),
+    ] {
+        let config = with_query("ws://a/ws?t=old", &[("t", value)]);
+        let error = error_after(config, &unauthorized(body)).await;
+        let suffix = if is_shown { format!(": {body:?}") } else { String::new() };
+        assert!(error.ends_with(&format!("HTTP 401 Unauthorized{suffix}")), "{value:?}: {error}");
+    }
+    let fixed = Config::new("ws://a/ws?t=ab%2Fcd%2F0123".parse().unwrap());
+    assert!(error_after(fixed, &unauthorized("bad ab/cd/0123")).await.ends_with("Unauthorized"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_refusal_is_checked_against_the_token_of_its_own_attempt() {
+    let count = AtomicU32::new(0);
+    let (config, mut peer) = Peer::attach(plain().websocket_query_from(move || {
+        ready(Ok(vec![("t".to_owned(), format!("hush/{}", count.fetch_add(1, Ordering::Relaxed)))]))
+    }));
+    let client = config.connect_in_background();
+    for attempt in 0..3 {
+        answer_upgrade(&mut peer, &[&unauthorized(&format!("hush/{attempt} has expired"))]).await;
+        assert!(client.state().last_error.unwrap().to_string().ends_with("401 Unauthorized"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redirect_is_shown_unless_its_path_repeats_a_parameter() {
+    for (location, shown) in [
+        ("https://app.test/login?t=hush%2F1", "https://app.test/login"),
+        ("https://app.test/login/hush%2F1", "<redacted>"),
+    ] {
+        let config = with_query("ws://a", &[("t", "hush/1")]);
+        let config = config.websocket_header("Origin", "https://app.test");
+        let response = format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n");
+        let error = error_after(config, &response).await;
+        assert!(error.ends_with(&format!("redirects to {shown:?}")), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_reason_is_shown_unless_it_repeats_a_token() {
+    for (reason, shown) in
+        [("expired", "expired"), ("hush/1 expired", "<redacted>"), ("eyJhbGciOi", "<redacted>")]
+    {
+        let config = with_query("ws://a", &[("t", "hush/1")]);
+        let (config, mut peer) = Peer::attach(config.websocket_header("Cookie", "k=eyJhbGciOi"));
+        let (result, ()) = tokio::join!(config.connect(), async {
+            let mut socket = accept_async(peer.stream().await).await.unwrap();
+            socket.next().await.unwrap().unwrap();
+            let close = CloseFrame { code: 1008.into(), reason: reason.into() };
+            socket.close(Some(close)).await.unwrap();
+        });
+        let error = result.unwrap_err();
+        assert!(error.to_string().ends_with(&format!("closed with 1008 {shown:?}")), "{error}");
+        assert_eq!(format!("{error:?}").contains(reason), reason == shown);
+    }
 }

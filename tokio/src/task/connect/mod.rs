@@ -1,5 +1,9 @@
 //! Opens a connection, with TLS and WebSocket if the address calls for them, and keeps it alive.
 
+#[cfg(feature = "websocket")]
+mod query;
+#[cfg(feature = "websocket")]
+mod secrets;
 mod tcp;
 mod ticker;
 #[cfg(feature = "tls-no-provider")]
@@ -51,10 +55,15 @@ pub(super) async fn open(
     #[cfg(feature = "websocket")]
     if let Some(url) = &address.websocket {
         let headers = config.websocket.headers().await?;
+        let parameters = config.websocket.parameters().await?;
+        let url = query::with_parameters(url, &parameters);
+        let secrets = secrets::Secrets::new(&url, &headers, &parameters);
         let mut socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
-        let (subprotocol, unread) =
-            upgrade::upgrade(&mut socket, url, &headers, config).await.map_err(unreachable)?;
-        let socket = Box::new(websocket::MonitoredWebSocket::new(socket, unread, config).await);
+        let (subprotocol, unread) = upgrade::upgrade(&mut socket, &url, &headers, &secrets, config)
+            .await
+            .map_err(unreachable)?;
+        let socket =
+            Box::new(websocket::MonitoredWebSocket::new(socket, unread, secrets, config).await);
         return Ok(Connection::new(Framing::WebSocket(socket), subprotocol));
     }
     let socket = open_socket(address, candidates, config).await.map_err(unreachable)?;

@@ -17,6 +17,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::handshake::machine::TryParse;
 use tokio_tungstenite::tungstenite::http::{HeaderName, header};
 
+use super::secrets::{REDACTED, Secrets};
 use crate::config::{AsyncSocket, Config};
 use crate::error::explain;
 use crate::transport::websocket::to_io;
@@ -26,8 +27,6 @@ const BODY_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_BODY_LEN: usize = 1024;
 /// How many characters of that body an error shows.
 const MAX_EXPLANATION_LEN: usize = 200;
-/// A part of the request that has at least this many bytes can be a token.
-const MIN_TOKEN_LEN: usize = 8;
 /// Header names are sent in lower case, but some servers recognize these only in this spelling.
 const CAPITALIZED: [&str; 7] = [
     "Host",
@@ -44,6 +43,7 @@ pub(super) async fn upgrade(
     socket: &mut Box<dyn AsyncSocket>,
     url: &str,
     headers: &[(String, String)],
+    secrets: &Secrets,
     config: &Config,
 ) -> io::Result<(Option<Version>, Vec<u8>)> {
     let request = request(url, headers, config)?;
@@ -71,12 +71,12 @@ pub(super) async fn upgrade(
     let unread = input.split_off(len);
     if response.status() != 101 {
         let line = first_line_of_body(socket, &response, unread).await;
-        return Err(refusal(&response, line.filter(|line| !repeats_token(line, url, headers))));
+        return Err(refusal(&response, line, secrets));
     }
     if is_http_1_0 {
         return Err(invalid("a WebSocket needs HTTP/1.1, but the response is HTTP/1.0"));
     }
-    Ok((check(&response, &request, config)?, unread))
+    Ok((check(&response, &request, secrets, config)?, unread))
 }
 
 /// Builds the HTTP request. Each of `headers` replaces an earlier one of its name.
@@ -110,7 +110,12 @@ fn encode(request: &Request) -> Vec<u8> {
 }
 
 /// Returns the version that the broker has chosen; `None` if CONNECT has to negotiate it.
-fn check(response: &Response, request: &Request, config: &Config) -> io::Result<Option<Version>> {
+fn check(
+    response: &Response,
+    request: &Request,
+    secrets: &Secrets,
+    config: &Config,
+) -> io::Result<Option<Version>> {
     let sent = |name| request.headers().get(name).map_or("", |value| value.to_str().unwrap_or(""));
     let key = sent(header::SEC_WEBSOCKET_KEY);
     let value =
@@ -129,6 +134,7 @@ fn check(response: &Response, request: &Request, config: &Config) -> io::Result<
     match verify(config.versions, Some(name)) {
         Answer::Negotiated(version) => Ok(Some(version)),
         Answer::Unknown if name != "stomp" => {
+            let name = if secrets.repeats_token(name) { REDACTED } else { name };
             Err(invalid(&format!("WebSocket has the subprotocol {name:?}, which is not STOMP")))
         }
         Answer::None | Answer::NotOffered(_) | Answer::Unsolicited(_) | Answer::Unknown => Ok(None),
@@ -164,17 +170,7 @@ async fn first_line_of_body(
     (!line.is_empty()).then(|| line.to_owned())
 }
 
-/// Returns whether a server's text repeats our URL's query, or what may be a token of the request.
-fn repeats_token(text: &str, url: &str, headers: &[(String, String)]) -> bool {
-    let query = url.split_once('?').map(|(_, query)| query).filter(|query| !query.is_empty());
-    let values = headers.iter().map(|(_, value)| value.as_str()).chain(query);
-    let words = values.flat_map(|value| value.split([' ', ',', ';', '&', '=']));
-    // The start of a word is enough, because the text may have been cut.
-    let starts = words.filter_map(|word| word.get(..MIN_TOKEN_LEN));
-    starts.chain(query).any(|secret| text.contains(secret))
-}
-
-fn refusal(response: &Response, explanation: Option<String>) -> io::Error {
+fn refusal(response: &Response, explanation: Option<String>, secrets: &Secrets) -> io::Error {
     let status = response.status();
     let kind = match status.as_u16() {
         401 | 403 => ErrorKind::PermissionDenied,
@@ -185,9 +181,12 @@ fn refusal(response: &Response, explanation: Option<String>) -> io::Error {
     let location =
         if status.is_redirection() { response.headers().get(header::LOCATION) } else { None };
     let hint = match location.map(|url| String::from_utf8_lossy(url.as_bytes())) {
-        // The query is left out, because it can repeat a token from our URL.
         Some(url) => {
-            format!("; it redirects to {:?}", url.split(['?', '#']).next().unwrap_or_default())
+            // The query is left out, because it can repeat a token from our URL. The words of our
+            // headers do not count here: the target often starts like `Origin`.
+            let target = url.split(['?', '#']).next().unwrap_or_default();
+            let target = if secrets.repeats_value(target) { REDACTED } else { target };
+            format!("; it redirects to {target:?}")
         }
         // A SockJS endpoint responds with 400, or in older versions of Spring with its welcome page.
         None if status == 200 || status == 400 => {
@@ -195,6 +194,7 @@ fn refusal(response: &Response, explanation: Option<String>) -> io::Error {
         }
         None => String::new(),
     };
+    let explanation = explanation.filter(|line| !secrets.repeats_token(line));
     let explanation = explanation.map_or_else(String::new, |line| {
         format!(": {:?}", line.chars().take(MAX_EXPLANATION_LEN).collect::<String>())
     });

@@ -15,9 +15,11 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{self, Message};
 
+use super::secrets::{REDACTED, Secrets};
 use super::ticker::Ticker;
 use crate::config::{AsyncSocket, Config};
 use crate::profile::Peer;
+use crate::transport::websocket::AbnormalClose;
 use crate::transport::{Received, Transport, WebSocket};
 
 const READ_BUFFER_LEN: usize = 16 << 10;
@@ -36,6 +38,7 @@ pub(super) struct MonitoredWebSocket {
     pong_deadline: Option<Pin<Box<Sleep>>>,
     pings: Ticker,
     ping: Ping,
+    secrets: Secrets,
 }
 
 #[derive(PartialEq, Eq)]
@@ -50,6 +53,7 @@ impl MonitoredWebSocket {
     pub(super) async fn new(
         socket: Box<dyn AsyncSocket>,
         unread: Vec<u8>,
+        secrets: Secrets,
         config: &Config,
     ) -> Self {
         // A WebSocket message must have space for a frame, its NUL and a line ending.
@@ -72,6 +76,7 @@ impl MonitoredWebSocket {
             pong_deadline: None,
             pings: Ticker::default(),
             ping: Ping::Idle,
+            secrets,
         };
         this.inner.set_binary(config.websocket.is_binary);
         this.limit_messages(&config.peer);
@@ -106,6 +111,17 @@ impl MonitoredWebSocket {
         }
     }
 
+    /// Some servers accept the handshake, and then name the token that they refuse in a Close message.
+    fn redact(&self, mut error: io::Error) -> io::Error {
+        if let Some(close) = error.get_mut().and_then(|inner| inner.downcast_mut::<AbnormalClose>())
+        {
+            if self.secrets.repeats_token(&close.reason) {
+                REDACTED.clone_into(&mut close.reason);
+            }
+        }
+        error
+    }
+
     fn poll_ping(&mut self, cx: &mut Context<'_>) -> Poll<tungstenite::Result<()>> {
         let mut sink = Pin::new(self.inner.get_mut());
         if self.ping == Ping::Due {
@@ -123,7 +139,7 @@ impl Transport for MonitoredWebSocket {
         cx: &mut Context<'_>,
         inbox: &mut BytesMut,
     ) -> Poll<io::Result<Received>> {
-        let read = self.inner.poll_read(cx, inbox);
+        let read = self.inner.poll_read(cx, inbox).map_err(|error| self.redact(error));
         let socket = self.inner.get_mut().get_mut();
         let has_read = mem::take(&mut socket.has_read);
         let has_unblocked = mem::take(&mut socket.has_unblocked);

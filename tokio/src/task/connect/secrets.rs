@@ -1,0 +1,78 @@
+//! Recognizes the tokens of a WebSocket request in a server's text, to keep them out of errors.
+
+use percent_encoding::percent_decode_str;
+
+use super::query;
+
+/// Stands in an error for a text that repeats a token.
+pub(super) const REDACTED: &str = "<redacted>";
+
+/// A part of the request that has at least this many bytes can be a token.
+const MIN_TOKEN_LEN: usize = 8;
+
+/// What may be secret in one connection attempt.
+pub(super) struct Secrets {
+    /// The URL's query, and the start of each long word in it or in a header.
+    words: Vec<String>,
+    /// The values that count as tokens however short they are, [normalized](normalize).
+    values: Vec<Vec<u8>>,
+}
+
+impl Secrets {
+    pub(super) fn new(
+        url: &str,
+        headers: &[(String, String)],
+        parameters: &[(String, String)],
+    ) -> Self {
+        let mut secrets = Self { words: Vec::new(), values: Vec::new() };
+        if let Some((_, query)) = url.split_once('?').filter(|(_, query)| !query.is_empty()) {
+            secrets.words.push(query.to_owned());
+            secrets.add_words(query);
+            secrets.add_words(&percent_decode_str(query).decode_utf8_lossy());
+        }
+        for (_, value) in headers {
+            secrets.add_words(value);
+        }
+        for (_, value) in parameters {
+            secrets.add_value(value);
+        }
+        secrets
+    }
+
+    fn add_words(&mut self, text: &str) {
+        // The start of a word is enough, because the server's text may have been cut.
+        let words = text.split([' ', ',', ';', '&', '=']);
+        let starts = words.filter_map(|word| word.get(..MIN_TOKEN_LEN));
+        self.words.extend(starts.map(str::to_owned));
+    }
+
+    fn add_value(&mut self, value: &str) {
+        // An error shows one trimmed line of the server's text.
+        for line in value.lines().map(str::trim).filter(|line| !line.is_empty()) {
+            self.values.push(normalize(line.bytes()));
+            self.values.push(normalize(query::encode(line).bytes()));
+        }
+    }
+
+    /// Returns whether `text` repeats the URL's query, or anything in the request that may be a token.
+    pub(super) fn repeats_token(&self, text: &str) -> bool {
+        self.words.iter().any(|word| text.contains(word)) || self.repeats_value(text)
+    }
+
+    /// Returns whether `text` repeats a short value or a part of a long one, encoded or decoded.
+    pub(super) fn repeats_value(&self, text: &str) -> bool {
+        // The server may have encoded other characters than we did.
+        let texts = [normalize(text.bytes()), normalize(percent_decode_str(text))];
+        let is_repeated = |part: &[u8]| {
+            texts.iter().any(|text| text.windows(part.len()).any(|seen| seen == part))
+        };
+        self.values
+            .iter()
+            .any(|value| value.windows(value.len().min(MIN_TOKEN_LEN)).any(is_repeated))
+    }
+}
+
+/// Removes the differences between encoders: the case of hexadecimal digits, and `+` for a space.
+fn normalize(bytes: impl Iterator<Item = u8>) -> Vec<u8> {
+    bytes.map(|byte| if byte == b'+' { b' ' } else { byte.to_ascii_lowercase() }).collect()
+}
