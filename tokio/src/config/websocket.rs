@@ -18,6 +18,11 @@ pub(crate) struct Settings {
 impl Config {
     /// Adds a header to the HTTP request that opens a WebSocket, such as `Authorization`, `Cookie` or `Origin`.
     /// It replaces an earlier header of that name.
+    ///
+    /// `Sec-WebSocket-Protocol` replaces the client's offer of `v12.stomp, v11.stomp, v10.stomp`, so list
+    /// all subprotocols in one value, separated by commas. The server may select any of them. Unless it
+    /// selects a STOMP version, CONNECT negotiates the version. Errors do not show your own subprotocols,
+    /// because one can be a token.
     pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.websocket.headers.push((name.into(), value.into()));
         self
@@ -26,7 +31,8 @@ impl Config {
     /// Sets a function that supplies headers for the HTTP request that opens a WebSocket.
     ///
     /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
-    /// the same name. An error fails the attempt with [`ConnectError::Credentials`].
+    /// the same name, and can [offer subprotocols](Self::websocket_header) too. An error fails the attempt
+    /// with [`ConnectError::Credentials`].
     ///
     /// In each attempt it runs after the functions of [`credentials`](Self::credentials) and
     /// [`headers_from`](Self::headers_from). If both need one fresh token, fetch it in `headers_from`.

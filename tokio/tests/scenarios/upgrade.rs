@@ -11,9 +11,11 @@ use tokio_tungstenite::accept_async;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use crate::logs;
-use crate::peer::{Peer, secs, within_a_second};
+use crate::peer::{Peer, header, secs, within_a_second};
 use crate::transports::accept_websocket;
 use crate::websocket::{plain, start, with_heart_beats};
+
+const PROTOCOL: &str = "Sec-WebSocket-Protocol";
 
 #[tokio::test(start_paused = true)]
 async fn http_headers_are_computed_for_each_attempt() {
@@ -124,12 +126,13 @@ async fn request_capitalizes_the_names_that_some_servers_compare_exactly() {
 async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
     logs::everything();
     let config = with_query("ws://broker.test/ws?fixed=hush", &[("token", "hush")])
-        .websocket_header("Cookie", "hush");
+        .websocket_header("Cookie", "hush")
+        .websocket_header(PROTOCOL, "v12.stomp, hush");
     assert!(!format!("{config:?}").contains("hush"));
     let (config, mut peer) = Peer::attach(config);
     let client = config.connect_in_background();
     answer_upgrade(&mut peer, &["HTTP/1.1 401 No\r\n\r\n"]).await;
-    let _session = accept_websocket(peer.stream().await, None).await.unwrap();
+    let _session = accept_websocket(peer.stream().await, Some("hush")).await.unwrap();
     sleep(secs(1)).await;
     assert!(client.state().is_connected());
     let log = logs::everything();
@@ -284,5 +287,72 @@ async fn close_reason_is_shown_unless_it_repeats_a_token() {
         let error = result.unwrap_err();
         assert!(error.to_string().ends_with(&format!("closed with 1008 {shown:?}")), "{error}");
         assert_eq!(format!("{error:?}").contains(reason), reason == shown);
+    }
+}
+
+/// Returns the versions that CONNECT offers after the server has selected `subprotocol`, or the error.
+async fn versions_after(config: Config, subprotocol: Option<&str>) -> Result<String, String> {
+    let (config, mut peer) = Peer::attach(config);
+    let serve = async { accept_websocket(peer.stream().await, subprotocol).await };
+    let (client, served) = tokio::join!(within_a_second(config.connect()), serve);
+    client.map_err(|error| error.to_string())?;
+    Ok(header(&served.unwrap().2, "accept-version").unwrap().to_owned())
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_may_select_a_subprotocol_that_the_application_offered() {
+    let all = Some("1.0,1.1,1.2");
+    for (offer, selected, versions) in [
+        ("feed", Some("feed"), all),
+        ("v11.stomp,feed ,\tauth", Some("feed"), all),
+        ("v11.stomp,feed ,\tauth", Some("auth"), all),
+        ("v11.stomp, feed", Some("v11.stomp"), Some("1.1")),
+        // These need no offer.
+        ("feed", None, all),
+        ("feed", Some("stomp"), all),
+        ("feed", Some("v11.stomp"), Some("1.1")),
+        ("feed", Some("mqtt"), None),
+        ("feed", Some("Feed"), None),
+        ("feed", Some("fee"), None),
+        ("feed, auth", Some("feed, auth"), None),
+    ] {
+        for name in [PROTOCOL, "sec-websocket-protocol"] {
+            let fresh = move || ready(Ok(vec![(name.to_owned(), offer.to_owned())]));
+            for config in
+                [plain().websocket_header(name, offer), plain().websocket_headers_from(fresh)]
+            {
+                let result = versions_after(config, selected).await;
+                assert_eq!(result.as_deref().ok(), versions, "{offer}: {selected:?}: {result:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_last_offer_of_subprotocols_counts() {
+    let fixed = plain().websocket_header(PROTOCOL, "old").websocket_header("X-Other", "other");
+    let fresh = || ready(Ok(vec![(PROTOCOL.to_uppercase(), "new".to_owned())]));
+    for config in
+        [fixed.clone().websocket_header(PROTOCOL, "new"), fixed.websocket_headers_from(fresh)]
+    {
+        for (selected, is_accepted) in [("new", true), ("old", false), ("other", false)] {
+            let result = versions_after(config.clone(), Some(selected)).await;
+            assert_eq!(result.is_ok(), is_accepted, "{selected}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_do_not_repeat_a_token_that_was_offered_as_a_subprotocol() {
+    for (offer, echo) in [("stomp, hush", "stomp, hush"), ("stomp, bearer.hush0123", "hush0123")] {
+        let config = plain().websocket_header(PROTOCOL, offer);
+        for (text, is_shown) in [(echo, false), ("not-stomp", true)] {
+            let selected = versions_after(config.clone(), Some(text)).await.unwrap_err();
+            let refused = error_after(config.clone(), &unauthorized(text)).await;
+            for error in [selected, refused] {
+                assert_eq!(error.contains(text), is_shown, "{error}");
+                assert!(!error.contains("hush"), "{error}");
+            }
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Recognizes the tokens of a WebSocket request in a server's text, to keep them out of errors.
 
 use percent_encoding::percent_decode_str;
+use stomp_proto::Version;
 
 use super::query;
 
@@ -30,8 +31,11 @@ impl Secrets {
             secrets.add_words(query);
             secrets.add_words(&percent_decode_str(query).decode_utf8_lossy());
         }
-        for (_, value) in headers {
+        for (name, value) in headers {
             secrets.add_words(value);
+            if name.eq_ignore_ascii_case("sec-websocket-protocol") {
+                secrets.add_subprotocols(value);
+            }
         }
         for (_, value) in parameters {
             secrets.add_value(value);
@@ -44,6 +48,15 @@ impl Secrets {
         let words = text.split([' ', ',', ';', '&', '=']);
         let starts = words.filter_map(|word| word.get(..MIN_TOKEN_LEN));
         self.words.extend(starts.map(str::to_owned));
+    }
+
+    /// Browsers cannot set headers, so some servers take a token as a subprotocol.
+    fn add_subprotocols(&mut self, offer: &str) {
+        for name in offer.split(',').map(str::trim) {
+            if name != "stomp" && Version::from_subprotocol(name).is_none() {
+                self.add_value(name);
+            }
+        }
     }
 
     fn add_value(&mut self, value: &str) {

@@ -131,9 +131,11 @@ fn check(
         return Err(invalid("HTTP response does not fit the request for a WebSocket"));
     }
     let name = value(header::SEC_WEBSOCKET_PROTOCOL);
+    let is_offered =
+        sent(header::SEC_WEBSOCKET_PROTOCOL).split(',').any(|offer| offer.trim() == name);
     match verify(config.versions, Some(name)) {
         Answer::Negotiated(version) => Ok(Some(version)),
-        Answer::Unknown if name != "stomp" => {
+        Answer::Unknown if name != "stomp" && !is_offered => {
             let name = if secrets.repeats_token(name) { REDACTED } else { name };
             Err(invalid(&format!("WebSocket has the subprotocol {name:?}, which is not STOMP")))
         }
