@@ -136,7 +136,7 @@ pub use frame::{AckMode, Command, Frame, FrameRef, Headers, Role, SharedStr};
 pub use server::{Server, ServerConfig};
 pub use session::{
     CloseReason, ForeignProtocol, FramePiece, HeartBeat, HeartBeatIntervals, HeartBeatPolicy,
-    HeartBeatTiming, Instant, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame, ProtocolError,
-    Refused, RequestError, Session, Stats, UsageError,
+    HeartBeatTiming, Instant, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame,
+    ParseHeartBeatError, ProtocolError, Refused, RequestError, Session, Stats, UsageError,
 };
 pub use version::{EmptyAcceptVersion, ParseVersionError, Version, VersionSet};

@@ -209,7 +209,7 @@ fn versions(list: &str) -> Result<VersionSet, &'static str> {
 }
 
 fn heart_beat(value: &str) -> Result<HeartBeat, &'static str> {
-    HeartBeat::parse(value).ok_or("not OUT,IN in milliseconds")
+    value.parse().map_err(|_| "not OUT,IN in milliseconds")
 }
 
 fn count(value: &str) -> Result<NonZeroU64, &'static str> {
@@ -217,5 +217,5 @@ fn count(value: &str) -> Result<NonZeroU64, &'static str> {
 }
 
 fn ack_mode(value: &str) -> Result<AckMode, &'static str> {
-    AckMode::parse(value).ok_or("not auto, client or client-individual")
+    value.parse().map_err(|_| "not auto, client or client-individual")
 }

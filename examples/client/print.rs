@@ -10,7 +10,7 @@ use super::visible::{visible, visible_json};
 /// Prints the headers and body with control characters escaped.
 pub(crate) fn plain(message: &Message, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "MESSAGE")?;
-    for header in message.headers().iter() {
+    for header in message.headers() {
         writeln!(out, "    {}: {}", visible(&header.name()), visible(&header.value()))?;
     }
     for line in message.as_frame().malformed_headers() {

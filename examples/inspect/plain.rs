@@ -84,7 +84,7 @@ fn write_hint(hint: &Hint, is_transcript: bool, out: &mut dyn Write) -> io::Resu
 fn write_frame(frame: &Frame, indent: usize, out: &mut dyn Write) -> io::Result<()> {
     let indent = " ".repeat(indent);
     writeln!(out, "{}", frame.command())?;
-    for header in frame.headers().iter() {
+    for header in frame.headers() {
         let name = header.name();
         let value = if is_secret(&name) { HIDDEN.to_owned() } else { visible(&header.value()) };
         writeln!(out, "{indent}{}: {value}", visible(&name))?;

@@ -19,9 +19,9 @@ use crate::version::Version;
 /// To decode from a [`BytesMut`] that you own, use [`Scanner::decode`].
 ///
 /// ```
-/// use stomp_proto::codec::{Decoder, DecoderConfig, Item};
+/// use stomp_proto::codec::{Decoder, Item};
 /// # fn main() -> Result<(), stomp_proto::codec::DecodeError> {
-/// let mut decoder = Decoder::new(DecoderConfig::default());
+/// let mut decoder = Decoder::default();
 /// decoder.push(b"CONNECT\naccept-version:1.2\nho");
 /// assert_eq!(decoder.next_item()?, None);
 /// decoder.push(b"st:broker\n\n\0\n");
@@ -229,6 +229,16 @@ impl Decoder {
     }
 }
 
+impl Default for Decoder {
+    /// Creates a decoder with [`DecoderConfig::default`], whose version has not been negotiated yet.
+    ///
+    /// Until you call [`set_version`](Self::set_version), it unescapes nothing, and rejects a body
+    /// of more than 16 KiB in any frame but ERROR.
+    fn default() -> Self {
+        Self::new(DecoderConfig::default())
+    }
+}
+
 impl Scanner {
     /// Removes the next frame or heart-beat from the start of `buffer`, without copying it.
     ///
@@ -312,7 +322,7 @@ mod tests {
     /// Tests requirement C-009 in `tests/data/clauses.tsv`.
     #[test]
     fn debug_shows_no_credential() {
-        let mut decoder = Decoder::new(DecoderConfig::default());
+        let mut decoder = Decoder::default();
         decoder.push(b"CONNECT\npasscode:hush");
         let shown = format!("{decoder:?}");
         assert!(!shown.contains("hush"), "{shown}");

@@ -22,9 +22,9 @@ use crate::version::Version;
 ///
 /// ```
 /// use stomp_proto::Version;
-/// use stomp_proto::codec::{DecoderConfig, Scanner, Step};
+/// use stomp_proto::codec::{Scanner, Step};
 /// # fn main() -> Result<(), stomp_proto::codec::DecodeError> {
-/// let mut scanner = Scanner::new(DecoderConfig::default());
+/// let mut scanner = Scanner::default();
 /// scanner.set_version(Version::V1_2);
 /// let mut buffer = &b"\nSEND\ndestination:/queue/a\n\nhi\0BEG"[..];
 /// loop {
@@ -381,6 +381,16 @@ impl Scanner {
 
     fn at(&self, position: usize) -> u64 {
         self.offset.saturating_add(position as u64)
+    }
+}
+
+impl Default for Scanner {
+    /// Creates a scanner with [`DecoderConfig::default`], whose version has not been negotiated yet.
+    ///
+    /// Until you call [`set_version`](Self::set_version), it unescapes nothing, and rejects a body
+    /// of more than 16 KiB in any frame but ERROR.
+    fn default() -> Self {
+        Self::new(DecoderConfig::default())
     }
 }
 

@@ -5,8 +5,6 @@ use core::task::{Context, Poll};
 use core::time::Duration;
 use std::io::{self, ErrorKind};
 
-use bytes::Buf;
-
 use super::link::{Link, Step};
 use super::throttle::Throttle;
 use super::transport::Transport;
@@ -193,7 +191,7 @@ impl<I: Instant> Schedule<I> {
     }
 
     fn is_io_due<S: Session>(&self, session: &mut S, now: I, is_paused: bool) -> bool {
-        let queued = session.outbox().remaining();
+        let queued = session.outbox().len();
         queued >= BATCH_LEN
             || (queued > 0 && !S::driver_hooks(session).accepts_output(is_paused))
             || self.calls_since_step >= BATCH_CALLS

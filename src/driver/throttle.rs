@@ -2,8 +2,6 @@
 
 use core::time::Duration;
 
-use bytes::Buf;
-
 use crate::session::timers::later;
 use crate::session::transit::transfer_timeout;
 use crate::session::{Instant, Outbox};
@@ -37,7 +35,7 @@ impl<I: Instant> Throttle<I> {
 
     /// Returns whether work can be taken now. `flushed` is the link's count of flushed bytes.
     pub(super) fn admits(&mut self, outbox: &Outbox, mark: usize, flushed: u64, now: I) -> bool {
-        if outbox.remaining() <= mark {
+        if outbox.len() <= mark {
             self.wait = None;
             return true;
         }

@@ -201,3 +201,25 @@ impl fmt::Display for AckMode {
         f.pad(self.as_str())
     }
 }
+
+/// Parses the same strings as [`AckMode::parse`], such as `"client-individual"`.
+impl FromStr for AckMode {
+    type Err = ParseAckModeError;
+
+    fn from_str(text: &str) -> Result<Self, ParseAckModeError> {
+        Self::parse(text).ok_or(ParseAckModeError)
+    }
+}
+
+/// The error returned when a string is not the name of an [`AckMode`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParseAckModeError;
+
+impl fmt::Display for ParseAckModeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("not an acknowledgement mode: expected auto, client or client-individual")
+    }
+}
+
+impl core::error::Error for ParseAckModeError {}

@@ -148,6 +148,13 @@ macro_rules! frame_access {
                 self.frame.headers()
             }
 
+            /// Returns the value of the first header named `name`, as [`Frame::header`] does.
+            #[inline]
+            #[must_use]
+            pub fn header(&self, name: &str) -> Option<Cow<'_, str>> {
+                self.frame.header(name)
+            }
+
             /// Returns a reference to the underlying frame.
             #[must_use]
             pub fn as_frame(&self) -> &Frame {

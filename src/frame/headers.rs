@@ -3,6 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::string::String;
 use core::fmt;
+use core::iter::FusedIterator;
 
 use smallvec::SmallVec;
 
@@ -28,6 +29,9 @@ use super::text::{EscapeRules, trim_leading_whitespace};
 ///     .build();
 /// assert_eq!(frame.headers().get("foo").as_deref(), Some("World"));
 /// assert_eq!(frame.headers().get_all("foo").collect::<Vec<_>>(), ["World", "Hello"]);
+/// for header in frame.headers() {
+///     println!("{}: {}", header.name(), header.value());
+/// }
 /// ```
 // Invariant: `spans` are positions in `head`, in ascending order.
 #[derive(Clone, Copy)]
@@ -88,6 +92,9 @@ impl<'a> Headers<'a> {
     }
 
     /// Returns an iterator over the headers, including repeated ones.
+    ///
+    /// Collecting them into a map keeps the last value of a repeated header, whereas STOMP uses the
+    /// first. Insert with `entry(name).or_insert(value)` instead.
     pub fn iter(self) -> impl Iterator<Item = Header<'a>> {
         self.spans.iter().filter_map(move |span| span.header_in(self.head, self.encoding))
     }
@@ -173,6 +180,55 @@ impl fmt::Debug for Headers<'_> {
         f.debug_map().entries(shown).finish()
     }
 }
+
+impl<'a> IntoIterator for Headers<'a> {
+    type Item = Header<'a>;
+    type IntoIter = HeaderIter<'a>;
+
+    #[inline]
+    fn into_iter(self) -> HeaderIter<'a> {
+        HeaderIter { rest: self }
+    }
+}
+
+impl<'a> IntoIterator for &Headers<'a> {
+    type Item = Header<'a>;
+    type IntoIter = HeaderIter<'a>;
+
+    #[inline]
+    fn into_iter(self) -> HeaderIter<'a> {
+        HeaderIter { rest: *self }
+    }
+}
+
+/// The iterator of a `for` loop over [`Headers`]. It yields the same items as [`Headers::iter`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct HeaderIter<'a> {
+    rest: Headers<'a>,
+}
+
+impl<'a> Iterator for HeaderIter<'a> {
+    type Item = Header<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Header<'a>> {
+        while let Some((span, later)) = self.rest.spans.split_first() {
+            self.rest.spans = later;
+            // A malformed line has a span, but is not a header.
+            if let Some(header) = span.header_in(self.rest.head, self.rest.encoding) {
+                return Some(header);
+            }
+        }
+        None
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (0, Some(self.rest.spans.len()))
+    }
+}
+
+impl FusedIterator for HeaderIter<'_> {}
 
 /// A header's name and value, borrowed from a frame.
 ///

@@ -13,9 +13,9 @@ pub(crate) mod search;
 mod shared_str;
 pub(crate) mod text;
 
-pub use command::{AckMode, Command, ParseCommandError, Role};
+pub use command::{AckMode, Command, ParseAckModeError, ParseCommandError, Role};
 pub(crate) use frame::frame_access;
 pub use frame::{Frame, FrameBuilder, FrameRef};
-pub use headers::{Header, Headers};
+pub use headers::{Header, HeaderIter, Headers};
 pub(crate) use headers::{HeaderEncoding, MAX_HEAD_LEN, Span};
 pub use shared_str::SharedStr;

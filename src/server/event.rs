@@ -172,7 +172,7 @@ impl ConnectFrame {
         self.value(name::PASSCODE)
     }
 
-    /// Returns a header's first value without decoding escapes, as [`ConnectFrame::headers`] does.
+    /// Returns a header's first value without decoding escapes, as [`ConnectFrame::header`] does.
     #[must_use]
     pub fn literal(&self, name: &str) -> Option<Cow<'_, str>> {
         self.frame.header(name)

@@ -3,6 +3,7 @@
 //! STOMP 1.2, "Heart-beating".
 
 use core::fmt;
+use core::str::FromStr;
 use core::time::Duration;
 
 use bytes::{BufMut, BytesMut};
@@ -15,7 +16,7 @@ use crate::version::WHITESPACE;
 /// ```
 /// use stomp_proto::HeartBeat;
 /// let offer = HeartBeat { outgoing: 10_000, incoming: 5_000 };
-/// assert_eq!(HeartBeat::parse("10000,5000"), Some(offer));
+/// assert_eq!("10000,5000".parse(), Ok(offer));
 /// assert_eq!(offer.to_string(), "10000,5000");
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -110,6 +111,30 @@ impl fmt::Display for HeartBeat {
         write!(f, "{},{}", self.outgoing, self.incoming)
     }
 }
+
+/// Parses the same strings as [`HeartBeat::parse`], such as `"10000,5000"`.
+impl FromStr for HeartBeat {
+    type Err = ParseHeartBeatError;
+
+    fn from_str(text: &str) -> Result<Self, ParseHeartBeatError> {
+        Self::parse(text).ok_or(ParseHeartBeatError)
+    }
+}
+
+/// The error returned when a string is not the value of a `heart-beat` header. See [`HeartBeat`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParseHeartBeatError;
+
+impl fmt::Display for ParseHeartBeatError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "not a heart-beat value: expected OUTGOING,INCOMING in milliseconds, such as 10000,5000",
+        )
+    }
+}
+
+impl core::error::Error for ParseHeartBeatError {}
 
 /// The negotiated heart-beat intervals, from the point of view of one end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -19,7 +19,9 @@ pub use error::{
     CloseReason, LimitExceeded, LimitKind, ProtocolError, Refused, RequestError, UsageError,
 };
 pub use foreign::ForeignProtocol;
-pub use heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
+pub use heart_beat::{
+    HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming, ParseHeartBeatError,
+};
 pub(crate) use identity::{Identity, Owner};
 pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};

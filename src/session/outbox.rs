@@ -119,6 +119,12 @@ impl Outbox {
         self.ends_with_eol = true;
     }
 
+    /// Returns the number of bytes that are waiting to be written.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.remaining()
+    }
+
     /// Returns `true` if there is nothing to write.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -78,7 +78,7 @@ fn small_limits() -> Limits {
 
 /// Negotiates the version as STOMP 1.2, "Protocol Negotiation", describes.
 fn highest_common(connect: &ConnectFrame, supported: VersionSet) -> Option<Version> {
-    let list = connect.as_frame().header("accept-version").unwrap_or_default();
+    let list = connect.header("accept-version").unwrap_or_default();
     let mut offered: Vec<_> = list.split(',').map(|item| item.trim_matches([' ', '\t'])).collect();
     if offered.iter().all(|item| item.is_empty()) {
         offered = vec!["1.0"];

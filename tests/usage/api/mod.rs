@@ -2,6 +2,7 @@
 
 mod credentials;
 mod error_texts;
+mod idioms;
 
 use core::fmt::Debug;
 use core::time::Duration;
@@ -11,7 +12,8 @@ use std::path::{Path, PathBuf};
 use stomp_proto::{
     CloseReason, EmptyAcceptVersion, ForeignProtocol, FramePiece, HeartBeat, HeartBeatIntervals,
     HeartBeatPolicy, HeartBeatTiming, Io, LimitExceeded, LimitKind, Outbox, OutgoingFrame,
-    ParseVersionError, ProtocolError, Refused, RequestError, UsageError, Version, VersionSet,
+    ParseHeartBeatError, ParseVersionError, ProtocolError, Refused, RequestError, UsageError,
+    Version, VersionSet,
 };
 use stomp_proto::{client, codec, destination, frame, server, websocket};
 
@@ -46,7 +48,9 @@ public_types! {
     Refused<u64>,
     RequestError,
     client::Tolerance,
+    frame::ParseAckModeError,
     frame::ParseCommandError,
+    ParseHeartBeatError,
     ParseVersionError,
     UsageError,
     Version,
@@ -112,6 +116,7 @@ public_types! {
     frame::FrameBuilder,
     frame::FrameRef<'static>,
     frame::Header<'static>,
+    frame::HeaderIter<'static>,
     frame::Headers<'static>,
     frame::Role,
     frame::SharedStr,
@@ -177,12 +182,14 @@ fn the_list_names_every_public_type() {
 }
 
 const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeError, \
-    ForeignProtocol, LimitKind, Notice, Pair, ParseCommandError, ParseVersionError, PlanError, Position, \
-    ProtocolError, Stats, Subscription, UsageError";
+    ForeignProtocol, LimitKind, Notice, Pair, ParseAckModeError, ParseCommandError, \
+    ParseHeartBeatError, ParseVersionError, PlanError, Position, ProtocolError, \
+    Stats, Subscription, UsageError";
 
 const MUST_USE: &str = "AckRequest, BeginTransaction, ClientConfig, ConnectResponder, \
-    ConnectResponse, DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, Io, \
-    Responder, SendRequest, ServerConfig, Step, SubscribeRequest, Transaction, UnsubscribeRequest";
+    ConnectResponse, DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, \
+    HeaderIter, Io, Responder, SendRequest, ServerConfig, Step, SubscribeRequest, Transaction, \
+    UnsubscribeRequest";
 
 const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, Driver, EndTransaction, \
     Event, FrameWriter, Link, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \

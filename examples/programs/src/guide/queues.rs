@@ -136,7 +136,7 @@ impl Broker {
 
     fn written(&mut self, who: usize) -> String {
         let outbox = self.sessions[who].outbox();
-        let bytes = outbox.copy_to_bytes(outbox.remaining());
+        let bytes = outbox.copy_to_bytes(outbox.len());
         String::from_utf8_lossy(&bytes).into_owned()
     }
 }

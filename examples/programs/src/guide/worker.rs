@@ -56,7 +56,7 @@ fn turn(
             handled => handled?,
         }
     }
-    let len = client.outbox().remaining();
+    let len = client.outbox().len();
     let written = client.outbox().copy_to_bytes(len);
     Ok(String::from_utf8_lossy(&written).into_owned())
 }
