@@ -289,7 +289,8 @@ impl Leniency {
     /// because a client's user can rarely fix the broker.
     ///
     /// Unlike any other value, it also accepts a
-    /// [NUL in a header value](super::ClientConfig::malformed_header), and the STOMP 1.2 MESSAGE
+    /// [NUL in a header value](super::ClientConfig::malformed_header), a
+    /// [body in CONNECTED](super::Connected::body) on 1.1 and 1.2, and the STOMP 1.2 MESSAGE
     /// without `ack` that [ends browsing](super::Message::token) on ActiveMQ.
     pub const LENIENT: Self = Self {
         missing_destination: Tolerance::Accept,
@@ -327,6 +328,7 @@ impl Tolerances {
             Deviation::MissingSubscription => self.leniency.missing_subscription,
             Deviation::InvalidHeartBeat => self.leniency.invalid_heart_beat,
             Deviation::MissingAck => self.missing_ack,
+            Deviation::ConnectedBody => return self.is_lenient(),
         };
         tolerance.accepts()
     }
@@ -353,6 +355,8 @@ pub enum Deviation {
     /// A MESSAGE that needs an acknowledgement lacks a header for it, such as `ack` in 1.2. See
     /// [`ClientConfig::accept_missing_ack`].
     MissingAck,
+    /// A STOMP 1.1 or 1.2 CONNECTED has a [body](super::Connected::body).
+    ConnectedBody,
 }
 
 impl fmt::Display for Deviation {
@@ -363,6 +367,7 @@ impl fmt::Display for Deviation {
             Self::MissingSubscription => "MESSAGE without subscription",
             Self::InvalidHeartBeat => "CONNECTED with an invalid heart-beat",
             Self::MissingAck => "MESSAGE without ack",
+            Self::ConnectedBody => "CONNECTED with a body",
         })
     }
 }
@@ -374,12 +379,13 @@ pub(super) struct Deviations(u8);
 impl Deviations {
     pub(super) const NONE: Self = Self(0);
 
-    const ALL: [Deviation; 5] = [
+    const ALL: [Deviation; 6] = [
         Deviation::MissingDestination,
         Deviation::MissingMessageId,
         Deviation::MissingSubscription,
         Deviation::InvalidHeartBeat,
         Deviation::MissingAck,
+        Deviation::ConnectedBody,
     ];
 
     pub(super) fn add(&mut self, deviation: Deviation) {

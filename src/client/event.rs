@@ -1,7 +1,7 @@
 //! The client's events.
 
 use alloc::borrow::Cow;
-use alloc::vec::Vec;
+use alloc::boxed::Box;
 use core::fmt;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use super::state::SessionId;
 use super::subscriptions::SubscriptionHandle;
 use super::validation::MessageMeta;
 use crate::frame::{Frame, Header, SharedStr, frame_access, name};
-use crate::session::{CloseReason, HeartBeatIntervals, ReceiptId};
+use crate::session::{CloseReason, HeartBeat, HeartBeatIntervals, ReceiptId};
 use crate::version::Version;
 
 /// An event returned by [`Client::poll_event`](super::Client::poll_event).
@@ -49,12 +49,15 @@ pub enum Event {
 }
 
 /// The broker's CONNECTED frame, with the result of the negotiation.
+// The fields are compact, because this type determines the size of every `Event`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Connected {
     pub(super) frame: Frame,
+    pub(super) body: Bytes,
     pub(super) version: Version,
-    pub(super) heart_beat: HeartBeatIntervals,
-    pub(super) not_renewed: Vec<SubscriptionHandle>,
+    /// The negotiated intervals.
+    pub(super) heart_beat: HeartBeat,
+    pub(super) not_renewed: Box<[SubscriptionHandle]>,
     pub(super) deviations: Deviations,
 }
 
@@ -70,7 +73,7 @@ impl Connected {
     /// Returns the negotiated heart-beat intervals.
     #[must_use]
     pub fn heart_beat(&self) -> HeartBeatIntervals {
-        self.heart_beat
+        self.heart_beat.intervals()
     }
 
     /// Returns the `session` header: the broker's id for this session.
@@ -83,6 +86,22 @@ impl Connected {
     #[must_use]
     pub fn server(&self) -> Option<Cow<'_, str>> {
         self.frame.header(name::SERVER)
+    }
+
+    /// Returns the body that followed the headers, which is usually empty. Some market data feeds
+    /// send their catalogue in it.
+    ///
+    /// STOMP 1.1 and 1.2 forbid such a body. There only
+    /// [`Leniency::LENIENT`](super::Leniency::LENIENT) accepts it, as [`Deviation::ConnectedBody`].
+    /// It ends at the first NUL regardless of `content-length`, and one that exceeds
+    /// [`max_connect_head_len`](crate::Limits::max_connect_head_len) (64 KiB by default) ends the
+    /// session.
+    ///
+    /// [The frame](Self::as_frame) has neither the body nor its `content-length`, so that it can be
+    /// encoded. `Debug` omits the body, because it may contain a token.
+    #[must_use]
+    pub fn body(&self) -> &Bytes {
+        &self.body
     }
 
     /// Returns the subscriptions that were dropped on reconnect because the newly negotiated

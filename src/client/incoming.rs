@@ -104,14 +104,16 @@ impl<I: Instant> Client<I> {
     #[cold]
     fn handle_connected(&mut self, mut frame: Frame) -> Result<Event, ProtocolError> {
         let version = self.offer.version_of(&frame)?;
+        let mut deviations = Deviations::NONE;
         if version == Version::V1_0 {
             // The frame was decoded before the version was known.
             frame.reread(HeaderEncoding::Padded);
-            frame.drop_body();
         } else if !frame.body().is_empty() {
-            return Err(ProtocolError::UnexpectedBody(Command::Connected));
+            if !self.tolerances.accepts(Deviation::ConnectedBody) {
+                return Err(ProtocolError::UnexpectedBody(Command::Connected));
+            }
+            deviations.add(Deviation::ConnectedBody);
         }
-        let mut deviations = Deviations::NONE;
         let theirs = frame.header(name::HEART_BEAT).map(|value| HeartBeat::parse_trimmed(&value));
         let theirs = match theirs {
             None => HeartBeat::NONE,
@@ -124,14 +126,23 @@ impl<I: Instant> Client<I> {
         };
         // Frames that are already buffered after CONNECTED must be decoded in this version.
         self.connection.connected(version, self.offer.heart_beat, theirs);
-        let heart_beat = self.connection.heart_beat_intervals();
+        let heart_beat = self.offer.heart_beat.negotiate(theirs);
         self.state = SessionState::Connected(version);
         let not_renewed = self.resubscriptions.resubscribe(
             &mut self.subscriptions,
             &mut self.connection,
             version,
         );
-        Ok(Event::Connected(Connected { frame, version, heart_beat, not_renewed, deviations }))
+        let not_renewed = not_renewed.into_boxed_slice();
+        let body = frame.take_body();
+        Ok(Event::Connected(Connected {
+            frame,
+            body,
+            version,
+            heart_beat,
+            not_renewed,
+            deviations,
+        }))
     }
 
     /// Handles a RECEIPT in place, without an owned frame, if it only confirms a pending request.

@@ -7,6 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::command::Command;
 use super::headers::{Header, HeaderEncoding, Headers, Span, Spans};
+use super::name;
 
 /// An owned STOMP frame: a command, headers and a body.
 ///
@@ -101,6 +102,15 @@ impl Frame {
     /// Discards the body. STOMP 1.0 ignores a body on a command that does not take one.
     pub(crate) fn drop_body(&mut self) {
         self.body = Bytes::new();
+    }
+
+    /// Removes and returns the body. Its `content-length` goes too, because the encoder rejects a
+    /// length that does not match.
+    pub(crate) fn take_body(&mut self) -> Bytes {
+        if !self.body.is_empty() {
+            (self.head, self.spans) = self.headers().copy_without(name::CONTENT_LENGTH);
+        }
+        core::mem::take(&mut self.body)
     }
 
     /// Returns the still-escaped value of the header line at index `position`, without copying it.

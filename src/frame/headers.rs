@@ -5,6 +5,7 @@ use alloc::string::String;
 use core::fmt;
 use core::iter::FusedIterator;
 
+use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
 use super::command::Command;
@@ -164,6 +165,29 @@ impl<'a> Headers<'a> {
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.len() == 0
+    }
+
+    /// Copies all lines into a new head, except the headers named `name`.
+    ///
+    /// Removing their spans would not do, because [`literal_lines`](Self::literal_lines) relies on
+    /// the lines being adjacent.
+    pub(super) fn copy_without(self, name: &str) -> (Bytes, Spans) {
+        let mut head = BytesMut::with_capacity(self.head.len());
+        let mut spans = Spans::new();
+        let mut start = 0;
+        for span in self.spans.iter().filter(|span| !span.is_named(name, self.head)) {
+            let line = self.head.get(span.start as usize..span.end as usize).unwrap_or_default();
+            head.extend_from_slice(line);
+            head.extend_from_slice(b"\n");
+            let end = start + (span.end - span.start);
+            spans.push(if span.is_malformed() {
+                Span::malformed(start, end)
+            } else {
+                Span::header(start, start + (span.colon - span.start), end)
+            });
+            start = end + 1;
+        }
+        (head.freeze(), spans)
     }
 
     /// Returns the malformed header lines that the decoder kept, without their line endings.

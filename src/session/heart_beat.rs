@@ -91,7 +91,7 @@ impl HeartBeat {
     }
 
     /// Returns the negotiated heart-beat intervals in milliseconds.
-    pub(super) fn negotiate(self, theirs: Self) -> Self {
+    pub(crate) fn negotiate(self, theirs: Self) -> Self {
         let interval =
             |one: u32, other: u32| if one == 0 || other == 0 { 0 } else { one.max(other) };
         Self {
@@ -100,7 +100,7 @@ impl HeartBeat {
         }
     }
 
-    pub(super) fn intervals(self) -> HeartBeatIntervals {
+    pub(crate) fn intervals(self) -> HeartBeatIntervals {
         let interval = |ms: u32| (ms != 0).then(|| Duration::from_millis(ms.into()));
         HeartBeatIntervals { outgoing: interval(self.outgoing), incoming: interval(self.incoming) }
     }

@@ -165,24 +165,11 @@ fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
             "only leading whitespace is trimmed"
         );
         assert_eq!(connected.heart_beat().incoming, Some(ms(1000)));
-        assert_eq!(connected.as_frame().body(), "", "1.0 ignores the body");
+        assert_eq!(connected.as_frame().body(), "", "the frame has no body");
     }
     let mut app = ClientEnd::new(config());
     let connected = app.receive_connected("CONNECTED\nversion:1.1\nsession: s\n\n\0");
     assert_eq!(connected.session().as_deref(), Some(" s"), "1.1 trims nothing");
-}
-
-/// requirement C-032
-#[test]
-fn a_body_in_connected_is_refused_from_1_1_on() {
-    for version in [V1_1, V1_2] {
-        let bytes = format!("CONNECTED\nversion:{version}\n\nbody\0");
-        let reason = ClientEnd::new(config()).close_reason(bytes);
-        assert_eq!(
-            reason,
-            CloseReason::Protocol(ProtocolError::UnexpectedBody(Command::Connected))
-        );
-    }
 }
 
 /// requirement HB-001

@@ -44,7 +44,7 @@ fn before_connected_only_an_error_may_be_long() {
     assert_eq!(kind, DecodeErrorKind::HeadTooLong { limit: 40 });
     let bytes = format!("CONNECTED\n\n{}", "x".repeat(41));
     let kind = ClientEnd::new(config()).decode_error(bytes);
-    assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "even a body that 1.0 ignores");
+    assert_eq!(kind, DecodeErrorKind::BodyTooLong { limit: 40 }, "the body has the same limit");
     let long_error = format!("ERROR\nmessage:no\n\n{}\0", "x".repeat(1000));
     assert_eq!(ClientEnd::new(config()).receive(long_error), ["CLOSED by ERROR: no"]);
 }

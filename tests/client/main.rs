@@ -7,6 +7,7 @@ mod any_order;
 mod browsing;
 mod clock;
 mod closing;
+mod connected_body;
 mod connecting;
 mod foreign;
 mod heart_beats;

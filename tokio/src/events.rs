@@ -1,8 +1,10 @@
 //! The connection's state and events, as the application sees them.
 
+use core::fmt;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use stomp_proto::{Frame, Version};
 use tokio::time::Instant;
 
@@ -25,6 +27,7 @@ pub struct State {
     pub profile: Profile,
     /// The CONNECTED frame of the latest session, or `None` before the first.
     pub connected_frame: Option<Frame>,
+    pub(crate) connected_body: ConnectedBody,
     /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every earlier
     /// frame of the last session. It is `false` until the status is [`Status::Closed`].
     ///
@@ -65,6 +68,26 @@ impl State {
     #[must_use]
     pub fn connected_header(&self, name: &str) -> Option<Cow<'_, str>> {
         self.connected_frame.as_ref()?.header(name)
+    }
+
+    /// Returns the body of the latest CONNECTED frame, in which some servers send data.
+    ///
+    /// It is empty before the first session, and if the latest session's frame had none.
+    /// [`connected_frame`](Self::connected_frame), `Debug` and the logs omit it. See
+    /// [`Connected::body`](stomp_proto::client::Connected::body) for its limit.
+    #[must_use]
+    pub fn connected_body(&self) -> &Bytes {
+        &self.connected_body.0
+    }
+}
+
+/// Keeps the body of CONNECTED out of `Debug`, because it may contain a token.
+#[derive(Clone, Default)]
+pub(crate) struct ConnectedBody(pub(crate) Bytes);
+
+impl fmt::Debug for ConnectedBody {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
     }
 }
 

@@ -4,10 +4,10 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use bytes::Buf;
 use stomp_proto::client::{
-    AckMode, AckRequest, AckToken, BeginTransaction, EndTransaction, Event, Leniency, ReceiptId,
-    SendRequest, SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
+    AckMode, AckRequest, AckToken, BeginTransaction, Connected, Deviation, EndTransaction, Event,
+    Leniency, ReceiptId, SendRequest, SubscribeRequest, SubscriptionHandle, Transaction,
+    UnsubscribeRequest,
 };
 use stomp_proto::codec::Limits;
 use stomp_proto::{
@@ -45,7 +45,8 @@ pub fn run(input: &[u8]) {
             ..Limits::CLIENT
         });
     }
-    if choices.one_in(4) {
+    let is_lenient = !choices.one_in(4);
+    if !is_lenient {
         config = config.leniency(Leniency::STRICT);
     }
     let size = 1 + choices.below(32);
@@ -59,6 +60,7 @@ pub fn run(input: &[u8]) {
     let mut app = App {
         client,
         versions,
+        is_lenient,
         network: Network::default(),
         subscriptions: Vec::new(),
         tokens: Vec::new(),
@@ -94,11 +96,11 @@ pub fn run(input: &[u8]) {
     }
 }
 
-/// Returns the frames that a client without requests accepts, and why its session ends.
+/// Returns the frames and the CONNECTED that a client without requests accepts, and why its session ends.
 fn receive_all<'a>(
     config: &ClientConfig,
     reads: impl IntoIterator<Item = &'a [u8]>,
-) -> (Vec<Frame>, Option<CloseReason>) {
+) -> (Vec<Frame>, Option<Connected>, Option<CloseReason>) {
     let mut client = Client::new(config.clone(), Duration::ZERO).unwrap();
     let mut app = ClientApp::default();
     for read in reads.into_iter().map(Some).chain([None]) {
@@ -110,12 +112,13 @@ fn receive_all<'a>(
             app.process(event);
         }
     }
-    (app.frames, app.closed)
+    (app.frames, app.connected, app.closed)
 }
 
 struct App {
     client: Client<Duration>,
     versions: VersionSet,
+    is_lenient: bool,
     network: Network,
     subscriptions: Vec<SubscriptionHandle>,
     tokens: Vec<AckToken>,
@@ -151,7 +154,7 @@ impl App {
                     assert!(self.input_has_passcode || !shown.contains(PASSCODE), "{shown}");
                     self.is_closed = true;
                 }
-                Event::Connected(connected) => assert!(self.versions.contains(connected.version())),
+                Event::Connected(connected) => self.check_connected(&connected),
                 Event::UnknownReceipt(id) => self.check_receipt_headers(&id),
             }
         }
@@ -160,6 +163,17 @@ impl App {
         let version = self.client.version();
         self.network.perform_io(&mut self.client, version, choices);
         assert!(!format!("{:?}", self.client).contains(PASSCODE));
+    }
+
+    fn check_connected(&self, connected: &Connected) {
+        assert!(self.versions.contains(connected.version()));
+        let has_body = !connected.body().is_empty();
+        let is_deviation = connected.deviations().any(|found| found == Deviation::ConnectedBody);
+        assert_eq!(is_deviation, has_body && connected.version() > Version::V1_0);
+        assert!(self.is_lenient || !is_deviation);
+        assert!(connected.as_frame().body().is_empty());
+        assert!(!has_body || connected.header("content-length").is_none());
+        assert!(connected.headers().into_iter().eq(connected.headers().iter()));
     }
 
     /// Checks that the headers belong to the RECEIPT that was just reported, not to an earlier one.
@@ -250,9 +264,9 @@ impl App {
             0 => self.client.set_heart_beat_timing(choose_timing(choices)),
             1 => self.client.reuse_transaction_ids(),
             2 => {
-                let before = self.client.outbox().remaining();
+                let before = self.client.outbox().len();
                 let is_queued = self.client.send_heart_beat().is_ok() && before == 0;
-                assert_eq!(self.client.outbox().remaining(), before + usize::from(is_queued));
+                assert_eq!(self.client.outbox().len(), before + usize::from(is_queued));
             }
             3 => {
                 let notices = core::iter::from_fn(|| self.client.poll_notice());
@@ -283,10 +297,10 @@ impl App {
         request: impl FnOnce(&mut Client<Duration>, ReceiptId) -> Result<T, RequestError>,
     ) -> Option<T> {
         let receipt = self.client.next_receipt();
-        let before = self.client.outbox().remaining();
+        let before = self.client.outbox().len();
         let had_capacity = self.client.has_room();
         let result = request(&mut self.client, receipt);
-        assert_eq!(self.client.outbox().remaining() > before, result.is_ok());
+        assert_eq!(self.client.outbox().len() > before, result.is_ok());
         match result {
             Ok(_) => {
                 self.pending.insert(receipt, Some(self.network.now + RECEIPT_TIMEOUT));

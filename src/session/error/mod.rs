@@ -138,7 +138,8 @@ pub enum ProtocolError {
         /// The header's line number, where 1 is the line after the command.
         line: usize,
     },
-    /// A CONNECT, STOMP or CONNECTED frame has a body, which is accepted only on 1.0.
+    /// A CONNECT, STOMP or CONNECTED frame has a body on 1.1 or 1.2. A client accepts one by
+    /// default: see [`Connected::body`](crate::client::Connected::body).
     UnexpectedBody(Command),
     /// The client offered no version that the server supports.
     NoCommonVersion {

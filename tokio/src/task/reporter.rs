@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use stomp_proto::CloseReason;
 use stomp_proto::client::Connected;
 use tokio::sync::{broadcast, oneshot, watch};
@@ -10,7 +11,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::error::{ConnectError, Failure};
-use crate::events::{ConnectionEvent, State, Status};
+use crate::events::{ConnectedBody, ConnectionEvent, State, Status};
 use crate::profile::Profile;
 
 /// The number of events buffered for a slow receiver.
@@ -38,6 +39,7 @@ impl Reporter {
             last_error: None,
             profile: Profile::Generic,
             connected_frame: None,
+            connected_body: ConnectedBody::default(),
             is_disconnect_confirmed: false,
         };
         let state = watch::Sender::new(state);
@@ -59,6 +61,7 @@ impl Reporter {
     ) {
         // A compact copy does not keep the read buffer alive.
         let frame = connected.as_frame().to_compact();
+        let body = Bytes::copy_from_slice(connected.body());
         let address = self.address.clone();
         let version = connected.version();
         debug!(broker = address, %version, "connected");
@@ -68,6 +71,7 @@ impl Reporter {
             state.sessions = sessions;
             state.profile = profile;
             state.connected_frame = Some(frame);
+            state.connected_body = ConnectedBody(body);
         });
         let _ = self.events.send(ConnectionEvent::Connected { address, version });
         if let Some(connect_reply) = self.connect_reply.take() {

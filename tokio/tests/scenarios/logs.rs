@@ -126,6 +126,27 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn body_of_the_latest_connected_is_in_the_state_but_is_not_logged() {
+    frames();
+    let (config, mut peer) = Peer::attach(config());
+    let client = config.connect_in_background();
+    assert_eq!(client.state().connected_body(), "");
+    for (version, body) in [("1.2", "hush-1"), ("1.0", "hush-2"), ("1.2", "")] {
+        let connection = peer.answer(&format!("CONNECTED\nversion:{version}\n\n{body}\0")).await;
+        run_until_idle().await;
+        let state = client.state();
+        assert!(state.is_connected());
+        assert_eq!(state.connected_body(), body);
+        let shown = format!("{state:?} {client:?} {} {:?}", warnings(), frames());
+        assert!(shown.contains("received CONNECTED") && !shown.contains("hush"), "{shown}");
+
+        drop(connection);
+        run_until_idle().await;
+        assert_eq!(client.state().connected_body(), body, "it stays until the next session");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_error_that_may_quote_a_secret_is_logged_without_its_text() {
     frames();
     let (config, mut peer) = Peer::attach(config());
